@@ -1,4 +1,4 @@
-//! `meridian audit`: what operators and supervisors did.
+//! `meridian audit`: lists and verifies the audit log.
 
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
@@ -13,56 +13,56 @@ use crate::failure::Failure;
 use crate::output::{Clock, Field, Tabular, counted};
 use crate::time::rfc3339;
 
-/// Records asked for at once; the API allows 1000.
+/// Page size of list requests. The API allows 1000.
 const PAGE_SIZE: u32 = 500;
 
 const AFTER_HELP: &str = "\
-Every record holds a digest over itself and the record before it. Note the last one that `verify` tells, somewhere else:
-  meridian audit verify --known 1203:9f86d081884c7d65...
-then tells whether anything up to there was changed since.";
+Each record has a digest over its content and the previous record. Store the last digest that
+`verify` prints outside the cluster. Later, check that no record up to it has changed:
+  meridian audit verify --known 1203:9f86d081884c7d65...";
 
-/// What operators and supervisors did, and whether anybody changed what is told of it
+/// Subcommands of `meridian audit`.
 #[derive(Debug, Subcommand)]
 #[command(after_help = AFTER_HELP)]
 pub enum AuditCommand {
-    /// List what was done, the oldest first; with -o json to keep it elsewhere
-    List(List),
-    /// Follow the chain of digests from the first record to the last
-    Verify(Verify),
+    /// List operator and supervisor actions, oldest first; export them with -o json
+    List(ListAuditArgs),
+    /// Verify the hash chain of the audit log
+    Verify(VerifyAuditArgs),
 }
 
-/// Which records.
+/// Arguments of `meridian audit list`.
 #[derive(Debug, Args)]
-pub struct List {
-    /// Number of the first one
+pub struct ListAuditArgs {
+    /// Number of the first record to list
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     from: u64,
     #[command(flatten)]
     watch: Watch,
 }
 
-/// The chain is followed.
+/// Arguments of `meridian audit verify`.
 #[derive(Debug, Args)]
-pub struct Verify {
-    /// Number and digest of a record, as noted earlier
-    #[arg(long, value_name = "NUMBER:DIGEST", value_parser = known)]
+pub struct VerifyAuditArgs {
+    /// Record number and digest saved from an earlier run
+    #[arg(long, value_name = "NUMBER:DIGEST", value_parser = parse_checkpoint)]
     known: Option<(u64, String)>,
 }
 
-fn known(text: &str) -> Result<(u64, String), String> {
+fn parse_checkpoint(text: &str) -> Result<(u64, String), String> {
     let parts = text.split_once(':');
     let parts = parts.and_then(|(number, digest)| Some((number.parse().ok()?, digest)));
     let parts = parts.filter(|(_, digest)| digest.len() >= 8);
     parts
         .map(|(number, digest): (u64, &str)| (number, digest.to_ascii_lowercase()))
         .ok_or_else(|| {
-            format!("'{text}' is not NUMBER:DIGEST, with 8 digits of the digest or more")
+            format!("'{text}' is not NUMBER:DIGEST with at least 8 digits of the digest")
         })
 }
 
-/// One record as it is told.
+/// One audit record in the output.
 #[derive(Debug, Serialize)]
-pub(super) struct Shown {
+pub(super) struct AuditRow {
     number: u64,
     log_index: u64,
     at: Option<String>,
@@ -73,7 +73,7 @@ pub(super) struct Shown {
     at_ms: i64,
 }
 
-impl Tabular for Shown {
+impl Tabular for AuditRow {
     const HEADER: &'static [&'static str] = &["", "when", "who", "what"];
     const MORE: &'static [&'static str] = &["log index", "digest"];
 
@@ -95,9 +95,9 @@ impl Tabular for Shown {
     }
 }
 
-/// The chain holds.
+/// The result of a successful verification.
 #[derive(Serialize)]
-struct Verified {
+struct AuditVerification {
     records: u64,
     last_digest: String,
 }
@@ -105,29 +105,29 @@ struct Verified {
 /// Runs the command.
 ///
 /// # Errors
-/// When the cluster cannot be asked, or the chain is broken.
+/// Fails if a request fails or the hash chain is broken.
 pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), Failure> {
     match command {
         AuditCommand::List(list) if list.watch.watch => {
-            live::list(context, async || shown(context, list.from).await).await
+            live::list(context, async || fetch_rows(context, list.from).await).await
         }
-        AuditCommand::List(list) => context.output.list(&shown(context, list.from).await?),
+        AuditCommand::List(list) => context.output.list(&fetch_rows(context, list.from).await?),
         AuditCommand::Verify(verify) => {
-            let (records, last) = records(context, 1).await?;
-            let end = follow(&records, verify.known.as_ref()).map_err(Failure::Failed)?;
+            let (records, last) = fetch_records(context, 1).await?;
+            let end = verify_chain(&records, verify.known.as_ref()).map_err(Failure::Failed)?;
             if end != last {
                 return Err(Failure::Failed(
-                    "the records end elsewhere than the state of the cluster says: some are missing".to_owned(),
+                    "records are missing: the last digest does not match the cluster state".to_owned(),
                 ));
             }
-            let verified = Verified {
+            let verified = AuditVerification {
                 records: records.len() as u64,
                 last_digest: hex(&end),
             };
             context.output.document(&verified, || match records.len() {
                 0 => "There are no records yet.\n".to_owned(),
                 count => format!(
-                    "{}, none changed. Note this elsewhere: {count}:{}\n",
+                    "{}, none changed. Store this outside the cluster: {count}:{}\n",
                     counted(count, "record"),
                     verified.last_digest
                 ),
@@ -136,22 +136,22 @@ pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), Failur
     }
 }
 
-/// The last records, at most so many, without what people wrote in them.
-pub(super) async fn latest(context: &Context, count: u64) -> Result<Vec<Shown>, Failure> {
-    // Nothing begins there, but the answer tells where the end is.
-    let ask = api::ListAuditRecordsRequest {
+/// Fetches the last `count` records, with free-text reasons removed.
+pub(super) async fn fetch_latest_redacted(context: &Context, count: u64) -> Result<Vec<AuditRow>, Failure> {
+    // The page is empty, but the response has the number of the last record.
+    let request = api::ListAuditRecordsRequest {
         from_number: u64::MAX,
         page_size: 1,
     };
-    let answer = context.cluster.call(ask, async |channel, ask| {
+    let answer = context.cluster.call(request, async |channel, request| {
         AccessServiceClient::new(channel)
-            .list_audit_records(ask)
+            .list_audit_records(request)
             .await
     });
     let last = answer.await?.value.last_number;
-    let mut latest = shown(context, last.saturating_sub(count) + 1).await?;
+    let mut latest = fetch_rows(context, last.saturating_sub(count) + 1).await?;
     for record in &mut latest {
-        // Reasons follow what was done; what was configured has none.
+        // A reason follows the action after ": ". Configuration changes have none.
         if !record.what.starts_with("configuration ") {
             let done = record.what.split(": ").next();
             record.what = done.unwrap_or_default().to_owned();
@@ -160,9 +160,9 @@ pub(super) async fn latest(context: &Context, count: u64) -> Result<Vec<Shown>, 
     Ok(latest)
 }
 
-async fn shown(context: &Context, from: u64) -> Result<Vec<Shown>, Failure> {
-    let (records, _) = records(context, from).await?;
-    let shown = records.into_iter().map(|record| Shown {
+async fn fetch_rows(context: &Context, from: u64) -> Result<Vec<AuditRow>, Failure> {
+    let (records, _) = fetch_records(context, from).await?;
+    let rows = records.into_iter().map(|record| AuditRow {
         number: record.number,
         log_index: record.log_index,
         at: rfc3339(record.at_ms),
@@ -171,24 +171,24 @@ async fn shown(context: &Context, from: u64) -> Result<Vec<Shown>, Failure> {
         digest: hex(&record.digest),
         at_ms: record.at_ms,
     });
-    Ok(shown.collect())
+    Ok(rows.collect())
 }
 
-/// All records from a number on, and the digest that the state of the cluster ends with.
-async fn records(
+/// Fetches all records starting at `from`, and the last digest in the cluster state.
+async fn fetch_records(
     context: &Context,
     from: u64,
 ) -> Result<(Vec<api::AuditRecord>, Vec<u8>), Failure> {
     let mut all = Vec::new();
     let mut from_number = from;
     loop {
-        let ask = api::ListAuditRecordsRequest {
+        let request = api::ListAuditRecordsRequest {
             from_number,
             page_size: PAGE_SIZE,
         };
-        let answer = context.cluster.call(ask, async |channel, ask| {
+        let answer = context.cluster.call(request, async |channel, request| {
             AccessServiceClient::new(channel)
-                .list_audit_records(ask)
+                .list_audit_records(request)
                 .await
         });
         let page = answer.await?.value;
@@ -204,11 +204,11 @@ async fn records(
     }
 }
 
-/// Follows the chain from the first record on; the last digest.
-fn follow(records: &[api::AuditRecord], known: Option<&(u64, String)>) -> Result<Vec<u8>, String> {
+/// Verifies the hash chain from the first record, and returns the last digest.
+fn verify_chain(records: &[api::AuditRecord], known: Option<&(u64, String)>) -> Result<Vec<u8>, String> {
     let mut before = Digest::default();
     for (record, number) in records.iter().zip(1..) {
-        let told = Record {
+        let entry = Record {
             number: record.number,
             index: record.log_index,
             at: record.at_ms,
@@ -219,20 +219,20 @@ fn follow(records: &[api::AuditRecord], known: Option<&(u64, String)>) -> Result
         if record.number != number {
             return Err(format!("record {number} is missing"));
         }
-        before = told.digest_after(&before);
+        before = entry.digest_after(&before);
         if before[..] != record.digest[..] {
             return Err(format!("record {number}, or one before it, was changed"));
         }
         let noted = known.filter(|(known, _)| *known == number);
         if noted.is_some_and(|(_, digest)| !hex(&before).starts_with(digest.as_str())) {
             return Err(format!(
-                "up to record {number} the chain is another than the one that was noted"
+                "the digest of record {number} does not match --known"
             ));
         }
     }
     if let Some((number, _)) = known.filter(|(number, _)| *number > records.len() as u64) {
         return Err(format!(
-            "record {number}, which was noted, is not there any more"
+            "record {number} from --known no longer exists"
         ));
     }
     Ok(match records.is_empty() {
@@ -275,29 +275,29 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_tells_what_was_changed_left_out_or_made_anew() {
+    fn detects_changed_missing_and_recomputed_records() {
         let whole = chain();
-        let end = follow(&whole, None).unwrap();
+        let end = verify_chain(&whole, None).unwrap();
         assert_eq!(end, whole[2].digest);
-        let noted = known(&format!("2:{}", hex(&whole[1].digest))).unwrap();
-        assert!(follow(&whole, Some(&noted)).is_ok());
+        let noted = parse_checkpoint(&format!("2:{}", hex(&whole[1].digest))).unwrap();
+        assert!(verify_chain(&whole, Some(&noted)).is_ok());
 
         let mut changed = whole.clone();
         changed[1].actor = "operator:eve".into();
-        let told = follow(&changed, None).unwrap_err();
-        assert!(told.starts_with("record 2, or one before"), "{told}");
+        let error = verify_chain(&changed, None).unwrap_err();
+        assert!(error.starts_with("record 2, or one before"), "{error}");
         let mut short = whole.clone();
         short.remove(1);
-        assert_eq!(follow(&short, None).unwrap_err(), "record 2 is missing");
-        // One who makes all digests anew is found out by whoever noted one.
-        let other = known("2:00000000").unwrap();
+        assert_eq!(verify_chain(&short, None).unwrap_err(), "record 2 is missing");
+        // A saved digest detects a chain that was recomputed entirely.
+        let other = parse_checkpoint("2:00000000").unwrap();
         assert!(
-            follow(&whole, Some(&other))
+            verify_chain(&whole, Some(&other))
                 .unwrap_err()
-                .contains("another")
+                .contains("does not match --known")
         );
-        let gone = follow(&whole[..1], Some(&noted)).unwrap_err();
-        assert!(gone.contains("not there any more"), "{gone}");
-        assert!(known("2:ab").is_err() && known("x:12345678").is_err());
+        let gone = verify_chain(&whole[..1], Some(&noted)).unwrap_err();
+        assert!(gone.contains("no longer exists"), "{gone}");
+        assert!(parse_checkpoint("2:ab").is_err() && parse_checkpoint("x:12345678").is_err());
     }
 }

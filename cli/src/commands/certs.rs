@@ -1,4 +1,4 @@
-//! `meridian certs`: certificates for a cluster that has no authority of its own yet. Asks no cluster and no network.
+//! `meridian certs`: creates a private CA and issues certificates. Works offline.
 
 use std::path::PathBuf;
 
@@ -15,92 +15,92 @@ use crate::output::{Clock, Field, Output, Tabular, Tone};
 use crate::time::rfc3339;
 
 const AFTER_HELP: &str = "\
-Three nodes and somebody who looks after them:
+Example for three nodes and one operator:
   meridian certs init
-  meridian certs node 1 --address 10.0.0.1      # and 2, and 3
+  meridian certs node 1 --address 10.0.0.1      # repeat for nodes 2 and 3
   meridian certs client ana --role operator
-Each node gets ca.pem and its own two files. ca.key signs everything: keep it where no node runs.";
+Give each node ca.pem and its own certificate and key. Never store ca.key on a node.";
 
-/// Certificates for nodes and clients, by an authority of your own
+/// Subcommands of `meridian certs`.
 #[derive(Debug, Subcommand)]
 #[command(after_help = AFTER_HELP)]
 pub enum CertsCommand {
-    /// Make the authority that signs all others, once for a cluster
-    Init(Init),
-    /// Make the certificate of a node
-    Node(Node),
-    /// Make the certificate of a person or a service
-    Client(Client),
-    /// Tell whom certificates are for, until when, and who signed them
-    Show(Show),
+    /// Create the cluster's CA; run this once
+    Init(InitCaArgs),
+    /// Issue a node certificate
+    Node(NodeCertArgs),
+    /// Issue a client certificate for a person or a service
+    Client(ClientCertArgs),
+    /// Show the subject, expiry and issuer of certificates
+    Show(ShowCertsArgs),
 }
 
-/// Where certificates are, and of which cluster.
+/// Options shared by the commands that write certificates.
 #[derive(Debug, Args)]
-struct Place {
-    /// Directory of the authority and of what it signs
+struct CertDirArgs {
+    /// Directory for the CA and the issued certificates
     #[arg(long, value_name = "DIR", default_value = "certs")]
     dir: PathBuf,
-    /// Name of the cluster, as its nodes are given it
+    /// Cluster name, as configured on the nodes
     #[arg(long, env = "MERIDIAN_CLUSTER", default_value = "meridian")]
     cluster: String,
-    /// Replace files that are there
+    /// Overwrite existing files
     #[arg(long)]
     force: bool,
 }
 
-/// A new authority.
+/// Arguments of `meridian certs init`.
 #[derive(Debug, Args)]
-pub struct Init {
+pub struct InitCaArgs {
     #[command(flatten)]
-    place: Place,
-    /// How long it is valid
+    place: CertDirArgs,
+    /// Validity in days
     #[arg(long, default_value_t = AUTHORITY_DAYS, value_parser = clap::value_parser!(u32).range(1..=36_500))]
     days: u32,
 }
 
-/// A node's certificate.
+/// Arguments of `meridian certs node`.
 #[derive(Debug, Args)]
-pub struct Node {
-    /// The node's number
+pub struct NodeCertArgs {
+    /// Node id
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     node_id: u64,
-    /// Name or address by which clients reach it, without the port; repeatable
+    /// Host name or IP address that clients connect to, without the port; repeatable
     #[arg(long = "address", value_name = "HOST")]
     addresses: Vec<String>,
     #[command(flatten)]
-    place: Place,
-    /// How long it is valid, and no longer than the authority
+    place: CertDirArgs,
+    /// Validity in days, limited by the CA's expiry
     #[arg(long, default_value_t = NODE_DAYS, value_parser = clap::value_parser!(u32).range(1..=3_650))]
     days: u32,
 }
 
-/// A client's certificate.
+/// Arguments of `meridian certs client`.
 #[derive(Debug, Args)]
-pub struct Client {
-    /// Who it is
+pub struct ClientCertArgs {
+    /// Name of the person or service
     name: String,
-    /// What they may do in this cluster
+    /// Role to grant in this cluster
     #[arg(long, value_enum)]
     role: Role,
     #[command(flatten)]
-    place: Place,
-    /// How long it is valid, and no longer than the authority
+    place: CertDirArgs,
+    /// Validity in days, limited by the CA's expiry
     #[arg(long, default_value_t = CLIENT_DAYS, value_parser = clap::value_parser!(u32).range(1..=3_650))]
     days: u32,
 }
 
-/// Certificates to look at.
+/// Arguments of `meridian certs show`.
 #[derive(Debug, Args)]
-pub struct Show {
-    /// PEM files, with one certificate or several
+pub struct ShowCertsArgs {
+    /// PEM files, each with one or more certificates
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
 }
 
-/// One certificate of a file.
+/// One certificate in the output.
 #[derive(Debug, Serialize)]
-struct Shown {
+struct CertificateRow {
     file: String,
     subject: String,
     names: Vec<String>,
@@ -112,7 +112,7 @@ struct Shown {
     until_ms: i64,
 }
 
-impl Shown {
+impl CertificateRow {
     fn new(file: &str, facts: Facts) -> Self {
         let until_ms = facts.until.as_millisecond();
         Self {
@@ -128,7 +128,7 @@ impl Shown {
     }
 }
 
-impl Tabular for Shown {
+impl Tabular for CertificateRow {
     const HEADER: &'static [&'static str] = &["file", "for", "until", "", "signed by", "names"];
 
     fn id(&self) -> String {
@@ -155,9 +155,9 @@ impl Tabular for Shown {
     }
 }
 
-/// What was made.
+/// The files written for a new certificate.
 #[derive(Debug, Serialize)]
-struct Made {
+struct CertificateOutput {
     certificate: String,
     key: String,
     valid_until: Option<String>,
@@ -175,23 +175,24 @@ impl From<TlsError> for Failure {
 /// Runs the command.
 ///
 /// # Errors
-/// [`Failure::Usage`] for a name that cannot stand in a certificate, [`Failure::Failed`] for a file; nothing is changed then.
+/// Returns [`CliError::Usage`] for an invalid name and [`CliError::Failed`] for a file error.
+/// Nothing is changed in either case.
 pub fn run(output: &Output, command: CertsCommand) -> Result<(), Failure> {
     match command {
-        CertsCommand::Init(Init { place, days }) => {
+        CertsCommand::Init(InitCaArgs { place, days }) => {
             let (_, issued) = Authority::new(&place.cluster, days)?;
-            place.write(output, &issued, "ca", |_, key| {
+            place.write_certificate(output, &issued, "ca", |_, key| {
                 format!(
-                    "Next: meridian certs node 1 --address HOST. Keep {key} where no node runs."
+                    "Next: meridian certs node 1 --address HOST. Never store {key} on a node."
                 )
             })
         }
         CertsCommand::Node(node) => {
             let (place, id) = (&node.place, node.node_id);
-            let whose = (place.cluster.as_str(), id);
-            let issued = place.authority()?.node(whose, &node.addresses, node.days)?;
+            let subject = (place.cluster.as_str(), id);
+            let issued = place.load_ca()?.node(subject, &node.addresses, node.days)?;
             let ca = place.dir.join("ca.pem");
-            place.write(output, &issued, &format!("node-{id}"), |cert, key| {
+            place.write_certificate(output, &issued, &format!("node-{id}"), |cert, key| {
                 format!(
                     "Next: meridian-node --node-id {id} --ca {} --cert {cert} --key {key} ...",
                     ca.display()
@@ -200,43 +201,44 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), Failure> {
         }
         CertsCommand::Client(client) => {
             let (place, name) = (&client.place, client.name.as_str());
-            let whose = (name, client.role.word());
+            let subject = (name, client.role.word());
             let issued = place
-                .authority()?
-                .client(&place.cluster, whose, client.days)?;
+                .load_ca()?
+                .client(&place.cluster, subject, client.days)?;
             let ca = place.dir.join("ca.pem");
-            place.write(output, &issued, name, |cert, key| {
+            place.write_certificate(output, &issued, name, |cert, key| {
                 format!(
                     "Next: meridian --endpoint https://HOST:7001 --ca {} --cert {cert} --key {key} ...",
                     ca.display()
                 )
             })
         }
-        CertsCommand::Show(Show { files }) => {
-            let mut shown = Vec::new();
+        CertsCommand::Show(ShowCertsArgs { files }) => {
+            let mut rows = Vec::new();
             for file in files {
                 let name = file.display().to_string();
                 let facts = Pem::read(&file)?.facts()?.into_iter();
-                shown.extend(facts.map(|facts| Shown::new(&name, facts)));
+                rows.extend(facts.map(|facts| CertificateRow::new(&name, facts)));
             }
-            output.list(&shown)
+            output.list(&rows)
         }
     }
 }
 
-impl Place {
-    fn authority(&self) -> Result<Authority, Failure> {
+impl CertDirArgs {
+    fn load_ca(&self) -> Result<Authority, Failure> {
         let [certificate, key] = ["ca.pem", "ca.key"].map(|file| self.dir.join(file));
         if !certificate.exists() {
             return Err(Failure::Failed(format!(
-                "{}: there is no authority yet; make one with `meridian certs init`, or name its directory with --dir",
+                "{}: CA not found; create it with `meridian certs init`, or give its directory \
+                 with --dir",
                 certificate.display()
             )));
         }
         Ok(Authority::read(&certificate, &key)?)
     }
 
-    fn write(
+    fn write_certificate(
         &self,
         output: &Output,
         issued: &Issued,
@@ -248,16 +250,16 @@ impl Place {
         let until_ms = facts
             .first()
             .map_or(0, |facts| facts.until.as_millisecond());
-        let made = Made {
+        let files = CertificateOutput {
             certificate: certificate.display().to_string(),
             key: key.display().to_string(),
             valid_until: rfc3339(until_ms),
         };
-        output.document(&made, || {
+        output.document(&files, || {
             let until = Clock::system().local(until_ms);
-            format!("{} (until {until}), {}", made.certificate, made.key)
+            format!("{} (until {until}), {}", files.certificate, files.key)
         })?;
-        output.note(&next(&made.certificate, &made.key));
+        output.note(&next(&files.certificate, &files.key));
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! `meridian keys`: keys by which programs call.
+//! `meridian keys`: manages API keys.
 
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
@@ -15,33 +15,33 @@ use crate::output::{Clock, Field, Tabular, Tone};
 use crate::time::{parse_millis, rfc3339};
 
 const AFTER_HELP: &str = "\
-The server of a website, which starts chats for its visitors:
+Example for a web server that starts chats for its visitors:
   meridian keys create website --role visitor
-Whoever shows the key, as --token or `authorization: Bearer`, may do what its role allows: docs/security.md tells.";
+Send the key with --token or as `authorization: Bearer`. See docs/security.md for the roles.";
 
-/// Keys by which programs call, such as the server of a website
+/// Subcommands of `meridian keys`.
 #[derive(Debug, Subcommand)]
 #[command(after_help = AFTER_HELP)]
 pub enum KeysCommand {
-    /// Make a key; it is shown once
-    Create(Create),
-    /// List the keys there are
+    /// Create an API key and print it once
+    Create(CreateKeyArgs),
+    /// List API keys
     List(Watch),
-    /// Take a key back; calls with it are refused from then on
-    Delete(Delete),
-    /// End every token of every visitor; the pages of a website get new ones from its server
-    RevokeTokens(RevokeTokens),
+    /// Delete an API key; new requests with it are rejected
+    Delete(DeleteKeyArgs),
+    /// Revoke all visitor tokens; web pages must get new ones from their server
+    RevokeTokens(RevokeTokensArgs),
 }
 
-/// A key to be made.
+/// Arguments of `meridian keys create`.
 #[derive(Debug, Args)]
-pub struct Create {
+pub struct CreateKeyArgs {
     /// Name of the key: a-z, 0-9, '-', '_' and '.'
     name: String,
-    /// What whoever shows it may do
+    /// Role to grant
     #[arg(long, value_enum)]
     role: Role,
-    /// The one agent or supervisor it speaks for; without it whomever it names, as a server does through which many work
+    /// Restrict the key to this agent or supervisor; by default it can act for any
     #[arg(
         long = "for",
         value_name = "ID",
@@ -49,39 +49,39 @@ pub struct Create {
         hide_default_value = true
     )]
     acts_for: String,
-    /// How long it is valid, such as 90d; without it until it is deleted
+    /// Validity, such as 90d; by default the key never expires
     #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
     expires: Option<u64>,
     #[command(flatten)]
     actor: Actor,
 }
 
-/// A key to be taken back.
+/// Arguments of `meridian keys delete`.
 #[derive(Debug, Args)]
-pub struct Delete {
-    /// Which
+pub struct DeleteKeyArgs {
+    /// Name of the key
     #[arg(add = names::keys())]
     name: String,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
     actor: Actor,
 }
 
-/// All tokens are to end.
+/// Arguments of `meridian keys revoke-tokens`.
 #[derive(Debug, Args)]
-pub struct RevokeTokens {
-    /// Do not ask
+pub struct RevokeTokensArgs {
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
     actor: Actor,
 }
 
-/// A key as it is told.
+/// One API key in the output.
 #[derive(Debug, Serialize)]
-struct Shown {
+struct ApiKeyRow {
     name: String,
     role: String,
     acts_for: Option<String>,
@@ -94,7 +94,7 @@ struct Shown {
     created_ms: i64,
 }
 
-impl From<api::ApiKey> for Shown {
+impl From<api::ApiKey> for ApiKeyRow {
     fn from(key: api::ApiKey) -> Self {
         Self {
             name: key.api_key_id,
@@ -109,8 +109,8 @@ impl From<api::ApiKey> for Shown {
     }
 }
 
-impl Tabular for Shown {
-    const HEADER: &'static [&'static str] = &["key", "role", "for", "expires", "made", "by"];
+impl Tabular for ApiKeyRow {
+    const HEADER: &'static [&'static str] = &["key", "role", "for", "expires", "created", "by"];
 
     fn id(&self) -> String {
         self.name.clone()
@@ -133,9 +133,9 @@ impl Tabular for Shown {
     }
 }
 
-/// A key that was just made.
+/// A new API key, including its secret.
 #[derive(Serialize)]
-struct Made {
+struct NewKeyOutput {
     name: String,
     token: String,
 }
@@ -143,69 +143,69 @@ struct Made {
 /// Runs the command.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
+/// Fails if the cluster is unreachable or rejects the request.
 pub async fn run(context: &Context, command: KeysCommand) -> Result<(), Failure> {
     match command {
-        KeysCommand::Create(create) => make(context, create).await,
+        KeysCommand::Create(create) => create_key(context, create).await,
         KeysCommand::List(Watch { watch: true }) => {
-            live::list(context, async || list(context).await).await
+            live::list(context, async || fetch_keys(context).await).await
         }
-        KeysCommand::List(_) => context.output.list(&list(context).await?),
+        KeysCommand::List(_) => context.output.list(&fetch_keys(context).await?),
         KeysCommand::Delete(delete) => {
-            let question = format!("Refuse whoever shows key '{}' from now on?", delete.name);
+            let question = format!("Delete API key '{}'?", delete.name);
             confirm(&question, delete.yes)?;
-            let ask = api::DeleteApiKeyRequest {
+            let request = api::DeleteApiKeyRequest {
                 request_id: request_id(),
                 api_key_id: delete.name,
                 actor: delete.actor.name,
             };
-            let answer = context.cluster.call(ask, async |channel, ask| {
-                AccessServiceClient::new(channel).delete_api_key(ask).await
+            let answer = context.cluster.call(request, async |channel, request| {
+                AccessServiceClient::new(channel).delete_api_key(request).await
             });
             answer.await?;
             context
                 .output
-                .note("The key is deleted. Streams that are open with it stay until they end.");
+                .note("Deleted the key. Streams that already use it stay open.");
             Ok(())
         }
         KeysCommand::RevokeTokens(revoke) => {
-            confirm("End the tokens of all visitors?", revoke.yes)?;
-            let ask = api::RevokeTokensRequest {
+            confirm("Revoke all visitor tokens?", revoke.yes)?;
+            let request = api::RevokeTokensRequest {
                 request_id: request_id(),
                 actor: revoke.actor.name,
             };
-            let answer = context.cluster.call(ask, async |channel, ask| {
-                AccessServiceClient::new(channel).revoke_tokens(ask).await
+            let answer = context.cluster.call(request, async |channel, request| {
+                AccessServiceClient::new(channel).revoke_tokens(request).await
             });
             answer.await?;
-            context.output.note("All tokens have ended.");
+            context.output.note("Revoked all visitor tokens.");
             Ok(())
         }
     }
 }
 
-async fn list(context: &Context) -> Result<Vec<Shown>, Failure> {
-    let ask = api::ListApiKeysRequest {};
-    let answer = context.cluster.call(ask, async |channel, ask| {
-        AccessServiceClient::new(channel).list_api_keys(ask).await
+async fn fetch_keys(context: &Context) -> Result<Vec<ApiKeyRow>, Failure> {
+    let request = api::ListApiKeysRequest {};
+    let answer = context.cluster.call(request, async |channel, request| {
+        AccessServiceClient::new(channel).list_api_keys(request).await
     });
     let keys = answer.await?.value.api_keys.into_iter();
-    Ok(keys.map(Shown::from).collect())
+    Ok(keys.map(ApiKeyRow::from).collect())
 }
 
-/// A new secret, and its digest. Made here, so that the nodes never learn it.
-pub(super) fn secret() -> (String, Vec<u8>) {
+/// Generates a secret and its SHA-256 digest. The cluster stores only the digest.
+pub(super) fn generate_secret() -> (String, Vec<u8>) {
     let secret: [u8; 32] = rand::random();
     let secret: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
     let digest = Sha256::digest(&secret).to_vec();
     (secret, digest)
 }
 
-async fn make(context: &Context, create: Create) -> Result<(), Failure> {
-    let (secret, secret_sha256) = secret();
+async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), Failure> {
+    let (secret, secret_sha256) = generate_secret();
     let now = Clock::system().now_ms;
     let until = create.expires.map(|ms| now.saturating_add_unsigned(ms));
-    let ask = api::CreateApiKeyRequest {
+    let request = api::CreateApiKeyRequest {
         request_id: request_id(),
         api_key: Some(api::ApiKey {
             api_key_id: create.name.clone(),
@@ -217,19 +217,19 @@ async fn make(context: &Context, create: Create) -> Result<(), Failure> {
         secret_sha256,
         actor: create.actor.name,
     };
-    let answer = context.cluster.call(ask, async |channel, ask| {
-        AccessServiceClient::new(channel).create_api_key(ask).await
+    let answer = context.cluster.call(request, async |channel, request| {
+        AccessServiceClient::new(channel).create_api_key(request).await
     });
     answer.await?;
-    let made = Made {
+    let key = NewKeyOutput {
         token: format!("mkey.{}.{secret}", create.name),
         name: create.name,
     };
     context
         .output
-        .document(&made, || format!("{}\n", made.token))?;
+        .document(&key, || format!("{}\n", key.token))?;
     context
         .output
-        .note("Keep it now: it is shown this once, and the cluster does not know it.");
+        .note("Save this key now. The cluster does not store it, so it cannot be shown again.");
     Ok(())
 }

@@ -78,7 +78,7 @@ struct Invited {
 /// # Errors
 /// When the cluster cannot be asked or refuses.
 pub async fn invite(context: &Context, command: Invite) -> Result<(), Failure> {
-    let (secret, digest) = keys::secret();
+    let (secret, digest) = keys::generate_secret();
     let node_id = command.node_id;
     let ask = api::InviteNodeRequest {
         request_id: request_id(),

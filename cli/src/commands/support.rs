@@ -200,7 +200,7 @@ async fn gather(context: &Context, global: &Global, command: &SupportCommand, pa
     let logged = async { Ok(cluster::logged(context, None).await?.0) };
     parts.add("logs.json", logged).await;
     parts
-        .add("audit.json", audit::latest(context, LATEST.into()))
+        .add("audit.json", audit::fetch_latest_redacted(context, LATEST.into()))
         .await;
     for (number, page) in command.metrics.iter().enumerate() {
         let name = format!("metrics-{}.txt", number + 1);
