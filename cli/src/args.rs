@@ -226,7 +226,7 @@ pub enum Command {
     Queues(queues::QueuesCommand),
     /// Close a queue or a region at once, whatever its hours say, or open it again
     #[command(subcommand)]
-    Closures(closures::ClosuresCommand),
+    Closures(closures::EmergencyCloseCommand),
     /// Chats: find, explain, watch, and try them by hand
     #[command(subcommand)]
     Chats(chats::ChatsCommand),

@@ -1,4 +1,4 @@
-//! What is asked about agents: what would happen if one signed on, and how evenly chats were given out.
+//! `meridian agents what-if` and `meridian agents fairness`.
 
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
@@ -12,20 +12,20 @@ use crate::names;
 use crate::time::format_millis;
 use crate::view::Chat;
 
-/// What if an agent signed on.
+/// Arguments of `meridian agents what-if`.
 #[derive(Debug, Args)]
-pub struct WhatIf {
-    /// The agent
+pub struct WhatIfArgs {
+    /// Agent id
     #[arg(add = names::agents())]
     agent_id: String,
-    /// As if they would take chats off shift too
+    /// Assume that the agent also takes chats off shift
     #[arg(long)]
     overtime: bool,
 }
 
-/// How evenly chats were given out.
+/// Arguments of `meridian agents fairness`.
 #[derive(Debug, Args)]
-pub struct Fairness {
+pub struct FairnessArgs {
     /// Only agents of this region
     #[arg(long, value_name = "ID", add = names::regions())]
     region: Option<String>,
@@ -34,52 +34,52 @@ pub struct Fairness {
 }
 
 #[derive(Serialize)]
-struct WouldHave {
+struct WhatIfReport {
     offered: Vec<Chat>,
     load: u32,
     capacity: u32,
-    refusals: Vec<NotThis>,
+    refusals: Vec<IneligibleChatRow>,
     log_index: u64,
 }
 
 #[derive(Serialize)]
-struct NotThis {
+struct IneligibleChatRow {
     chat_id: String,
     rule: String,
     reason: String,
 }
 
-/// Asks what would happen.
-pub(super) async fn what_if(context: &Context, ask: WhatIf) -> Result<(), Failure> {
-    let agent = ask.agent_id.clone();
+/// Shows the chats that an agent would be offered after signing on.
+pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<(), Failure> {
+    let agent = args.agent_id.clone();
     let request = api::WhatIfRequest {
-        agent_id: ask.agent_id,
-        overtime: ask.overtime,
+        agent_id: args.agent_id,
+        overtime: args.overtime,
     };
     let call = context.cluster.call(request, async |channel, request| {
         supervisor(channel).what_if(request).await
     });
-    let told = call.await?.value;
+    let response = call.await?.value;
     let refusal = |r: api::Refusal| {
         let candidate = r.candidate.unwrap_or_default();
-        NotThis {
+        IneligibleChatRow {
             chat_id: r.chat_id,
             rule: candidate.rule,
             reason: candidate.reason,
         }
     };
-    let would = WouldHave {
-        offered: told.offered.into_iter().map(Chat::from).collect(),
-        load: told.load,
-        capacity: told.capacity,
-        refusals: told.refusals.into_iter().map(refusal).collect(),
-        log_index: told.log_index,
+    let report = WhatIfReport {
+        offered: response.offered.into_iter().map(Chat::from).collect(),
+        load: response.load,
+        capacity: response.capacity,
+        refusals: response.refusals.into_iter().map(refusal).collect(),
+        log_index: response.log_index,
     };
-    context.output.document(&would, || would.tell(&agent))
+    context.output.document(&report, || report.render(&agent))
 }
 
-impl WouldHave {
-    fn tell(&self, agent: &str) -> String {
+impl WhatIfReport {
+    fn render(&self, agent: &str) -> String {
         let (load, capacity) = (self.load, self.capacity);
         let mut text = match self.offered.len() {
             0 => format!("agent {agent} would be offered nothing now\n"),
@@ -88,40 +88,40 @@ impl WouldHave {
         for chat in &self.offered {
             text += &format!("  {}\n", chat.brief());
         }
-        for not in &self.refusals {
+        for ineligible in &self.refusals {
             text += &format!(
                 "  not chat {}: {} ({})\n",
-                not.chat_id, not.reason, not.rule
+                ineligible.chat_id, ineligible.reason, ineligible.rule
             );
         }
         text
     }
 }
 
-/// One agent's part.
+/// One agent's counts and share of chats.
 #[derive(Serialize)]
-struct Part {
+struct AgentShare {
     agent_id: String,
     offers: u64,
     accepted: u64,
     declined: u64,
     ignored: u64,
     handled: u64,
-    /// From acceptance to the end of wrap-up; absent = none was handled.
+    /// Mean time from acceptance to the end of wrap-up; `None` if no chat was handled.
     handle_mean_ms: Option<u64>,
-    /// Of all that were accepted.
+    /// The agent's share of all accepted chats.
     percent: f64,
 }
 
-/// Who did how much, and how evenly.
+/// The distribution of chats over agents.
 #[derive(Serialize)]
-struct Distribution {
-    agents: Vec<Part>,
-    /// 0 = all alike, towards 1 = one has all.
+struct FairnessReport {
+    agents: Vec<AgentShare>,
+    /// Gini coefficient: 0 if all shares are equal, near 1 if one agent has all chats.
     gini: f64,
 }
 
-/// Gini coefficient of what each has: for values x in rising order, `Σ (2i − n − 1) xᵢ / (n Σ xᵢ)`, i from 1.
+/// Returns the Gini coefficient: `Σ (2i − n − 1) xᵢ / (n Σ xᵢ)`, with x ascending and i from 1.
 fn gini(mut values: Vec<u64>) -> f64 {
     values.sort_unstable();
     let (n, sum) = (values.len() as f64, values.iter().sum::<u64>() as f64);
@@ -135,24 +135,24 @@ fn gini(mut values: Vec<u64>) -> f64 {
     weighed / (n * sum)
 }
 
-/// Shows how evenly chats were given out.
-pub(super) async fn fairness(context: &Context, ask: Fairness) -> Result<(), Failure> {
+/// Shows how evenly chats were distributed.
+pub(super) async fn show_fairness(context: &Context, args: FairnessArgs) -> Result<(), Failure> {
     let request = api::ListAgentsRequest {
-        consistency: ask.read.consistency(),
-        region_id: ask.region.unwrap_or_default(),
+        consistency: args.read.consistency(),
+        region_id: args.region.unwrap_or_default(),
         ..Default::default()
     };
-    let told = distribution(agents::all(context, request).await?);
-    context.output.document(&told, || told.table())
+    let report = compute_fairness(agents::fetch_agents(context, request).await?);
+    context.output.document(&report, || report.render())
 }
 
-fn distribution(agents: Vec<api::AgentState>) -> Distribution {
+fn compute_fairness(agents: Vec<api::AgentState>) -> FairnessReport {
     let accepted = |a: &api::AgentState| a.tally.unwrap_or_default().accepted;
     let all: u64 = agents.iter().map(accepted).sum();
     let gini = gini(agents.iter().map(accepted).collect());
     let part = |a: api::AgentState| {
         let t = a.tally.unwrap_or_default();
-        Part {
+        AgentShare {
             agent_id: a.agent_id,
             offers: t.offers,
             accepted: t.accepted,
@@ -167,14 +167,14 @@ fn distribution(agents: Vec<api::AgentState>) -> Distribution {
             },
         }
     };
-    Distribution {
+    FairnessReport {
         agents: agents.into_iter().map(part).collect(),
         gini,
     }
 }
 
-impl Distribution {
-    fn table(&self) -> String {
+impl FairnessReport {
+    fn render(&self) -> String {
         let mut text = format!(
             "{:<20} {:>7} {:>9} {:>9} {:>8} {:>8} {:>9} {:>7}\n",
             "AGENT", "OFFERS", "ACCEPTED", "DECLINED", "IGNORED", "HANDLED", "MEAN", "PART"
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_spread_is_nothing_among_equals_and_grows_with_one_who_has_most() {
+    fn gini_grows_with_inequality() {
         assert_eq!(gini(vec![5, 5, 5]), 0.0);
         assert_eq!(gini(vec![0, 0]), 0.0);
         assert_eq!(gini(vec![]), 0.0);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn each_has_a_part_of_what_was_accepted() {
+    fn computes_each_agents_share() {
         let agent = |id: &str, accepted| api::AgentState {
             agent_id: id.to_owned(),
             tally: Some(api::AgentTally {
@@ -221,14 +221,14 @@ mod tests {
             }),
             ..Default::default()
         };
-        let told = distribution(vec![agent("ana", 3), agent("ben", 1)]);
+        let report = compute_fairness(vec![agent("ana", 3), agent("ben", 1)]);
         assert_eq!(
-            (told.agents[0].percent, told.agents[1].percent),
+            (report.agents[0].percent, report.agents[1].percent),
             (75.0, 25.0)
         );
-        assert_eq!(told.agents[0].handle_mean_ms, Some(61_500));
+        assert_eq!(report.agents[0].handle_mean_ms, Some(61_500));
         assert_eq!(
-            told.table(),
+            report.render(),
             "AGENT                 OFFERS  ACCEPTED  DECLINED  IGNORED  HANDLED      MEAN    PART\n\
              ana                        4         3         0        0        3      1m1s   75.0%\n\
              ben                        2         1         0        0        1      1m1s   25.0%\n\

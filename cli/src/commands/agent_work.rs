@@ -1,4 +1,4 @@
-//! `meridian agent work`: one agent's session, to try routing by hand.
+//! `meridian agent work`: runs one agent session, to test routing manually.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Streaming};
 
-use super::desk::{self, Known, Typed};
+use super::desk::{self, ReplChats, ReplInput};
 use super::{Context, live, request_id, stop_signal};
 use crate::client::Answer;
 use crate::failure::{Failure, ServerError};
@@ -24,42 +24,44 @@ use crate::output::{Clock, counted};
 use crate::time::parse_duration;
 use crate::view::{Agent, Chat, OfferView};
 
-/// Longest wait for the answer to signing off.
-const GOODBYE: Duration = Duration::from_secs(2);
+/// Timeout for the reply to a sign-off.
+const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Be one agent.
+/// Subcommands that act as an agent.
 #[derive(Debug, Subcommand)]
 pub enum AgentCommand {
-    /// Sign on, become available and print what is offered; Ctrl-C and SIGTERM sign off. Without --auto each line typed is done;
-    /// `help` tells what there is
-    Work(Work),
+    /// Sign on as an agent and handle chats
+    ///
+    /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
+    /// list them. Ctrl-C or SIGTERM signs off.
+    Work(AgentWorkArgs),
 }
 
-/// A session.
+/// Arguments of `meridian agent work`.
 #[derive(Debug, Args)]
-pub struct Work {
-    /// Which agent to be
+pub struct AgentWorkArgs {
+    /// Agent to sign on as
     #[arg(long, value_name = "ID", add = names::agents())]
     agent: String,
     /// Accept each offer, talk, end the chat and finish its wrap-up
     #[arg(long)]
     auto: bool,
-    /// How long to talk
+    /// Duration of each chat with --auto
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     #[arg(requires = "auto")]
     talk: Duration,
     /// Take chats off shift too
     #[arg(long)]
     overtime: bool,
-    /// How long chats wait when the stream breaks
+    /// Time that the agent keeps their chats after a disconnect
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse_duration)]
     grace: Duration,
 }
 
-/// What is printed of a session.
+/// A session event in the output.
 #[derive(Serialize)]
 #[serde(tag = "event", content = "detail", rename_all = "snake_case")]
-enum Told {
+enum SessionEventView {
     Welcome {
         session_epoch: u64,
         chats: Vec<Chat>,
@@ -82,37 +84,37 @@ enum Told {
     SignedOff,
 }
 
-/// The session's side that decides what to do next; knows no network.
+/// Tracks the session's state and decides the next actions, without any I/O.
 #[derive(Debug, Default)]
-struct Desk {
+struct AgentConsole {
     auto: bool,
     overtime: bool,
     talk: Duration,
     epoch: u64,
-    /// When the talk of each chat is over.
-    talks: BTreeMap<String, Instant>,
-    /// The chats on offer, with the assignment of each.
+    /// The time at which `--auto` ends each chat.
+    end_times: BTreeMap<String, Instant>,
+    /// The assignment number of each offered chat.
     offers: BTreeMap<String, u64>,
-    /// The chats the agent has, and how each stands.
+    /// The phase of each of the agent's chats.
     chats: BTreeMap<String, api::ChatPhase>,
 }
 
-impl Desk {
-    /// What a line that is typed may mean.
-    fn known(&self) -> Known {
+impl AgentConsole {
+    /// Returns the chats that a typed command can refer to.
+    fn open_chats(&self) -> ReplChats {
         let of = |phase| {
             let chats = self.chats.iter().filter(move |(_, p)| **p == phase);
             chats.map(|(id, _)| id.clone()).collect()
         };
-        Known {
+        ReplChats {
             offered: self.offers.clone().into_iter().collect(),
             active: of(api::ChatPhase::Active),
             wrap_up: of(api::ChatPhase::WrapUp),
         }
     }
 
-    /// Keeps what is known of the agent's chats up to date.
-    fn note(&mut self, event: &Event) {
+    /// Updates the offers and chats from an event.
+    fn track_event(&mut self, event: &Event) {
         match event {
             Event::Welcome(welcome) => {
                 self.offers.clear();
@@ -128,7 +130,8 @@ impl Desk {
             }
             Event::OfferWithdrawn(o) => drop(self.offers.remove(&o.chat_id)),
             Event::Chat(chat) => {
-                // A chat that the agent handed on may be offered to them again; OfferWithdrawn ends that offer.
+                // A transferred chat may be offered to this agent again. `OfferWithdrawn` ends that
+                // offer.
                 if chat.phase() != api::ChatPhase::Offered {
                     self.offers.remove(&chat.chat_id);
                 }
@@ -145,15 +148,15 @@ impl Desk {
         }
     }
 
-    /// What to send after an event.
-    fn react(&mut self, event: &Event, now: Instant) -> Vec<Action> {
-        self.note(event);
+    /// Applies an event and returns the actions to send.
+    fn handle_event(&mut self, event: &Event, now: Instant) -> Vec<Action> {
+        self.track_event(event);
         match event {
             Event::Welcome(welcome) => {
                 self.epoch = welcome.epoch;
                 let presence = welcome.state.as_ref().map_or(0, |s| s.presence);
                 let mut actions = Vec::new();
-                // A resumed session keeps what was chosen before.
+                // A resumed session may already be available.
                 if presence != api::Presence::Available as i32 {
                     let presence = api::Presence::Available as i32;
                     actions.push(Action::SetPresence(api::SetPresence {
@@ -161,7 +164,7 @@ impl Desk {
                         overtime: self.overtime,
                     }));
                 }
-                let chats = welcome.chats.iter().filter_map(|c| self.look_at(c, now));
+                let chats = welcome.chats.iter().filter_map(|c| self.advance_chat(c, now));
                 actions.extend(chats.collect::<Vec<_>>());
                 actions
             }
@@ -177,44 +180,44 @@ impl Desk {
                     assignment,
                 })]
             }
-            Event::Chat(chat) => self.look_at(chat, now).into_iter().collect(),
+            Event::Chat(chat) => self.advance_chat(chat, now).into_iter().collect(),
             _ => Vec::new(),
         }
     }
 
-    fn look_at(&mut self, chat: &api::Chat, now: Instant) -> Option<Action> {
+    fn advance_chat(&mut self, chat: &api::Chat, now: Instant) -> Option<Action> {
         if !self.auto {
             return None;
         }
         let chat_id = chat.chat_id.clone();
         match chat.phase() {
             api::ChatPhase::Active => {
-                self.talks.entry(chat_id).or_insert(now + self.talk);
+                self.end_times.entry(chat_id).or_insert(now + self.talk);
                 None
             }
             api::ChatPhase::WrapUp => {
-                self.talks.remove(&chat_id);
+                self.end_times.remove(&chat_id);
                 Some(Action::FinishWrapUp(api::FinishWrapUp { chat_id }))
             }
             _ => {
-                self.talks.remove(&chat_id);
+                self.end_times.remove(&chat_id);
                 None
             }
         }
     }
 
-    /// The next talk to end.
+    /// Returns the time at which the next chat is due to end.
     fn next_end(&self) -> Option<Instant> {
-        self.talks.values().min().copied()
+        self.end_times.values().min().copied()
     }
 
-    /// Ends the talks that are over.
-    fn end_talks(&mut self, now: Instant) -> Vec<Action> {
+    /// Returns actions that end the chats that are due.
+    fn end_due_chats(&mut self, now: Instant) -> Vec<Action> {
         let over = |(id, at): (&String, &Instant)| (*at <= now).then(|| id.clone());
-        let over: Vec<_> = self.talks.iter().filter_map(over).collect();
+        let over: Vec<_> = self.end_times.iter().filter_map(over).collect();
         over.into_iter()
             .map(|chat_id| {
-                self.talks.remove(&chat_id);
+                self.end_times.remove(&chat_id);
                 Action::EndChat(api::EndChat { chat_id })
             })
             .collect()
@@ -223,52 +226,55 @@ impl Desk {
 
 type Outgoing = mpsc::Sender<api::AgentMessage>;
 
-fn message(action: Action) -> api::AgentMessage {
+fn wrap_action(action: Action) -> api::AgentMessage {
     api::AgentMessage {
         request_id: request_id(),
         action: Some(action),
     }
 }
 
-/// Runs it.
+/// Runs the session until the agent signs off.
 ///
 /// # Errors
-/// When no node can be reached any more, the agent is refused, or another session takes over.
+/// Fails if the first attempt reaches no node, the agent is rejected, or another session takes
+/// over.
 pub async fn run(context: &Context, command: AgentCommand) -> Result<(), Failure> {
     let AgentCommand::Work(work) = command;
     let grace_ms = u32::try_from(work.grace.as_millis()).unwrap_or(u32::MAX);
-    let mut desk = Desk {
+    let mut console = AgentConsole {
         auto: work.auto,
         overtime: work.overtime,
         talk: work.talk,
-        ..Desk::default()
+        ..AgentConsole::default()
     };
-    let mut typed = typing(!work.auto);
-    let mut answer = open(context, &work, grace_ms, desk.epoch).await?;
+    let mut typed = spawn_stdin_reader(!work.auto);
+    let mut answer = open_session(context, &work, grace_ms, console.epoch).await?;
     loop {
         let (send, stream) = answer.value;
         let endpoint = &answer.endpoint;
-        match session(context, &mut desk, &mut typed, &send, stream, endpoint).await? {
-            End::SignedOff => return Ok(()),
-            End::Broken(why) => {
-                let again = async || open(context, &work, grace_ms, desk.epoch).await;
+        match run_session(context, &mut console, &mut typed, &send, stream, endpoint).await? {
+            SessionExit::SignedOff => return Ok(()),
+            SessionExit::Broken(why) => {
+                let again = async || open_session(context, &work, grace_ms, console.epoch).await;
                 let opened = live::reopen(context, (&answer.endpoint, &why), again);
-                // Without a session there is nothing to sign off from: its grace ends it.
+                // Signing off needs a stream. After Ctrl-C here, the session expires with its grace
+                // period.
                 answer = live::until_interrupted(opened).await?;
             }
         }
     }
 }
 
-/// The lines typed. On a thread of its own, which ends with the process: reading cannot be given up half-way.
-fn typing(wanted: bool) -> mpsc::Receiver<String> {
+/// Returns a channel of stdin lines. Uses a detached thread, because a blocking read cannot be
+/// cancelled.
+fn spawn_stdin_reader(wanted: bool) -> mpsc::Receiver<String> {
     let (send, receive) = mpsc::channel(16);
-    // Who reads a terminal from the background is stopped, and the session with them.
+    // Reading the terminal from a background job would stop the process (SIGTTIN).
     let stdin = std::io::stdin();
-    let ours = !stdin.is_terminal()
+    let foreground = !stdin.is_terminal()
         || rustix::termios::tcgetpgrp(&stdin)
             .is_ok_and(|group| group == rustix::process::getpgrp());
-    if wanted && ours {
+    if wanted && foreground {
         std::thread::spawn(move || {
             for line in std::io::stdin().lines().map_while(Result::ok) {
                 if send.blocking_send(line).is_err() {
@@ -280,14 +286,14 @@ fn typing(wanted: bool) -> mpsc::Receiver<String> {
     receive
 }
 
-type Opened = Answer<(Outgoing, Streaming<api::ServerMessage>)>;
+type SessionStreams = Answer<(Outgoing, Streaming<api::ServerMessage>)>;
 
-async fn open(
+async fn open_session(
     context: &Context,
-    work: &Work,
+    work: &AgentWorkArgs,
     grace_ms: u32,
     resume_epoch: u64,
-) -> Result<Opened, Failure> {
+) -> Result<SessionStreams, Failure> {
     let hello = api::Hello {
         agent_id: work.agent.clone(),
         resume_epoch,
@@ -295,9 +301,9 @@ async fn open(
     };
     let open = context.cluster.open(hello, async |channel, request| {
         let (send, receive) = mpsc::channel(64);
-        // There is room: the channel is new.
+        // The channel is new, so this cannot block.
         let _ = send
-            .send(message(Action::Hello(request.into_inner())))
+            .send(wrap_action(Action::Hello(request.into_inner())))
             .await;
         let mut client = AgentServiceClient::new(channel);
         let stream = client.work(ReceiverStream::new(receive)).await?;
@@ -306,51 +312,51 @@ async fn open(
     open.await
 }
 
-enum End {
+enum SessionExit {
     SignedOff,
     Broken(String),
 }
 
-async fn session(
+async fn run_session(
     context: &Context,
-    desk: &mut Desk,
+    console: &mut AgentConsole,
     typed: &mut mpsc::Receiver<String>,
     send: &Outgoing,
     mut stream: Streaming<api::ServerMessage>,
     endpoint: &str,
-) -> Result<End, Failure> {
+) -> Result<SessionExit, Failure> {
     loop {
-        // Without a talk to end this branch is never polled; any instant will do.
-        let next_end = desk.next_end();
+        // If no chat is due, the timer branch is disabled and the instant is unused.
+        let next_end = console.next_end();
         let wake = next_end.unwrap_or_else(Instant::now);
         let actions = tokio::select! {
             _ = stop_signal() => return sign_off(context, send, stream).await,
-            // At the end of what is typed the session goes on.
-            Some(line) = typed.recv() => match desk::understand(&line, &desk.known()) {
-                Typed::Nothing => Vec::new(),
-                Typed::Do(action) => vec![*action],
-                Typed::Say(text) => {
+            // The session continues after stdin ends.
+            Some(line) = typed.recv() => match desk::parse_line(&line, &console.open_chats()) {
+                ReplInput::Nothing => Vec::new(),
+                ReplInput::Send(action) => vec![*action],
+                ReplInput::Print(text) => {
                     context.output.note(&text);
                     Vec::new()
                 }
-                Typed::SignOff => return sign_off(context, send, stream).await,
+                ReplInput::SignOff => return sign_off(context, send, stream).await,
             },
             () = tokio::time::sleep_until(wake), if next_end.is_some() => {
-                desk.end_talks(Instant::now())
+                console.end_due_chats(Instant::now())
             }
             received = stream.message() => match received {
-                Ok(None) => return Ok(End::Broken("the node closed it".to_owned())),
+                Ok(None) => return Ok(SessionExit::Broken("the node closed it".to_owned())),
                 Err(status) if live::may_reopen(&status) => {
-                    return Ok(End::Broken(status.message().to_owned()));
+                    return Ok(SessionExit::Broken(status.message().to_owned()));
                 }
                 Err(status) => {
                     return Err(Failure::Server(Box::new(ServerError::new(&status, endpoint))));
                 }
                 Ok(Some(api::ServerMessage { event: None })) => Vec::new(),
                 Ok(Some(api::ServerMessage { event: Some(event) })) => {
-                    let actions = desk.react(&event, Instant::now());
+                    let actions = console.handle_event(&event, Instant::now());
                     let fenced = matches!(event, Event::Fenced(_));
-                    tell(context, event)?;
+                    print_server_event(context, event)?;
                     if fenced {
                         let why = "another session of this agent took over";
                         return Err(Failure::Failed(why.to_owned()));
@@ -360,8 +366,8 @@ async fn session(
             },
         };
         for action in actions {
-            if send.send(message(action)).await.is_err() {
-                return Ok(End::Broken("the node stopped reading".to_owned()));
+            if send.send(wrap_action(action)).await.is_err() {
+                return Ok(SessionExit::Broken("the node stopped reading".to_owned()));
             }
         }
     }
@@ -371,8 +377,8 @@ async fn sign_off(
     context: &Context,
     send: &Outgoing,
     mut stream: Streaming<api::ServerMessage>,
-) -> Result<End, Failure> {
-    let goodbye = message(Action::SignOff(api::SignOff {}));
+) -> Result<SessionExit, Failure> {
+    let goodbye = wrap_action(Action::SignOff(api::SignOff {}));
     let id = goodbye.request_id.clone();
     let answered = async {
         if send.send(goodbye).await.is_err() {
@@ -386,46 +392,46 @@ async fn sign_off(
         // A node may also just close the stream.
         true
     };
-    if tokio::time::timeout(GOODBYE, answered).await != Ok(true) {
+    if tokio::time::timeout(SIGN_OFF_TIMEOUT, answered).await != Ok(true) {
         context
             .output
-            .note("no answer to signing off; the session ends when its grace does");
+            .note("the sign-off was not confirmed; the session ends after its grace period");
     }
-    print(context, &Told::SignedOff)?;
-    Ok(End::SignedOff)
+    print_session_event(context, &SessionEventView::SignedOff)?;
+    Ok(SessionExit::SignedOff)
 }
 
-fn tell(context: &Context, event: Event) -> Result<(), Failure> {
-    let told = match event {
-        Event::Welcome(w) => Told::Welcome {
+fn print_server_event(context: &Context, event: Event) -> Result<(), Failure> {
+    let view = match event {
+        Event::Welcome(w) => SessionEventView::Welcome {
             session_epoch: w.epoch,
             chats: w.chats.into_iter().map(Chat::from).collect(),
         },
         Event::Reply(reply) if reply.code == 0 => return Ok(()),
-        Event::Reply(reply) => Told::Refused {
+        Event::Reply(reply) => SessionEventView::Refused {
             code: crate::failure::code_word(tonic::Code::from(reply.code)),
             message: reply.message,
             field: reply.field,
         },
-        Event::Offer(offer) => Told::Offer(offer.into()),
-        Event::OfferWithdrawn(o) => Told::OfferWithdrawn {
+        Event::Offer(offer) => SessionEventView::Offer(offer.into()),
+        Event::OfferWithdrawn(o) => SessionEventView::OfferWithdrawn {
             chat_id: o.chat_id,
             assignment: o.assignment,
         },
-        Event::Chat(chat) => Told::Chat(chat.into()),
-        Event::State(state) => Told::Agent(state.into()),
-        Event::Fenced(fenced) => Told::Fenced {
+        Event::Chat(chat) => SessionEventView::Chat(chat.into()),
+        Event::State(state) => SessionEventView::Agent(state.into()),
+        Event::Fenced(fenced) => SessionEventView::Fenced {
             session_epoch: fenced.epoch,
         },
     };
-    print(context, &told)
+    print_session_event(context, &view)
 }
 
-fn print(context: &Context, told: &Told) -> Result<(), Failure> {
-    context.output.event(told, || {
+fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(), Failure> {
+    context.output.event(view, || {
         let clock = Clock::system();
-        let text = match told {
-            Told::Welcome {
+        let text = match view {
+            SessionEventView::Welcome {
                 session_epoch,
                 chats,
             } => {
@@ -436,18 +442,18 @@ fn print(context: &Context, told: &Told) -> Result<(), Failure> {
                 let chats = chats.collect::<String>();
                 format!("signed on, session {session_epoch}, {count}{chats}")
             }
-            Told::Offer(offer) => offer.line(&clock),
-            Told::OfferWithdrawn { chat_id, .. } => format!("offer of {chat_id} withdrawn"),
-            // With auto_accept no offer came before.
-            Told::Chat(chat) if chat.is_active() => format!("{}, {}", chat.brief(), chat.about()),
-            Told::Chat(chat) => chat.brief(),
-            Told::Agent(agent) if agent.is_not_responding() => {
+            SessionEventView::Offer(offer) => offer.line(&clock),
+            SessionEventView::OfferWithdrawn { chat_id, .. } => format!("offer of {chat_id} withdrawn"),
+            // An automatically accepted chat had no offer, so print its details here.
+            SessionEventView::Chat(chat) if chat.is_active() => format!("{}, {}", chat.brief(), chat.about()),
+            SessionEventView::Chat(chat) => chat.brief(),
+            SessionEventView::Agent(agent) if agent.is_not_responding() => {
                 format!("{}; type `available` to take chats again", agent.brief())
             }
-            Told::Agent(agent) => agent.brief(),
-            Told::Refused { code, message, .. } => format!("refused ({code}): {message}"),
-            Told::Fenced { session_epoch } => format!("session {session_epoch} took over"),
-            Told::SignedOff => "signed off".to_owned(),
+            SessionEventView::Agent(agent) => agent.brief(),
+            SessionEventView::Refused { code, message, .. } => format!("rejected ({code}): {message}"),
+            SessionEventView::Fenced { session_epoch } => format!("session {session_epoch} took over"),
+            SessionEventView::SignedOff => "signed off".to_owned(),
         };
         format!(
             "{}  {}",
@@ -461,7 +467,7 @@ fn print(context: &Context, told: &Told) -> Result<(), Failure> {
 mod tests {
     use super::*;
 
-    fn chat(phase: api::ChatPhase) -> api::Chat {
+    fn chat_in_phase(phase: api::ChatPhase) -> api::Chat {
         api::Chat {
             chat_id: "c".to_owned(),
             phase: phase as i32,
@@ -469,59 +475,59 @@ mod tests {
         }
     }
 
-    fn desk(auto: bool) -> Desk {
-        Desk {
+    fn new_console(auto: bool) -> AgentConsole {
+        AgentConsole {
             auto,
             talk: Duration::from_secs(5),
-            ..Desk::default()
+            ..AgentConsole::default()
         }
     }
 
     #[test]
-    fn a_desk_takes_a_chat_through() {
-        let (mut desk, now) = (desk(true), Instant::now());
+    fn auto_mode_completes_a_chat() {
+        let (mut desk, now) = (new_console(true), Instant::now());
         let welcome = Event::Welcome(api::Welcome {
             epoch: 7,
             ..Default::default()
         });
         assert!(matches!(
-            desk.react(&welcome, now)[..],
+            desk.handle_event(&welcome, now)[..],
             [Action::SetPresence(_)]
         ));
         assert_eq!(desk.epoch, 7);
         let offer = api::Offer {
-            chat: Some(chat(api::ChatPhase::Offered)),
+            chat: Some(chat_in_phase(api::ChatPhase::Offered)),
             assignment: 3,
             ..Default::default()
         };
         assert_eq!(
-            desk.react(&Event::Offer(offer), now),
+            desk.handle_event(&Event::Offer(offer), now),
             [Action::AcceptOffer(api::AcceptOffer {
                 chat_id: "c".to_owned(),
                 assignment: 3
             })]
         );
         assert!(
-            desk.react(&Event::Chat(chat(api::ChatPhase::Active)), now)
+            desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
                 .is_empty()
         );
-        assert!(desk.end_talks(now).is_empty());
+        assert!(desk.end_due_chats(now).is_empty());
         let later = desk.next_end().unwrap();
         assert_eq!(later, now + Duration::from_secs(5));
-        assert!(matches!(desk.end_talks(later)[..], [Action::EndChat(_)]));
-        let actions = desk.react(&Event::Chat(chat(api::ChatPhase::WrapUp)), later);
+        assert!(matches!(desk.end_due_chats(later)[..], [Action::EndChat(_)]));
+        let actions = desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::WrapUp)), later);
         assert!(matches!(actions[..], [Action::FinishWrapUp(_)]));
     }
 
     #[test]
-    fn without_auto_it_only_looks() {
-        let (mut desk, now) = (desk(false), Instant::now());
+    fn manual_mode_sends_nothing() {
+        let (mut desk, now) = (new_console(false), Instant::now());
         assert!(
-            desk.react(&Event::Offer(api::Offer::default()), now)
+            desk.handle_event(&Event::Offer(api::Offer::default()), now)
                 .is_empty()
         );
         assert!(
-            desk.react(&Event::Chat(chat(api::ChatPhase::Active)), now)
+            desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
                 .is_empty()
         );
         assert_eq!(desk.next_end(), None);
@@ -529,16 +535,16 @@ mod tests {
 
     #[test]
     fn a_chat_that_comes_back_can_be_accepted() {
-        let mut desk = desk(false);
-        desk.note(&Event::Chat(chat(api::ChatPhase::Active)));
-        desk.note(&Event::Offer(api::Offer {
-            chat: Some(chat(api::ChatPhase::Offered)),
+        let mut desk = new_console(false);
+        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
+        desk.track_event(&Event::Offer(api::Offer {
+            chat: Some(chat_in_phase(api::ChatPhase::Offered)),
             assignment: 2,
             ..Default::default()
         }));
-        // The node also tells that the chat the agent had has changed.
-        desk.note(&Event::Chat(chat(api::ChatPhase::Offered)));
-        let Typed::Do(action) = desk::understand("accept", &desk.known()) else {
+        // The node also sends an update for the chat that the agent had.
+        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Offered)));
+        let ReplInput::Send(action) = desk::parse_line("accept", &desk.open_chats()) else {
             panic!("the offer is forgotten");
         };
         let (chat_id, assignment) = ("c".to_owned(), 2);
@@ -547,13 +553,13 @@ mod tests {
             assignment,
         };
         assert_eq!(*action, Action::AcceptOffer(accept));
-        desk.note(&Event::Chat(chat(api::ChatPhase::Active)));
-        assert!(desk.known().offered.is_empty());
+        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
+        assert!(desk.open_chats().offered.is_empty());
     }
 
     #[test]
-    fn a_resumed_session_keeps_presence_and_goes_on_with_its_chats() {
-        let (mut desk, now) = (desk(true), Instant::now());
+    fn resumed_session_keeps_presence_and_chats() {
+        let (mut desk, now) = (new_console(true), Instant::now());
         let presence = api::Presence::Available as i32;
         let welcome = Event::Welcome(api::Welcome {
             epoch: 7,
@@ -561,9 +567,9 @@ mod tests {
                 presence,
                 ..Default::default()
             }),
-            chats: vec![chat(api::ChatPhase::Active)],
+            chats: vec![chat_in_phase(api::ChatPhase::Active)],
         });
-        assert!(desk.react(&welcome, now).is_empty());
+        assert!(desk.handle_event(&welcome, now).is_empty());
         assert!(desk.next_end().is_some());
     }
 }

@@ -13,39 +13,40 @@ use crate::output::Tabular as _;
 use crate::view::{Agent, presence_word};
 
 const AFTER_HELP: &str = "\
-Agents are configuration: `meridian config show agent ID` prints one as `meridian apply` reads it, `meridian config delete
-agent ID` takes one out.";
+Agents are part of the configuration:
+  meridian config show agent ID      # print one, to edit for `meridian apply`
+  meridian config delete agent ID    # delete one";
 
-/// Agents and whether they can take chats.
+/// Arguments of `meridian agents`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = AFTER_HELP)]
 pub struct AgentsCommand {
     #[command(flatten)]
-    list: List,
+    list: ListAgentsArgs,
     #[command(subcommand)]
-    verb: Option<Verb>,
+    verb: Option<AgentsSubcommand>,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
-    /// List agents by id; the same as no word at all
-    List(List),
+enum AgentsSubcommand {
+    /// List agents (default)
+    List(ListAgentsArgs),
     /// Show one agent
-    Show(Show),
-    /// Tell what would happen if an agent signed on now
-    WhatIf(agent_asks::WhatIf),
-    /// Show how evenly chats were given out
-    Fairness(agent_asks::Fairness),
+    Show(ShowAgentArgs),
+    /// Show the chats an agent would be offered after signing on now
+    WhatIf(agent_asks::WhatIfArgs),
+    /// Show how evenly chats were distributed among agents
+    Fairness(agent_asks::FairnessArgs),
 }
 
 #[derive(Debug, Args)]
-struct List {
+struct ListAgentsArgs {
     /// Only agents of this region
     #[arg(long, value_name = "ID", add = names::regions())]
     region: Option<String>,
-    /// Only agents of this presence
+    /// Only agents with this presence
     #[arg(long, value_enum)]
-    presence: Option<Presence>,
+    presence: Option<PresenceArg>,
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
@@ -53,8 +54,8 @@ struct List {
 }
 
 #[derive(Debug, Args)]
-struct Show {
-    /// The agent
+struct ShowAgentArgs {
+    /// Agent id
     #[arg(add = names::agents())]
     agent_id: String,
     #[command(flatten)]
@@ -63,11 +64,11 @@ struct Show {
     read: Read,
 }
 
-/// What agents chose, or what became of their session.
+/// An agent's presence, as a command-line value.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 #[value(rename_all = "snake_case")]
-pub enum Presence {
-    /// No session
+pub enum PresenceArg {
+    /// Not signed on
     Offline,
     /// Takes chats while on shift
     Available,
@@ -77,43 +78,43 @@ pub enum Presence {
     Draining,
     /// Ignored several offers in a row
     NotResponding,
-    /// The session is lost and its grace runs
+    /// Disconnected, but still within the grace period
     Lost,
 }
 
-impl Presence {
-    /// As the API has it.
-    pub fn value(self) -> i32 {
+impl PresenceArg {
+    /// Returns the API's enum value.
+    pub fn to_proto(self) -> i32 {
         let presence = match self {
-            Presence::Offline => api::Presence::Offline,
-            Presence::Available => api::Presence::Available,
-            Presence::Break => api::Presence::Break,
-            Presence::Draining => api::Presence::Draining,
-            Presence::NotResponding => api::Presence::NotResponding,
-            Presence::Lost => api::Presence::Lost,
+            PresenceArg::Offline => api::Presence::Offline,
+            PresenceArg::Available => api::Presence::Available,
+            PresenceArg::Break => api::Presence::Break,
+            PresenceArg::Draining => api::Presence::Draining,
+            PresenceArg::NotResponding => api::Presence::NotResponding,
+            PresenceArg::Lost => api::Presence::Lost,
         };
         presence as i32
     }
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
+/// Fails if the cluster is unreachable or rejects the request.
 pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), Failure> {
     let list = match command.verb {
-        Some(Verb::List(list)) => list,
-        Some(Verb::Show(show)) => return one(context, show).await,
-        Some(Verb::WhatIf(ask)) => return agent_asks::what_if(context, ask).await,
-        Some(Verb::Fairness(ask)) => return agent_asks::fairness(context, ask).await,
+        Some(AgentsSubcommand::List(list)) => list,
+        Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
+        Some(AgentsSubcommand::WhatIf(args)) => return agent_asks::show_what_if(context, args).await,
+        Some(AgentsSubcommand::Fairness(args)) => return agent_asks::show_fairness(context, args).await,
         None => command.list,
     };
     let region_id = list.region.unwrap_or_default();
-    let presence = list.presence.map_or(0, Presence::value);
+    let presence = list.presence.map_or(0, PresenceArg::to_proto);
     if list.watch.watch {
-        let wanted = list.presence.map(|p| presence_word(p.value()));
+        let wanted = list.presence.map(|p| presence_word(p.to_proto()));
         let keep = |agent: &Agent| wanted.as_ref().is_none_or(|w| agent.presence() == w);
-        return live::follow(context, async || watch(context, &region_id).await, keep).await;
+        return live::follow(context, async || watch_agents(context, &region_id).await, keep).await;
     }
     let request = api::ListAgentsRequest {
         consistency: list.read.consistency(),
@@ -121,23 +122,23 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), Failur
         presence,
         ..Default::default()
     };
-    let rows = all(context, request).await?;
+    let rows = fetch_agents(context, request).await?;
     let rows: Vec<_> = rows.into_iter().map(Agent::from).collect();
     context.output.list(&rows)
 }
 
-async fn one(context: &Context, show: Show) -> Result<(), Failure> {
-    let agent = get(context, &show.agent_id, show.read).await?;
+async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), Failure> {
+    let agent = fetch_agent(context, &show.agent_id, show.read).await?;
     if show.watch.watch {
         let keep = |agent: &Agent| agent.id() == show.agent_id;
-        let open = async || watch(context, &agent.region_id).await;
+        let open = async || watch_agents(context, &agent.region_id).await;
         return live::follow(context, open, keep).await;
     }
     context.output.one(&Agent::from(agent))
 }
 
-/// One agent.
-pub(super) async fn get(
+/// Fetches one agent.
+pub(super) async fn fetch_agent(
     context: &Context,
     agent_id: &str,
     read: Read,
@@ -152,8 +153,8 @@ pub(super) async fn get(
     Ok(call.await?.value.agent.unwrap_or_default())
 }
 
-/// All agents that a request asks for, whatever its page.
-pub(super) async fn all(
+/// Fetches all pages of the agents that match `request`.
+pub(super) async fn fetch_agents(
     context: &Context,
     request: api::ListAgentsRequest,
 ) -> Result<Vec<api::AgentState>, Failure> {
@@ -172,8 +173,8 @@ pub(super) async fn all(
     agents.await
 }
 
-/// Agents of a region, or of all, as they are and as they change.
-pub(super) async fn watch(
+/// Streams the current agents, then their changes. An empty `region_id` selects all regions.
+pub(super) async fn watch_agents(
     context: &Context,
     region_id: &str,
 ) -> Result<Answer<Streaming<api::AgentState>>, Failure> {

@@ -1,4 +1,4 @@
-//! `meridian closures`: what is closed at once, whatever its hours say.
+//! `meridian closures`: emergency closes, which override opening hours.
 
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
@@ -13,67 +13,67 @@ use crate::names;
 use crate::output::{Clock, Field, Tabular};
 use crate::time::{parse_millis, rfc3339};
 
-/// The end of the year 9999 stands for "until it is opened again".
-const FOR_GOOD_MS: i64 = 253_402_300_799_999;
+/// The end of the year 9999, which means "until reopened".
+const INDEFINITE_MS: i64 = 253_402_300_799_999;
 
-/// Close a queue or a region at once, whatever its hours say, or open it again.
+/// Subcommands of `meridian closures`.
 #[derive(Debug, Subcommand)]
-pub enum ClosuresCommand {
-    /// List what is closed at once
-    List(List),
-    /// Close a queue or a region at once
-    Close(Close),
-    /// Open it again
-    Open(Open),
+pub enum EmergencyCloseCommand {
+    /// List active emergency closes
+    List(ListClosesArgs),
+    /// Close a queue or a region now, overriding its opening hours
+    Close(CloseArgs),
+    /// End the emergency close of a queue or a region
+    Open(ReopenArgs),
 }
 
-/// How to list.
+/// Arguments of `meridian closures list`.
 #[derive(Debug, Args)]
-pub struct List {
+pub struct ListClosesArgs {
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
     read: Read,
 }
 
-/// Closes at once.
+/// Arguments of `meridian closures close`.
 #[derive(Debug, Args)]
-pub struct Close {
+pub struct CloseArgs {
     #[command(flatten)]
-    what: Place,
-    /// For how long, such as 2h; until it is opened again where it is left out
+    what: CloseTargetArgs,
+    /// Duration, such as 2h; by default the close lasts until you reopen
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_millis)]
     lasts: Option<u64>,
-    /// Why, for people
+    /// Reason for closing
     #[arg(long, default_value = "")]
     why: String,
     #[command(flatten)]
     actor: Actor,
 }
 
-/// Opens again.
+/// Arguments of `meridian closures open`.
 #[derive(Debug, Args)]
-pub struct Open {
+pub struct ReopenArgs {
     #[command(flatten)]
-    what: Place,
+    what: CloseTargetArgs,
     #[command(flatten)]
     actor: Actor,
 }
 
-/// What is closed or opened.
+/// The queue or region to close or reopen.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub struct Place {
-    /// This queue
+pub struct CloseTargetArgs {
+    /// Queue id
     #[arg(long, value_name = "ID", add = names::queues())]
     queue: Option<String>,
-    /// This region
+    /// Region id
     #[arg(long, value_name = "ID", add = names::regions())]
     region: Option<String>,
 }
 
-impl Place {
-    fn message(self) -> What {
+impl CloseTargetArgs {
+    fn into_proto(self) -> What {
         match (self.queue, self.region) {
             (Some(queue), _) => What::QueueId(queue),
             (None, region) => What::RegionId(region.unwrap_or_default()),
@@ -81,9 +81,9 @@ impl Place {
     }
 }
 
-/// One thing that is closed.
+/// One emergency close in the output.
 #[derive(Debug, Serialize)]
-struct Closed {
+struct EmergencyCloseRow {
     kind: &'static str,
     id: String,
     until: Option<String>,
@@ -93,7 +93,7 @@ struct Closed {
     until_ms: i64,
 }
 
-impl From<api::Closed> for Closed {
+impl From<api::Closed> for EmergencyCloseRow {
     fn from(c: api::Closed) -> Self {
         use api::closed::What;
         let (kind, id) = match c.what {
@@ -101,7 +101,7 @@ impl From<api::Closed> for Closed {
             Some(What::RegionId(id)) => ("region", id),
             None => ("", String::new()),
         };
-        let until_ms = Some(c.until_ms).filter(|until| *until < FOR_GOOD_MS);
+        let until_ms = Some(c.until_ms).filter(|until| *until < INDEFINITE_MS);
         Self {
             kind,
             id,
@@ -113,11 +113,11 @@ impl From<api::Closed> for Closed {
     }
 }
 
-impl Tabular for Closed {
+impl Tabular for EmergencyCloseRow {
     const HEADER: &'static [&'static str] = &["kind", "id", "opens", "why", "by"];
 
     fn id(&self) -> String {
-        // A queue and a region may have the same.
+        // A queue and a region may have the same id.
         format!("{}/{}", self.kind, self.id)
     }
 
@@ -135,66 +135,66 @@ impl Tabular for Closed {
     }
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
-pub async fn run(context: &Context, command: ClosuresCommand) -> Result<(), Failure> {
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<(), Failure> {
     let closed = match command {
-        ClosuresCommand::List(List { watch, read }) => {
+        EmergencyCloseCommand::List(ListClosesArgs { watch, read }) => {
             if watch.watch {
-                return live::list(context, async || list(context, read).await).await;
+                return live::list(context, async || fetch_closes(context, read).await).await;
             }
-            return context.output.list(&list(context, read).await?);
+            return context.output.list(&fetch_closes(context, read).await?);
         }
-        ClosuresCommand::Close(close) => {
+        EmergencyCloseCommand::Close(close) => {
             let now = Clock::system().now_ms;
             let until = close.lasts.map(|ms| now.saturating_add_unsigned(ms));
             let request = api::CloseNowRequest {
                 request_id: request_id(),
                 actor: close.actor.name,
-                what: Some(close.what.message()),
+                what: Some(close.what.into_proto()),
                 until_ms: until.unwrap_or(0),
                 open: false,
                 why: close.why,
             };
-            change(context, request).await?
+            send_close_request(context, request).await?
         }
-        ClosuresCommand::Open(open) => {
+        EmergencyCloseCommand::Open(open) => {
             let request = api::CloseNowRequest {
                 request_id: request_id(),
                 actor: open.actor.name,
-                what: Some(open.what.message()),
+                what: Some(open.what.into_proto()),
                 open: true,
                 ..Default::default()
             };
-            change(context, request).await?
+            send_close_request(context, request).await?
         }
     };
     if closed.is_empty() {
-        context.output.note("nothing is closed at once now");
+        context.output.note("no emergency close is active");
     }
     context.output.list(&closed)
 }
 
-fn shown(closed: Vec<api::Closed>) -> Vec<Closed> {
-    closed.into_iter().map(Closed::from).collect()
+fn to_rows(closed: Vec<api::Closed>) -> Vec<EmergencyCloseRow> {
+    closed.into_iter().map(EmergencyCloseRow::from).collect()
 }
 
-async fn list(context: &Context, read: Read) -> Result<Vec<Closed>, Failure> {
+async fn fetch_closes(context: &Context, read: Read) -> Result<Vec<EmergencyCloseRow>, Failure> {
     let request = api::ListClosedRequest {
         consistency: read.consistency(),
     };
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).list_closed(request).await
     });
-    Ok(shown(call.await?.value.closed))
+    Ok(to_rows(call.await?.value.closed))
 }
 
-/// Closes or opens; everything that is closed then.
-async fn change(context: &Context, request: api::CloseNowRequest) -> Result<Vec<Closed>, Failure> {
+/// Closes or reopens, and returns the emergency closes that are then active.
+async fn send_close_request(context: &Context, request: api::CloseNowRequest) -> Result<Vec<EmergencyCloseRow>, Failure> {
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).close_now(request).await
     });
-    Ok(shown(call.await?.value.closed))
+    Ok(to_rows(call.await?.value.closed))
 }

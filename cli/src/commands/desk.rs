@@ -1,4 +1,4 @@
-//! What a person at `meridian agent work` types, a line each.
+//! Parses the interactive commands of `meridian agent work`.
 
 use std::time::Duration;
 
@@ -9,175 +9,175 @@ use meridian_proto::livechat::v1::agent_message::Action;
 use super::chat_acts::Destination;
 use crate::time::parse_duration;
 
-/// A line.
+/// One line of input.
 #[derive(Debug, Parser)]
 #[command(multicall = true, disable_version_flag = true)]
 #[command(
-    help_template = "{subcommands}\n\nA chat may be left out where there is only one to mean.\n"
+    help_template = "{subcommands}\n\nThe chat id is optional if only one chat applies.\n"
 )]
-struct Line {
+struct ReplLine {
     #[command(subcommand)]
-    word: Word,
+    word: ReplCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Word {
-    /// Take an offered chat
+enum ReplCommand {
+    /// Accept an offered chat
     Accept { chat: Option<String> },
     /// Decline an offered chat
     Decline {
         chat: Option<String>,
-        /// Why
+        /// Reason for declining
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// End a chat, or one's part in another's
+    /// End your chat, or leave one that you assist in
     End { chat: Option<String> },
     /// Finish the wrap-up of a chat
     Done { chat: Option<String> },
-    /// Hand a chat on
+    /// Transfer a chat
     Transfer {
         chat: Option<String>,
         #[command(flatten)]
         to: Destination,
-        /// For the next agent
+        /// Note for the next agent
         #[arg(long, default_value = "")]
         note: String,
-        /// Have it back, should nobody there take it
+        /// Take the chat back if no agent accepts it
         #[arg(long)]
         take_back: bool,
     },
-    /// Ask for a second agent
+    /// Request assistance from a second agent
     Ask {
-        /// To take the chat over, to advise, or to join
+        /// Role of the second agent: take over, advise or join
         #[arg(value_enum)]
-        purpose: Purpose,
+        purpose: PurposeArg,
         chat: Option<String>,
         #[command(flatten)]
         to: Destination,
-        /// For whoever comes
+        /// Note for the second agent
         #[arg(long, default_value = "")]
         note: String,
-        /// How long to wait for somebody
+        /// Maximum wait for a second agent
         #[arg(long, value_parser = parse_duration, default_value = "2m")]
         patience: Duration,
     },
-    /// Go on with the visitor by e-mail, phone or the like
+    /// Move a chat to another channel, such as e-mail or phone
     Escalate {
         chat: Option<String>,
-        /// By what
+        /// Channel to continue on
         #[arg(long, value_name = "CHANNEL")]
         by: String,
-        /// What it is known by there
+        /// External reference, such as a ticket number
         #[arg(long)]
         reference: String,
-        /// By when it must be closed
+        /// Time allowed for closing the chat
         #[arg(long, value_parser = parse_duration, default_value = "1d")]
         within: Duration,
-        /// For whoever looks at it next
+        /// Note for the follow-up
         #[arg(long, default_value = "")]
         note: String,
     },
-    /// Close what went on elsewhere
+    /// Close an escalated chat
     Close {
         chat: String,
-        /// What came of it
+        /// Outcome to record
         #[arg(long, default_value = "")]
         outcome: String,
     },
-    /// Take chats
+    /// Become available for chats
     Available {
-        /// Off shift too
+        /// Take chats off shift too
         #[arg(long)]
         overtime: bool,
     },
     /// Take a break
     Break,
-    /// Finish what there is and take nothing new
+    /// Finish open chats and take no new ones
     Drain,
     /// Sign off
     Off,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Purpose {
+enum PurposeArg {
     Handover,
     Consult,
     Join,
 }
 
-/// The chats that a line may mean.
+/// The chats that a command can refer to.
 #[derive(Debug, Default)]
-pub(super) struct Known {
-    /// On offer, with the assignment of each.
+pub(super) struct ReplChats {
+    /// Offered chats, with their assignment numbers.
     pub offered: Vec<(String, u64)>,
-    /// Talked in.
+    /// Active chats.
     pub active: Vec<String>,
-    /// In wrap-up.
+    /// Chats in wrap-up.
     pub wrap_up: Vec<String>,
 }
 
-/// What a line asks for.
+/// The result of parsing a line.
 #[derive(Debug, PartialEq)]
-pub(super) enum Typed {
+pub(super) enum ReplInput {
     Nothing,
-    Do(Box<Action>),
+    Send(Box<Action>),
     SignOff,
-    /// Something to read: a mistake, or what there is to type.
-    Say(String),
+    /// An error or help text to print.
+    Print(String),
 }
 
-/// Understands a line.
-pub(super) fn understand(line: &str, known: &Known) -> Typed {
+/// Parses one line of input.
+pub(super) fn parse_line(line: &str, chats: &ReplChats) -> ReplInput {
     let Some(words) = shlex::split(line) else {
-        return Typed::Say("a quote is not closed".to_owned());
+        return ReplInput::Print("a quote is not closed".to_owned());
     };
     if words.is_empty() {
-        return Typed::Nothing;
+        return ReplInput::Nothing;
     }
-    let word = match Line::try_parse_from(words) {
+    let word = match ReplLine::try_parse_from(words) {
         Ok(line) => line.word,
-        Err(problem) => return Typed::Say(problem.to_string().trim_end().to_owned()),
+        Err(problem) => return ReplInput::Print(problem.to_string().trim_end().to_owned()),
     };
-    match action(word, known) {
-        Ok(Some(action)) => Typed::Do(Box::new(action)),
-        Ok(None) => Typed::SignOff,
-        Err(problem) => Typed::Say(problem),
+    match build_action(word, chats) {
+        Ok(Some(action)) => ReplInput::Send(Box::new(action)),
+        Ok(None) => ReplInput::SignOff,
+        Err(problem) => ReplInput::Print(problem),
     }
 }
 
-fn action(word: Word, known: &Known) -> Result<Option<Action>, String> {
+fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action>, String> {
     let ms = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
     let presence = |presence: api::Presence, overtime| {
         let presence = presence.into();
         Action::SetPresence(api::SetPresence { presence, overtime })
     };
-    let active = |chat| one(chat, &known.active, "talked in");
-    Ok(Some(match word {
-        Word::Accept { chat } => {
-            let (chat_id, assignment) = offered(chat, known)?;
+    let active = |chat| resolve_chat(chat, &chats.active, "active");
+    Ok(Some(match command {
+        ReplCommand::Accept { chat } => {
+            let (chat_id, assignment) = resolve_offer(chat, chats)?;
             Action::AcceptOffer(api::AcceptOffer {
                 chat_id,
                 assignment,
             })
         }
-        Word::Decline { chat, reason } => {
-            let (chat_id, assignment) = offered(chat, known)?;
+        ReplCommand::Decline { chat, reason } => {
+            let (chat_id, assignment) = resolve_offer(chat, chats)?;
             Action::DeclineOffer(api::DeclineOffer {
                 chat_id,
                 assignment,
                 reason,
             })
         }
-        Word::End { chat } => {
+        ReplCommand::End { chat } => {
             let chat_id = active(chat)?;
             Action::EndChat(api::EndChat { chat_id })
         }
-        Word::Done { chat } => {
-            let chat_id = one(chat, &known.wrap_up, "in wrap-up")?;
+        ReplCommand::Done { chat } => {
+            let chat_id = resolve_chat(chat, &chats.wrap_up, "in wrap-up")?;
             Action::FinishWrapUp(api::FinishWrapUp { chat_id })
         }
-        Word::Transfer {
+        ReplCommand::Transfer {
             chat,
             to,
             note,
@@ -197,7 +197,7 @@ fn action(word: Word, known: &Known) -> Result<Option<Action>, String> {
                 take_back,
             })
         }
-        Word::Ask {
+        ReplCommand::Ask {
             purpose,
             chat,
             to,
@@ -205,9 +205,9 @@ fn action(word: Word, known: &Known) -> Result<Option<Action>, String> {
             patience,
         } => {
             let purpose = match purpose {
-                Purpose::Handover => api::Purpose::Handover,
-                Purpose::Consult => api::Purpose::Consult,
-                Purpose::Join => api::Purpose::Join,
+                PurposeArg::Handover => api::Purpose::Handover,
+                PurposeArg::Consult => api::Purpose::Consult,
+                PurposeArg::Join => api::Purpose::Join,
             };
             Action::AskFor(api::AskFor {
                 chat_id: active(chat)?,
@@ -217,7 +217,7 @@ fn action(word: Word, known: &Known) -> Result<Option<Action>, String> {
                 note,
             })
         }
-        Word::Escalate {
+        ReplCommand::Escalate {
             chat,
             by,
             reference,
@@ -230,32 +230,32 @@ fn action(word: Word, known: &Known) -> Result<Option<Action>, String> {
             due_in_ms: ms(within),
             note,
         }),
-        Word::Close { chat, outcome } => Action::CloseTracked(api::CloseTracked {
+        ReplCommand::Close { chat, outcome } => Action::CloseTracked(api::CloseTracked {
             chat_id: chat,
             outcome,
         }),
-        Word::Available { overtime } => presence(api::Presence::Available, overtime),
-        Word::Break => presence(api::Presence::Break, false),
-        Word::Drain => presence(api::Presence::Draining, false),
-        Word::Off => return Ok(None),
+        ReplCommand::Available { overtime } => presence(api::Presence::Available, overtime),
+        ReplCommand::Break => presence(api::Presence::Break, false),
+        ReplCommand::Drain => presence(api::Presence::Draining, false),
+        ReplCommand::Off => return Ok(None),
     }))
 }
 
-fn offered(chat: Option<String>, known: &Known) -> Result<(String, u64), String> {
-    let ids: Vec<String> = known.offered.iter().map(|(id, _)| id.clone()).collect();
-    let id = one(chat, &ids, "on offer")?;
-    let mut offers = known.offered.iter();
+fn resolve_offer(chat: Option<String>, chats: &ReplChats) -> Result<(String, u64), String> {
+    let ids: Vec<String> = chats.offered.iter().map(|(id, _)| id.clone()).collect();
+    let id = resolve_chat(chat, &ids, "on offer")?;
+    let mut offers = chats.offered.iter();
     let offer = offers.find(|(offered, _)| *offered == id);
     offer.cloned().ok_or(format!("chat {id} is not on offer"))
 }
 
-/// The chat named, or the only one there is.
-fn one(chat: Option<String>, known: &[String], how: &str) -> Result<String, String> {
-    match (chat, known) {
+/// Returns the given chat id, or the only candidate if none is given.
+fn resolve_chat(chat: Option<String>, candidates: &[String], how: &str) -> Result<String, String> {
+    match (chat, candidates) {
         (Some(chat), _) => Ok(chat),
         (None, [only]) => Ok(only.clone()),
         (None, []) => Err(format!("no chat is {how}")),
-        (None, several) => Err(format!("name one of those {how}: {}", several.join(", "))),
+        (None, several) => Err(format!("several chats are {how}; name one: {}", several.join(", "))),
     }
 }
 
@@ -263,45 +263,45 @@ fn one(chat: Option<String>, known: &[String], how: &str) -> Result<String, Stri
 mod tests {
     use super::*;
 
-    fn known() -> Known {
-        Known {
+    fn sample_chats() -> ReplChats {
+        ReplChats {
             offered: vec![("o1".to_owned(), 4)],
             active: vec!["a1".to_owned(), "a2".to_owned()],
             wrap_up: vec![],
         }
     }
 
-    fn done(line: &str) -> Action {
-        match understand(line, &known()) {
-            Typed::Do(action) => *action,
+    fn action_for(line: &str) -> Action {
+        match parse_line(line, &sample_chats()) {
+            ReplInput::Send(action) => *action,
             other => panic!("{line}: {other:?}"),
         }
     }
 
-    fn said(line: &str) -> String {
-        match understand(line, &known()) {
-            Typed::Say(text) => text,
+    fn output_for(line: &str) -> String {
+        match parse_line(line, &sample_chats()) {
+            ReplInput::Print(text) => text,
             other => panic!("{line}: {other:?}"),
         }
     }
 
     #[test]
-    fn a_chat_may_be_left_out_where_there_is_only_one() {
-        let Action::AcceptOffer(accept) = done("accept") else {
+    fn chat_id_is_optional_if_unambiguous() {
+        let Action::AcceptOffer(accept) = action_for("accept") else {
             panic!("an accept");
         };
         assert_eq!((accept.chat_id.as_str(), accept.assignment), ("o1", 4));
-        assert_eq!(said("end"), "name one of those talked in: a1, a2");
-        assert_eq!(said("done"), "no chat is in wrap-up");
-        assert_eq!(said("decline o2"), "chat o2 is not on offer");
-        assert!(matches!(done("end a2"), Action::EndChat(e) if e.chat_id == "a2"));
-        assert_eq!(understand("  ", &known()), Typed::Nothing);
-        assert_eq!(understand("off", &known()), Typed::SignOff);
+        assert_eq!(output_for("end"), "several chats are active; name one: a1, a2");
+        assert_eq!(output_for("done"), "no chat is in wrap-up");
+        assert_eq!(output_for("decline o2"), "chat o2 is not on offer");
+        assert!(matches!(action_for("end a2"), Action::EndChat(e) if e.chat_id == "a2"));
+        assert_eq!(parse_line("  ", &sample_chats()), ReplInput::Nothing);
+        assert_eq!(parse_line("off", &sample_chats()), ReplInput::SignOff);
     }
 
     #[test]
-    fn asking_escalating_and_handing_on_say_where_and_why() {
-        let Action::AskFor(ask) = done("ask join a1 --skill law:7 --note 'a \"hard\" case'") else {
+    fn parses_assist_escalate_and_transfer() {
+        let Action::AskFor(ask) = action_for("ask join a1 --skill law:7 --note 'a \"hard\" case'") else {
             panic!("an ask");
         };
         assert_eq!(ask.purpose(), api::Purpose::Join);
@@ -310,7 +310,7 @@ mod tests {
             (120_000, "a \"hard\" case")
         );
         let Action::Escalate(escalate) =
-            done("escalate a1 --by e-mail --reference T-7 --within 2h")
+            action_for("escalate a1 --by e-mail --reference T-7 --within 2h")
         else {
             panic!("an escalation");
         };
@@ -318,19 +318,19 @@ mod tests {
             (escalate.channel.as_str(), escalate.due_in_ms),
             ("e-mail", 7_200_000)
         );
-        let Action::TransferChat(transfer) = done("transfer a2 --region ap --take-back") else {
+        let Action::TransferChat(transfer) = action_for("transfer a2 --region ap --take-back") else {
             panic!("a transfer");
         };
         assert!(transfer.take_back);
         let to = transfer.to;
         assert!(matches!(to, Some(api::transfer_chat::To::Region(r)) if r.region_id == "ap"));
         assert!(
-            said("transfer a2").contains("--queue"),
+            output_for("transfer a2").contains("--queue"),
             "{}",
-            said("transfer a2")
+            output_for("transfer a2")
         );
-        assert_eq!(said("ask 'join"), "a quote is not closed");
-        assert!(said("dance").contains("dance"));
-        assert!(said("help").contains("escalate"));
+        assert_eq!(output_for("ask 'join"), "a quote is not closed");
+        assert!(output_for("dance").contains("dance"));
+        assert!(output_for("help").contains("escalate"));
     }
 }

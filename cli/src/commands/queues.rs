@@ -13,29 +13,30 @@ use crate::output::Tabular as _;
 use crate::view::Queue;
 
 const AFTER_HELP: &str = "\
-Queues are configuration: `meridian config show queue ID` prints one as `meridian apply` reads it, `meridian config delete
-queue ID` takes one out.";
+Queues are part of the configuration:
+  meridian config show queue ID      # print one, to edit for `meridian apply`
+  meridian config delete queue ID    # delete one";
 
-/// Queues and what waits in them.
+/// Arguments of `meridian queues`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = AFTER_HELP)]
 pub struct QueuesCommand {
     #[command(flatten)]
-    list: List,
+    list: ListQueuesArgs,
     #[command(subcommand)]
-    verb: Option<Verb>,
+    verb: Option<QueuesSubcommand>,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
-    /// List queues by id; the same as no word at all
-    List(List),
+enum QueuesSubcommand {
+    /// List queues (default)
+    List(ListQueuesArgs),
     /// Show one queue
-    Show(Show),
+    Show(ShowQueueArgs),
 }
 
 #[derive(Debug, Args)]
-struct List {
+struct ListQueuesArgs {
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
@@ -43,8 +44,8 @@ struct List {
 }
 
 #[derive(Debug, Args)]
-struct Show {
-    /// The queue
+struct ShowQueueArgs {
+    /// Queue id
     #[arg(add = names::queues())]
     queue_id: String,
     #[command(flatten)]
@@ -53,52 +54,52 @@ struct Show {
     read: Read,
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
+/// Fails if the cluster is unreachable or rejects the request.
 pub async fn run(context: &Context, command: QueuesCommand) -> Result<(), Failure> {
     let list = match command.verb {
-        Some(Verb::List(list)) => list,
-        Some(Verb::Show(show)) => return one(context, show).await,
+        Some(QueuesSubcommand::List(list)) => list,
+        Some(QueuesSubcommand::Show(show)) => return show_queue(context, show).await,
         None => command.list,
     };
     if list.watch.watch {
-        let open = async || watch(context).await;
+        let open = async || watch_queues(context).await;
         return live::follow(context, open, |_: &Queue| true).await;
     }
-    let rows = all(context, list.read).await?;
+    let rows = fetch_queues(context, list.read).await?;
     let rows: Vec<_> = rows.into_iter().map(Queue::from).collect();
     context.output.list(&rows)
 }
 
-async fn one(context: &Context, show: Show) -> Result<(), Failure> {
-    let queue = get(context, &show.queue_id, show.read).await?;
+async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), Failure> {
+    let queue = fetch_queue(context, &show.queue_id, show.read).await?;
     if show.watch.watch {
         let keep = |queue: &Queue| queue.id() == show.queue_id;
-        return live::follow(context, async || watch(context).await, keep).await;
+        return live::follow(context, async || watch_queues(context).await, keep).await;
     }
     context.output.one(&Queue::from(queue))
 }
 
-/// One queue.
-pub(super) async fn get(
+/// Fetches one queue.
+pub(super) async fn fetch_queue(
     context: &Context,
     queue_id: &str,
     read: Read,
 ) -> Result<api::QueueState, Failure> {
-    let mut queues = all(context, read).await?.into_iter();
+    let mut queues = fetch_queues(context, read).await?.into_iter();
     queues
         .find(|queue| queue.queue_id == queue_id)
         .ok_or_else(|| {
             Failure::NotFound(format!(
-                "there is no queue '{queue_id}'; `meridian queues` lists those there are"
+                "there is no queue '{queue_id}'; list queues with `meridian queues`"
             ))
         })
 }
 
-/// All queues.
-pub(super) async fn all(context: &Context, read: Read) -> Result<Vec<api::QueueState>, Failure> {
+/// Fetches all queues.
+pub(super) async fn fetch_queues(context: &Context, read: Read) -> Result<Vec<api::QueueState>, Failure> {
     let queues = pages::all(async |page_token| {
         let request = api::ListQueuesRequest {
             consistency: read.consistency(),
@@ -114,8 +115,8 @@ pub(super) async fn all(context: &Context, read: Read) -> Result<Vec<api::QueueS
     queues.await
 }
 
-/// Queues as they are and as they change.
-pub(super) async fn watch(
+/// Streams the current queues, then their changes.
+pub(super) async fn watch_queues(
     context: &Context,
 ) -> Result<Answer<Streaming<api::QueueState>>, Failure> {
     let request = api::WatchQueuesRequest::default();

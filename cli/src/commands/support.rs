@@ -186,12 +186,12 @@ async fn gather(context: &Context, global: &Global, command: &SupportCommand, pa
     let history = config::history(context, LATEST, read);
     parts.add("configuration-history.json", history).await;
     let queues = async {
-        let queues = queues::all(context, read).await?.into_iter();
+        let queues = queues::fetch_queues(context, read).await?.into_iter();
         Ok(queues.map(Queue::from).collect::<Vec<_>>())
     };
     parts.add("queues.json", queues).await;
     let agents = async {
-        let agents = agents::all(context, Default::default()).await?.into_iter();
+        let agents = agents::fetch_agents(context, Default::default()).await?.into_iter();
         Ok(agents.map(Agent::from).collect::<Vec<_>>())
     };
     parts.add("agents.json", agents).await;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 
-use super::agents::{self, Presence};
+use super::agents::{self, PresenceArg};
 use super::{Context, chats, cluster, live, queues};
 use crate::args::Read;
 use crate::failure::Failure;
@@ -51,7 +51,7 @@ pub enum WaitCommand {
         agent_id: String,
         /// The presence that is to come
         #[arg(long = "for", value_name = "STATE", value_enum)]
-        state: Presence,
+        state: PresenceArg,
     },
     /// Wait for a queue
     Queue {
@@ -192,7 +192,7 @@ async fn look(
         }
         WaitCommand::Agent { agent_id, state } => {
             // Who does not exist is told, and the others of the world are not listened to.
-            let region = agents::get(context, agent_id, Read::default()).await?;
+            let region = agents::fetch_agent(context, agent_id, Read::default()).await?;
             let region = region.region_id;
             let take = |agent: api::AgentState| {
                 if agent.agent_id != *agent_id {
@@ -207,17 +207,17 @@ async fn look(
                     "agent {agent_id} is {}",
                     presence_word(agent.presence)
                 ));
-                Ok(agent.presence == state.value())
+                Ok(agent.presence == state.to_proto())
             };
             live::each(
                 context,
-                async || agents::watch(context, &region).await,
+                async || agents::watch_agents(context, &region).await,
                 take,
             )
             .await?;
         }
         WaitCommand::Queue { queue_id, state } => {
-            queues::get(context, queue_id, Read::default()).await?;
+            queues::fetch_queue(context, queue_id, Read::default()).await?;
             let take = |queue: api::QueueState| {
                 if queue.queue_id != *queue_id {
                     return Ok(false);
@@ -236,7 +236,7 @@ async fn look(
                     QueueState::Open => open,
                 })
             };
-            live::each(context, async || queues::watch(context).await, take).await?;
+            live::each(context, async || queues::watch_queues(context).await, take).await?;
         }
     }
     Ok(true)

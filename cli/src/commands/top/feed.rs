@@ -38,7 +38,7 @@ pub async fn once(context: &Context) -> Result<Vec<Heard>, Failure> {
     let version = Cell::new(None);
     let (agents, queues, waiting, plan, nodes) = tokio::try_join!(
         all_agents(context),
-        queues::all(context, Read::default()),
+        queues::fetch_queues(context, Read::default()),
         waiting(context),
         plan(context, &version),
         async { Ok(nodes(context).await) },
@@ -72,14 +72,14 @@ pub async fn forever(context: &Context, tell: &Sender<Heard>) {
         follow(
             (context, &fit),
             (tell, Part::Agents, Heard::Agents),
-            async |context: &Context| agents::watch(context, "").await,
+            async |context: &Context| agents::watch_agents(context, "").await,
             async |context: &Context| all_agents(context).await,
         ),
         follow(
             (context, &fit),
             (tell, Part::Queues, Heard::Queues),
-            async |context: &Context| queues::watch(context).await,
-            async |context: &Context| queues::all(context, Read::default()).await,
+            async |context: &Context| queues::watch_queues(context).await,
+            async |context: &Context| queues::fetch_queues(context, Read::default()).await,
         ),
         again(tell, (Part::Waiting, WAITING_EVERY), ask_waiting),
         again(tell, (Part::Plan, PLAN_EVERY), ask_plan),
@@ -166,7 +166,7 @@ async fn follow<T>(
 }
 
 async fn all_agents(context: &Context) -> Result<Vec<api::AgentState>, Failure> {
-    agents::all(context, api::ListAgentsRequest::default()).await
+    agents::fetch_agents(context, api::ListAgentsRequest::default()).await
 }
 
 /// Chats that wait, and those that are on offer.
