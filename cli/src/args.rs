@@ -1,4 +1,4 @@
-//! The command line's grammar: what holds for every command, and the commands.
+//! Global options and top-level commands.
 
 use std::time::Duration;
 
@@ -6,47 +6,49 @@ use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, V
 
 use crate::client::Cluster;
 use crate::commands::{
-    agent_work, agents, apply, audit, backup, certs, chats, closures, cluster, completion, config,
+    agent_work, agents, apply, audit, backup, certs, chats, emergency_close, cluster, completion, config,
     context, doctor, drill, hours, keys, load, man, queues, sun, support, top, wait,
 };
-use crate::failure::{Failure, exit};
-use crate::names;
+use crate::error::{Failure, exit};
+use crate::completers;
 use crate::output::{Shape, When};
 use crate::settings::Origins;
 use crate::suggest::suggest;
 use crate::time::parse_timeout;
-use crate::trust::Trust;
+use crate::credentials::Trust;
 
 const AFTER_HELP: &str = "\
-Where settings come from, the first that says anything: option, environment variable, context, default. `meridian context
-show` tells what holds, and why.
-  MERIDIAN_ENDPOINTS  endpoints, comma separated
-  MERIDIAN_CA, MERIDIAN_CERT, MERIDIAN_KEY, MERIDIAN_SERVER_NAME, MERIDIAN_TOKEN, MERIDIAN_TOKEN_FILE, MERIDIAN_CONTEXT,
-  MERIDIAN_OUTPUT     the options of that name
-  MERIDIAN_CONFIG     the file of contexts; without it ~/.config/meridian/config.toml
-  NO_COLOR            no colours unless --color says otherwise";
+Settings are resolved in this order: option, environment variable, context, default.
+`meridian context show` prints each effective setting and its source.
 
-/// Looks after a Meridian cluster: chats, agents, queues, configuration and members.
+Environment:
+  MERIDIAN_ENDPOINTS  comma-separated endpoints
+  MERIDIAN_CONFIG     contexts file (default: ~/.config/meridian/config.toml)
+  NO_COLOR            disables colours, unless --color overrides it
+  MERIDIAN_CA, MERIDIAN_CERT, MERIDIAN_KEY, MERIDIAN_SERVER_NAME, MERIDIAN_TOKEN,
+  MERIDIAN_TOKEN_FILE, MERIDIAN_CONTEXT and MERIDIAN_OUTPUT set the option of that name.";
+
+/// Manage a Meridian cluster: chats, agents, queues, configuration and members.
 #[derive(Debug, Parser)]
 #[command(name = "meridian", version, after_help = format!("{AFTER_HELP}\n\n{}", exit::HELP))]
 #[command(propagate_version = false, arg_required_else_help = true)]
 pub struct Cli {
-    /// What holds for every command.
+    /// Options accepted by every command.
     #[command(flatten)]
-    pub global: Global,
-    /// What to do.
+    pub global: GlobalArgs,
+    /// The command to run.
     #[command(subcommand)]
-    pub command: Command,
+    pub command: CliCommand,
 }
 
-/// What holds for every command.
+/// Options accepted by every command.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
-pub struct Global {
-    /// Context to take settings from in place of the one in use; an empty name is none
-    #[arg(long, value_name = "NAME", env = "MERIDIAN_CONTEXT", global = true, add = names::contexts())]
+pub struct GlobalArgs {
+    /// Context to use instead of the current one; an empty name selects no context
+    #[arg(long, value_name = "NAME", env = "MERIDIAN_CONTEXT", global = true, add = completers::context_names())]
     pub context: Option<String>,
-    /// Nodes to ask, as https://HOST:PORT, or http:// without TLS; the next is tried when one cannot answer
+    /// Nodes to try in order, as https://HOST:PORT (http:// without TLS)
     #[arg(
         long = "endpoint",
         value_name = "URL",
@@ -55,18 +57,18 @@ pub struct Global {
     )]
     #[arg(value_delimiter = ',', default_value = "127.0.0.1:7001")]
     pub endpoints: Vec<String>,
-    /// Certificates.
+    /// TLS and authentication options.
     #[command(flatten)]
     pub trust: Trust,
-    /// Longest time for one question, over all endpoints; 1ms to 1h
+    /// Timeout for one request, including retries on all endpoints; 1ms to 1h
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_timeout)]
     #[arg(global = true)]
     pub timeout: Duration,
-    /// How results are written
+    /// Output format
     #[arg(short, long, value_enum, default_value = "table", global = true)]
     #[arg(env = "MERIDIAN_OUTPUT", value_name = "FORMAT")]
     pub output: Shape,
-    /// Whether to colour
+    /// Coloured output
     #[arg(
         long,
         value_enum,
@@ -75,40 +77,40 @@ pub struct Global {
         global = true
     )]
     pub color: When,
-    /// Only ids, and no notes
+    /// Print only ids, and no notes
     #[arg(short, long, global = true)]
     pub quiet: bool,
-    /// Tell which endpoints are tried
+    /// Report each endpoint that fails before trying the next
     #[arg(short, long, global = true, conflicts_with = "quiet")]
     pub verbose: bool,
-    /// Where these come from.
+    /// The source of each setting.
     #[arg(skip)]
     pub origins: Origins,
 }
 
-impl Global {
-    /// The cluster they lead to.
+impl GlobalArgs {
+    /// Builds a client for the configured endpoints.
     ///
     /// # Errors
-    /// [`Failure::Usage`] for an endpoint or a certificate that cannot be used.
-    pub fn cluster(&self) -> Result<Cluster, Failure> {
+    /// Returns [`CliError::Usage`] if an endpoint or a certificate is invalid.
+    pub fn build_client(&self) -> Result<Cluster, Failure> {
         Cluster::new(&self.endpoints, &self.trust, self.timeout, self.verbose)
     }
 }
 
 impl Cli {
-    /// Reads the command line; what is wrong with it is told, and ends the program.
-    pub fn read() -> Self {
-        let matches = program().try_get_matches();
-        let matches = matches.unwrap_or_else(|wrong| suggest(wrong, &Self::command()).exit());
-        let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|wrong| wrong.exit());
+    /// Parses the process arguments. Prints the error and exits if they are invalid.
+    pub fn parse_or_exit() -> Self {
+        let matches = build_command().try_get_matches();
+        let matches = matches.unwrap_or_else(|error| suggest(error, &Self::command()).exit());
+        let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         cli.global.origins = Origins::new(&matches);
         cli
     }
 }
 
-/// The grammar, with the options of every command explained only in `meridian --help`.
-fn program() -> clap::Command {
+/// Builds the clap command, with global options listed only in `meridian --help`.
+fn build_command() -> clap::Command {
     let program = Cli::command();
     let global = program.get_arguments().filter(|arg| arg.is_global_set());
     let hidden: Vec<_> = global.map(|arg| arg.clone().hide(true)).collect();
@@ -116,7 +118,7 @@ fn program() -> clap::Command {
 }
 
 fn hide_global(command: clap::Command, hidden: &[clap::Arg]) -> clap::Command {
-    let note = "Options of every command: meridian --help";
+    let note = "Global options: meridian --help";
     let note = match command.get_after_help() {
         Some(help) => format!("{help}\n\n{note}"),
         None => note.to_owned(),
@@ -125,24 +127,24 @@ fn hide_global(command: clap::Command, hidden: &[clap::Arg]) -> clap::Command {
     command.mut_subcommands(|command| hide_global(command, hidden))
 }
 
-/// What somebody may do.
+/// An access role for a certificate or an API key.
 #[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum Role {
-    /// Start chats for visitors, and follow them
+pub enum RoleArg {
+    /// Start and watch chats for visitors
     Visitor,
     /// Answer chats
     Agent,
-    /// Read what is configured and done
+    /// Read configuration, state and the audit log
     Auditor,
-    /// Look after agents and queues
+    /// Manage agents and queues
     Supervisor,
-    /// Everything
+    /// Full access
     Operator,
 }
 
-impl Role {
-    /// As certificates and keys name it.
-    pub fn word(self) -> &'static str {
+impl RoleArg {
+    /// Returns the role name used in certificates and API keys.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Visitor => "visitor",
             Self::Agent => "agent",
@@ -153,10 +155,10 @@ impl Role {
     }
 }
 
-/// Who asks.
+/// The `--actor` option.
 #[derive(Clone, Debug, Args)]
-pub struct Actor {
-    /// Who asks, for the audit; whoever the nodes know by a certificate or token goes by that name
+pub struct ActorArgs {
+    /// Name for the audit log; ignored with a certificate or token
     #[arg(
         id = "actor",
         long,
@@ -168,16 +170,16 @@ pub struct Actor {
     pub name: String,
 }
 
-/// How fresh an answer must be.
+/// The read consistency option.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub struct Read {
-    /// At least as new as every write answered before; without it the node asked answers as it stands
+pub struct ConsistencyArgs {
+    /// Linearizable read. Without it the node answers from local state, which may be stale
     #[arg(long)]
     pub fresh: bool,
 }
 
-impl Read {
-    /// As the API says it.
+impl ConsistencyArgs {
+    /// Returns the API's `Consistency` value.
     pub fn consistency(self) -> i32 {
         use meridian_proto::livechat::v1::Consistency;
         if self.fresh {
@@ -188,93 +190,99 @@ impl Read {
     }
 }
 
-/// Whether to go on showing.
+/// The `--watch` option.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub struct Watch {
-    /// Keep showing changes until Ctrl-C
+pub struct WatchArgs {
+    /// Print changes until Ctrl-C
     #[arg(long)]
     pub watch: bool,
 }
 
-/// What to do.
+/// The top-level commands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
-    /// Watch the whole cluster on one screen: regions, queues, waits, agents and nodes
+pub enum CliCommand {
+    /// Show a live dashboard of regions, queues, chats, agents and nodes
+    ///
+    /// Needs a terminal of at least 80x24. During an outage it shows the last known data with its
+    /// age, and keeps retrying. Press ? for help.
     Top(top::TopCommand),
-    /// The cluster: its health, members, leader and snapshots
+    /// Check cluster health and manage members, leadership and recovery
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Backups of the cluster while it runs
+    /// Create and list backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
-    /// Look the cluster over: what is wrong, what it would not survive, and the cure
+    /// Check the cluster for problems and risks, and suggest fixes
+    ///
+    /// Pass every node with --endpoint. Exits with 1 if there is a warning or a critical finding.
     Doctor(doctor::DoctorCommand),
-    /// Wait until the cluster, a chat, an agent or a queue is as you say
+    /// Wait until the cluster, a chat, an agent or a queue reaches a state
     #[command(subcommand)]
     Wait(wait::WaitCommand),
-    /// Gather what helps others to help into one file, without personal data
+    /// Collect diagnostics into one archive, without personal data
     SupportBundle(support::SupportCommand),
-    /// Practise a failover on the live cluster: measures what users feel, and undoes itself
+    /// Run a failover drill on the live cluster, measure its impact, and undo it
     #[command(subcommand)]
     Drill(drill::DrillCommand),
-    /// Agents and whether they can take chats
+    /// List and inspect agents
     Agents(agents::AgentsCommand),
-    /// Be one agent, to try things by hand
+    /// Act as an agent, for manual testing
     #[command(subcommand)]
     Agent(agent_work::AgentCommand),
-    /// Queues and what waits in them
+    /// List and inspect queues
     Queues(queues::QueuesCommand),
-    /// Close a queue or a region at once, whatever its hours say, or open it again
+    /// Close a queue or a region in an emergency, or reopen it
     #[command(subcommand)]
-    Closures(closures::EmergencyCloseCommand),
-    /// Chats: find, explain, watch, and try them by hand
+    Closures(emergency_close::EmergencyCloseCommand),
+    /// List, explain, watch and start chats
     #[command(subcommand)]
     Chats(chats::ChatsCommand),
-    /// Change the configuration to what a file says
+    /// Apply a configuration file
     Apply(apply::ApplyCommand),
-    /// The configuration, in force and in former versions
+    /// Show the configuration and its history, or delete objects
     #[command(subcommand)]
     Config(config::ConfigCommand),
-    /// Working hours: check, preview and import them, without a cluster
+    /// Check, preview and import working hours (offline)
     #[command(subcommand)]
     Hours(hours::HoursCommand),
-    /// Follow the sun: who covers which language when, and where nobody does
+    /// Show follow-the-sun language coverage and find gaps
     #[command(subcommand)]
     Sun(sun::SunCommand),
-    /// Certificates for nodes and clients, by an authority of your own
+    /// Create a private CA and issue node and client certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
-    /// Keys by which programs call, such as the server of a website
+    /// Manage API keys
     #[command(subcommand)]
     Keys(keys::KeysCommand),
-    /// What operators and supervisors did, and whether anybody changed what is told of it
+    /// List and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditCommand),
-    /// Play a day of chats round the world on a cluster on this machine, and lose a region
+    /// Simulate a day of chats and a region outage on a local cluster
     Demo(crate::demo::DemoCommand),
-    /// Play simulated regional traffic on a cluster for tests, and tell what people felt
+    /// Run a load test against a test cluster and report latencies
     Load(load::LoadCommand),
-    /// Clusters you work with: where each is, and as whom you ask
+    /// Manage contexts: saved endpoints and credentials
     #[command(subcommand)]
     Context(context::ContextCommand),
-    /// Print what makes a shell complete commands, options and names that are there now
+    /// Print a shell completion script
     Completion(completion::CompletionCommand),
-    /// Write manual pages, one a command
+    /// Generate manual pages
     Man(man::ManCommand),
 }
 
-impl Command {
-    /// Whether it plays so many people that one thread is too few.
-    pub fn is_crowded(&self) -> bool {
+impl CliCommand {
+    /// True if the command needs a multi-threaded runtime.
+    pub fn needs_multiple_threads(&self) -> bool {
         matches!(self, Self::Load(_))
     }
 
-    /// Whether it asks no cluster, and must work whatever the contexts say.
+    /// True if the command uses no configured cluster. It must work even with an invalid contexts
+    /// file.
     pub fn is_local(&self) -> bool {
         match self {
             Self::Completion(_) | Self::Man(_) | Self::Context(_) => true,
             Self::Demo(_) | Self::Hours(_) | Self::Certs(_) => true,
-            // A plan in a file needs none either.
+            // With `--file`, the configuration does not come from a cluster.
             Self::Sun(command) => command.file().is_some(),
             _ => false,
         }
@@ -286,19 +294,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_grammar_is_sound() {
+    fn clap_definition_is_valid() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn the_commands_of_the_runbooks_can_be_typed() {
+    fn runbook_commands_parse() {
         let pages = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/runbooks");
         let mut typed = 0;
         for page in std::fs::read_dir(pages).unwrap() {
             let path = page.unwrap().path();
             let text = std::fs::read_to_string(&path).unwrap();
             for line in text.lines().filter(|line| line.starts_with("meridian ")) {
-                // The shell's own words end a command.
+                // A shell operator ends the command.
                 let words = shlex::split(line).unwrap().into_iter();
                 let words =
                     words.take_while(|word| !["||", "&&", "|", "&"].contains(&word.as_str()));
@@ -312,14 +320,14 @@ mod tests {
     }
 
     #[test]
-    fn options_of_every_command_are_taken_but_explained_once() {
-        program().debug_assert();
+    fn subcommands_accept_but_hide_global_options() {
+        build_command().debug_assert();
         let apply = ["meridian", "apply", "--timeout", "3s", "-f", "a.yaml"];
-        let matches = program().try_get_matches_from(apply).unwrap();
+        let matches = build_command().try_get_matches_from(apply).unwrap();
         let cli = Cli::from_arg_matches(&matches).unwrap();
         assert_eq!(cli.global.timeout, Duration::from_secs(3));
 
-        let help = program().try_get_matches_from(["meridian", "apply", "--help"]);
+        let help = build_command().try_get_matches_from(["meridian", "apply", "--help"]);
         let help = help.unwrap_err().to_string();
         assert!(help.starts_with("Example:"), "{help}");
         assert!(help.lines().count() <= 24, "{help}");

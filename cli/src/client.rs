@@ -12,9 +12,9 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 use tonic_types::StatusExt as _;
 
-use crate::failure::{Failure, ServerError};
+use crate::error::{Failure, ServerError};
 use crate::time::format_millis;
-use crate::trust::{Token, Trust};
+use crate::credentials::{Token, Trust};
 
 /// Longest wait for one TCP connection while other endpoints are left to try.
 const CONNECT_MAX: Duration = Duration::from_secs(3);

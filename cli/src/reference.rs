@@ -1,24 +1,26 @@
-//! The reference in docs/cli.md is what clap knows; `REWRITE=1 cargo test -p meridian-cli --lib reference` writes it anew.
+//! Generates the command reference in docs/cli.md from clap.
+//!
+//! Update it with `REWRITE=1 cargo test -p meridian-cli --lib reference`.
 
 use std::fmt::Write as _;
 
 use clap::{Arg, ArgAction, Command, CommandFactory as _};
 
 use crate::args::Cli;
-use crate::failure::exit;
+use crate::error::exit;
 
-/// Every command with what it takes; what holds for all of them stands with the first.
-fn reference() -> String {
+/// Renders every command with its arguments. Global options appear only under the root command.
+fn render_reference() -> String {
     let mut root = Cli::command().disable_help_subcommand(true);
     root.build();
     let mut text = String::new();
-    describe(&mut text, &root, "meridian");
+    render_command(&mut text, &root, "meridian");
     text
 }
 
-fn describe(text: &mut String, command: &Command, path: &str) {
+fn render_command(text: &mut String, command: &Command, path: &str) {
     let top = path == "meridian";
-    let mut line = |words: String| writeln!(text, "{words}").expect("a String takes all");
+    let mut line = |words: String| writeln!(text, "{words}").expect("writing to a String cannot fail");
     line(format!("### {path}"));
     let about = command.get_long_about().or(command.get_about());
     line(about.map(ToString::to_string).unwrap_or_default());
@@ -30,21 +32,22 @@ fn describe(text: &mut String, command: &Command, path: &str) {
         line(String::new());
     }
     for arg in args {
-        line(format!("- {}", told(arg)));
+        line(format!("- {}", format_argument(arg)));
     }
-    // The text at the end of `meridian --help` is told above the reference, but for the exit codes.
+    // The page covers the root command's trailing help text by hand.
     let after = command.get_after_help().filter(|_| !top);
     if let Some(after) = after {
         line(format!("\n```\n{after}\n```"));
     }
     line(String::new());
     for command in command.get_subcommands().filter(|c| !c.is_hide_set()) {
-        describe(text, command, &format!("{path} {}", command.get_name()));
+        render_command(text, command, &format!("{path} {}", command.get_name()));
     }
 }
 
-/// An argument in one line: how it is written, what it means, what it may be, and what it is without it.
-fn told(arg: &Arg) -> String {
+/// Formats an argument on one line: syntax, help, possible values, default and environment
+/// variable.
+fn format_argument(arg: &Arg) -> String {
     let mut written = arg.to_string();
     if let (Some(short), Some(_)) = (arg.get_short(), arg.get_long()) {
         written = format!("-{short}, {written}");
@@ -77,5 +80,5 @@ fn every_command_is_documented() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli.md");
     let text = std::fs::read_to_string(path).expect("the page");
     assert!(text.contains(exit::HELP), "the exit codes");
-    meridian_cluster::hold_page("cli.md", "commands", &reference());
+    meridian_cluster::hold_page("cli.md", "commands", &render_reference());
 }

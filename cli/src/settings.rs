@@ -8,10 +8,10 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use serde::{Deserialize, Serialize};
 
-use crate::args::Global;
-use crate::failure::{Failure, Violation};
+use crate::args::GlobalArgs;
+use crate::error::{Failure, Violation};
 use crate::output::Shape;
-use crate::trust::Token;
+use crate::credentials::Token;
 
 /// Settings that a context may keep, as their options are known to clap, and the context itself.
 pub const SETTINGS: [&str; 9] = [
@@ -193,7 +193,7 @@ impl Contexts {
     ///
     /// # Errors
     /// [`Failure::NotFound`].
-    fn in_force(&self, global: &Global) -> Result<Option<(String, &Saved)>, Failure> {
+    fn in_force(&self, global: &GlobalArgs) -> Result<Option<(String, &Saved)>, Failure> {
         let name = global.context.clone().or_else(|| self.current.clone());
         let Some(name) = name.filter(|name| !name.is_empty()) else {
             return Ok(None);
@@ -238,7 +238,7 @@ fn refuse(path: &Path, text: &str, error: &toml::de::Error) -> Failure {
 ///
 /// # Errors
 /// When the file of contexts or a token's cannot be used, or two ways are given to tell who one is.
-pub fn settle(global: &mut Global) -> Result<(), Failure> {
+pub fn settle(global: &mut GlobalArgs) -> Result<(), Failure> {
     let contexts = Contexts::read()?;
     let in_force = contexts.in_force(global)?;
     let saved = in_force.as_ref().map(|(_, saved)| (*saved).clone());
@@ -250,7 +250,7 @@ pub fn settle(global: &mut Global) -> Result<(), Failure> {
     identify(global)
 }
 
-fn complete(global: &mut Global, saved: Saved, folder: &Path) {
+fn complete(global: &mut GlobalArgs, saved: Saved, folder: &Path) {
     let at = |path: Option<PathBuf>| path.map(|path| Some(folder.join(path)));
     let (origins, trust) = (&mut global.origins, &mut global.trust);
     let endpoints = Some(saved.endpoints).filter(|urls| !urls.is_empty());
@@ -272,7 +272,7 @@ fn complete(global: &mut Global, saved: Saved, folder: &Path) {
 ///
 /// # Errors
 /// [`Failure::Usage`] when two are said in the same place, or the file cannot be read.
-pub fn identify(global: &mut Global) -> Result<(), Failure> {
+pub fn identify(global: &mut GlobalArgs) -> Result<(), Failure> {
     let (origins, trust) = (&global.origins, &mut global.trust);
     let cert = origins.of("cert").max(origins.of("key"));
     let (token, file) = (origins.of("token"), origins.of("token_file"));
@@ -324,7 +324,7 @@ token = "mkey.lab.x"
 "#;
 
     /// What holds when these options are given; the tests' environment says nothing.
-    fn settled(options: &[&str]) -> Global {
+    fn settled(options: &[&str]) -> GlobalArgs {
         let words = [&["meridian", "queues"], options].concat();
         let matches = Cli::command().try_get_matches_from(words).unwrap();
         let mut global = Cli::from_arg_matches(&matches).unwrap().global;

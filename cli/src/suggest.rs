@@ -24,7 +24,7 @@ pub fn suggest(mut error: Error, program: &Command) -> Error {
         return error;
     }
     let mut found = Vec::new();
-    find(program, typed, "", &mut found);
+    find_commands(program, typed, "", &mut found);
     let synonym = SYNONYMS.iter().find(|(word, _)| word == typed);
     found.extend(synonym.map(|(_, command)| (*command).to_owned()));
     if !found.is_empty() {
@@ -37,14 +37,14 @@ pub fn suggest(mut error: Error, program: &Command) -> Error {
 }
 
 /// Collects the full names of commands with a name, such as `cluster status`.
-fn find(within: &Command, name: &str, path: &str, found: &mut Vec<String>) {
+fn find_commands(within: &Command, name: &str, path: &str, found: &mut Vec<String>) {
     for command in within.get_subcommands() {
         let full = format!("{path} {}", command.get_name());
         let full = full.trim_start();
         if command.get_name() == name {
             found.push(full.to_owned());
         }
-        find(command, name, full, found);
+        find_commands(command, name, full, found);
     }
 }
 
@@ -55,21 +55,21 @@ mod tests {
     use super::*;
     use crate::args::Cli;
 
-    fn told(typed: &str) -> String {
+    fn error_for(typed: &str) -> String {
         let wrong = Cli::command().try_get_matches_from(["meridian", typed]);
         suggest(wrong.unwrap_err(), &Cli::command()).to_string()
     }
 
     #[test]
-    fn a_command_is_suggested_by_its_name_within_others_or_by_a_synonym() {
-        let status = told("status");
+    fn suggests_nested_commands_and_synonyms() {
+        let status = error_for("status");
         assert!(status.contains("'cluster status'"), "{status}");
-        let logs = told("logs");
+        let logs = error_for("logs");
         assert!(logs.contains("'cluster log-level'"), "{logs}");
         assert!(
-            !told("nonsense").contains("similar"),
+            !error_for("nonsense").contains("similar"),
             "{}",
-            told("nonsense")
+            error_for("nonsense")
         );
     }
 

@@ -88,7 +88,7 @@ async fn a_cluster_is_given_up_only_by_who_says_so_and_goes_on_with_its_chats() 
     )
     .await;
     let nowhere = ["--accept-loss", "--yes", "--node-binary", "/nowhere"];
-    refuses(&nowhere, 2, "--node-binary: /nowhere is not there").await;
+    refuses(&nowhere, 2, "--node-binary: /nowhere does not exist").await;
     // What the node's program refuses is told as it says, with its code.
     let actor = ["--accept-loss", "--yes", "--actor", ""];
     refuses(&actor, 1, "--actor: is no name").await;

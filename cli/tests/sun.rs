@@ -216,7 +216,7 @@ async fn a_queue_that_is_not_there_and_a_bad_instant_are_refused() {
 async fn a_cluster_is_asked_without_a_file() {
     let (_dir, world) = two_regions("18:00");
     let text = std::fs::read_to_string(&world).unwrap();
-    let configuration = meridian_cli::world::File::read("world.yaml", &text)
+    let configuration = meridian_cli::config_file::File::read("world.yaml", &text)
         .unwrap()
         .configuration;
     let node = Node::start(Script {

@@ -15,11 +15,11 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Streaming};
 
-use super::desk::{self, ReplChats, ReplInput};
-use super::{Context, live, request_id, stop_signal};
+use super::agent_repl::{self, ReplChats, ReplInput};
+use super::{Context, watch, new_request_id, stop_signal};
 use crate::client::Answer;
-use crate::failure::{Failure, ServerError};
-use crate::names;
+use crate::error::{Failure, ServerError};
+use crate::completers;
 use crate::output::{Clock, counted};
 use crate::time::parse_duration;
 use crate::view::{Agent, Chat, OfferView};
@@ -41,7 +41,7 @@ pub enum AgentCommand {
 #[derive(Debug, Args)]
 pub struct AgentWorkArgs {
     /// Agent to sign on as
-    #[arg(long, value_name = "ID", add = names::agents())]
+    #[arg(long, value_name = "ID", add = completers::agent_ids())]
     agent: String,
     /// Accept each offer, talk, end the chat and finish its wrap-up
     #[arg(long)]
@@ -228,7 +228,7 @@ type Outgoing = mpsc::Sender<api::AgentMessage>;
 
 fn wrap_action(action: Action) -> api::AgentMessage {
     api::AgentMessage {
-        request_id: request_id(),
+        request_id: new_request_id(),
         action: Some(action),
     }
 }
@@ -256,10 +256,10 @@ pub async fn run(context: &Context, command: AgentCommand) -> Result<(), Failure
             SessionExit::SignedOff => return Ok(()),
             SessionExit::Broken(why) => {
                 let again = async || open_session(context, &work, grace_ms, console.epoch).await;
-                let opened = live::reopen(context, (&answer.endpoint, &why), again);
+                let opened = watch::reopen(context, (&answer.endpoint, &why), again);
                 // Signing off needs a stream. After Ctrl-C here, the session expires with its grace
                 // period.
-                answer = live::until_interrupted(opened).await?;
+                answer = watch::until_interrupted(opened).await?;
             }
         }
     }
@@ -332,7 +332,7 @@ async fn run_session(
         let actions = tokio::select! {
             _ = stop_signal() => return sign_off(context, send, stream).await,
             // The session continues after stdin ends.
-            Some(line) = typed.recv() => match desk::parse_line(&line, &console.open_chats()) {
+            Some(line) = typed.recv() => match agent_repl::parse_line(&line, &console.open_chats()) {
                 ReplInput::Nothing => Vec::new(),
                 ReplInput::Send(action) => vec![*action],
                 ReplInput::Print(text) => {
@@ -346,7 +346,7 @@ async fn run_session(
             }
             received = stream.message() => match received {
                 Ok(None) => return Ok(SessionExit::Broken("the node closed it".to_owned())),
-                Err(status) if live::may_reopen(&status) => {
+                Err(status) if watch::may_reopen(&status) => {
                     return Ok(SessionExit::Broken(status.message().to_owned()));
                 }
                 Err(status) => {
@@ -409,7 +409,7 @@ fn print_server_event(context: &Context, event: Event) -> Result<(), Failure> {
         },
         Event::Reply(reply) if reply.code == 0 => return Ok(()),
         Event::Reply(reply) => SessionEventView::Refused {
-            code: crate::failure::code_word(tonic::Code::from(reply.code)),
+            code: crate::error::code_word(tonic::Code::from(reply.code)),
             message: reply.message,
             field: reply.field,
         },
@@ -544,7 +544,7 @@ mod tests {
         }));
         // The node also sends an update for the chat that the agent had.
         desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Offered)));
-        let ReplInput::Send(action) = desk::parse_line("accept", &desk.open_chats()) else {
+        let ReplInput::Send(action) = agent_repl::parse_line("accept", &desk.open_chats()) else {
             panic!("the offer is forgotten");
         };
         let (chat_id, assignment) = ("c".to_owned(), 2);

@@ -4,11 +4,11 @@ use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use tonic::Streaming;
 
-use super::{Context, agent_asks, live, pages};
-use crate::args::{Read, Watch};
+use super::{Context, what_if, watch, pagination};
+use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::{Answer, supervisor};
-use crate::failure::Failure;
-use crate::names;
+use crate::error::Failure;
+use crate::completers;
 use crate::output::Tabular as _;
 use crate::view::{Agent, presence_word};
 
@@ -34,34 +34,34 @@ enum AgentsSubcommand {
     /// Show one agent
     Show(ShowAgentArgs),
     /// Show the chats an agent would be offered after signing on now
-    WhatIf(agent_asks::WhatIfArgs),
+    WhatIf(what_if::WhatIfArgs),
     /// Show how evenly chats were distributed among agents
-    Fairness(agent_asks::FairnessArgs),
+    Fairness(what_if::FairnessArgs),
 }
 
 #[derive(Debug, Args)]
 struct ListAgentsArgs {
     /// Only agents of this region
-    #[arg(long, value_name = "ID", add = names::regions())]
+    #[arg(long, value_name = "ID", add = completers::region_ids())]
     region: Option<String>,
     /// Only agents with this presence
     #[arg(long, value_enum)]
     presence: Option<PresenceArg>,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 #[derive(Debug, Args)]
 struct ShowAgentArgs {
     /// Agent id
-    #[arg(add = names::agents())]
+    #[arg(add = completers::agent_ids())]
     agent_id: String,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 /// An agent's presence, as a command-line value.
@@ -105,8 +105,8 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), Failur
     let list = match command.verb {
         Some(AgentsSubcommand::List(list)) => list,
         Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
-        Some(AgentsSubcommand::WhatIf(args)) => return agent_asks::show_what_if(context, args).await,
-        Some(AgentsSubcommand::Fairness(args)) => return agent_asks::show_fairness(context, args).await,
+        Some(AgentsSubcommand::WhatIf(args)) => return what_if::show_what_if(context, args).await,
+        Some(AgentsSubcommand::Fairness(args)) => return what_if::show_fairness(context, args).await,
         None => command.list,
     };
     let region_id = list.region.unwrap_or_default();
@@ -114,7 +114,7 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), Failur
     if list.watch.watch {
         let wanted = list.presence.map(|p| presence_word(p.to_proto()));
         let keep = |agent: &Agent| wanted.as_ref().is_none_or(|w| agent.presence() == w);
-        return live::follow(context, async || watch_agents(context, &region_id).await, keep).await;
+        return watch::follow(context, async || watch_agents(context, &region_id).await, keep).await;
     }
     let request = api::ListAgentsRequest {
         consistency: list.read.consistency(),
@@ -132,7 +132,7 @@ async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), Failur
     if show.watch.watch {
         let keep = |agent: &Agent| agent.id() == show.agent_id;
         let open = async || watch_agents(context, &agent.region_id).await;
-        return live::follow(context, open, keep).await;
+        return watch::follow(context, open, keep).await;
     }
     context.output.one(&Agent::from(agent))
 }
@@ -141,7 +141,7 @@ async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), Failur
 pub(super) async fn fetch_agent(
     context: &Context,
     agent_id: &str,
-    read: Read,
+    read: ConsistencyArgs,
 ) -> Result<api::AgentState, Failure> {
     let request = api::GetAgentRequest {
         consistency: read.consistency(),
@@ -158,9 +158,9 @@ pub(super) async fn fetch_agents(
     context: &Context,
     request: api::ListAgentsRequest,
 ) -> Result<Vec<api::AgentState>, Failure> {
-    let agents = pages::all(async |page_token| {
+    let agents = pagination::all(async |page_token| {
         let request = api::ListAgentsRequest {
-            page_size: pages::PAGE_SIZE,
+            page_size: pagination::PAGE_SIZE,
             page_token,
             ..request.clone()
         };

@@ -7,12 +7,12 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tonic::Code;
 
-use super::{Context, config, confirm, request_id};
-use crate::args::Actor;
+use super::{Context, config, confirm, new_request_id};
+use crate::args::ActorArgs;
 use crate::client::MESSAGE_BYTES_MAX;
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::view::Changes;
-use crate::world::File;
+use crate::config_file::File;
 
 /// Change the configuration to what a file says
 #[derive(Debug, Args)]
@@ -40,7 +40,7 @@ pub struct ApplyCommand {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// Runs it.
@@ -102,7 +102,7 @@ async fn send(
     dry_run: bool,
 ) -> Result<Changes, Failure> {
     let request = api::ApplyRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         actor: command.actor.name.clone(),
         put: Some(file.configuration.clone()),
         prune: command.prune,

@@ -7,9 +7,9 @@ use meridian_routing::access::Digest;
 use meridian_routing::audit::Record;
 use serde::Serialize;
 
-use super::{Context, live};
-use crate::args::Watch;
-use crate::failure::Failure;
+use super::{Context, watch};
+use crate::args::WatchArgs;
+use crate::error::Failure;
 use crate::output::{Clock, Field, Tabular, counted};
 use crate::time::rfc3339;
 
@@ -38,7 +38,7 @@ pub struct ListAuditArgs {
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     from: u64,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
 }
 
 /// Arguments of `meridian audit verify`.
@@ -109,7 +109,7 @@ struct AuditVerification {
 pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), Failure> {
     match command {
         AuditCommand::List(list) if list.watch.watch => {
-            live::list(context, async || fetch_rows(context, list.from).await).await
+            watch::list(context, async || fetch_rows(context, list.from).await).await
         }
         AuditCommand::List(list) => context.output.list(&fetch_rows(context, list.from).await?),
         AuditCommand::Verify(verify) => {

@@ -13,7 +13,7 @@ use serde::Serialize;
 use tonic::Streaming;
 
 use super::{Context, stop_signal};
-use crate::failure::{Failure, ServerError};
+use crate::error::{Failure, ServerError};
 use crate::output::{Clock, Field, Tabular};
 use crate::time::rfc3339;
 use crate::view::millis_of;

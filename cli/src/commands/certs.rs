@@ -9,8 +9,8 @@ use meridian_tls::files::Pem;
 use meridian_tls::read::Facts;
 use serde::Serialize;
 
-use crate::args::Role;
-use crate::failure::Failure;
+use crate::args::RoleArg;
+use crate::error::Failure;
 use crate::output::{Clock, Field, Output, Tabular, Tone};
 use crate::time::rfc3339;
 
@@ -82,7 +82,7 @@ pub struct ClientCertArgs {
     name: String,
     /// Role to grant in this cluster
     #[arg(long, value_enum)]
-    role: Role,
+    role: RoleArg,
     #[command(flatten)]
     place: CertDirArgs,
     /// Validity in days, limited by the CA's expiry
@@ -201,7 +201,7 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), Failure> {
         }
         CertsCommand::Client(client) => {
             let (place, name) = (&client.place, client.name.as_str());
-            let subject = (name, client.role.word());
+            let subject = (name, client.role.as_str());
             let issued = place
                 .load_ca()?
                 .client(&place.cluster, subject, client.days)?;

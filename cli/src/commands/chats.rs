@@ -5,11 +5,11 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::explain_chat_request::Then;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 
-use super::{Context, chat_acts, live, pages, request_id};
-use crate::args::{Read, Watch};
+use super::{Context, chat_actions, watch, pagination, new_request_id};
+use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::supervisor;
-use crate::failure::Failure;
-use crate::names;
+use crate::error::Failure;
+use crate::completers;
 use crate::output::{Clock, Tabular as _};
 use crate::view::{Chat, Explanation, millis_of};
 
@@ -25,31 +25,31 @@ pub enum ChatsCommand {
     /// Show every change of a chat until it is closed
     Watch {
         /// The chat
-        #[arg(add = names::chats())]
+        #[arg(add = completers::chat_ids())]
         chat_id: String,
     },
     /// Start a chat as a visitor
     Start(Start),
     /// Tell how a chat would fare now, without starting one
-    Outlook(chat_acts::Ask),
+    Outlook(chat_actions::Ask),
     /// Leave a message as a visitor, or ask to be called back
-    Message(chat_acts::Message),
+    Message(chat_actions::Message),
     /// Take part in a chat as a supervisor, in another way, or no more
-    Supervise(chat_acts::Supervise),
+    Supervise(chat_actions::Supervise),
     /// Send a chat elsewhere as a supervisor, whoever has it
-    Move(chat_acts::Move),
+    Move(chat_actions::Move),
     /// Close a chat that went on by e-mail or phone
-    CloseTracked(chat_acts::CloseTracked),
+    CloseTracked(chat_actions::CloseTracked),
     /// Leave a chat as its visitor
     Leave {
         /// The chat
-        #[arg(add = names::chats())]
+        #[arg(add = completers::chat_ids())]
         chat_id: String,
     },
     /// Rate a closed chat as its visitor
     Rate {
         /// The chat
-        #[arg(add = names::chats())]
+        #[arg(add = completers::chat_ids())]
         chat_id: String,
         /// From 1 (bad) to 5 (good)
         #[arg(long, value_parser = clap::value_parser!(u32).range(1..=5))]
@@ -64,28 +64,28 @@ pub enum ChatsCommand {
 #[derive(Debug, Args)]
 pub struct List {
     /// Only chats of this queue
-    #[arg(long, value_name = "ID", add = names::queues())]
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: Option<String>,
     /// Only chats offered to or owned by this agent
-    #[arg(long, value_name = "ID", add = names::agents())]
+    #[arg(long, value_name = "ID", add = completers::agent_ids())]
     agent: Option<String>,
     /// Only chats in this phase
     #[arg(long, value_enum)]
     phase: Option<Phase>,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 /// One chat.
 #[derive(Debug, Args)]
 pub struct One {
     /// The chat
-    #[arg(add = names::chats())]
+    #[arg(add = completers::chat_ids())]
     chat_id: String,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 /// A chat to show.
@@ -94,7 +94,7 @@ pub struct Show {
     #[command(flatten)]
     one: One,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
 }
 
 /// A chat to explain.
@@ -114,7 +114,7 @@ pub struct Explain {
 #[derive(Debug, Args)]
 pub struct Start {
     /// Queue to ask
-    #[arg(long, value_name = "ID", add = names::queues())]
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: String,
     /// A language of the visitor such as pt-BR, best first, or with a weight such as 'es;q=0.8'; repeat or separate by commas
     #[arg(
@@ -125,7 +125,7 @@ pub struct Start {
     )]
     languages: Vec<String>,
     /// Region of the visitor
-    #[arg(long, value_name = "ID", default_value = "", add = names::regions())]
+    #[arg(long, value_name = "ID", default_value = "", add = completers::region_ids())]
     region: String,
     /// Who the visitor is, the same at every visit
     #[arg(long, value_name = "ID", default_value = "")]
@@ -149,7 +149,7 @@ pub struct Start {
     #[arg(long, value_name = "ID", default_value = "")]
     kind: String,
     /// Agent it belongs to; offered to them first
-    #[arg(long, value_name = "ID", default_value = "", add = names::agents())]
+    #[arg(long, value_name = "ID", default_value = "", add = completers::agent_ids())]
     owner: String,
     /// Give it up when nobody watches it for so long, 5s to 10m; left out, the visitor may come back days later
     #[arg(long, value_name = "DURATION", value_parser = lease, default_value = "0s")]
@@ -211,7 +211,7 @@ pub(super) fn parse_skill(text: &str) -> Result<api::SkillLevel, String> {
 pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), Failure> {
     match command {
         ChatsCommand::List(list) if list.watch.watch => {
-            live::list(context, async || read_list(context, &list).await).await
+            watch::list(context, async || read_list(context, &list).await).await
         }
         ChatsCommand::List(list) => context.output.list(&read_list(context, &list).await?),
         ChatsCommand::Show(show) if show.watch.watch => watch(context, show.one.chat_id).await,
@@ -220,11 +220,11 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), Failure
         ChatsCommand::Watch { chat_id } => watch(context, chat_id).await,
         ChatsCommand::Start(start_args) => start(context, start_args).await,
         ChatsCommand::Leave { chat_id } => leave(context, chat_id).await,
-        ChatsCommand::Outlook(ask) => chat_acts::outlook(context, ask).await,
-        ChatsCommand::Message(message) => chat_acts::message(context, message).await,
-        ChatsCommand::Supervise(ask) => chat_acts::supervise(context, ask).await,
-        ChatsCommand::Move(ask) => chat_acts::move_chat(context, ask).await,
-        ChatsCommand::CloseTracked(ask) => chat_acts::close_tracked(context, ask).await,
+        ChatsCommand::Outlook(ask) => chat_actions::outlook(context, ask).await,
+        ChatsCommand::Message(message) => chat_actions::message(context, message).await,
+        ChatsCommand::Supervise(ask) => chat_actions::supervise(context, ask).await,
+        ChatsCommand::Move(ask) => chat_actions::move_chat(context, ask).await,
+        ChatsCommand::CloseTracked(ask) => chat_actions::close_tracked(context, ask).await,
         ChatsCommand::Rate {
             chat_id,
             stars,
@@ -234,10 +234,10 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), Failure
 }
 
 async fn read_list(context: &Context, list: &List) -> Result<Vec<Chat>, Failure> {
-    let rows = pages::all(async |page_token| {
+    let rows = pagination::all(async |page_token| {
         let request = api::ListChatsRequest {
             consistency: list.read.consistency(),
-            page_size: pages::PAGE_SIZE,
+            page_size: pagination::PAGE_SIZE,
             page_token,
             phase: list.phase.map_or(0, Phase::value),
             queue_id: list.queue.clone().unwrap_or_default(),
@@ -317,7 +317,7 @@ async fn watch(context: &Context, chat_id: String) -> Result<(), Failure> {
         })?;
         Ok(view.is_closed())
     };
-    live::until_interrupted(follow(context, chat_id, show)).await
+    watch::until_interrupted(follow(context, chat_id, show)).await
 }
 
 /// Hands a chat to `take`, and again on every change, until that says it is enough.
@@ -348,7 +348,7 @@ pub(super) async fn follow(
         last = Some(chat.clone());
         take(chat)
     };
-    live::each(context, open, news).await
+    watch::each(context, open, news).await
 }
 
 impl Start {
@@ -362,7 +362,7 @@ impl Start {
             (self.languages.clone(), String::new())
         };
         api::StartChatRequest {
-            request_id: self.request_id.clone().unwrap_or_else(request_id),
+            request_id: self.request_id.clone().unwrap_or_else(new_request_id),
             queue_id: self.queue.clone(),
             languages,
             accept_language,
@@ -416,7 +416,7 @@ fn hint(context: &Context, chat_id: &str) {
 
 async fn leave(context: &Context, chat_id: String) -> Result<(), Failure> {
     let request = api::LeaveChatRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         chat_id,
     };
     let call = context.cluster.call(request, async |channel, request| {
@@ -435,7 +435,7 @@ async fn rate(
     comment: String,
 ) -> Result<(), Failure> {
     let request = api::RateChatRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         chat_id: chat_id.clone(),
         stars,
         comment,

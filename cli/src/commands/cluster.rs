@@ -8,12 +8,12 @@ use serde::Serialize;
 use tonic::transport::Channel;
 
 use super::nodes::{self, Drain, Invite};
-use super::remake::{self, Recover, Restore};
+use super::restore::{self, Recover, Restore};
 use super::set_time::{self, SetTime};
-use super::{Context, confirm, live, ready, request_id};
-use crate::args::{Actor, Watch};
-use crate::failure::Failure;
-use crate::names;
+use super::{Context, confirm, watch, ready, new_request_id};
+use crate::args::{ActorArgs, WatchArgs};
+use crate::error::Failure;
+use crate::completers;
 use crate::time::parse_millis;
 use crate::view::{Answered, Leadership, Logged, Member, Status};
 
@@ -21,7 +21,7 @@ use crate::view::{Answered, Leadership, Logged, Member, Status};
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Ask every endpoint how it stands; exit code 1 when something is wrong
-    Status(Watch),
+    Status(WatchArgs),
     /// Ask every endpoint whether it takes people in; exit code 1 when not. Needs no certificate or key of yours: for
     /// health checks
     Ready,
@@ -71,7 +71,7 @@ pub struct LogLevelCommand {
 #[command(args_conflicts_with_subcommands = true)]
 pub struct MembersCommand {
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(subcommand)]
     verb: Option<MembersVerb>,
 }
@@ -79,7 +79,7 @@ pub struct MembersCommand {
 #[derive(Debug, Subcommand)]
 enum MembersVerb {
     /// List members by id; the same as no word at all
-    List(Watch),
+    List(WatchArgs),
     /// Add a node that follows without a vote, or give a member its new address; a voter keeps its vote
     AddLearner {
         /// The node as ID=REGION@HOST:PORT, the peer address
@@ -89,13 +89,13 @@ enum MembersVerb {
     /// Give a learner that has caught up a vote
     Promote {
         /// Its node id
-        #[arg(add = names::nodes())]
+        #[arg(add = completers::node_ids())]
         node_id: u64,
     },
     /// Take a voter or learner out; drain it first where people work through it
     Remove {
         /// Its node id
-        #[arg(add = names::nodes())]
+        #[arg(add = completers::node_ids())]
         node_id: u64,
         /// Do not ask
         #[arg(long)]
@@ -111,18 +111,18 @@ enum MembersVerb {
 #[derive(Debug, Args)]
 pub struct LeaderCommand {
     /// Make this voter the leader; unless leadership is pinned, it may go on from there
-    #[arg(long, value_name = "ID", conflicts_with_all = ["pin", "unpin", "watch"], add = names::nodes())]
+    #[arg(long, value_name = "ID", conflicts_with_all = ["pin", "unpin", "watch"], add = completers::node_ids())]
     move_to: Option<u64>,
     /// Keep leadership in this region whenever a voter there has caught up; survives restarts
-    #[arg(long, value_name = "REGION", conflicts_with_all = ["unpin", "watch"], add = names::nodes_regions())]
+    #[arg(long, value_name = "REGION", conflicts_with_all = ["unpin", "watch"], add = completers::node_region_ids())]
     pin: Option<String>,
     /// Let leadership follow the sun again
     #[arg(long, conflicts_with = "watch")]
     unpin: bool,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// A member to add.
@@ -186,14 +186,14 @@ struct Snapshot {
 /// When the cluster cannot be asked, refuses, or is not well.
 pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), Failure> {
     match command {
-        ClusterCommand::Status(Watch { watch: true }) => {
+        ClusterCommand::Status(WatchArgs { watch: true }) => {
             let output = &context.output;
             let page = |status: &Status| {
                 let problems = status.problems().iter();
                 let problems = problems.map(|p| format!("{}\n", output.paint.error(p)));
                 status.page(output) + &problems.collect::<String>()
             };
-            live::document(context, async || look(context).await, page).await
+            watch::document(context, async || look(context).await, page).await
         }
         ClusterCommand::Status(_) => status(context).await,
         ClusterCommand::Ready => ready::run(context).await,
@@ -205,8 +205,8 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), Failu
         ClusterCommand::Drain(command) => nodes::drain(context, command).await,
         ClusterCommand::Leader(command) => leader(context, command).await,
         ClusterCommand::Snapshot => snapshot(context).await,
-        ClusterCommand::Recover(command) => remake::recover(&context.output, command).await,
-        ClusterCommand::Restore(command) => remake::restore(&context.output, command).await,
+        ClusterCommand::Recover(command) => restore::recover(&context.output, command).await,
+        ClusterCommand::Restore(command) => restore::restore(&context.output, command).await,
         ClusterCommand::SetTime(command) => set_time::run(context, command).await,
         ClusterCommand::LogLevel(command) => log_level(context, command).await,
     }
@@ -287,7 +287,7 @@ async fn members(context: &Context, verb: MembersVerb) -> Result<(), Failure> {
         Ok::<Vec<_>, Failure>(members.map(Member::from).collect())
     };
     let changed = match verb {
-        MembersVerb::List(Watch { watch: true }) => return live::list(context, list).await,
+        MembersVerb::List(WatchArgs { watch: true }) => return watch::list(context, list).await,
         MembersVerb::List(_) => return context.output.list(&list().await?),
         MembersVerb::AddLearner { member } => {
             let request = api::AddLearnerRequest {
@@ -375,11 +375,11 @@ async fn leader(context: &Context, command: LeaderCommand) -> Result<(), Failure
             let now = leadership(&context.cluster).await?;
             Ok::<_, Failure>(Leadership::from(now))
         };
-        return live::document(context, ask, |now: &Leadership| now.page(output)).await;
+        return watch::document(context, ask, |now: &Leadership| now.page(output)).await;
     }
     let shown = if command.pin.is_some() || command.unpin {
         let request = api::PinLeaderRequest {
-            request_id: request_id(),
+            request_id: new_request_id(),
             actor: command.actor.name,
             region_id: command.pin.unwrap_or_default(),
             unpin: command.unpin,

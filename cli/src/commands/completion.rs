@@ -4,40 +4,40 @@ use clap::Args;
 use clap_complete::Shell;
 use clap_complete::env::Shells;
 
-use crate::failure::Failure;
-use crate::names::ASKED_BY;
+use crate::error::Failure;
+use crate::completers::COMPLETE_ENV_VAR;
 use crate::output::Output;
 
-/// The program's name, which the shell completes and asks.
+/// Name of the binary that the shell completes and calls for candidates.
 const NAME: &str = "meridian";
 
 const AFTER_HELP: &str = "\
-Have the shell read it at every start, so that it fits the program after an upgrade:
+Load the script at shell startup, so that it stays current after upgrades:
   bash  source <(meridian completion bash)         in ~/.bashrc
   zsh   source <(meridian completion zsh)          in ~/.zshrc, after compinit
   fish  meridian completion fish | source          in ~/.config/fish/config.fish
-Names of agents, queues, chats, regions and nodes come from the cluster that the line is for, if it answers at once.";
+Agent, queue, chat, region and node ids are completed from the cluster, if it responds quickly.";
 
-/// Print what makes a shell complete commands, options and names that are there now.
+/// Arguments of `meridian completion`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct CompletionCommand {
-    /// Which shell
+    /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Shell,
 }
 
-/// Runs it.
+/// Prints the completion script.
 ///
 /// # Errors
-/// When the output is closed.
+/// Fails if stdout is closed or full.
 pub fn run(output: &Output, command: &CompletionCommand) -> Result<(), Failure> {
     let shell = command.shell.to_string();
     let shells = Shells::builtins();
     let Some(shell) = shells.completer(&shell) else {
-        return Err(Failure::Failed(format!("{shell} cannot be completed")));
+        return Err(Failure::Failed(format!("completion is not supported for {shell}")));
     };
     let mut script = Vec::new();
-    shell.write_registration(ASKED_BY, NAME, NAME, NAME, &mut script)?;
+    shell.write_registration(COMPLETE_ENV_VAR, NAME, NAME, NAME, &mut script)?;
     output.text(&String::from_utf8_lossy(&script))
 }

@@ -7,13 +7,13 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
 use super::confirm::confirm;
-use super::{Context, live, pages, request_id};
-use crate::args::{Actor, Read, Watch};
+use super::{Context, watch, pagination, new_request_id};
+use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::client::MESSAGE_BYTES_MAX;
-use crate::failure::Failure;
-use crate::names;
+use crate::error::Failure;
+use crate::completers;
 use crate::view::{Changes, Version};
-use crate::world::{Kind, World};
+use crate::config_file::{Kind, World};
 
 /// The configuration, in force and in former versions.
 #[derive(Debug, Subcommand)]
@@ -40,13 +40,13 @@ pub struct Show {
     #[arg(value_enum)]
     kind: Option<Kind>,
     /// Only this one
-    #[arg(add = names::objects())]
+    #[arg(add = completers::object_ids())]
     id: Option<String>,
     /// A former version, as `config history` numbers them; without it the one in force
     #[arg(long)]
     version: Option<u64>,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 /// What to list.
@@ -56,9 +56,9 @@ pub struct History {
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 /// What to take out.
@@ -68,7 +68,7 @@ pub struct Delete {
     #[arg(value_enum)]
     kind: Kind,
     /// Their ids
-    #[arg(value_name = "ID", required = true, add = names::objects())]
+    #[arg(value_name = "ID", required = true, add = completers::object_ids())]
     ids: Vec<String>,
     /// Show what would change, and change nothing
     #[arg(long)]
@@ -77,7 +77,7 @@ pub struct Delete {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// Runs it.
@@ -97,7 +97,7 @@ pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), Failur
         }
         ConfigCommand::History(ask) if ask.watch.watch => {
             let history = async || history(context, ask.limit, ask.read).await;
-            live::list(context, history).await
+            watch::list(context, history).await
         }
         ConfigCommand::History(ask) => {
             let versions = history(context, ask.limit, ask.read).await?;
@@ -111,7 +111,7 @@ pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), Failur
 pub(super) async fn history(
     context: &Context,
     limit: u32,
-    read: Read,
+    read: ConsistencyArgs,
 ) -> Result<Vec<Version>, Failure> {
     let request = api::ListConfigurationVersionsRequest {
         consistency: read.consistency(),
@@ -176,7 +176,7 @@ async fn delete(context: &Context, ask: Delete) -> Result<(), Failure> {
         confirm(&question, ask.yes)?;
     }
     let mut request = api::ApplyRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         actor: ask.actor.name,
         dry_run: ask.dry_run,
         ..Default::default()
@@ -202,7 +202,7 @@ async fn delete(context: &Context, ask: Delete) -> Result<(), Failure> {
 ///
 /// # Errors
 /// When the cluster cannot be asked or refuses.
-pub async fn get(context: &Context, read: Read) -> Result<api::Configuration, Failure> {
+pub async fn get(context: &Context, read: ConsistencyArgs) -> Result<api::Configuration, Failure> {
     Ok(read_version(context, read, None).await?.0)
 }
 
@@ -211,20 +211,20 @@ pub async fn get(context: &Context, read: Read) -> Result<api::Configuration, Fa
 /// # Errors
 /// When the cluster cannot be asked or refuses.
 pub(super) async fn in_force(context: &Context) -> Result<(api::Configuration, u64), Failure> {
-    read_version(context, Read { fresh: true }, None).await
+    read_version(context, ConsistencyArgs { fresh: true }, None).await
 }
 
 /// The configuration, page by page, however large it is: every page is of the version that the first one was.
 async fn read_version(
     context: &Context,
-    read: Read,
+    read: ConsistencyArgs,
     version: Option<u64>,
 ) -> Result<(api::Configuration, u64), Failure> {
     let version = Cell::new(version);
-    let parts = pages::all(async |page_token: String| {
+    let parts = pagination::all(async |page_token: String| {
         let request = api::GetConfigurationRequest {
             consistency: read.consistency(),
-            page_size: pages::PAGE_SIZE,
+            page_size: pagination::PAGE_SIZE,
             page_token,
             version: version.get(),
         };

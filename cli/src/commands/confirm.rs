@@ -2,7 +2,7 @@
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Asks on the terminal; with `yes` nobody is asked, and without a terminal it is refused.
 ///

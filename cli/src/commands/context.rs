@@ -6,9 +6,9 @@ use clap::{Args, CommandFactory as _, Subcommand};
 use serde::Serialize;
 
 use super::confirm::confirm;
-use crate::args::{Cli, Global};
-use crate::failure::Failure;
-use crate::names;
+use crate::args::{Cli, GlobalArgs};
+use crate::error::Failure;
+use crate::completers;
 use crate::output::{Clock, Field, Output, Tabular, Tone};
 use crate::settings::{Contexts, Origin, SETTINGS, Saved, identify, settle};
 
@@ -32,13 +32,13 @@ pub enum ContextCommand {
     /// Use a context from now on; - is the one that was in use before
     Use {
         /// Its name
-        #[arg(add = names::contexts())]
+        #[arg(add = completers::context_names())]
         name: String,
     },
     /// Forget a context
     Remove {
         /// Its name
-        #[arg(add = names::contexts())]
+        #[arg(add = completers::context_names())]
         name: String,
         /// Do not ask
         #[arg(long)]
@@ -147,7 +147,7 @@ impl Tabular for Setting {
 ///
 /// # Errors
 /// When the file of contexts cannot be used, or there is no such context.
-pub fn run(output: &Output, global: Global, command: ContextCommand) -> Result<(), Failure> {
+pub fn run(output: &Output, global: GlobalArgs, command: ContextCommand) -> Result<(), Failure> {
     let mut contexts = Contexts::read()?;
     match command {
         ContextCommand::List => {
@@ -191,7 +191,7 @@ fn take_up(contexts: &mut Contexts, name: &str) {
 }
 
 /// Tells so, and what outranks it.
-fn in_use(output: &Output, global: &Global, name: &str) {
+fn in_use(output: &Output, global: &GlobalArgs, name: &str) {
     output.note(&format!("{name} is in use"));
     for (id, variable) in [
         ("context", "MERIDIAN_CONTEXT"),
@@ -203,7 +203,7 @@ fn in_use(output: &Output, global: &Global, name: &str) {
     }
 }
 
-fn keep(output: &Output, global: &Global, mut contexts: Contexts, add: Add) -> Result<(), Failure> {
+fn keep(output: &Output, global: &GlobalArgs, mut contexts: Contexts, add: Add) -> Result<(), Failure> {
     let name = add.name;
     if contexts.contexts.contains_key(&name) && !add.replace {
         return Err(Failure::Usage(format!(
@@ -219,7 +219,7 @@ fn keep(output: &Output, global: &Global, mut contexts: Contexts, add: Add) -> R
     // What could not be used is told now and not at the first call.
     let mut checked = global.clone();
     identify(&mut checked)?;
-    checked.cluster()?;
+    checked.build_client()?;
     let absolute = |path: &Option<PathBuf>| {
         let path = path.as_deref().map(std::path::absolute);
         path.transpose()
@@ -251,7 +251,7 @@ fn keep(output: &Output, global: &Global, mut contexts: Contexts, add: Add) -> R
 }
 
 /// What holds, and why.
-fn show(output: &Output, mut global: Global, contexts: &Contexts) -> Result<(), Failure> {
+fn show(output: &Output, mut global: GlobalArgs, contexts: &Contexts) -> Result<(), Failure> {
     let asked = global.context.clone().or_else(|| contexts.current.clone());
     settle(&mut global)?;
     let asked = asked.filter(|name| !name.is_empty() && global.context.is_none());
@@ -265,7 +265,7 @@ fn show(output: &Output, mut global: Global, contexts: &Contexts) -> Result<(), 
 }
 
 /// Every setting of a context, as it holds.
-pub(super) fn settings(global: &Global) -> Vec<Setting> {
+pub(super) fn settings(global: &GlobalArgs) -> Vec<Setting> {
     let setting = |id: &&'static str| {
         let value = value(global, id);
         Setting {
@@ -277,7 +277,7 @@ pub(super) fn settings(global: &Global) -> Vec<Setting> {
     SETTINGS.iter().map(setting).collect()
 }
 
-fn value(global: &Global, id: &str) -> Option<String> {
+fn value(global: &GlobalArgs, id: &str) -> Option<String> {
     let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
     let trust = &global.trust;
     match id {
@@ -296,7 +296,7 @@ fn value(global: &Global, id: &str) -> Option<String> {
     }
 }
 
-fn from(global: &Global, id: &str) -> String {
+fn from(global: &GlobalArgs, id: &str) -> String {
     let command = Cli::command();
     let option = command.get_arguments().find(|arg| arg.get_id() == id);
     let long = option.and_then(|arg| arg.get_long()).unwrap_or(id);

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::Context;
 use super::cluster::silence;
 use crate::client::Cluster;
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::{Clock, Field, Tabular, counted};
 use crate::time::{format_millis, now_ms};
 

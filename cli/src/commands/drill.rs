@@ -10,10 +10,10 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::drain_nodes_request::What;
 
-use super::{Context, cluster, confirm, nodes, request_id};
-use crate::args::Actor;
-use crate::failure::Failure;
-use crate::names;
+use super::{Context, cluster, confirm, nodes, new_request_id};
+use crate::args::ActorArgs;
+use crate::error::Failure;
+use crate::completers;
 use crate::time::parse_duration;
 use steps::Drill;
 
@@ -32,7 +32,7 @@ pub enum DrillCommand {
     /// Drain a node, or stop it, and undo that
     Node {
         /// Its node id
-        #[arg(add = names::nodes())]
+        #[arg(add = completers::node_ids())]
         node_id: u64,
         /// How it is done
         #[command(flatten)]
@@ -44,7 +44,7 @@ pub enum DrillCommand {
     /// Drain every node of a region, or lead from another one and stop them, and undo that
     Region {
         /// Its id
-        #[arg(add = names::nodes_regions())]
+        #[arg(add = completers::node_region_ids())]
         region_id: String,
         /// How it is done
         #[command(flatten)]
@@ -69,7 +69,7 @@ pub struct Power {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     down_for: Duration,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// Runs the command.
@@ -146,7 +146,7 @@ impl DrillCommand {
     fn drains(&self) -> Option<(api::DrainNodesRequest, Duration)> {
         let power = self.power().filter(|power| power.stop.is_none())?;
         let ask = api::DrainNodesRequest {
-            request_id: request_id(),
+            request_id: new_request_id(),
             actor: power.actor.name.clone(),
             what: match self {
                 Self::Leader { .. } => None,

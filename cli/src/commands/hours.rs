@@ -15,7 +15,7 @@ use meridian_calendar::ical::{self, Imported, Mark};
 use meridian_calendar::osm::{self, Known, OsmError};
 use meridian_calendar::{HORIZON_DAYS_MAX, Hours, Plan};
 
-use crate::failure::{Failure, Violation};
+use crate::error::{Failure, Violation};
 use crate::output::{Output, printable};
 
 /// Check, preview and import working hours; needs no cluster.

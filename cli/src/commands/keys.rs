@@ -7,10 +7,10 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use super::confirm::confirm;
-use super::{Context, live, request_id};
-use crate::args::{Actor, Role, Watch};
-use crate::failure::Failure;
-use crate::names;
+use super::{Context, watch, new_request_id};
+use crate::args::{ActorArgs, RoleArg, WatchArgs};
+use crate::error::Failure;
+use crate::completers;
 use crate::output::{Clock, Field, Tabular, Tone};
 use crate::time::{parse_millis, rfc3339};
 
@@ -26,7 +26,7 @@ pub enum KeysCommand {
     /// Create an API key and print it once
     Create(CreateKeyArgs),
     /// List API keys
-    List(Watch),
+    List(WatchArgs),
     /// Delete an API key; new requests with it are rejected
     Delete(DeleteKeyArgs),
     /// Revoke all visitor tokens; web pages must get new ones from their server
@@ -40,7 +40,7 @@ pub struct CreateKeyArgs {
     name: String,
     /// Role to grant
     #[arg(long, value_enum)]
-    role: Role,
+    role: RoleArg,
     /// Restrict the key to this agent or supervisor; by default it can act for any
     #[arg(
         long = "for",
@@ -53,20 +53,20 @@ pub struct CreateKeyArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
     expires: Option<u64>,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// Arguments of `meridian keys delete`.
 #[derive(Debug, Args)]
 pub struct DeleteKeyArgs {
     /// Name of the key
-    #[arg(add = names::keys())]
+    #[arg(add = completers::key_names())]
     name: String,
     /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// Arguments of `meridian keys revoke-tokens`.
@@ -76,7 +76,7 @@ pub struct RevokeTokensArgs {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// One API key in the output.
@@ -147,15 +147,15 @@ struct NewKeyOutput {
 pub async fn run(context: &Context, command: KeysCommand) -> Result<(), Failure> {
     match command {
         KeysCommand::Create(create) => create_key(context, create).await,
-        KeysCommand::List(Watch { watch: true }) => {
-            live::list(context, async || fetch_keys(context).await).await
+        KeysCommand::List(WatchArgs { watch: true }) => {
+            watch::list(context, async || fetch_keys(context).await).await
         }
         KeysCommand::List(_) => context.output.list(&fetch_keys(context).await?),
         KeysCommand::Delete(delete) => {
             let question = format!("Delete API key '{}'?", delete.name);
             confirm(&question, delete.yes)?;
             let request = api::DeleteApiKeyRequest {
-                request_id: request_id(),
+                request_id: new_request_id(),
                 api_key_id: delete.name,
                 actor: delete.actor.name,
             };
@@ -171,7 +171,7 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), Failure>
         KeysCommand::RevokeTokens(revoke) => {
             confirm("Revoke all visitor tokens?", revoke.yes)?;
             let request = api::RevokeTokensRequest {
-                request_id: request_id(),
+                request_id: new_request_id(),
                 actor: revoke.actor.name,
             };
             let answer = context.cluster.call(request, async |channel, request| {
@@ -206,10 +206,10 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), Fail
     let now = Clock::system().now_ms;
     let until = create.expires.map(|ms| now.saturating_add_unsigned(ms));
     let request = api::CreateApiKeyRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         api_key: Some(api::ApiKey {
             api_key_id: create.name.clone(),
-            role: create.role.word().to_owned(),
+            role: create.role.as_str().to_owned(),
             acts_for: create.acts_for,
             until_ms: until.unwrap_or(0),
             ..Default::default()

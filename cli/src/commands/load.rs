@@ -16,7 +16,7 @@ use meridian_load::threshold::Rank;
 use meridian_load::{LoadError, scenario};
 
 use super::{Context, stop_signal};
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::{Field, Output, Paint, Tone, render_table};
 
 /// Arguments of `meridian load`.

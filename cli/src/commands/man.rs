@@ -5,24 +5,24 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory as _};
 
 use crate::args::Cli;
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::Output;
 
-/// Write manual pages, one a command.
+/// Arguments of `meridian man`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "To have them for yourself: meridian man ~/.local/share/man/man1, then man meridian-chats-explain"
+    after_help = "Example:\n  meridian man ~/.local/share/man/man1\n  man meridian-chats-explain"
 )]
 pub struct ManCommand {
-    /// Directory for them; it is made where there is none
+    /// Output directory; created if missing
     #[arg(value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     folder: PathBuf,
 }
 
-/// Runs it.
+/// Writes one manual page per command.
 ///
 /// # Errors
-/// When the pages cannot be written.
+/// Fails if the pages cannot be written.
 pub fn run(output: &Output, command: &ManCommand) -> Result<(), Failure> {
     let folder = command.folder.display();
     let write = || {
@@ -30,6 +30,6 @@ pub fn run(output: &Output, command: &ManCommand) -> Result<(), Failure> {
         clap_mangen::generate_to(Cli::command(), &command.folder)
     };
     write().map_err(|error| Failure::Failed(format!("cannot write to {folder}: {error}")))?;
-    output.note(&format!("the pages are in {folder}; begin with meridian.1"));
+    output.note(&format!("wrote the manual pages to {folder}; start with meridian.1"));
     Ok(())
 }

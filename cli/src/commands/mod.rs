@@ -1,15 +1,16 @@
-//! One module a command. Each takes its arguments and a [`Context`], and nothing global.
+//! One module per command. Commands take their arguments and a [`Context`], and use no global
+//! state.
 
-mod agent_asks;
+mod what_if;
 pub mod agent_work;
 pub mod agents;
 pub mod apply;
 pub mod audit;
 pub mod backup;
 pub mod certs;
-mod chat_acts;
+mod chat_actions;
 pub mod chats;
-pub mod closures;
+pub mod emergency_close;
 pub mod cluster;
 pub mod completion;
 pub mod config;
@@ -27,79 +28,79 @@ pub mod top;
 pub mod wait;
 
 mod confirm;
-mod desk;
-mod live;
+mod agent_repl;
+mod watch;
 mod nodes;
-mod pages;
+mod pagination;
 mod ready;
-mod remake;
+mod restore;
 mod set_time;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::{Cli, Command};
+use crate::args::{Cli, CliCommand};
 use crate::client::Cluster;
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::Output;
 
-/// What every command works with.
+/// The client and the output that commands use.
 #[derive(Clone, Debug)]
 pub struct Context {
-    /// Whom to ask.
+    /// Client for the configured endpoints.
     pub cluster: Cluster,
-    /// Where results go.
+    /// Writer for results and notes.
     pub output: Output,
 }
 
-/// Runs the command.
+/// Dispatches the parsed command.
 ///
 /// # Errors
-/// Whatever the command fails with.
+/// Returns the command's error.
 pub async fn run(cli: Cli, output: Output) -> Result<(), Failure> {
     let global = cli.global;
     if cli.command.is_local() {
         return match cli.command {
-            Command::Completion(command) => completion::run(&output, &command),
-            Command::Man(command) => man::run(&output, &command),
-            Command::Context(command) => context::run(&output, global, command),
-            // It starts a cluster of its own.
-            Command::Demo(command) => crate::demo::run(&output, command).await,
-            Command::Hours(command) => hours::run(&output, command),
-            Command::Certs(command) => certs::run(&output, command),
-            Command::Sun(command) => sun::run_file(&output, &command),
+            CliCommand::Completion(command) => completion::run(&output, &command),
+            CliCommand::Man(command) => man::run(&output, &command),
+            CliCommand::Context(command) => context::run(&output, global, command),
+            // The demo starts its own cluster.
+            CliCommand::Demo(command) => crate::demo::run(&output, command).await,
+            CliCommand::Hours(command) => hours::run(&output, command),
+            CliCommand::Certs(command) => certs::run(&output, command),
+            CliCommand::Sun(command) => sun::run_file(&output, &command),
             _ => Ok(()),
         };
     }
     let context = Context {
-        cluster: global.cluster()?,
+        cluster: global.build_client()?,
         output,
     };
     match cli.command {
-        Command::Top(command) => top::run(&context, &command).await,
-        Command::Cluster(command) => cluster::run(&context, command).await,
-        Command::Doctor(command) => doctor::run(&context, &command).await,
-        Command::Drill(command) => drill::run(&context, command).await,
-        Command::Wait(command) => wait::run(&context, command).await,
-        Command::SupportBundle(command) => support::run(&context, &global, command).await,
-        Command::Backup(command) => backup::run(&context, command).await,
-        Command::Agents(command) => agents::run(&context, command).await,
-        Command::Agent(command) => agent_work::run(&context, command).await,
-        Command::Queues(command) => queues::run(&context, command).await,
-        Command::Chats(command) => chats::run(&context, command).await,
-        Command::Closures(command) => closures::run(&context, command).await,
-        Command::Apply(command) => apply::run(&context, command).await,
-        Command::Sun(command) => sun::run(&context, &command).await,
-        Command::Config(command) => config::run(&context, command).await,
-        Command::Load(command) => load::run(&context, command).await,
-        Command::Keys(command) => keys::run(&context, command).await,
-        Command::Audit(command) => audit::run(&context, &command).await,
-        // These are local.
-        Command::Completion(_) | Command::Man(_) | Command::Context(_) => Ok(()),
-        Command::Demo(_) | Command::Hours(_) | Command::Certs(_) => Ok(()),
+        CliCommand::Top(command) => top::run(&context, &command).await,
+        CliCommand::Cluster(command) => cluster::run(&context, command).await,
+        CliCommand::Doctor(command) => doctor::run(&context, &command).await,
+        CliCommand::Drill(command) => drill::run(&context, command).await,
+        CliCommand::Wait(command) => wait::run(&context, command).await,
+        CliCommand::SupportBundle(command) => support::run(&context, &global, command).await,
+        CliCommand::Backup(command) => backup::run(&context, command).await,
+        CliCommand::Agents(command) => agents::run(&context, command).await,
+        CliCommand::Agent(command) => agent_work::run(&context, command).await,
+        CliCommand::Queues(command) => queues::run(&context, command).await,
+        CliCommand::Chats(command) => chats::run(&context, command).await,
+        CliCommand::Closures(command) => emergency_close::run(&context, command).await,
+        CliCommand::Apply(command) => apply::run(&context, command).await,
+        CliCommand::Sun(command) => sun::run(&context, &command).await,
+        CliCommand::Config(command) => config::run(&context, command).await,
+        CliCommand::Load(command) => load::run(&context, command).await,
+        CliCommand::Keys(command) => keys::run(&context, command).await,
+        CliCommand::Audit(command) => audit::run(&context, &command).await,
+        // Local commands are handled above.
+        CliCommand::Completion(_) | CliCommand::Man(_) | CliCommand::Context(_) => Ok(()),
+        CliCommand::Demo(_) | CliCommand::Hours(_) | CliCommand::Certs(_) => Ok(()),
     }
 }
 
-/// Waits for a signal to stop.
+/// Waits for SIGINT, SIGTERM or SIGHUP, and returns the matching error.
 pub(crate) async fn stop_signal() -> Failure {
     let wait = async |kind: SignalKind| match signal(kind) {
         Ok(mut signals) => {
@@ -115,7 +116,7 @@ pub(crate) async fn stop_signal() -> Failure {
     }
 }
 
-/// A fresh request id; the API takes a repeat of one for the same request.
-fn request_id() -> String {
+/// Returns a new request id. The API treats requests with the same id as retries.
+fn new_request_id() -> String {
     uuid::Uuid::now_v7().to_string()
 }

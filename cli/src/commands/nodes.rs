@@ -8,9 +8,9 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::What;
 use serde::Serialize;
 
-use super::{Context, keys, request_id};
-use crate::args::Actor;
-use crate::failure::Failure;
+use super::{Context, keys, new_request_id};
+use crate::args::ActorArgs;
+use crate::error::Failure;
 use crate::output::counted;
 use crate::time::{format_rough, now_ms, parse_millis};
 use crate::view::Member;
@@ -39,7 +39,7 @@ pub struct Invite {
     #[arg(long, conflicts_with_all = ["replaces", "expires"])]
     undo: bool,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// Empty a node or a region before its machines are worked on, and wait until it may be stopped.
@@ -64,7 +64,7 @@ pub struct Drain {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 #[derive(Serialize)]
@@ -81,7 +81,7 @@ pub async fn invite(context: &Context, command: Invite) -> Result<(), Failure> {
     let (secret, digest) = keys::generate_secret();
     let node_id = command.node_id;
     let ask = api::InviteNodeRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         actor: command.actor.name,
         node_id,
         replaces_node_id: command.replaces.unwrap_or(0),
@@ -119,7 +119,7 @@ pub async fn invite(context: &Context, command: Invite) -> Result<(), Failure> {
 pub async fn drain(context: &Context, command: Drain) -> Result<(), Failure> {
     let output = &context.output;
     let ask = api::DrainNodesRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         actor: command.actor.name,
         what: match (command.node_id, command.region) {
             (Some(id), _) => Some(What::NodeId(id)),

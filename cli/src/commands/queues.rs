@@ -4,11 +4,11 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use tonic::Streaming;
 
-use super::{Context, live, pages};
-use crate::args::{Read, Watch};
+use super::{Context, watch, pagination};
+use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::{Answer, supervisor};
-use crate::failure::Failure;
-use crate::names;
+use crate::error::Failure;
+use crate::completers;
 use crate::output::Tabular as _;
 use crate::view::Queue;
 
@@ -38,20 +38,20 @@ enum QueuesSubcommand {
 #[derive(Debug, Args)]
 struct ListQueuesArgs {
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 #[derive(Debug, Args)]
 struct ShowQueueArgs {
     /// Queue id
-    #[arg(add = names::queues())]
+    #[arg(add = completers::queue_ids())]
     queue_id: String,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 /// Runs the command.
@@ -66,7 +66,7 @@ pub async fn run(context: &Context, command: QueuesCommand) -> Result<(), Failur
     };
     if list.watch.watch {
         let open = async || watch_queues(context).await;
-        return live::follow(context, open, |_: &Queue| true).await;
+        return watch::follow(context, open, |_: &Queue| true).await;
     }
     let rows = fetch_queues(context, list.read).await?;
     let rows: Vec<_> = rows.into_iter().map(Queue::from).collect();
@@ -77,7 +77,7 @@ async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), Failur
     let queue = fetch_queue(context, &show.queue_id, show.read).await?;
     if show.watch.watch {
         let keep = |queue: &Queue| queue.id() == show.queue_id;
-        return live::follow(context, async || watch_queues(context).await, keep).await;
+        return watch::follow(context, async || watch_queues(context).await, keep).await;
     }
     context.output.one(&Queue::from(queue))
 }
@@ -86,7 +86,7 @@ async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), Failur
 pub(super) async fn fetch_queue(
     context: &Context,
     queue_id: &str,
-    read: Read,
+    read: ConsistencyArgs,
 ) -> Result<api::QueueState, Failure> {
     let mut queues = fetch_queues(context, read).await?.into_iter();
     queues
@@ -99,11 +99,11 @@ pub(super) async fn fetch_queue(
 }
 
 /// Fetches all queues.
-pub(super) async fn fetch_queues(context: &Context, read: Read) -> Result<Vec<api::QueueState>, Failure> {
-    let queues = pages::all(async |page_token| {
+pub(super) async fn fetch_queues(context: &Context, read: ConsistencyArgs) -> Result<Vec<api::QueueState>, Failure> {
+    let queues = pagination::all(async |page_token| {
         let request = api::ListQueuesRequest {
             consistency: read.consistency(),
-            page_size: pages::PAGE_SIZE,
+            page_size: pagination::PAGE_SIZE,
             page_token,
         };
         let call = context.cluster.call(request, async |channel, request| {

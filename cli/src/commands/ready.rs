@@ -5,7 +5,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use super::Context;
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Asks every endpoint whether it takes people in, as anybody may who reaches it.
 ///

@@ -5,9 +5,9 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use serde::Serialize;
 
-use super::{Context, confirm, request_id};
-use crate::args::Actor;
-use crate::failure::Failure;
+use super::{Context, confirm, new_request_id};
+use crate::args::ActorArgs;
+use crate::error::Failure;
 use crate::time::{format_rough, rfc3339};
 use crate::view::millis_of;
 
@@ -24,7 +24,7 @@ pub struct SetTime {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// The correction that was made.
@@ -47,7 +47,7 @@ pub async fn run(context: &Context, command: SetTime) -> Result<(), Failure> {
     };
     confirm::confirm(&question, command.yes)?;
     let request = api::SetTimeRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         actor: command.actor.name,
         to_ms: command.to,
     };

@@ -14,10 +14,10 @@ use meridian_calendar::Millis;
 use meridian_proto::livechat::v1 as api;
 
 use super::{Context, config, hours};
-use crate::args::Read;
-use crate::failure::Failure;
+use crate::args::ConsistencyArgs;
+use crate::error::Failure;
 use crate::output::Output;
-use crate::world::File;
+use crate::config_file::File;
 
 /// Most days looked at; schedules are resolved a little further, to say who comes after the last gap.
 const DAYS_MAX: u32 = 366;
@@ -41,7 +41,7 @@ pub struct What {
     #[arg(long, value_name = "ID")]
     queue: Option<String>,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 /// Draw a day.

@@ -17,12 +17,12 @@ use tonic::codegen::Service as _;
 use tonic::transport::Uri;
 
 use super::{Context, agents, audit, cluster, config, context as contexts, doctor, queues};
-use crate::args::{Global, Read};
-use crate::failure::Failure;
+use crate::args::{GlobalArgs, ConsistencyArgs};
+use crate::error::Failure;
 use crate::output::Output;
-use crate::trust::Trust;
+use crate::credentials::Trust;
 use crate::view::{Agent, Leadership, Queue};
-use crate::world::World;
+use crate::config_file::World;
 use scrub::Scrub;
 
 /// Records of the audit, and versions of the configuration, that are told.
@@ -78,7 +78,7 @@ struct Written {
 /// When the file cannot be written. What cannot be asked is told in the file.
 pub async fn run(
     context: &Context,
-    global: &Global,
+    global: &GlobalArgs,
     command: SupportCommand,
 ) -> Result<(), Failure> {
     let at = Timestamp::now();
@@ -161,9 +161,9 @@ impl Parts {
     }
 }
 
-async fn gather(context: &Context, global: &Global, command: &SupportCommand, parts: &mut Parts) {
+async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand, parts: &mut Parts) {
     let cluster = &context.cluster;
-    let read = Read::default();
+    let read = ConsistencyArgs::default();
     parts
         .add("program.json", async { Ok(program(global)) })
         .await;
@@ -216,7 +216,7 @@ async fn gather(context: &Context, global: &Global, command: &SupportCommand, pa
 }
 
 /// This program, and what it was told; of files only that they are given, as their names may be people's.
-fn program(global: &Global) -> Value {
+fn program(global: &GlobalArgs) -> Value {
     let settings = contexts::settings(global).into_iter().map(|setting| {
         let told = ["endpoints", "server_name", "output"].contains(&setting.setting);
         let value = match setting.value {

@@ -27,7 +27,7 @@ use self::look::Look;
 use self::model::{Heard, Model};
 use self::screen::Screen;
 use super::{Context, stop_signal};
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::{Clock, Format};
 
 /// The screen is drawn anew so often, for times move on; after a key at once.

@@ -8,10 +8,10 @@ use clap::{Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 
 use super::agents::{self, PresenceArg};
-use super::{Context, chats, cluster, live, queues};
-use crate::args::Read;
-use crate::failure::Failure;
-use crate::names;
+use super::{Context, chats, cluster, watch, queues};
+use crate::args::ConsistencyArgs;
+use crate::error::Failure;
+use crate::completers;
 use crate::time::format_millis;
 use crate::view::{closed_word, phase_word, presence_word};
 
@@ -38,7 +38,7 @@ pub enum WaitCommand {
     /// Wait for a chat
     Chat {
         /// The chat
-        #[arg(add = names::chats())]
+        #[arg(add = completers::chat_ids())]
         chat_id: String,
         /// What is to come
         #[arg(long = "for", value_name = "STATE", value_enum)]
@@ -47,7 +47,7 @@ pub enum WaitCommand {
     /// Wait for an agent
     Agent {
         /// The agent
-        #[arg(add = names::agents())]
+        #[arg(add = completers::agent_ids())]
         agent_id: String,
         /// The presence that is to come
         #[arg(long = "for", value_name = "STATE", value_enum)]
@@ -56,7 +56,7 @@ pub enum WaitCommand {
     /// Wait for a queue
     Queue {
         /// The queue
-        #[arg(add = names::queues())]
+        #[arg(add = completers::queue_ids())]
         queue_id: String,
         /// What is to come
         #[arg(long = "for", value_name = "STATE", value_enum)]
@@ -145,7 +145,7 @@ pub async fn run(context: &Context, command: WaitCommand) -> Result<(), Failure>
             match look(&context, &command, &seen).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
-                Err(failure) if live::is_away(&failure) => {
+                Err(failure) if watch::is_away(&failure) => {
                     seen.replace(failure.to_string());
                 }
                 Err(failure) => return Err(failure),
@@ -153,7 +153,7 @@ pub async fn run(context: &Context, command: WaitCommand) -> Result<(), Failure>
             tokio::time::sleep(LOOK).await;
         }
     };
-    let waited = tokio::time::timeout(limit, live::until_interrupted(waits)).await;
+    let waited = tokio::time::timeout(limit, watch::until_interrupted(waits)).await;
     let seen = seen.take();
     match waited {
         Ok(ended) => {
@@ -192,7 +192,7 @@ async fn look(
         }
         WaitCommand::Agent { agent_id, state } => {
             // Who does not exist is told, and the others of the world are not listened to.
-            let region = agents::fetch_agent(context, agent_id, Read::default()).await?;
+            let region = agents::fetch_agent(context, agent_id, ConsistencyArgs::default()).await?;
             let region = region.region_id;
             let take = |agent: api::AgentState| {
                 if agent.agent_id != *agent_id {
@@ -209,7 +209,7 @@ async fn look(
                 ));
                 Ok(agent.presence == state.to_proto())
             };
-            live::each(
+            watch::each(
                 context,
                 async || agents::watch_agents(context, &region).await,
                 take,
@@ -217,7 +217,7 @@ async fn look(
             .await?;
         }
         WaitCommand::Queue { queue_id, state } => {
-            queues::fetch_queue(context, queue_id, Read::default()).await?;
+            queues::fetch_queue(context, queue_id, ConsistencyArgs::default()).await?;
             let take = |queue: api::QueueState| {
                 if queue.queue_id != *queue_id {
                     return Ok(false);
@@ -236,7 +236,7 @@ async fn look(
                     QueueState::Open => open,
                 })
             };
-            live::each(context, async || queues::watch_queues(context).await, take).await?;
+            watch::each(context, async || queues::watch_queues(context).await, take).await?;
         }
     }
     Ok(true)

@@ -2,7 +2,7 @@
 
 use meridian_cluster::ClusterError;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Why the demo could not be played.
 #[derive(Debug, thiserror::Error)]

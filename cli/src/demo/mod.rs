@@ -21,7 +21,7 @@ use meridian_proto::livechat::v1 as api;
 use tempfile::TempDir;
 
 use crate::commands::stop_signal;
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::{Clock, Format, Output, counted};
 use crate::time::now_ms;
 use crate::view::Explanation;

@@ -10,7 +10,7 @@ use meridian_wan::Geography;
 
 use super::error::DemoError;
 use super::plan::Plan;
-use crate::node_program::NodeProgram;
+use crate::node_binary::NodeBinary;
 
 /// Longest round trip in ms: with 5 % of jitter on top, a node takes it as the distance of a voter.
 const ROUND_TRIP_MS_MAX: u64 = 950;
@@ -44,7 +44,7 @@ pub struct DemoCommand {
     pub keep: Option<PathBuf>,
     /// What the nodes are
     #[command(flatten)]
-    pub program: NodeProgram,
+    pub program: NodeBinary,
     /// Print the report as JSON, as `-o json` does
     #[arg(long)]
     pub json: bool,
@@ -93,8 +93,8 @@ impl Setting {
             let problem = "is not empty; name an empty or a new directory";
             return Err(refuse("--keep", format!("{} {problem}", dir.display())));
         }
-        let binary = command.program.find();
-        let binary = binary.map_err(|problem| refuse(NodeProgram::FLAG, problem))?;
+        let binary = command.program.resolve_path();
+        let binary = binary.map_err(|problem| refuse(NodeBinary::FLAG, problem))?;
         let midnight = command.date.to_datetime(jiff::civil::Time::midnight());
         let day = TimeZone::UTC.to_timestamp(midnight);
         let day = day.map_err(|e| refuse("--date", e.to_string()))?;

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use meridian_cli::world::File;
+use meridian_cli::config_file::File;
 use meridian_node::convert::{api, command, entity};
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
 use meridian_routing::command::{Command, NewChat, Stamped};

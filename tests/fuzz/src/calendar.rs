@@ -259,8 +259,8 @@ pub fn plan(data: &[u8]) {
             Err(error) => refused(&error),
         }
     }
-    let schedule = meridian_cli::world::calendar::write("s", &hours);
-    let read = meridian_cli::world::calendar::read(&schedule);
+    let schedule = meridian_cli::config_file::calendar::write("s", &hours);
+    let read = meridian_cli::config_file::calendar::read(&schedule);
     // A local time in the API has four digits for the year, and minutes.
     let told = |c: &Closure| {
         let (from, to) = (c.from.year(), c.to.year());

@@ -1,8 +1,8 @@
 //! What an organisation is made of: the file that people write, and the message that nodes take.
 
-use meridian_cli::failure::Failure;
+use meridian_cli::error::Failure;
 use meridian_cli::output::yaml;
-use meridian_cli::world::{File, World, calendar};
+use meridian_cli::config_file::{File, World, calendar};
 use meridian_node::convert::api as convert;
 use meridian_node::services::plan::Plan;
 use meridian_proto::livechat::v1 as proto;

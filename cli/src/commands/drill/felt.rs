@@ -12,7 +12,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::commands::request_id;
+use crate::commands::new_request_id;
 use crate::output::{Clock, Field, Output, Tabular, Tone};
 use crate::time::format_millis;
 
@@ -101,7 +101,7 @@ fn answer(waits: &Mutex<Vec<Wait>>, well: bool) {
 /// Leaves a chat that does not exist: that is written to the log like every command, decided, and then refused.
 async fn is_answered(mut visitor: VisitorServiceClient<Channel>) -> bool {
     let ask = api::LeaveChatRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         chat_id: "none".to_owned(),
     };
     let asked = tokio::time::timeout(ANSWER_WITHIN, visitor.leave_chat(ask));

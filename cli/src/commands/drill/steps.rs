@@ -11,8 +11,8 @@ use tonic::transport::Channel;
 use super::DrillCommand;
 use super::felt::{Report, Row, Users};
 use crate::client::Cluster;
-use crate::commands::{Context, cluster, nodes, pages, request_id, stop_signal};
-use crate::failure::Failure;
+use crate::commands::{Context, cluster, nodes, pagination, new_request_id, stop_signal};
+use crate::error::Failure;
 
 /// How long a node may take to be back once it is started.
 const BACK_WITHIN: Duration = Duration::from_secs(120);
@@ -341,7 +341,7 @@ impl<'a> Drill<'a> {
         let began = Instant::now();
         if let Some((ids, ask)) = self.drained.clone() {
             let undo = api::DrainNodesRequest {
-                request_id: request_id(),
+                request_id: new_request_id(),
                 undo: true,
                 ..ask
             };
@@ -437,10 +437,10 @@ impl<'a> Drill<'a> {
 
     /// Agents who are signed on, and by which session.
     async fn agents(&self) -> Result<BTreeMap<String, u64>, Failure> {
-        let pages = pages::all(async |page_token| {
+        let pages = pagination::all(async |page_token| {
             let ask = api::ListAgentsRequest {
                 consistency: api::Consistency::Linearizable.into(),
-                page_size: pages::PAGE_SIZE,
+                page_size: pagination::PAGE_SIZE,
                 page_token,
                 ..Default::default()
             };

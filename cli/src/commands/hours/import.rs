@@ -6,9 +6,9 @@ use meridian_calendar::HORIZON_DAYS_MAX;
 use meridian_proto::livechat::v1 as api;
 
 use super::{Holidays, Named, first_day, from_osm};
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::{Output, counted, printable};
-use crate::world::{File, World, calendar};
+use crate::config_file::{File, World, calendar};
 
 /// Turn OpenStreetMap's opening_hours into a schedule for the world file.
 #[derive(Debug, Args)]

@@ -9,9 +9,9 @@ use serde::Serialize;
 use tonic::Code;
 
 use super::{Holidays, add, first_day, known, read};
-use crate::failure::{Failure, ServerError, Violation};
+use crate::error::{Failure, ServerError, Violation};
 use crate::output::{Output, counted};
-use crate::world::{File, calendar};
+use crate::config_file::{File, calendar};
 
 /// Tell what a schedule says but hardly means.
 #[derive(Debug, Args)]

@@ -11,10 +11,10 @@ use meridian_calendar::{Hours, zone_data};
 use serde::Serialize;
 
 use super::{Holidays, Named, add, first_day, from_osm, read, week};
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::{Field, Output, counted, render_table};
 use crate::time::format_millis;
-use crate::world::{File, calendar};
+use crate::config_file::{File, calendar};
 
 /// Show the coming days of a schedule.
 #[derive(Debug, Args)]

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::coverage::{self, DAY_MS, Schedules};
 use super::{local, utc};
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::{Paint, printable};
 
 /// Slots of a day, one column each.

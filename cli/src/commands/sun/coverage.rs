@@ -10,8 +10,8 @@ use meridian_routing::ids::{RegionId, ScheduleId};
 use meridian_routing::model::{Region, Schedule};
 use meridian_routing::state::State;
 
-use crate::failure::Failure;
-use crate::world::calendar;
+use crate::error::Failure;
+use crate::config_file::calendar;
 
 /// One day.
 pub(super) const DAY_MS: Millis = 24 * 3_600_000;

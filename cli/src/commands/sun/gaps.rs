@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::coverage::{self, DAY_MS, Language, Schedules};
 use super::weekly::{Repeated, combine};
 use super::{local, utc};
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::output::{Field, Output, Tone, counted, render_table};
 
 /// All that was found.

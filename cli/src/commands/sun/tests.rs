@@ -3,7 +3,7 @@ use meridian_calendar::{Millis, Span};
 use meridian_proto::livechat::v1 as api;
 
 use super::coverage::{self, DAY_MS, Slot};
-use crate::world::File;
+use crate::config_file::File;
 
 /// New York's night ends where London's morning begins, but for the weeks between their clock changes.
 const ATLANTIC: &str = r#"

@@ -12,10 +12,10 @@ use tonic::{Code, Streaming};
 
 use super::model::{Heard, News, Part};
 use super::nodes::Said;
-use crate::args::Read;
+use crate::args::ConsistencyArgs;
 use crate::client::{Answer, supervisor};
 use crate::commands::{Context, agents, cluster, config, queues};
-use crate::failure::{Failure, ServerError};
+use crate::error::{Failure, ServerError};
 
 /// Between two rounds of asking every node.
 const NODES_EVERY: Duration = Duration::from_secs(2);
@@ -38,7 +38,7 @@ pub async fn once(context: &Context) -> Result<Vec<Heard>, Failure> {
     let version = Cell::new(None);
     let (agents, queues, waiting, plan, nodes) = tokio::try_join!(
         all_agents(context),
-        queues::fetch_queues(context, Read::default()),
+        queues::fetch_queues(context, ConsistencyArgs::default()),
         waiting(context),
         plan(context, &version),
         async { Ok(nodes(context).await) },
@@ -79,7 +79,7 @@ pub async fn forever(context: &Context, tell: &Sender<Heard>) {
             (context, &fit),
             (tell, Part::Queues, Heard::Queues),
             async |context: &Context| queues::watch_queues(context).await,
-            async |context: &Context| queues::fetch_queues(context, Read::default()).await,
+            async |context: &Context| queues::fetch_queues(context, ConsistencyArgs::default()).await,
         ),
         again(tell, (Part::Waiting, WAITING_EVERY), ask_waiting),
         again(tell, (Part::Plan, PLAN_EVERY), ask_plan),
@@ -204,7 +204,7 @@ async fn plan(context: &Context, known: &Cell<Option<u64>>) -> Result<Heard, Fai
     if known.get() == Some(version) {
         return Ok(Heard::Plan(None));
     }
-    let plan = config::get(context, Read::default()).await?;
+    let plan = config::get(context, ConsistencyArgs::default()).await?;
     known.set(Some(version));
     Ok(Heard::Plan(Some(Box::new(plan))))
 }

@@ -7,7 +7,7 @@ use ratatui::crossterm::event::{self, Event};
 use ratatui::crossterm::style::force_color_output;
 use tokio::sync::mpsc;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The screen; given back when it is dropped, and before a panic is told of.
 pub struct Screen {

@@ -481,7 +481,7 @@ fn a_node_s_complaint_is_placed_in_the_file() {
     use tonic_types::StatusExt as _;
     let status =
         tonic::Status::with_error_details(tonic::Code::InvalidArgument, "refused", details);
-    let error = crate::failure::ServerError::new(&status, "http://n:1");
+    let error = crate::error::ServerError::new(&status, "http://n:1");
     let Failure::Server(error) = file.place(Failure::Server(Box::new(error))) else {
         panic!("it stays a server's error");
     };

@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_message::Action;
 
-use super::chat_acts::Destination;
+use super::chat_actions::Destination;
 use crate::time::parse_duration;
 
 /// One line of input.

@@ -3,10 +3,10 @@
 use meridian_proto::livechat::v1::{Agent, RampUp, ServedQueue, SpokenLanguage};
 
 use super::{language_once, level, reference, reference_if_given, skills};
-use crate::world::hours;
-use crate::world::reader::{Field, Reader, Seen};
-use crate::world::references::{Kind, References};
-use crate::world::tree::Value;
+use crate::config_file::hours;
+use crate::config_file::reader::{Field, Reader, Seen};
+use crate::config_file::references::{Kind, References};
+use crate::config_file::tree::Value;
 
 /// Reads an agent.
 pub(super) fn agent(

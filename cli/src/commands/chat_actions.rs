@@ -6,10 +6,10 @@ use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceCl
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 
 use super::chats::{self, Start};
-use super::{Context, request_id};
-use crate::args::Actor;
-use crate::failure::Failure;
-use crate::names;
+use super::{Context, new_request_id};
+use crate::args::ActorArgs;
+use crate::error::Failure;
+use crate::completers;
 use crate::output::Clock;
 use crate::view::{Outlook, millis_of};
 
@@ -17,7 +17,7 @@ use crate::view::{Outlook, millis_of};
 #[derive(Debug, Args)]
 pub struct Message {
     /// The chat; it must not be with an agent
-    #[arg(add = names::chats())]
+    #[arg(add = completers::chat_ids())]
     chat_id: String,
     /// What is to be answered
     #[arg(long, default_value = "")]
@@ -47,25 +47,25 @@ pub enum Mode {
 #[derive(Debug, Args)]
 pub struct Supervise {
     /// The chat
-    #[arg(add = names::chats())]
+    #[arg(add = completers::chat_ids())]
     chat_id: String,
     /// How
     #[arg(value_enum)]
     mode: Mode,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// A chat sent elsewhere.
 #[derive(Debug, Args)]
 pub struct Move {
     /// The chat
-    #[arg(add = names::chats())]
+    #[arg(add = completers::chat_ids())]
     chat_id: String,
     #[command(flatten)]
     to: Destination,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
     /// For the next agent
     #[arg(long, default_value = "")]
     note: String,
@@ -76,16 +76,16 @@ pub struct Move {
 #[group(required = true, multiple = false)]
 pub struct Destination {
     /// To the line of this queue
-    #[arg(long, value_name = "ID", add = names::queues())]
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: Option<String>,
     /// To this agent first
-    #[arg(long, value_name = "ID", add = names::agents())]
+    #[arg(long, value_name = "ID", add = completers::agent_ids())]
     agent: Option<String>,
     /// To whoever has this skill too, as NAME:LEVEL; repeat it for more
     #[arg(long = "skill", value_name = "SKILL", value_parser = chats::parse_skill)]
     skills: Vec<api::SkillLevel>,
     /// To the agents of this region, for a minute alone
-    #[arg(long, value_name = "ID", add = names::regions())]
+    #[arg(long, value_name = "ID", add = completers::region_ids())]
     region: Option<String>,
 }
 
@@ -115,10 +115,10 @@ impl Destination {
 #[derive(Debug, Args)]
 pub struct CloseTracked {
     /// The chat
-    #[arg(add = names::chats())]
+    #[arg(add = completers::chat_ids())]
     chat_id: String,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
     /// What came of it
     #[arg(long, default_value = "")]
     outcome: String,
@@ -165,7 +165,7 @@ pub(super) async fn outlook(context: &Context, ask: Ask) -> Result<(), Failure> 
 /// Leaves a message.
 pub(super) async fn message(context: &Context, message: Message) -> Result<(), Failure> {
     let request = api::LeaveMessageRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         chat_id: message.chat_id,
         text: message.text,
         contact: message.contact,
@@ -189,7 +189,7 @@ pub(super) async fn supervise(context: &Context, ask: Supervise) -> Result<(), F
         Mode::Off => api::WatchMode::Unspecified,
     };
     let request = api::SuperviseChatRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         supervisor_id: ask.actor.name,
         chat_id: ask.chat_id,
         mode: mode.into(),
@@ -204,7 +204,7 @@ pub(super) async fn supervise(context: &Context, ask: Supervise) -> Result<(), F
 /// Sends a chat elsewhere.
 pub(super) async fn move_chat(context: &Context, ask: Move) -> Result<(), Failure> {
     let request = api::MoveChatRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         supervisor_id: ask.actor.name,
         chat_id: ask.chat_id,
         to: Some(ask.to.message()),
@@ -221,7 +221,7 @@ pub(super) async fn move_chat(context: &Context, ask: Move) -> Result<(), Failur
 /// Closes what went on elsewhere.
 pub(super) async fn close_tracked(context: &Context, ask: CloseTracked) -> Result<(), Failure> {
     let request = api::CloseTrackedRequest {
-        request_id: request_id(),
+        request_id: new_request_id(),
         supervisor_id: ask.actor.name,
         chat_id: ask.chat_id,
         outcome: ask.outcome,

@@ -1,6 +1,6 @@
 //! Reads a list page by page until its end.
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Objects asked for at once; the API allows 1000.
 pub const PAGE_SIZE: u32 = 500;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tonic::Request;
 use tonic::metadata::AsciiMetadataValue;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// How a token is shown.
 const BEARER: &str = "Bearer ";

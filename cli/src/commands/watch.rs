@@ -10,7 +10,7 @@ use tonic::{Code, Status, Streaming};
 
 use super::Context;
 use crate::client::Answer;
-use crate::failure::{Failure, ServerError};
+use crate::error::{Failure, ServerError};
 use crate::output::{Clock, Format, Output, Tabular, printable};
 
 /// Time between two looks at whether the table must be redrawn.

@@ -3,9 +3,9 @@
 use meridian_proto::livechat::v1::{LanguageReach, Overflow, Queue, RelaxationStep, Strategy};
 
 use super::{DAY_MS, ids, languages, level, reference, reference_if_given, skills, word};
-use crate::world::reader::{Field, Reader, Seen};
-use crate::world::references::{Kind, References};
-use crate::world::tree::Value;
+use crate::config_file::reader::{Field, Reader, Seen};
+use crate::config_file::references::{Kind, References};
+use crate::config_file::tree::Value;
 
 /// Longest hold.
 const HOUR_MS: u32 = 3_600_000;

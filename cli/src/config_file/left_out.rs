@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1::Configuration;
 
 use super::World;
 use super::tree::{self, At, Node, Value};
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Fields that plan a schedule's hours by the week. `spans` replaces them, and each of them replaces `spans`.
 const PLANNED: [&str; 5] = ["week", "holidays", "exceptions", "breaks", "closures"];

@@ -6,10 +6,10 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::close_now_request::What;
 use serde::Serialize;
 
-use super::{Context, live, request_id};
-use crate::args::{Actor, Read, Watch};
-use crate::failure::Failure;
-use crate::names;
+use super::{Context, watch, new_request_id};
+use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
+use crate::error::Failure;
+use crate::completers;
 use crate::output::{Clock, Field, Tabular};
 use crate::time::{parse_millis, rfc3339};
 
@@ -31,9 +31,9 @@ pub enum EmergencyCloseCommand {
 #[derive(Debug, Args)]
 pub struct ListClosesArgs {
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 /// Arguments of `meridian closures close`.
@@ -48,7 +48,7 @@ pub struct CloseArgs {
     #[arg(long, default_value = "")]
     why: String,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// Arguments of `meridian closures open`.
@@ -57,7 +57,7 @@ pub struct ReopenArgs {
     #[command(flatten)]
     what: CloseTargetArgs,
     #[command(flatten)]
-    actor: Actor,
+    actor: ActorArgs,
 }
 
 /// The queue or region to close or reopen.
@@ -65,10 +65,10 @@ pub struct ReopenArgs {
 #[group(required = true, multiple = false)]
 pub struct CloseTargetArgs {
     /// Queue id
-    #[arg(long, value_name = "ID", add = names::queues())]
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: Option<String>,
     /// Region id
-    #[arg(long, value_name = "ID", add = names::regions())]
+    #[arg(long, value_name = "ID", add = completers::region_ids())]
     region: Option<String>,
 }
 
@@ -143,7 +143,7 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
     let closed = match command {
         EmergencyCloseCommand::List(ListClosesArgs { watch, read }) => {
             if watch.watch {
-                return live::list(context, async || fetch_closes(context, read).await).await;
+                return watch::list(context, async || fetch_closes(context, read).await).await;
             }
             return context.output.list(&fetch_closes(context, read).await?);
         }
@@ -151,7 +151,7 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
             let now = Clock::system().now_ms;
             let until = close.lasts.map(|ms| now.saturating_add_unsigned(ms));
             let request = api::CloseNowRequest {
-                request_id: request_id(),
+                request_id: new_request_id(),
                 actor: close.actor.name,
                 what: Some(close.what.into_proto()),
                 until_ms: until.unwrap_or(0),
@@ -162,7 +162,7 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
         }
         EmergencyCloseCommand::Open(open) => {
             let request = api::CloseNowRequest {
-                request_id: request_id(),
+                request_id: new_request_id(),
                 actor: open.actor.name,
                 what: Some(open.what.into_proto()),
                 open: true,
@@ -181,7 +181,7 @@ fn to_rows(closed: Vec<api::Closed>) -> Vec<EmergencyCloseRow> {
     closed.into_iter().map(EmergencyCloseRow::from).collect()
 }
 
-async fn fetch_closes(context: &Context, read: Read) -> Result<Vec<EmergencyCloseRow>, Failure> {
+async fn fetch_closes(context: &Context, read: ConsistencyArgs) -> Result<Vec<EmergencyCloseRow>, Failure> {
     let request = api::ListClosedRequest {
         consistency: read.consistency(),
     };

@@ -5,7 +5,7 @@ use jiff::civil::{Date, DateTime, Time, Weekday};
 use meridian_calendar::{CalendarError, Closure, Hours, Plan, WeeklyShift};
 use meridian_proto::livechat::v1 as api;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Days as the API names them, from Monday.
 pub(super) const DAYS: [(&str, Weekday); 7] = [

@@ -15,7 +15,7 @@ mod tree;
 
 use meridian_proto::livechat::v1::Configuration;
 
-use crate::failure::{Failure, Violation};
+use crate::error::{Failure, Violation};
 use crate::output::counted;
 use reader::{Problem, Reader};
 use references::References;

@@ -12,8 +12,8 @@ use serde::Serialize;
 use tokio::process::Command;
 
 use super::{confirm, stop_signal};
-use crate::failure::{Failure, exit};
-use crate::node_program::NodeProgram;
+use crate::error::{Failure, exit};
+use crate::node_binary::NodeBinary;
 use crate::output::Output;
 
 /// Make the first node of a new cluster from what one node left, after a majority was lost for good.
@@ -76,7 +76,7 @@ struct First {
     )]
     actor: String,
     #[command(flatten)]
-    program: NodeProgram,
+    program: NodeBinary,
 }
 
 /// What was made.
@@ -129,8 +129,8 @@ pub async fn restore(output: &Output, command: Restore) -> Result<(), Failure> {
 
 impl First {
     fn program(&self) -> Result<PathBuf, Failure> {
-        let found = self.program.find();
-        found.map_err(|problem| Failure::Usage(format!("{}: {problem}", NodeProgram::FLAG)))
+        let found = self.program.resolve_path();
+        found.map_err(|problem| Failure::Usage(format!("{}: {problem}", NodeBinary::FLAG)))
     }
 
     async fn make(

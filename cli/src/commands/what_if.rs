@@ -5,10 +5,10 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::{Context, agents};
-use crate::args::Read;
+use crate::args::ConsistencyArgs;
 use crate::client::supervisor;
-use crate::failure::Failure;
-use crate::names;
+use crate::error::Failure;
+use crate::completers;
 use crate::time::format_millis;
 use crate::view::Chat;
 
@@ -16,7 +16,7 @@ use crate::view::Chat;
 #[derive(Debug, Args)]
 pub struct WhatIfArgs {
     /// Agent id
-    #[arg(add = names::agents())]
+    #[arg(add = completers::agent_ids())]
     agent_id: String,
     /// Assume that the agent also takes chats off shift
     #[arg(long)]
@@ -27,10 +27,10 @@ pub struct WhatIfArgs {
 #[derive(Debug, Args)]
 pub struct FairnessArgs {
     /// Only agents of this region
-    #[arg(long, value_name = "ID", add = names::regions())]
+    #[arg(long, value_name = "ID", add = completers::region_ids())]
     region: Option<String>,
     #[command(flatten)]
-    read: Read,
+    read: ConsistencyArgs,
 }
 
 #[derive(Serialize)]

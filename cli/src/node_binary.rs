@@ -1,0 +1,39 @@
+//! Locates the `meridian-node` binary. Some commands run it, because the CLI does not link the
+//! node.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+/// The `--node-binary` option.
+#[derive(Clone, Debug, Default, Args)]
+pub struct NodeBinary {
+    /// Path to meridian-node; defaults to the one next to this program
+    #[arg(long, env = "MERIDIAN_NODE_BINARY", value_name = "FILE")]
+    pub node_binary: Option<PathBuf>,
+}
+
+impl NodeBinary {
+    /// The flag's name, for error messages.
+    pub const FLAG: &str = "--node-binary";
+
+    /// Returns the path of the binary.
+    ///
+    /// # Errors
+    /// Fails if the binary is missing. Callers prefix the message with [`NodeBinary::FLAG`].
+    pub fn resolve_path(&self) -> Result<PathBuf, String> {
+        let beside = || {
+            let own = std::env::current_exe();
+            own.map(|own| own.with_file_name("meridian-node"))
+                .map_err(|why| {
+                    format!("is required, because the path of this program is unknown: {why}")
+                })
+        };
+        let binary = self.node_binary.clone().map_or_else(beside, Ok)?;
+        if !binary.is_file() {
+            let problem = "does not exist; build it with `cargo build -p meridian-node`, or give its path";
+            return Err(format!("{} {problem}", binary.display()));
+        }
+        Ok(binary)
+    }
+}
