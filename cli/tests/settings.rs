@@ -174,7 +174,8 @@ async fn what_does_not_come_in_time_has_a_code_of_its_own() {
     assert_eq!(late.status.code(), Some(7));
     assert_eq!(
         err(&late),
-        "error: waited 700ms in vain: the cluster has 1 of 3 members; --timeout gives it longer\n"
+        "error: timed out after 700ms: the cluster has 1 of 3 members; raise --timeout to wait \
+         longer\n"
     );
     let there = wait(&["agent", "ana", "--for", "available"]).await;
     assert_eq!(there.status.code(), Some(0), "{}", err(&there));

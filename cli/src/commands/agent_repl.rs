@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_message::Action;
 
-use super::chat_actions::Destination;
+use super::chat_actions::DestinationArgs;
 use crate::time::parse_duration;
 
 /// One line of input.
@@ -39,7 +39,7 @@ enum ReplCommand {
     Transfer {
         chat: Option<String>,
         #[command(flatten)]
-        to: Destination,
+        to: DestinationArgs,
         /// Note for the next agent
         #[arg(long, default_value = "")]
         note: String,
@@ -54,7 +54,7 @@ enum ReplCommand {
         purpose: PurposeArg,
         chat: Option<String>,
         #[command(flatten)]
-        to: Destination,
+        to: DestinationArgs,
         /// Note for the second agent
         #[arg(long, default_value = "")]
         note: String,
@@ -187,7 +187,7 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
             use api::transfer_chat::To as Out;
             Action::TransferChat(api::TransferChat {
                 chat_id: active(chat)?,
-                to: to.message().to.map(|to| match to {
+                to: to.into_proto().to.map(|to| match to {
                     To::QueueId(id) => Out::QueueId(id),
                     To::AgentId(id) => Out::AgentId(id),
                     To::Skills(skills) => Out::Skills(skills),
@@ -212,7 +212,7 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
             Action::AskFor(api::AskFor {
                 chat_id: active(chat)?,
                 purpose: purpose.into(),
-                to: Some(to.message()),
+                to: Some(to.into_proto()),
                 patience_ms: ms(patience),
                 note,
             })

@@ -1,11 +1,11 @@
-//! What visitors and supervisors do with chats beside starting and leaving them.
+//! Visitor and supervisor actions on chats, other than starting, leaving and rating.
 
 use clap::{Args, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 
-use super::chats::{self, Start};
+use super::chats::{self, StartChatArgs};
 use super::{Context, new_request_id};
 use crate::args::ActorArgs;
 use crate::error::Failure;
@@ -13,85 +13,85 @@ use crate::completers;
 use crate::output::Clock;
 use crate::view::{Outlook, millis_of};
 
-/// A message to leave.
+/// Arguments of `meridian chats message`.
 #[derive(Debug, Args)]
-pub struct Message {
-    /// The chat; it must not be with an agent
+pub struct LeaveMessageArgs {
+    /// Chat id; the chat must not be with an agent
     #[arg(add = completers::chat_ids())]
     chat_id: String,
-    /// What is to be answered
+    /// Message text
     #[arg(long, default_value = "")]
     text: String,
-    /// How to come back, such as an address or a number
+    /// Contact for the reply, such as an e-mail address or a phone number
     #[arg(long)]
     contact: String,
-    /// When to call back, such as 2026-12-01T09:00:00Z; as soon as possible where it is left out
+    /// Callback time, such as 2026-12-01T09:00:00Z; defaults to as soon as possible
     #[arg(long, value_name = "TIME", value_parser = millis_of)]
     call_back_at: Option<i64>,
 }
 
-/// How a supervisor takes part.
+/// A supervision mode.
 #[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum Mode {
-    /// Read along, unnoticed by the visitor
+pub enum SuperviseMode {
+    /// Read the chat, hidden from the visitor
     Monitor,
-    /// Also speak to the agents, unnoticed by the visitor
+    /// Read the chat and advise its agents, hidden from the visitor
     Whisper,
-    /// Take part for all to see
+    /// Join the chat visibly
     Barge,
-    /// No more
+    /// Stop supervising
     Off,
 }
 
-/// A supervisor takes part.
+/// Arguments of `meridian chats supervise`.
 #[derive(Debug, Args)]
-pub struct Supervise {
-    /// The chat
+pub struct SuperviseArgs {
+    /// Chat id
     #[arg(add = completers::chat_ids())]
     chat_id: String,
-    /// How
+    /// Supervision mode
     #[arg(value_enum)]
-    mode: Mode,
+    mode: SuperviseMode,
     #[command(flatten)]
     actor: ActorArgs,
 }
 
-/// A chat sent elsewhere.
+/// Arguments of `meridian chats move`.
 #[derive(Debug, Args)]
-pub struct Move {
-    /// The chat
+pub struct MoveChatArgs {
+    /// Chat id
     #[arg(add = completers::chat_ids())]
     chat_id: String,
     #[command(flatten)]
-    to: Destination,
+    to: DestinationArgs,
     #[command(flatten)]
     actor: ActorArgs,
-    /// For the next agent
+    /// Note for the next agent
     #[arg(long, default_value = "")]
     note: String,
 }
 
-/// Where a chat is to go.
+/// The destination of a transfer or an assist request.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub struct Destination {
-    /// To the line of this queue
+pub struct DestinationArgs {
+    /// Route to this queue
     #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: Option<String>,
-    /// To this agent first
+    /// Offer to this agent first
     #[arg(long, value_name = "ID", add = completers::agent_ids())]
     agent: Option<String>,
-    /// To whoever has this skill too, as NAME:LEVEL; repeat it for more
+    /// Also require this skill, as NAME:LEVEL; repeatable
     #[arg(long = "skill", value_name = "SKILL", value_parser = chats::parse_skill)]
     skills: Vec<api::SkillLevel>,
-    /// To the agents of this region, for a minute alone
+    /// Offer only to agents of this region for the first minute
     #[arg(long, value_name = "ID", add = completers::region_ids())]
     region: Option<String>,
 }
 
-impl Destination {
-    /// As the API says it.
-    pub(super) fn message(self) -> api::Destination {
+impl DestinationArgs {
+    /// Converts the options to the API message.
+    pub(super) fn into_proto(self) -> api::Destination {
         use api::destination::To;
         let to = if let Some(queue) = self.queue {
             To::QueueId(queue)
@@ -111,34 +111,34 @@ impl Destination {
     }
 }
 
-/// What went on elsewhere is done.
+/// Arguments of `meridian chats close-tracked`.
 #[derive(Debug, Args)]
-pub struct CloseTracked {
-    /// The chat
+pub struct CloseTrackedArgs {
+    /// Chat id
     #[arg(add = completers::chat_ids())]
     chat_id: String,
     #[command(flatten)]
     actor: ActorArgs,
-    /// What came of it
+    /// Outcome to record
     #[arg(long, default_value = "")]
     outcome: String,
 }
 
-/// How a chat would fare.
+/// Arguments of `meridian chats outlook`.
 #[derive(Debug, Args)]
-pub struct Ask {
+pub struct EstimateWaitArgs {
     #[command(flatten)]
-    chat: Start,
-    /// IANA zone of the visitor, for the next opening
+    chat: StartChatArgs,
+    /// Visitor's IANA time zone, used to show the next opening time
     #[arg(long, value_name = "ZONE", default_value = "")]
     zone: String,
 }
 
-/// Asks how a chat would fare.
-pub(super) async fn outlook(context: &Context, ask: Ask) -> Result<(), Failure> {
+/// Shows the estimated wait for a new chat.
+pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> Result<(), Failure> {
     let request = api::GetOutlookRequest {
-        chat: Some(ask.chat.request()),
-        zone: ask.zone,
+        chat: Some(args.chat.to_request()),
+        zone: args.zone,
     };
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel)
@@ -154,7 +154,7 @@ pub(super) async fn outlook(context: &Context, ask: Ask) -> Result<(), Failure> 
         } = ignored;
         context
             .output
-            .note(&format!("asked without {field} '{value}': {reason}"));
+            .note(&format!("ignored {field} '{value}': {reason}"));
     }
     let outlook = Outlook::from(outlook);
     context
@@ -163,7 +163,7 @@ pub(super) async fn outlook(context: &Context, ask: Ask) -> Result<(), Failure> 
 }
 
 /// Leaves a message.
-pub(super) async fn message(context: &Context, message: Message) -> Result<(), Failure> {
+pub(super) async fn leave_message(context: &Context, message: LeaveMessageArgs) -> Result<(), Failure> {
     let request = api::LeaveMessageRequest {
         request_id: new_request_id(),
         chat_id: message.chat_id,
@@ -180,55 +180,55 @@ pub(super) async fn message(context: &Context, message: Message) -> Result<(), F
     chats::show_changed(context, &chat_id).await
 }
 
-/// Takes part in a chat.
-pub(super) async fn supervise(context: &Context, ask: Supervise) -> Result<(), Failure> {
-    let mode = match ask.mode {
-        Mode::Monitor => api::WatchMode::Monitor,
-        Mode::Whisper => api::WatchMode::Whisper,
-        Mode::Barge => api::WatchMode::Barge,
-        Mode::Off => api::WatchMode::Unspecified,
+/// Starts, changes or stops the supervision of a chat.
+pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Result<(), Failure> {
+    let mode = match args.mode {
+        SuperviseMode::Monitor => api::WatchMode::Monitor,
+        SuperviseMode::Whisper => api::WatchMode::Whisper,
+        SuperviseMode::Barge => api::WatchMode::Barge,
+        SuperviseMode::Off => api::WatchMode::Unspecified,
     };
     let request = api::SuperviseChatRequest {
         request_id: new_request_id(),
-        supervisor_id: ask.actor.name,
-        chat_id: ask.chat_id,
+        supervisor_id: args.actor.name,
+        chat_id: args.chat_id,
         mode: mode.into(),
     };
     let call = context.cluster.call(request, async |channel, request| {
         let mut client = SupervisorServiceClient::new(channel);
         client.supervise_chat(request).await
     });
-    chats::print(context, call.await?.value.chat)
+    chats::print_chat(context, call.await?.value.chat)
 }
 
-/// Sends a chat elsewhere.
-pub(super) async fn move_chat(context: &Context, ask: Move) -> Result<(), Failure> {
+/// Transfers a chat as a supervisor.
+pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(), Failure> {
     let request = api::MoveChatRequest {
         request_id: new_request_id(),
-        supervisor_id: ask.actor.name,
-        chat_id: ask.chat_id,
-        to: Some(ask.to.message()),
-        note: ask.note,
+        supervisor_id: args.actor.name,
+        chat_id: args.chat_id,
+        to: Some(args.to.into_proto()),
+        note: args.note,
     };
     let call = context.cluster.call(request, async |channel, request| {
         SupervisorServiceClient::new(channel)
             .move_chat(request)
             .await
     });
-    chats::print(context, call.await?.value.chat)
+    chats::print_chat(context, call.await?.value.chat)
 }
 
-/// Closes what went on elsewhere.
-pub(super) async fn close_tracked(context: &Context, ask: CloseTracked) -> Result<(), Failure> {
+/// Closes a chat that continued on another channel.
+pub(super) async fn close_tracked(context: &Context, args: CloseTrackedArgs) -> Result<(), Failure> {
     let request = api::CloseTrackedRequest {
         request_id: new_request_id(),
-        supervisor_id: ask.actor.name,
-        chat_id: ask.chat_id,
-        outcome: ask.outcome,
+        supervisor_id: args.actor.name,
+        chat_id: args.chat_id,
+        outcome: args.outcome,
     };
     let call = context.cluster.call(request, async |channel, request| {
         let mut client = SupervisorServiceClient::new(channel);
         client.close_tracked(request).await
     });
-    chats::print(context, call.await?.value.chat)
+    chats::print_chat(context, call.await?.value.chat)
 }

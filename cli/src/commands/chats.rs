@@ -13,56 +13,56 @@ use crate::completers;
 use crate::output::{Clock, Tabular as _};
 use crate::view::{Chat, Explanation, millis_of};
 
-/// Chats: find, explain, watch, and try them by hand.
+/// Subcommands of `meridian chats`.
 #[derive(Debug, Subcommand)]
 pub enum ChatsCommand {
     /// List chats by id
-    List(List),
+    List(ListChatsArgs),
     /// Show one chat
-    Show(Show),
-    /// Tell what happened to a chat, and why; now, or as of a former moment
-    Explain(Explain),
+    Show(ShowChatArgs),
+    /// Show a chat's timeline and routing decisions, now or at a past time
+    Explain(ExplainChatArgs),
     /// Show every change of a chat until it is closed
     Watch {
-        /// The chat
+        /// Chat id
         #[arg(add = completers::chat_ids())]
         chat_id: String,
     },
     /// Start a chat as a visitor
-    Start(Start),
-    /// Tell how a chat would fare now, without starting one
-    Outlook(chat_actions::Ask),
-    /// Leave a message as a visitor, or ask to be called back
-    Message(chat_actions::Message),
-    /// Take part in a chat as a supervisor, in another way, or no more
-    Supervise(chat_actions::Supervise),
-    /// Send a chat elsewhere as a supervisor, whoever has it
-    Move(chat_actions::Move),
-    /// Close a chat that went on by e-mail or phone
-    CloseTracked(chat_actions::CloseTracked),
+    Start(StartChatArgs),
+    /// Estimate the wait for a new chat, without starting one
+    Outlook(chat_actions::EstimateWaitArgs),
+    /// Leave a message or request a callback as a visitor
+    Message(chat_actions::LeaveMessageArgs),
+    /// Monitor, whisper in or join a chat as a supervisor
+    Supervise(chat_actions::SuperviseArgs),
+    /// Transfer a chat as a supervisor
+    Move(chat_actions::MoveChatArgs),
+    /// Close a chat that continued by e-mail or phone
+    CloseTracked(chat_actions::CloseTrackedArgs),
     /// Leave a chat as its visitor
     Leave {
-        /// The chat
+        /// Chat id
         #[arg(add = completers::chat_ids())]
         chat_id: String,
     },
     /// Rate a closed chat as its visitor
     Rate {
-        /// The chat
+        /// Chat id
         #[arg(add = completers::chat_ids())]
         chat_id: String,
-        /// From 1 (bad) to 5 (good)
+        /// Rating, from 1 (bad) to 5 (good)
         #[arg(long, value_parser = clap::value_parser!(u32).range(1..=5))]
         stars: u32,
-        /// In the visitor's words
+        /// Visitor's comment
         #[arg(long, default_value = "")]
         comment: String,
     },
 }
 
-/// Which chats to list.
+/// Arguments of `meridian chats list`.
 #[derive(Debug, Args)]
-pub struct List {
+pub struct ListChatsArgs {
     /// Only chats of this queue
     #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: Option<String>,
@@ -71,52 +71,52 @@ pub struct List {
     agent: Option<String>,
     /// Only chats in this phase
     #[arg(long, value_enum)]
-    phase: Option<Phase>,
+    phase: Option<PhaseArg>,
     #[command(flatten)]
     watch: WatchArgs,
     #[command(flatten)]
     read: ConsistencyArgs,
 }
 
-/// One chat.
+/// Arguments for reading one chat.
 #[derive(Debug, Args)]
-pub struct One {
-    /// The chat
+pub struct ReadChatArgs {
+    /// Chat id
     #[arg(add = completers::chat_ids())]
     chat_id: String,
     #[command(flatten)]
     read: ConsistencyArgs,
 }
 
-/// A chat to show.
+/// Arguments of `meridian chats show`.
 #[derive(Debug, Args)]
-pub struct Show {
+pub struct ShowChatArgs {
     #[command(flatten)]
-    one: One,
+    one: ReadChatArgs,
     #[command(flatten)]
     watch: WatchArgs,
 }
 
-/// A chat to explain.
+/// Arguments of `meridian chats explain`.
 #[derive(Debug, Args)]
-pub struct Explain {
+pub struct ExplainChatArgs {
     #[command(flatten)]
-    one: One,
-    /// As of this time, with everybody who was weighed, such as 2026-11-25T14:30Z
+    one: ReadChatArgs,
+    /// Explain as of this time, with all candidate agents; for example 2026-11-25T14:30Z
     #[arg(long, value_name = "TIME", value_parser = millis_of, conflicts_with = "at_index")]
     at: Option<i64>,
-    /// As of right after this log index, as the story tells them
+    /// Explain as of just after this log index, as listed in the timeline
     #[arg(long, value_name = "INDEX")]
     at_index: Option<u64>,
 }
 
-/// A chat to start.
+/// Arguments of `meridian chats start`.
 #[derive(Debug, Args)]
-pub struct Start {
-    /// Queue to ask
+pub struct StartChatArgs {
+    /// Queue to join
     #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: String,
-    /// A language of the visitor such as pt-BR, best first, or with a weight such as 'es;q=0.8'; repeat or separate by commas
+    /// Visitor's languages, preferred first (pt-BR,es) or weighted ('es;q=0.8'); repeatable
     #[arg(
         long = "language",
         value_name = "TAG",
@@ -127,47 +127,47 @@ pub struct Start {
     /// Region of the visitor
     #[arg(long, value_name = "ID", default_value = "", add = completers::region_ids())]
     region: String,
-    /// Who the visitor is, the same at every visit
+    /// Visitor id, stable across visits
     #[arg(long, value_name = "ID", default_value = "")]
     visitor: String,
-    /// A skill wanted, as NAME:LEVEL with a level of 1 to 10; repeat it for more
+    /// Requested skill, as NAME:LEVEL with a level of 1 to 10; repeatable
     #[arg(long = "skill", value_name = "SKILL", value_parser = parse_skill)]
     skills: Vec<api::SkillLevel>,
-    /// From 0 (lowest) to 9 (urgent)
+    /// Priority, from 0 (lowest) to 9 (urgent)
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=9))]
     priority: u32,
-    /// Capacity units it takes of an agent; 0 as the workspace's loads say
+    /// Units of agent capacity that the chat uses; 0 uses the workspace's loads
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=100))]
     weight: u32,
-    /// The visitor is very important; what that is worth, the queue says
+    /// Mark the visitor as a VIP; the queue's settings define the effect
     #[arg(long)]
     vip: bool,
-    /// Channel it comes by, such as sms; chat where it is left out
+    /// Channel, such as sms; defaults to chat
     #[arg(long, value_name = "ID", default_value = "")]
     channel: String,
-    /// Kind, such as sales
+    /// Kind of chat, such as sales
     #[arg(long, value_name = "ID", default_value = "")]
     kind: String,
-    /// Agent it belongs to; offered to them first
+    /// Owning agent, who gets the first offer
     #[arg(long, value_name = "ID", default_value = "", add = completers::agent_ids())]
     owner: String,
-    /// Give it up when nobody watches it for so long, 5s to 10m; left out, the visitor may come back days later
-    #[arg(long, value_name = "DURATION", value_parser = lease, default_value = "0s")]
+    /// Abandon the chat if it is not watched for this long; 5s to 10m, or 0s for never
+    #[arg(long, value_name = "DURATION", value_parser = parse_lease, default_value = "0s")]
     lease: u32,
     /// First message
     #[arg(long, default_value = "")]
     topic: String,
-    /// Repeat an earlier start: the same id gets the same answer
+    /// Idempotency key: a retry with the same id returns the same response
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
-    /// Go on to watch it
+    /// Watch the chat after starting it
     #[arg(long)]
     watch: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 #[value(rename_all = "snake_case")]
-enum Phase {
+enum PhaseArg {
     Waiting,
     Offered,
     Active,
@@ -177,16 +177,16 @@ enum Phase {
     Closed,
 }
 
-impl Phase {
-    fn value(self) -> i32 {
+impl PhaseArg {
+    fn to_proto(self) -> i32 {
         let phase = match self {
-            Phase::Waiting => api::ChatPhase::Waiting,
-            Phase::Offered => api::ChatPhase::Offered,
-            Phase::Active => api::ChatPhase::Active,
-            Phase::WrapUp => api::ChatPhase::WrapUp,
-            Phase::Tracked => api::ChatPhase::Tracked,
-            Phase::Deferred => api::ChatPhase::Deferred,
-            Phase::Closed => api::ChatPhase::Closed,
+            PhaseArg::Waiting => api::ChatPhase::Waiting,
+            PhaseArg::Offered => api::ChatPhase::Offered,
+            PhaseArg::Active => api::ChatPhase::Active,
+            PhaseArg::WrapUp => api::ChatPhase::WrapUp,
+            PhaseArg::Tracked => api::ChatPhase::Tracked,
+            PhaseArg::Deferred => api::ChatPhase::Deferred,
+            PhaseArg::Closed => api::ChatPhase::Closed,
         };
         phase as i32
     }
@@ -204,42 +204,42 @@ pub(super) fn parse_skill(text: &str) -> Result<api::SkillLevel, String> {
     }
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
+/// Fails if the cluster is unreachable or rejects the request.
 pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), Failure> {
     match command {
         ChatsCommand::List(list) if list.watch.watch => {
-            watch::list(context, async || read_list(context, &list).await).await
+            watch::list(context, async || fetch_chats(context, &list).await).await
         }
-        ChatsCommand::List(list) => context.output.list(&read_list(context, &list).await?),
-        ChatsCommand::Show(show) if show.watch.watch => watch(context, show.one.chat_id).await,
-        ChatsCommand::Show(show) => show_one(context, show.one).await,
-        ChatsCommand::Explain(ask) => explain(context, ask).await,
-        ChatsCommand::Watch { chat_id } => watch(context, chat_id).await,
-        ChatsCommand::Start(start_args) => start(context, start_args).await,
-        ChatsCommand::Leave { chat_id } => leave(context, chat_id).await,
-        ChatsCommand::Outlook(ask) => chat_actions::outlook(context, ask).await,
-        ChatsCommand::Message(message) => chat_actions::message(context, message).await,
-        ChatsCommand::Supervise(ask) => chat_actions::supervise(context, ask).await,
-        ChatsCommand::Move(ask) => chat_actions::move_chat(context, ask).await,
-        ChatsCommand::CloseTracked(ask) => chat_actions::close_tracked(context, ask).await,
+        ChatsCommand::List(list) => context.output.list(&fetch_chats(context, &list).await?),
+        ChatsCommand::Show(show) if show.watch.watch => watch_chat(context, show.one.chat_id).await,
+        ChatsCommand::Show(show) => show_chat(context, show.one).await,
+        ChatsCommand::Explain(args) => explain_chat(context, args).await,
+        ChatsCommand::Watch { chat_id } => watch_chat(context, chat_id).await,
+        ChatsCommand::Start(start_args) => start_chat(context, start_args).await,
+        ChatsCommand::Leave { chat_id } => leave_chat(context, chat_id).await,
+        ChatsCommand::Outlook(args) => chat_actions::estimate_wait(context, args).await,
+        ChatsCommand::Message(message) => chat_actions::leave_message(context, message).await,
+        ChatsCommand::Supervise(args) => chat_actions::supervise_chat(context, args).await,
+        ChatsCommand::Move(args) => chat_actions::move_chat(context, args).await,
+        ChatsCommand::CloseTracked(args) => chat_actions::close_tracked(context, args).await,
         ChatsCommand::Rate {
             chat_id,
             stars,
             comment,
-        } => rate(context, chat_id, stars, comment).await,
+        } => rate_chat(context, chat_id, stars, comment).await,
     }
 }
 
-async fn read_list(context: &Context, list: &List) -> Result<Vec<Chat>, Failure> {
+async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat>, Failure> {
     let rows = pagination::all(async |page_token| {
         let request = api::ListChatsRequest {
             consistency: list.read.consistency(),
             page_size: pagination::PAGE_SIZE,
             page_token,
-            phase: list.phase.map_or(0, Phase::value),
+            phase: list.phase.map_or(0, PhaseArg::to_proto),
             queue_id: list.queue.clone().unwrap_or_default(),
             agent_id: list.agent.clone().unwrap_or_default(),
         };
@@ -252,7 +252,7 @@ async fn read_list(context: &Context, list: &List) -> Result<Vec<Chat>, Failure>
     Ok(rows.await?.into_iter().map(Chat::from).collect())
 }
 
-pub(super) fn print(context: &Context, chat: Option<api::Chat>) -> Result<(), Failure> {
+pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(), Failure> {
     let chat = chat.unwrap_or_default();
     if context.output.only_ids() {
         return context.output.text(&chat.chat_id);
@@ -263,7 +263,7 @@ pub(super) fn print(context: &Context, chat: Option<api::Chat>) -> Result<(), Fa
         .document(&view, || view.sheet(&Clock::system(), context.output.paint))
 }
 
-/// Shows a chat after a visitor's call. The call itself answers only what a visitor may know.
+/// Fetches and prints a chat after a visitor's request, whose own response has only visitor fields.
 pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(), Failure> {
     if context.output.only_ids() {
         return context.output.text(chat_id);
@@ -275,10 +275,10 @@ pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(),
     let call = context.cluster.call(request, async |channel, request| {
         supervisor(channel).get_chat(request).await
     });
-    print(context, call.await?.value.chat)
+    print_chat(context, call.await?.value.chat)
 }
 
-async fn show_one(context: &Context, one: One) -> Result<(), Failure> {
+async fn show_chat(context: &Context, one: ReadChatArgs) -> Result<(), Failure> {
     let consistency = one.read.consistency();
     let request = api::GetChatRequest {
         consistency,
@@ -287,27 +287,27 @@ async fn show_one(context: &Context, one: One) -> Result<(), Failure> {
     let call = context.cluster.call(request, async |channel, request| {
         supervisor(channel).get_chat(request).await
     });
-    print(context, call.await?.value.chat)
+    print_chat(context, call.await?.value.chat)
 }
 
-async fn explain(context: &Context, ask: Explain) -> Result<(), Failure> {
-    let at = ask.at.map(Then::AtMs);
+async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Failure> {
+    let at = args.at.map(Then::AtMs);
     let request = api::ExplainChatRequest {
-        consistency: ask.one.read.consistency(),
-        chat_id: ask.one.chat_id,
-        then: at.or(ask.at_index.map(Then::AtIndex)),
+        consistency: args.one.read.consistency(),
+        chat_id: args.one.chat_id,
+        then: at.or(args.at_index.map(Then::AtIndex)),
     };
-    let former = request.then.is_some();
+    let historical = request.then.is_some();
     let call = context.cluster.call(request, async |channel, request| {
         supervisor(channel).explain_chat(request).await
     });
-    let story = Explanation::new(call.await?.value, former);
-    context.output.document(&story, || {
-        story.story(&Clock::system(), context.output.paint)
+    let explanation = Explanation::new(call.await?.value, historical);
+    context.output.document(&explanation, || {
+        explanation.story(&Clock::system(), context.output.paint)
     })
 }
 
-async fn watch(context: &Context, chat_id: String) -> Result<(), Failure> {
+async fn watch_chat(context: &Context, chat_id: String) -> Result<(), Failure> {
     let output = &context.output;
     let show = |chat: api::Chat| {
         let view = Chat::from(chat);
@@ -317,14 +317,14 @@ async fn watch(context: &Context, chat_id: String) -> Result<(), Failure> {
         })?;
         Ok(view.is_closed())
     };
-    watch::until_interrupted(follow(context, chat_id, show)).await
+    watch::until_interrupted(for_each_change(context, chat_id, show)).await
 }
 
-/// Hands a chat to `take`, and again on every change, until that says it is enough.
-pub(super) async fn follow(
+/// Passes the chat and each later change to `on_change`, until it returns true.
+pub(super) async fn for_each_change(
     context: &Context,
     chat_id: String,
-    mut take: impl FnMut(api::Chat) -> Result<bool, Failure>,
+    mut on_change: impl FnMut(api::Chat) -> Result<bool, Failure>,
 ) -> Result<(), Failure> {
     let request = api::GetChatRequest {
         chat_id,
@@ -339,22 +339,22 @@ pub(super) async fn follow(
         call.await
     };
     let mut last: Option<api::Chat> = None;
-    let news = |chat: api::Chat| {
-        // A stream opened again begins with what is known already, or with what is older at a replica that lags.
+    let skip_stale = |chat: api::Chat| {
+        // A reopened stream repeats the last state, or an older one if the replica lags.
         let old = |last: &api::Chat| chat.log_index < last.log_index || chat == *last;
         if last.as_ref().is_some_and(old) {
             return Ok(false);
         }
         last = Some(chat.clone());
-        take(chat)
+        on_change(chat)
     };
-    watch::each(context, open, news).await
+    watch::each(context, open, skip_stale).await
 }
 
-impl Start {
-    /// As the API wants it.
-    pub(super) fn request(&self) -> api::StartChatRequest {
-        // A weight makes it a weighted list, as browsers send it.
+impl StartChatArgs {
+    /// Builds the API request.
+    pub(super) fn to_request(&self) -> api::StartChatRequest {
+        // If any language has a weight, send them all in `Accept-Language` syntax.
         let weighted = self.languages.iter().any(|l| l.contains(';'));
         let (languages, accept_language) = if weighted {
             (Vec::new(), self.languages.join(", "))
@@ -381,8 +381,8 @@ impl Start {
     }
 }
 
-async fn start(context: &Context, start: Start) -> Result<(), Failure> {
-    let request = start.request();
+async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), Failure> {
+    let request = start.to_request();
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel).start_chat(request).await
     });
@@ -395,26 +395,26 @@ async fn start(context: &Context, start: Start) -> Result<(), Failure> {
     }
     let chat_id = started.chat.unwrap_or_default().chat_id;
     if start.watch {
-        return watch(context, chat_id).await;
+        return watch_chat(context, chat_id).await;
     }
     show_changed(context, &chat_id).await?;
-    hint(context, &chat_id);
+    print_next_steps(context, &chat_id);
     Ok(())
 }
 
-/// A duration in ms that fits.
-fn lease(text: &str) -> Result<u32, String> {
+/// Parses a duration into 32-bit milliseconds.
+fn parse_lease(text: &str) -> Result<u32, String> {
     let millis = crate::time::parse_millis(text).map_err(|e| e.to_string())?;
     u32::try_from(millis).map_err(|_| format!("{text} is too long; give 5s to 10m"))
 }
 
-fn hint(context: &Context, chat_id: &str) {
+fn print_next_steps(context: &Context, chat_id: &str) {
     context.output.note(&format!(
-        "watch it: meridian chats watch {chat_id}\nand why: meridian chats explain {chat_id}"
+        "watch it: meridian chats watch {chat_id}\nexplain it: meridian chats explain {chat_id}"
     ));
 }
 
-async fn leave(context: &Context, chat_id: String) -> Result<(), Failure> {
+async fn leave_chat(context: &Context, chat_id: String) -> Result<(), Failure> {
     let request = api::LeaveChatRequest {
         request_id: new_request_id(),
         chat_id,
@@ -424,11 +424,11 @@ async fn leave(context: &Context, chat_id: String) -> Result<(), Failure> {
     });
     let chat_id = call.await?.value.chat.unwrap_or_default().chat_id;
     show_changed(context, &chat_id).await?;
-    hint(context, &chat_id);
+    print_next_steps(context, &chat_id);
     Ok(())
 }
 
-async fn rate(
+async fn rate_chat(
     context: &Context,
     chat_id: String,
     stars: u32,
@@ -446,7 +446,7 @@ async fn rate(
     call.await?;
     let rated = serde_json::json!({ "chat_id": chat_id, "stars": stars });
     context.output.document(&rated, || chat_id.clone())?;
-    hint(context, &chat_id);
+    print_next_steps(context, &chat_id);
     Ok(())
 }
 
@@ -455,7 +455,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn skills_are_read() {
+    fn parses_skills() {
         assert_eq!(parse_skill("billing:7").unwrap().level, 7);
         for bad in ["billing", ":7", "billing:0", "billing:11", "billing:x"] {
             assert_eq!(

@@ -1,4 +1,4 @@
-//! `meridian wait`: ends once something is as it is waited for.
+//! `meridian wait`: blocks until a condition is met.
 
 use std::cell::RefCell;
 use std::str::FromStr;
@@ -15,69 +15,71 @@ use crate::completers;
 use crate::time::format_millis;
 use crate::view::{closed_word, phase_word, presence_word};
 
-/// Time between two questions where no stream tells of changes, or nobody answers.
-const LOOK: Duration = Duration::from_millis(500);
-/// Longest time for one question, so that a node that hangs does not use up the whole wait.
-const QUESTION: Duration = Duration::from_secs(5);
+/// Interval between polls, and between retries while no node is available.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for one request, so that a hanging node cannot use up the whole wait.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 const AFTER_HELP: &str = "\
---timeout says how long to wait, at most 1h; without it 10s. When it is over the exit code is 7.
-  meridian cluster init --member 1=eu@127.0.0.1:7101 && meridian wait cluster --for healthy --timeout 1m
-  meridian wait chat $(meridian chats start --queue support --language pt -q) --for accepted --timeout 2m";
+--timeout limits the wait (default 10s, at most 1h). On timeout the exit code is 7.
 
-/// Wait until the cluster, a chat, an agent or a queue is as you say.
+Examples:
+  meridian wait cluster --for healthy --timeout 1m
+  meridian wait chat $(meridian chats start --queue support --language pt -q) --for accepted";
+
+/// Subcommands of `meridian wait`.
 #[derive(Debug, Subcommand)]
 #[command(after_help = AFTER_HELP)]
 pub enum WaitCommand {
     /// Wait for the cluster
     Cluster {
-        /// healthy (by what every endpoint says), leader, members=N, or voter=ID (that node has a vote)
+        /// State to wait for: healthy (on every endpoint), leader, members=N or voter=ID
         #[arg(long = "for", value_name = "STATE")]
-        state: ClusterState,
+        state: ClusterCondition,
     },
     /// Wait for a chat
     Chat {
-        /// The chat
+        /// Chat id
         #[arg(add = completers::chat_ids())]
         chat_id: String,
-        /// What is to come
+        /// State to wait for
         #[arg(long = "for", value_name = "STATE", value_enum)]
-        state: ChatState,
+        state: ChatCondition,
     },
     /// Wait for an agent
     Agent {
-        /// The agent
+        /// Agent id
         #[arg(add = completers::agent_ids())]
         agent_id: String,
-        /// The presence that is to come
+        /// Presence to wait for
         #[arg(long = "for", value_name = "STATE", value_enum)]
         state: PresenceArg,
     },
     /// Wait for a queue
     Queue {
-        /// The queue
+        /// Queue id
         #[arg(add = completers::queue_ids())]
         queue_id: String,
-        /// What is to come
+        /// State to wait for
         #[arg(long = "for", value_name = "STATE", value_enum)]
-        state: QueueState,
+        state: QueueCondition,
     },
 }
 
-/// What a cluster can be waited for.
+/// A cluster state to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClusterState {
-    /// Nothing is wrong by what every endpoint says.
+pub enum ClusterCondition {
+    /// No endpoint reports a problem.
     Healthy,
-    /// Somebody leads.
+    /// The cluster has a leader.
     Leader,
-    /// It has so many members.
+    /// The cluster has exactly this many members.
     Members(u64),
-    /// This node has a vote.
+    /// This node is a voter.
     Voter(u64),
 }
 
-impl FromStr for ClusterState {
+impl FromStr for ClusterCondition {
     type Err = &'static str;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let number = |what: &str| {
@@ -95,22 +97,22 @@ impl FromStr for ClusterState {
     }
 }
 
-/// What a chat can be waited for.
+/// A chat state to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ChatState {
-    /// An agent has taken it
+pub enum ChatCondition {
+    /// An agent has accepted the chat
     Accepted,
-    /// Nobody talks any more: it is in wrap-up, or closed
+    /// The chat is in wrap-up or closed
     Ended,
 }
 
-impl ChatState {
+impl ChatCondition {
     fn is_met(self, chat: &api::Chat) -> Result<bool, Failure> {
         let closed = chat.phase() == api::ChatPhase::Closed;
         match self {
             Self::Accepted if chat.answered_ms != 0 => Ok(true),
             Self::Accepted if closed => Err(Failure::Failed(format!(
-                "chat {} was closed before anybody took it ({})",
+                "chat {} was closed before an agent accepted it ({})",
                 chat.chat_id,
                 closed_word(chat.closed)
             ))),
@@ -120,29 +122,30 @@ impl ChatState {
     }
 }
 
-/// What a queue can be waited for.
+/// A queue state to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum QueueState {
-    /// No chat waits or is on offer
+pub enum QueueCondition {
+    /// No chat is waiting or offered
     Empty,
-    /// It is inside its hours, and not closed at once
+    /// The queue is within its opening hours and has no emergency close
     Open,
 }
 
-/// Runs it.
+/// Waits for the condition.
 ///
 /// # Errors
-/// [`Failure::Late`] with how it stood last; whatever makes waiting useless.
+/// Returns [`CliError::TimedOut`] with the last observed state. Fails early if the condition can no
+/// longer be met.
 pub async fn run(context: &Context, command: WaitCommand) -> Result<(), Failure> {
     let limit = context.cluster.timeout();
     let context = Context {
-        cluster: context.cluster.within(QUESTION).silent(),
+        cluster: context.cluster.within(REQUEST_TIMEOUT).silent(),
         ..context.clone()
     };
-    let seen = RefCell::new("nobody answered".to_owned());
+    let seen = RefCell::new("no node responded".to_owned());
     let waits = async {
         loop {
-            match look(&context, &command, &seen).await {
+            match check_condition(&context, &command, &seen).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
                 Err(failure) if watch::is_away(&failure) => {
@@ -150,7 +153,7 @@ pub async fn run(context: &Context, command: WaitCommand) -> Result<(), Failure>
                 }
                 Err(failure) => return Err(failure),
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     let waited = tokio::time::timeout(limit, watch::until_interrupted(waits)).await;
@@ -164,22 +167,23 @@ pub async fn run(context: &Context, command: WaitCommand) -> Result<(), Failure>
         Err(_) => {
             let limit = format_millis(limit.as_millis() as u64);
             Err(Failure::Late(format!(
-                "waited {limit} in vain: {seen}; --timeout gives it longer"
+                "timed out after {limit}: {seen}; raise --timeout to wait longer"
             )))
         }
     }
 }
 
-/// Whether what is waited for has come. Where a stream tells of changes this takes until it has; else it says how things
-/// stand, and is to be asked again.
-async fn look(
+/// Returns true if the condition is met, and records the observed state in `seen`.
+///
+/// Checks a cluster condition once. For other conditions, it watches a stream until they are met.
+async fn check_condition(
     context: &Context,
     command: &WaitCommand,
     seen: &RefCell<String>,
 ) -> Result<bool, Failure> {
     match command {
         WaitCommand::Cluster { state } => {
-            let (met, words) = cluster_is(context, *state).await?;
+            let (met, words) = check_cluster(context, *state).await?;
             seen.replace(words);
             return Ok(met);
         }
@@ -188,10 +192,10 @@ async fn look(
                 seen.replace(format!("chat {chat_id} is {}", phase_word(chat.phase)));
                 state.is_met(&chat)
             };
-            chats::follow(context, chat_id.clone(), take).await?;
+            chats::for_each_change(context, chat_id.clone(), take).await?;
         }
         WaitCommand::Agent { agent_id, state } => {
-            // Who does not exist is told, and the others of the world are not listened to.
+            // Fetch first, to report an unknown agent and to watch only the agent's region.
             let region = agents::fetch_agent(context, agent_id, ConsistencyArgs::default()).await?;
             let region = region.region_id;
             let take = |agent: api::AgentState| {
@@ -200,7 +204,7 @@ async fn look(
                 }
                 if agent.removed {
                     return Err(Failure::NotFound(format!(
-                        "agent {agent_id} was removed, or is not of region {region} any more"
+                        "agent {agent_id} was removed or has left region {region}"
                     )));
                 }
                 seen.replace(format!(
@@ -229,11 +233,11 @@ async fn look(
                 let open = queue.open && queue.closed_until_ms == 0;
                 let word = if open { "open" } else { "closed" };
                 seen.replace(format!(
-                    "queue {queue_id} is {word}, {waiting} wait and {offered} are on offer"
+                    "queue {queue_id} is {word}, {waiting} waiting, {offered} offered"
                 ));
                 Ok(match state {
-                    QueueState::Empty => waiting + offered == 0,
-                    QueueState::Open => open,
+                    QueueCondition::Empty => waiting + offered == 0,
+                    QueueCondition::Open => open,
                 })
             };
             watch::each(context, async || queues::watch_queues(context).await, take).await?;
@@ -242,8 +246,8 @@ async fn look(
     Ok(true)
 }
 
-async fn cluster_is(context: &Context, state: ClusterState) -> Result<(bool, String), Failure> {
-    if state == ClusterState::Healthy {
+async fn check_cluster(context: &Context, state: ClusterCondition) -> Result<(bool, String), Failure> {
+    if state == ClusterCondition::Healthy {
         let status = cluster::look(context).await?;
         let words = match status.is_healthy() {
             true => "the cluster is healthy".to_owned(),
@@ -255,16 +259,16 @@ async fn cluster_is(context: &Context, state: ClusterState) -> Result<(bool, Str
     let count = status.members.len() as u64;
     let votes = |id: u64| status.members.iter().any(|m| m.node_id == id && m.voter);
     Ok(match (state, status.leader_id) {
-        (ClusterState::Members(wanted), _) => (
+        (ClusterCondition::Members(wanted), _) => (
             count == wanted,
             format!("the cluster has {count} of {wanted} members"),
         ),
-        (ClusterState::Voter(id), _) if votes(id) => (true, format!("node {id} has a vote")),
-        (ClusterState::Voter(id), _) => (
+        (ClusterCondition::Voter(id), _) if votes(id) => (true, format!("node {id} is a voter")),
+        (ClusterCondition::Voter(id), _) => (
             false,
-            format!("node {id} has no vote yet; `meridian cluster status` tells what it waits for"),
+            format!("node {id} is not a voter yet; see `meridian cluster status` for the reason"),
         ),
-        (_, 0) => (false, "nobody leads".to_owned()),
+        (_, 0) => (false, "there is no leader".to_owned()),
         (_, id) => (true, format!("node {id} leads")),
     })
 }
@@ -274,31 +278,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn states_of_a_cluster_are_read() {
-        assert_eq!("leader".parse(), Ok(ClusterState::Leader));
-        assert_eq!("members=3".parse(), Ok(ClusterState::Members(3)));
-        assert_eq!("voter=4".parse(), Ok(ClusterState::Voter(4)));
+    fn parses_cluster_conditions() {
+        assert_eq!("leader".parse(), Ok(ClusterCondition::Leader));
+        assert_eq!("members=3".parse(), Ok(ClusterCondition::Members(3)));
+        assert_eq!("voter=4".parse(), Ok(ClusterCondition::Voter(4)));
         for wrong in ["members", "members=0", "members=x", "well"] {
-            let told = wrong.parse::<ClusterState>().unwrap_err();
-            assert!(told.contains("members=3"), "{told}");
+            let error = wrong.parse::<ClusterCondition>().unwrap_err();
+            assert!(error.contains("members=3"), "{error}");
         }
     }
 
     #[test]
-    fn a_chat_that_nobody_took_is_not_waited_for() {
+    fn fails_if_the_chat_closes_unaccepted() {
         let mut chat = api::Chat {
             chat_id: "c".to_owned(),
             phase: api::ChatPhase::Waiting.into(),
             ..Default::default()
         };
-        assert!(!ChatState::Accepted.is_met(&chat).unwrap());
-        assert!(!ChatState::Ended.is_met(&chat).unwrap());
+        assert!(!ChatCondition::Accepted.is_met(&chat).unwrap());
+        assert!(!ChatCondition::Ended.is_met(&chat).unwrap());
         chat.phase = api::ChatPhase::Closed.into();
         chat.closed = api::CloseReason::Abandoned.into();
-        let told = ChatState::Accepted.is_met(&chat).unwrap_err().to_string();
-        assert_eq!(told, "chat c was closed before anybody took it (abandoned)");
-        assert!(ChatState::Ended.is_met(&chat).unwrap());
+        let error = ChatCondition::Accepted.is_met(&chat).unwrap_err().to_string();
+        assert_eq!(error, "chat c was closed before an agent accepted it (abandoned)");
+        assert!(ChatCondition::Ended.is_met(&chat).unwrap());
         chat.answered_ms = 5;
-        assert!(ChatState::Accepted.is_met(&chat).unwrap());
+        assert!(ChatCondition::Accepted.is_met(&chat).unwrap());
     }
 }
