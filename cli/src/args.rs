@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
 
-use crate::client::Cluster;
+use crate::client::ClusterClient;
 use crate::commands::{
     agent_work, agents, apply, audit, backup, certs, chats, emergency_close, cluster, completion, config,
     context, doctor, drill, hours, keys, load, man, queues, sun, support, top, wait,
 };
-use crate::error::{Failure, exit};
+use crate::error::{CliError, exit};
 use crate::completers;
 use crate::output::{Shape, When};
 use crate::settings::Origins;
 use crate::suggest::suggest;
 use crate::time::parse_timeout;
-use crate::credentials::Trust;
+use crate::credentials::CredentialArgs;
 
 const AFTER_HELP: &str = "\
 Settings are resolved in this order: option, environment variable, context, default.
@@ -59,7 +59,7 @@ pub struct GlobalArgs {
     pub endpoints: Vec<String>,
     /// TLS and authentication options.
     #[command(flatten)]
-    pub trust: Trust,
+    pub trust: CredentialArgs,
     /// Timeout for one request, including retries on all endpoints; 1ms to 1h
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_timeout)]
     #[arg(global = true)]
@@ -93,8 +93,8 @@ impl GlobalArgs {
     ///
     /// # Errors
     /// Returns [`CliError::Usage`] if an endpoint or a certificate is invalid.
-    pub fn build_client(&self) -> Result<Cluster, Failure> {
-        Cluster::new(&self.endpoints, &self.trust, self.timeout, self.verbose)
+    pub fn build_client(&self) -> Result<ClusterClient, CliError> {
+        ClusterClient::new(&self.endpoints, &self.trust, self.timeout, self.verbose)
     }
 }
 

@@ -10,8 +10,8 @@ use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
 use crate::args::{Cli, GlobalArgs};
-use crate::client::{Cluster, MESSAGE_BYTES_MAX, supervisor};
-use crate::error::Failure;
+use crate::client::{ClusterClient, MESSAGE_BYTES_MAX, supervisor_client};
+use crate::error::CliError;
 use crate::settings::{Contexts, Origins, settle};
 use crate::view::{phase_word, presence_word};
 
@@ -48,7 +48,7 @@ pub fn agent_ids() -> ArgValueCandidates {
             ..Default::default()
         };
         let call = cluster.call(request, async |channel, request| {
-            supervisor(channel).list_agents(request).await
+            supervisor_client(channel).list_agents(request).await
         });
         let agents = call.await?.value.agents.into_iter();
         let named = agents.map(|a| candidate_with_help(a.agent_id, presence_word(a.presence)));
@@ -64,7 +64,7 @@ pub fn queue_ids() -> ArgValueCandidates {
             ..Default::default()
         };
         let call = cluster.call(request, async |channel, request| {
-            supervisor(channel).list_queues(request).await
+            supervisor_client(channel).list_queues(request).await
         });
         let queues = call.await?.value.queues.into_iter();
         let named = queues.map(|q| candidate_with_help(q.queue_id, format!("{} waiting", q.waiting)));
@@ -80,7 +80,7 @@ pub fn chat_ids() -> ArgValueCandidates {
             ..Default::default()
         };
         let call = cluster.call(request, async |channel, request| {
-            supervisor(channel).list_chats(request).await
+            supervisor_client(channel).list_chats(request).await
         });
         let chats = call.await?.value.chats.into_iter();
         let named = chats.map(|c| {
@@ -151,7 +151,7 @@ fn candidate_with_help(name: String, about: String) -> CompletionCandidate {
 }
 
 /// Fetches the first page of the configuration. Regions come before the more numerous objects.
-async fn fetch_first_config_page(cluster: &Cluster) -> Result<api::Configuration, Failure> {
+async fn fetch_first_config_page(cluster: &ClusterClient) -> Result<api::Configuration, CliError> {
     let request = api::GetConfigurationRequest {
         page_size: NAMES_MAX,
         ..Default::default()
@@ -166,7 +166,7 @@ async fn fetch_first_config_page(cluster: &Cluster) -> Result<api::Configuration
     Ok(call.await?.value.configuration.unwrap_or_default())
 }
 
-async fn fetch_members(cluster: &Cluster) -> Result<Vec<api::Member>, Failure> {
+async fn fetch_members(cluster: &ClusterClient) -> Result<Vec<api::Member>, CliError> {
     let call = cluster.call(api::ClusterStatusRequest {}, async |channel, request| {
         AdminServiceClient::new(channel)
             .cluster_status(request)
@@ -178,10 +178,10 @@ async fn fetch_members(cluster: &Cluster) -> Result<Vec<api::Member>, Failure> {
 /// Builds a completer that queries the cluster. It yields nothing on an error or a timeout.
 fn complete_from_cluster<F>(fetch: F) -> ArgValueCandidates
 where
-    F: AsyncFn(Cluster) -> Result<Vec<CompletionCandidate>, Failure> + Send + Sync + 'static,
+    F: AsyncFn(ClusterClient) -> Result<Vec<CompletionCandidate>, CliError> + Send + Sync + 'static,
 {
     let names = move || {
-        let cluster = parse_partial_args()?.build_client().ok()?.silent();
+        let cluster = parse_partial_args()?.build_client().ok()?.without_notes();
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_all().build().ok()?;
         let answer = runtime.block_on(async { tokio::time::timeout(COMPLETION_TIMEOUT, fetch(cluster)).await });

@@ -1,4 +1,4 @@
-//! What the command line believes of nodes, and shows of itself.
+//! TLS trust settings and client credentials.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -13,28 +13,28 @@ use serde::{Deserialize, Serialize};
 use tonic::Request;
 use tonic::metadata::AsciiMetadataValue;
 
-use crate::error::Failure;
+use crate::error::CliError;
 
-/// How a token is shown.
+/// Prefix of the `authorization` header's value.
 const BEARER: &str = "Bearer ";
 
-/// Certificates, for endpoints that begin with `https://`, and a token in place of one's own.
+/// TLS options for `https://` endpoints, and the client's certificate or token.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Global options")]
-pub struct Trust {
-    /// Authority that signed the nodes' certificates, PEM; without it those that this system trusts
+pub struct CredentialArgs {
+    /// CA certificate for verifying nodes (PEM); defaults to the system's trusted CAs
     #[arg(long, value_name = "FILE", env = "MERIDIAN_CA", global = true)]
     pub ca: Option<PathBuf>,
-    /// Certificate that tells the nodes who you are, PEM
+    /// Client certificate (PEM)
     #[arg(long, value_name = "FILE", env = "MERIDIAN_CERT", global = true)]
     pub cert: Option<PathBuf>,
-    /// Private key of that certificate
+    /// Private key of the client certificate (PEM)
     #[arg(long, value_name = "FILE", env = "MERIDIAN_KEY", global = true)]
     pub key: Option<PathBuf>,
-    /// Name the nodes' certificates must have, where it is not the host in the endpoint
+    /// Name to expect in node certificates; defaults to the endpoint's host
     #[arg(long, value_name = "NAME", env = "MERIDIAN_SERVER_NAME", global = true)]
     pub server_name: Option<String>,
-    /// API key or other token that tells the nodes who you are, in place of a certificate
+    /// API key or token to authenticate with, instead of a certificate
     #[arg(
         long,
         value_name = "TOKEN",
@@ -43,12 +43,12 @@ pub struct Trust {
         global = true
     )]
     pub token: Option<Token>,
-    /// File with that key or token, so that it is in no list of processes
+    /// File containing the API key or token; keeps it out of the process list
     #[arg(long, value_name = "FILE", env = "MERIDIAN_TOKEN_FILE", global = true)]
     pub token_file: Option<PathBuf>,
 }
 
-/// What is shown as `authorization: Bearer`; never printed, and written into the file of contexts alone.
+/// A bearer token. It is never printed, and is stored only in the contexts file.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Token(AsciiMetadataValue);
@@ -64,11 +64,11 @@ impl std::str::FromStr for Token {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.trim();
         if text.is_empty() {
-            return Err("it holds no token");
+            return Err("the token is empty");
         }
         let value = format!("{BEARER}{text}").parse();
         let mut value: AsciiMetadataValue =
-            value.map_err(|_| "a token has letters, digits and punctuation alone")?;
+            value.map_err(|_| "a token may contain only letters, digits and punctuation")?;
         value.set_sensitive(true);
         Ok(Self(value))
     }
@@ -89,42 +89,43 @@ impl From<Token> for String {
 }
 
 impl Token {
-    /// Reads it from a file, in which it stands alone.
+    /// Reads a file that contains only a token.
     ///
     /// # Errors
-    /// [`Failure::Usage`] with the file and the cure.
-    pub fn read(path: &Path) -> Result<Self, Failure> {
-        let refuse =
-            |why: &dyn Display| Failure::Usage(format!("--token-file: {}: {why}", path.display()));
-        let text = std::fs::read_to_string(path).map_err(|error| refuse(&error))?;
-        text.parse().map_err(|why| refuse(&why))
+    /// Returns [`CliError::Usage`] if the file is unreadable or the token is invalid.
+    pub fn from_file(path: &Path) -> Result<Self, CliError> {
+        let invalid =
+            |why: &dyn Display| CliError::Usage(format!("--token-file: {}: {why}", path.display()));
+        let text = std::fs::read_to_string(path).map_err(|error| invalid(&error))?;
+        text.parse().map_err(|why| invalid(&why))
     }
 
-    /// Has a call show it.
-    pub fn show<T>(&self, request: &mut Request<T>) {
+    /// Sets the request's `authorization` header.
+    pub fn attach_to<T>(&self, request: &mut Request<T>) {
         request
             .metadata_mut()
             .insert("authorization", self.0.clone());
     }
 }
 
-impl Trust {
-    /// Whether anything is asked for that only TLS can give.
-    pub fn is_given(&self) -> bool {
+impl CredentialArgs {
+    /// True if any TLS option is set.
+    pub fn has_tls_options(&self) -> bool {
         self.ca.is_some() || self.cert.is_some() || self.key.is_some() || self.server_name.is_some()
     }
 
-    /// Reads the files, and makes of them what connects. `protocol` is spoken inside, by its ALPN name: `h2` for calls.
+    /// Loads the certificates and builds a TLS connector. `protocol` is the ALPN name: `h2` for
+    /// gRPC.
     ///
     /// # Errors
-    /// [`Failure::Usage`] with the file and the cure.
-    pub fn dialler(&self, protocol: &str) -> Result<Dialler, Failure> {
-        let usage = |error: TlsError| Failure::Usage(error.to_string());
+    /// Returns [`CliError::Usage`] if a file or the server name is invalid.
+    pub fn build_connector(&self, protocol: &str) -> Result<Dialler, CliError> {
+        let usage = |error: TlsError| CliError::Usage(error.to_string());
         let authorities = match &self.ca {
             Some(ca) => Pem::read(ca).and_then(|ca| ca.authorities()),
             None => system_authorities(),
         };
-        let own = match (&self.cert, &self.key) {
+        let identity = match (&self.cert, &self.key) {
             (Some(cert), Some(key)) => {
                 let read = Pem::read(cert).and_then(|cert| cert.with_key(&Pem::read(key)?));
                 Some(read.map_err(usage)?)
@@ -134,10 +135,10 @@ impl Trust {
         };
         let name = self.server_name.clone().map(|name| {
             ServerName::try_from(name.clone()).map_err(|_| {
-                Failure::Usage(format!("--server-name: '{name}' is no name of a host"))
+                CliError::Usage(format!("--server-name: '{name}' is not a valid host name"))
             })
         });
-        let mut config = client(own, authorities.map_err(usage)?).map_err(usage)?;
+        let mut config = client(identity, authorities.map_err(usage)?).map_err(usage)?;
         Arc::make_mut(&mut config).alpn_protocols = vec![protocol.into()];
         Ok(Dialler::new(move || config.clone(), name.transpose()?))
     }

@@ -1,4 +1,4 @@
-//! Why a command fails, the exit code that follows, and how it is told.
+//! CLI errors, their exit codes and their rendering.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -9,43 +9,43 @@ use tonic_types::StatusExt as _;
 
 use crate::output::{Format, Paint};
 
-/// Exit codes, stable for scripts. The same table stands in `meridian --help`.
+/// Exit codes. They are stable for scripts, and listed in `meridian --help`.
 pub mod exit {
-    /// Done.
+    /// Success.
     pub const OK: u8 = 0;
-    /// The operation failed for a reason no other code names.
+    /// The operation failed, and no other code applies.
     pub const FAILED: u8 = 1;
-    /// The command line is wrong; nothing was changed.
+    /// Invalid command line; nothing was changed.
     pub const USAGE: u8 = 2;
     /// No endpoint answered in time.
     pub const UNREACHABLE: u8 = 3;
-    /// Refused: bad input, or the state does not allow it.
-    pub const REFUSED: u8 = 4;
-    /// What was named does not exist.
+    /// Rejected: the input is invalid, or the state does not allow the operation.
+    pub const REJECTED: u8 = 4;
+    /// The object does not exist.
     pub const NOT_FOUND: u8 = 5;
-    /// A limit is reached; later it may work.
+    /// A limit was reached; a later retry may succeed.
     pub const LIMIT: u8 = 6;
-    /// What was waited for did not come in time.
-    pub const LATE: u8 = 7;
+    /// `meridian wait` timed out.
+    pub const TIMED_OUT: u8 = 7;
 
     /// The table as `--help` shows it.
     pub const HELP: &str = "\
 Exit codes:
-  0  done
+  0  success
   1  the operation failed
-  2  the command line is wrong; nothing was changed
+  2  invalid command line; nothing was changed
   3  no endpoint answered in time
-  4  refused: bad input, or the state does not allow it
-  5  what was named does not exist
+  4  rejected: invalid input, or the state does not allow it
+  5  not found
   6  a limit is reached; try again later
-  7  what `meridian wait` waits for did not come in time
+  7  `meridian wait` timed out
   129, 130, 143  stopped by SIGHUP, SIGINT or SIGTERM";
 }
 
-/// A field and what is wrong with it.
+/// A validation error for one field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// File it stands in, where it came from one.
+    /// The file that contains the field, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     /// Line in that file, from 1.
@@ -56,7 +56,7 @@ pub struct Violation {
     pub column: Option<u64>,
     /// Path of the field, such as `agents[3].capacity`; empty for the file as a whole.
     pub field: String,
-    /// What is wrong and what to give instead.
+    /// The problem and its fix.
     pub description: String,
 }
 
@@ -76,76 +76,76 @@ impl std::fmt::Display for Violation {
     }
 }
 
-/// Why a command fails.
+/// The error of a command.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
-    /// The command line is wrong in a way only the command can see.
+pub enum CliError {
+    /// A usage error that clap cannot detect.
     #[error("{0}")]
     Usage(String),
-    /// No endpoint answered in time; one line an endpoint.
+    /// No endpoint answered in time.
     #[error("cannot reach the cluster: {}", common_reason(tried))]
     Unreachable {
-        /// Endpoint and what happened there.
+        /// Each endpoint with its error.
         tried: Vec<(String, String)>,
     },
     /// A node answered with an error.
     #[error("{}", .0.message)]
     Server(Box<ServerError>),
-    /// A file is wrong; nothing was sent.
+    /// An input file is invalid; nothing was sent.
     #[error("{summary}")]
     Invalid {
-        /// One line about all of them.
+        /// A one-line summary.
         summary: String,
-        /// Each of them.
+        /// The individual errors.
         violations: Vec<Violation>,
     },
-    /// The operation failed here.
+    /// Any other failure detected by the CLI.
     #[error("{0}")]
     Failed(String),
-    /// What was named does not exist.
+    /// The object does not exist.
     #[error("{0}")]
     NotFound(String),
-    /// What was waited for did not come in time.
+    /// `meridian wait` timed out.
     #[error("{0}")]
-    Late(String),
-    /// A signal ended it; its number.
+    TimedOut(String),
+    /// The signal with this number stopped the command.
     #[error("stopped by a signal")]
     Stopped(i32),
-    /// Whoever read our output went away, which is no fault.
+    /// The reader closed the output pipe. This counts as success.
     #[error("the output was closed")]
     OutputClosed,
 }
 
-/// An error a node answered with.
+/// An error returned by a node.
 #[derive(Clone, Debug)]
 pub struct ServerError {
     /// The gRPC code.
     pub code: Code,
-    /// For people.
+    /// Human-readable message.
     pub message: String,
     /// The node's endpoint.
     pub endpoint: String,
     /// Machine-readable reason, such as `OVERFLOW_CYCLE`, with its domain and details.
-    pub reason: Option<Reason>,
-    /// Fields at fault.
+    pub reason: Option<ServerErrorInfo>,
+    /// The invalid fields.
     pub violations: Vec<Violation>,
-    /// How long to wait before the next try.
+    /// Suggested delay before a retry.
     pub retry_after: Option<Duration>,
 }
 
 /// `google.rpc.ErrorInfo`.
 #[derive(Clone, Debug, Serialize)]
-pub struct Reason {
-    /// In upper snake case.
+pub struct ServerErrorInfo {
+    /// The reason, in upper snake case.
     pub reason: String,
-    /// Who defines it.
+    /// The service that defines the reason.
     pub domain: String,
-    /// More, by name; ordered so that the output is stable.
+    /// Additional details, sorted for stable output.
     pub metadata: std::collections::BTreeMap<String, String>,
 }
 
 impl ServerError {
-    /// Takes a status and its rich details apart.
+    /// Decodes a status and its error details.
     pub fn new(status: &Status, endpoint: &str) -> Self {
         let details = status.get_error_details();
         let violation = |v: &tonic_types::FieldViolation| Violation {
@@ -162,7 +162,7 @@ impl ServerError {
                 message => message.to_owned(),
             },
             endpoint: endpoint.to_owned(),
-            reason: details.error_info().map(|info| Reason {
+            reason: details.error_info().map(|info| ServerErrorInfo {
                 reason: info.reason.clone(),
                 domain: info.domain.clone(),
                 metadata: info.metadata.clone().into_iter().collect(),
@@ -177,27 +177,28 @@ impl ServerError {
 }
 
 impl ServerError {
-    /// What to do next, where the answer itself does not say.
+    /// Returns a next step for errors whose message has none.
     fn hint(&self) -> Option<&'static str> {
         let field = self.violations.first().map_or("", |v| v.field.as_str());
         match (self.reason.as_ref()?.reason.as_str(), field) {
             ("NOT_KNOWN", _) => {
-                Some("tell who you are: --cert and --key, --token-file, or a context that has them")
+                Some("authenticate with --cert and --key, --token-file, or a context that sets them")
             }
             ("NOT_ALLOWED", _) => Some(
-                "docs/security.md has which role may; `meridian context show` tells as whom you ask",
+                "see docs/security.md for roles; `meridian context show` prints the credentials \
+                 in use",
             ),
-            ("NO_LEADER", _) => Some("`meridian doctor` tells what is wrong, and the cure"),
-            ("UNKNOWN", "agent_id") => Some("`meridian agents` lists those there are"),
-            ("UNKNOWN", "queue_id") => Some("`meridian queues` lists those there are"),
-            ("UNKNOWN", "region_id") => Some("`meridian config show region` has those there are"),
-            ("UNKNOWN", "chat_id") => Some("`meridian chats list` has those that are open"),
+            ("NO_LEADER", _) => Some("run `meridian doctor` to find the cause and the fix"),
+            ("UNKNOWN", "agent_id") => Some("list agents with `meridian agents`"),
+            ("UNKNOWN", "queue_id") => Some("list queues with `meridian queues`"),
+            ("UNKNOWN", "region_id") => Some("list regions with `meridian config show region`"),
+            ("UNKNOWN", "chat_id") => Some("list open chats with `meridian chats list`"),
             _ => None,
         }
     }
 }
 
-/// The reason of all endpoints, where they have one in common.
+/// Returns the error that all endpoints share, or a generic message.
 fn common_reason(tried: &[(String, String)]) -> &str {
     match tried {
         [(_, first), rest @ ..] if rest.iter().all(|(_, why)| why == first) => first,
@@ -205,70 +206,71 @@ fn common_reason(tried: &[(String, String)]) -> &str {
     }
 }
 
-impl From<std::io::Error> for Failure {
+impl From<std::io::Error> for CliError {
     fn from(error: std::io::Error) -> Self {
         match error.kind() {
-            std::io::ErrorKind::BrokenPipe => Failure::OutputClosed,
-            _ => Failure::Failed(error.to_string()),
+            std::io::ErrorKind::BrokenPipe => CliError::OutputClosed,
+            _ => CliError::Failed(error.to_string()),
         }
     }
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct ErrorReport<'a> {
     code: &'static str,
     message: String,
     exit_code: u8,
     #[serde(skip_serializing_if = "Option::is_none")]
     endpoint: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<&'a Reason>,
+    reason: Option<&'a ServerErrorInfo>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     violations: &'a [Violation],
     #[serde(skip_serializing_if = "Option::is_none")]
     retry_after_ms: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    tried: Vec<Tried<'a>>,
+    tried: Vec<EndpointAttempt<'a>>,
 }
 
 #[derive(Serialize)]
-struct Tried<'a> {
+struct EndpointAttempt<'a> {
     endpoint: &'a str,
     error: &'a str,
 }
 
-impl Failure {
-    /// The code the process ends with.
+impl CliError {
+    /// Returns the process exit code.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Failure::Usage(_) => exit::USAGE,
-            Failure::Unreachable { .. } => exit::UNREACHABLE,
-            Failure::Invalid { .. } => exit::REFUSED,
-            Failure::Failed(_) => exit::FAILED,
-            Failure::NotFound(_) => exit::NOT_FOUND,
-            Failure::Late(_) => exit::LATE,
-            // As a shell tells of a process that a signal ended.
-            Failure::Stopped(signal) => u8::try_from(128 + signal).unwrap_or(exit::FAILED),
-            Failure::OutputClosed => exit::OK,
-            Failure::Server(error) => code_exit(error.code),
+            CliError::Usage(_) => exit::USAGE,
+            CliError::Unreachable { .. } => exit::UNREACHABLE,
+            CliError::Invalid { .. } => exit::REJECTED,
+            CliError::Failed(_) => exit::FAILED,
+            CliError::NotFound(_) => exit::NOT_FOUND,
+            CliError::TimedOut(_) => exit::TIMED_OUT,
+            // Shell convention: 128 plus the signal number.
+            CliError::Stopped(signal) => u8::try_from(128 + signal).unwrap_or(exit::FAILED),
+            CliError::OutputClosed => exit::OK,
+            CliError::Server(error) => exit_code_for(error.code),
         }
     }
 
-    /// What stderr gets, ending with a newline; JSON when the output is.
+    /// Renders the error for stderr, with a trailing newline. Uses JSON if the output format is
+    /// JSON.
     pub fn render(&self, format: Format, paint: Paint) -> String {
         match format {
-            Format::Json => format!("{}\n", self.told()),
+            Format::Json => format!("{}\n", self.to_json()),
             Format::Table | Format::Yaml => self.render_text(paint),
         }
     }
 
-    /// Everything there is to tell, under `error`.
-    pub fn told(&self) -> serde_json::Value {
-        serde_json::json!({ "error": self.report() })
+    /// Returns the error and all its details as JSON, under the key `error`.
+    pub fn to_json(&self) -> serde_json::Value {
+        serde_json::json!({ "error": self.to_report() })
     }
 
-    fn report(&self) -> Report<'_> {
-        let mut report = Report {
+    fn to_report(&self) -> ErrorReport<'_> {
+        let mut report = ErrorReport {
             code: "failed",
             message: self.to_string(),
             exit_code: self.exit_code(),
@@ -279,23 +281,23 @@ impl Failure {
             tried: Vec::new(),
         };
         match self {
-            Failure::Usage(_) => report.code = "usage",
-            Failure::NotFound(_) => report.code = code_word(Code::NotFound),
-            Failure::Late(_) => report.code = "late",
-            Failure::Failed(_) | Failure::Stopped(_) | Failure::OutputClosed => {}
-            Failure::Unreachable { tried, .. } => {
+            CliError::Usage(_) => report.code = "usage",
+            CliError::NotFound(_) => report.code = code_name(Code::NotFound),
+            CliError::TimedOut(_) => report.code = "late",
+            CliError::Failed(_) | CliError::Stopped(_) | CliError::OutputClosed => {}
+            CliError::Unreachable { tried, .. } => {
                 report.code = "unreachable";
                 let tried = tried
                     .iter()
-                    .map(|(endpoint, error)| Tried { endpoint, error });
+                    .map(|(endpoint, error)| EndpointAttempt { endpoint, error });
                 report.tried = tried.collect();
             }
-            Failure::Invalid { violations, .. } => {
+            CliError::Invalid { violations, .. } => {
                 report.code = "invalid_argument";
                 report.violations = violations;
             }
-            Failure::Server(error) => {
-                report.code = code_word(error.code);
+            CliError::Server(error) => {
+                report.code = code_name(error.code);
                 report.endpoint = Some(&error.endpoint);
                 report.reason = error.reason.as_ref();
                 report.violations = &error.violations;
@@ -312,19 +314,19 @@ impl Failure {
             let _ = writeln!(text, "{t}");
         };
         match self {
-            Failure::Invalid {
+            CliError::Invalid {
                 summary,
                 violations,
             } => {
                 violations.iter().for_each(|v| line(v.to_string()));
                 line(format!("{} {summary}", paint.error("error:")));
             }
-            Failure::Unreachable { tried, .. } => {
+            CliError::Unreachable { tried, .. } => {
                 line(format!("{} {self}", paint.error("error:")));
                 tried
                     .iter()
                     .for_each(|(endpoint, error)| line(format!("  {endpoint}: {error}")));
-                // A reason that names an option says what to do already.
+                // An error that mentions an option already includes its fix.
                 if tried.iter().all(|(_, why)| !why.contains("--")) {
                     line(
                         "hint: name nodes with --endpoint, MERIDIAN_ENDPOINTS or a context (`meridian context show`)"
@@ -332,8 +334,8 @@ impl Failure {
                     );
                 }
             }
-            Failure::Server(error) => {
-                let word = code_word(error.code);
+            CliError::Server(error) => {
+                let word = code_name(error.code);
                 line(format!(
                     "{} {self} ({word}, from {})",
                     paint.error("error:"),
@@ -361,7 +363,7 @@ impl Failure {
     }
 }
 
-fn code_exit(code: Code) -> u8 {
+fn exit_code_for(code: Code) -> u8 {
     match code {
         Code::Ok => exit::OK,
         Code::Unavailable | Code::DeadlineExceeded => exit::UNREACHABLE,
@@ -371,7 +373,7 @@ fn code_exit(code: Code) -> u8 {
         | Code::OutOfRange
         | Code::PermissionDenied
         | Code::Unauthenticated
-        | Code::Aborted => exit::REFUSED,
+        | Code::Aborted => exit::REJECTED,
         Code::NotFound => exit::NOT_FOUND,
         Code::ResourceExhausted => exit::LIMIT,
         Code::Cancelled | Code::Unknown | Code::Unimplemented | Code::Internal | Code::DataLoss => {
@@ -380,8 +382,8 @@ fn code_exit(code: Code) -> u8 {
     }
 }
 
-/// The code as a lower-case word.
-pub fn code_word(code: Code) -> &'static str {
+/// Returns the gRPC code's name in snake case.
+pub fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "ok",
         Code::Cancelled => "cancelled",

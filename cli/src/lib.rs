@@ -20,7 +20,7 @@ pub mod config_file;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::Output;
 
 /// Parses and runs the command, prints any error, and returns the exit code.
@@ -40,12 +40,12 @@ pub fn main() -> ExitCode {
         false => tokio::runtime::Builder::new_current_thread(),
     };
     let outcome = resolved
-        .and_then(|()| runtime.enable_all().build().map_err(Failure::from))
+        .and_then(|()| runtime.enable_all().build().map_err(CliError::from))
         .and_then(|runtime| runtime.block_on(commands::run(cli, output)));
     let Err(failure) = outcome else {
         return ExitCode::from(error::exit::OK);
     };
-    if !matches!(failure, Failure::OutputClosed | Failure::Stopped(_)) {
+    if !matches!(failure, CliError::OutputClosed | CliError::Stopped(_)) {
         // If stderr is closed, the exit code still reports the error.
         let _ = std::io::stderr().write_all(failure.render(format, paint).as_bytes());
     }

@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// How results are asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
@@ -223,7 +223,7 @@ impl Output {
     ///
     /// # Errors
     /// When stdout is closed or full.
-    pub fn text(&self, text: &str) -> Result<(), Failure> {
+    pub fn text(&self, text: &str) -> Result<(), CliError> {
         let mut out = std::io::stdout().lock();
         out.write_all(text.as_bytes())?;
         if !text.ends_with('\n') {
@@ -270,7 +270,7 @@ impl Output {
         &self,
         value: &T,
         table: impl FnOnce() -> String,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         match self.format {
             Format::Table => self.text(&table()),
             Format::Json => self.text(&json(value, true)?),
@@ -282,7 +282,7 @@ impl Output {
     ///
     /// # Errors
     /// When stdout is closed or full.
-    pub fn list<T: Tabular>(&self, rows: &[T]) -> Result<(), Failure> {
+    pub fn list<T: Tabular>(&self, rows: &[T]) -> Result<(), CliError> {
         if self.only_ids() {
             let ids: String = rows.iter().map(|r| r.id() + "\n").collect();
             return if ids.is_empty() {
@@ -298,7 +298,7 @@ impl Output {
     ///
     /// # Errors
     /// When stdout is closed or full.
-    pub fn one<T: Tabular>(&self, object: &T) -> Result<(), Failure> {
+    pub fn one<T: Tabular>(&self, object: &T) -> Result<(), CliError> {
         match self.only_ids() {
             true => self.text(&object.id()),
             false => self.document(object, || self.sheet(object)),
@@ -318,7 +318,7 @@ impl Output {
         &self,
         value: &T,
         line: impl FnOnce() -> String,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         match self.format {
             Format::Table => self.text(&line()),
             Format::Json => self.text(&json(value, false)?),
@@ -414,21 +414,21 @@ pub fn counted(count: usize, noun: &str) -> String {
 ///
 /// # Errors
 /// When it has no JSON form.
-pub fn json<T: Serialize>(value: &T, pretty: bool) -> Result<String, Failure> {
+pub fn json<T: Serialize>(value: &T, pretty: bool) -> Result<String, CliError> {
     let text = if pretty {
         serde_json::to_string_pretty(value)
     } else {
         serde_json::to_string(value)
     };
-    text.map_err(|e| Failure::Failed(format!("cannot write JSON: {e}")))
+    text.map_err(|e| CliError::Failed(format!("cannot write JSON: {e}")))
 }
 
 /// The value as YAML.
 ///
 /// # Errors
 /// When it has no YAML form.
-pub fn yaml<T: Serialize>(value: &T) -> Result<String, Failure> {
-    serde_saphyr::to_string(value).map_err(|e| Failure::Failed(format!("cannot write YAML: {e}")))
+pub fn yaml<T: Serialize>(value: &T) -> Result<String, CliError> {
+    serde_saphyr::to_string(value).map_err(|e| CliError::Failed(format!("cannot write YAML: {e}")))
 }
 
 #[cfg(test)]

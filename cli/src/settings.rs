@@ -9,7 +9,7 @@ use clap::parser::ValueSource;
 use serde::{Deserialize, Serialize};
 
 use crate::args::GlobalArgs;
-use crate::error::{Failure, Violation};
+use crate::error::{CliError, Violation};
 use crate::output::Shape;
 use crate::credentials::Token;
 
@@ -124,17 +124,17 @@ impl Contexts {
     ///
     /// # Errors
     /// [`Failure::Invalid`] with line and column of what is wrong, [`Failure::Usage`] when the file cannot be read.
-    pub fn read() -> Result<Self, Failure> {
+    pub fn read() -> Result<Self, CliError> {
         Self::read_at(Self::path())
     }
 
-    fn read_at(path: PathBuf) -> Result<Self, Failure> {
+    fn read_at(path: PathBuf) -> Result<Self, CliError> {
         let text = match std::fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
             Err(error) => {
                 let path = path.display();
-                return Err(Failure::Usage(format!(
+                return Err(CliError::Usage(format!(
                     "cannot read {path}: {error}; MERIDIAN_CONFIG names another file"
                 )));
             }
@@ -148,7 +148,7 @@ impl Contexts {
     ///
     /// # Errors
     /// [`Failure::NotFound`] with those there are.
-    pub fn get(&self, name: &str) -> Result<&Saved, Failure> {
+    pub fn get(&self, name: &str) -> Result<&Saved, CliError> {
         self.contexts.get(name).ok_or_else(|| {
             let names: Vec<_> = self.contexts.keys().map(String::as_str).collect();
             let there = match names.is_empty() {
@@ -156,7 +156,7 @@ impl Contexts {
                 false => format!("there are {}", names.join(", ")),
             };
             let file = self.path.display();
-            Failure::NotFound(format!("no context '{name}' in {file}: {there}"))
+            CliError::NotFound(format!("no context '{name}' in {file}: {there}"))
         })
     }
 
@@ -164,10 +164,10 @@ impl Contexts {
     ///
     /// # Errors
     /// [`Failure::Failed`]; the file is then as it was.
-    pub fn write(&self) -> Result<(), Failure> {
+    pub fn write(&self) -> Result<(), CliError> {
         let failed = |why: String| {
             let file = self.path.display();
-            Failure::Failed(format!("cannot write {file}: {why}; nothing was changed"))
+            CliError::Failed(format!("cannot write {file}: {why}; nothing was changed"))
         };
         let text = toml::to_string_pretty(self).map_err(|error| failed(error.to_string()))?;
         let write = || {
@@ -193,7 +193,7 @@ impl Contexts {
     ///
     /// # Errors
     /// [`Failure::NotFound`].
-    fn in_force(&self, global: &GlobalArgs) -> Result<Option<(String, &Saved)>, Failure> {
+    fn in_force(&self, global: &GlobalArgs) -> Result<Option<(String, &Saved)>, CliError> {
         let name = global.context.clone().or_else(|| self.current.clone());
         let Some(name) = name.filter(|name| !name.is_empty()) else {
             return Ok(None);
@@ -214,14 +214,14 @@ fn host(url: &str) -> &str {
     url.split_once("://").map_or(url, |(_, host)| host)
 }
 
-fn refuse(path: &Path, text: &str, error: &toml::de::Error) -> Failure {
+fn refuse(path: &Path, text: &str, error: &toml::de::Error) -> CliError {
     let before = error.span().and_then(|span| text.get(..span.start));
     let line = before.map(|before| before.matches('\n').count() as u64 + 1);
     let column = before.map(|before| {
         let line = before.rsplit('\n').next().unwrap_or_default();
         line.chars().count() as u64 + 1
     });
-    Failure::Invalid {
+    CliError::Invalid {
         summary: format!("{} cannot be used", path.display()),
         violations: vec![Violation {
             file: Some(path.display().to_string()),
@@ -238,7 +238,7 @@ fn refuse(path: &Path, text: &str, error: &toml::de::Error) -> Failure {
 ///
 /// # Errors
 /// When the file of contexts or a token's cannot be used, or two ways are given to tell who one is.
-pub fn settle(global: &mut GlobalArgs) -> Result<(), Failure> {
+pub fn settle(global: &mut GlobalArgs) -> Result<(), CliError> {
     let contexts = Contexts::read()?;
     let in_force = contexts.in_force(global)?;
     let saved = in_force.as_ref().map(|(_, saved)| (*saved).clone());
@@ -272,7 +272,7 @@ fn complete(global: &mut GlobalArgs, saved: Saved, folder: &Path) {
 ///
 /// # Errors
 /// [`Failure::Usage`] when two are said in the same place, or the file cannot be read.
-pub fn identify(global: &mut GlobalArgs) -> Result<(), Failure> {
+pub fn identify(global: &mut GlobalArgs) -> Result<(), CliError> {
     let (origins, trust) = (&global.origins, &mut global.trust);
     let cert = origins.of("cert").max(origins.of("key"));
     let (token, file) = (origins.of("token"), origins.of("token_file"));
@@ -292,12 +292,12 @@ pub fn identify(global: &mut GlobalArgs) -> Result<(), Failure> {
         trust.token_file.is_some(),
     ];
     if ways.iter().filter(|way| **way).count() > 1 {
-        return Err(Failure::Usage(
+        return Err(CliError::Usage(
             "--cert, --token and --token-file each tell who you are; give one of them".to_owned(),
         ));
     }
     if let Some(file) = &trust.token_file {
-        trust.token = Some(Token::read(file)?);
+        trust.token = Some(Token::from_file(file)?);
     }
     Ok(())
 }
@@ -386,7 +386,7 @@ token = "mkey.lab.x"
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config.toml");
         std::fs::write(&path, "[contexts.a]\ntokn = \"mkey.a.secret\"\n").unwrap();
-        let Err(Failure::Invalid { violations, .. }) = Contexts::read_at(path.clone()) else {
+        let Err(CliError::Invalid { violations, .. }) = Contexts::read_at(path.clone()) else {
             panic!("it was read");
         };
         let told = violations[0].to_string();

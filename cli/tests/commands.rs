@@ -71,7 +71,7 @@ async fn removing_asks_first() {
     let (file, url) = (world_file(), node.url());
     let output = meridian(&["apply", "-f", &file, "--prune", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(2));
-    assert!(err(&output).contains("Remove 1 object? Nobody can be asked here; give --yes"));
+    assert!(err(&output).contains("Remove 1 object? Cannot prompt without a terminal; give --yes"));
     assert!(node.script().applied.iter().all(|a| a.dry_run));
     let output = meridian(&["apply", "-f", &file, "--prune", "--yes", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(0));

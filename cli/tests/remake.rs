@@ -84,7 +84,7 @@ async fn a_cluster_is_given_up_only_by_who_says_so_and_goes_on_with_its_chats() 
     refuses(
         &["--accept-loss"],
         2,
-        "Nobody can be asked here; give --yes",
+        "Cannot prompt without a terminal; give --yes",
     )
     .await;
     let nowhere = ["--accept-loss", "--yes", "--node-binary", "/nowhere"];

@@ -17,8 +17,8 @@ use tonic::{Response, Streaming};
 
 use super::agent_repl::{self, ReplChats, ReplInput};
 use super::{Context, watch, new_request_id, stop_signal};
-use crate::client::Answer;
-use crate::error::{Failure, ServerError};
+use crate::client::NodeResponse;
+use crate::error::{CliError, ServerError};
 use crate::completers;
 use crate::output::{Clock, counted};
 use crate::time::parse_duration;
@@ -238,7 +238,7 @@ fn wrap_action(action: Action) -> api::AgentMessage {
 /// # Errors
 /// Fails if the first attempt reaches no node, the agent is rejected, or another session takes
 /// over.
-pub async fn run(context: &Context, command: AgentCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: AgentCommand) -> Result<(), CliError> {
     let AgentCommand::Work(work) = command;
     let grace_ms = u32::try_from(work.grace.as_millis()).unwrap_or(u32::MAX);
     let mut console = AgentConsole {
@@ -286,20 +286,20 @@ fn spawn_stdin_reader(wanted: bool) -> mpsc::Receiver<String> {
     receive
 }
 
-type SessionStreams = Answer<(Outgoing, Streaming<api::ServerMessage>)>;
+type SessionStreams = NodeResponse<(Outgoing, Streaming<api::ServerMessage>)>;
 
 async fn open_session(
     context: &Context,
     work: &AgentWorkArgs,
     grace_ms: u32,
     resume_epoch: u64,
-) -> Result<SessionStreams, Failure> {
+) -> Result<SessionStreams, CliError> {
     let hello = api::Hello {
         agent_id: work.agent.clone(),
         resume_epoch,
         grace_ms,
     };
-    let open = context.cluster.open(hello, async |channel, request| {
+    let open = context.cluster.open_stream(hello, async |channel, request| {
         let (send, receive) = mpsc::channel(64);
         // The channel is new, so this cannot block.
         let _ = send
@@ -324,7 +324,7 @@ async fn run_session(
     send: &Outgoing,
     mut stream: Streaming<api::ServerMessage>,
     endpoint: &str,
-) -> Result<SessionExit, Failure> {
+) -> Result<SessionExit, CliError> {
     loop {
         // If no chat is due, the timer branch is disabled and the instant is unused.
         let next_end = console.next_end();
@@ -350,7 +350,7 @@ async fn run_session(
                     return Ok(SessionExit::Broken(status.message().to_owned()));
                 }
                 Err(status) => {
-                    return Err(Failure::Server(Box::new(ServerError::new(&status, endpoint))));
+                    return Err(CliError::Server(Box::new(ServerError::new(&status, endpoint))));
                 }
                 Ok(Some(api::ServerMessage { event: None })) => Vec::new(),
                 Ok(Some(api::ServerMessage { event: Some(event) })) => {
@@ -359,7 +359,7 @@ async fn run_session(
                     print_server_event(context, event)?;
                     if fenced {
                         let why = "another session of this agent took over";
-                        return Err(Failure::Failed(why.to_owned()));
+                        return Err(CliError::Failed(why.to_owned()));
                     }
                     actions
                 }
@@ -377,7 +377,7 @@ async fn sign_off(
     context: &Context,
     send: &Outgoing,
     mut stream: Streaming<api::ServerMessage>,
-) -> Result<SessionExit, Failure> {
+) -> Result<SessionExit, CliError> {
     let goodbye = wrap_action(Action::SignOff(api::SignOff {}));
     let id = goodbye.request_id.clone();
     let answered = async {
@@ -401,7 +401,7 @@ async fn sign_off(
     Ok(SessionExit::SignedOff)
 }
 
-fn print_server_event(context: &Context, event: Event) -> Result<(), Failure> {
+fn print_server_event(context: &Context, event: Event) -> Result<(), CliError> {
     let view = match event {
         Event::Welcome(w) => SessionEventView::Welcome {
             session_epoch: w.epoch,
@@ -409,7 +409,7 @@ fn print_server_event(context: &Context, event: Event) -> Result<(), Failure> {
         },
         Event::Reply(reply) if reply.code == 0 => return Ok(()),
         Event::Reply(reply) => SessionEventView::Refused {
-            code: crate::error::code_word(tonic::Code::from(reply.code)),
+            code: crate::error::code_name(tonic::Code::from(reply.code)),
             message: reply.message,
             field: reply.field,
         },
@@ -427,7 +427,7 @@ fn print_server_event(context: &Context, event: Event) -> Result<(), Failure> {
     print_session_event(context, &view)
 }
 
-fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(), Failure> {
+fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(), CliError> {
     context.output.event(view, || {
         let clock = Clock::system();
         let text = match view {

@@ -6,8 +6,8 @@ use tonic::Streaming;
 
 use super::{Context, what_if, watch, pagination};
 use crate::args::{ConsistencyArgs, WatchArgs};
-use crate::client::{Answer, supervisor};
-use crate::error::Failure;
+use crate::client::{NodeResponse, supervisor_client};
+use crate::error::CliError;
 use crate::completers;
 use crate::output::Tabular as _;
 use crate::view::{Agent, presence_word};
@@ -101,7 +101,7 @@ impl PresenceArg {
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
-pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliError> {
     let list = match command.verb {
         Some(AgentsSubcommand::List(list)) => list,
         Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
@@ -114,7 +114,7 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), Failur
     if list.watch.watch {
         let wanted = list.presence.map(|p| presence_word(p.to_proto()));
         let keep = |agent: &Agent| wanted.as_ref().is_none_or(|w| agent.presence() == w);
-        return watch::follow(context, async || watch_agents(context, &region_id).await, keep).await;
+        return watch::stream_table(context, async || watch_agents(context, &region_id).await, keep).await;
     }
     let request = api::ListAgentsRequest {
         consistency: list.read.consistency(),
@@ -127,12 +127,12 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), Failur
     context.output.list(&rows)
 }
 
-async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), Failure> {
+async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), CliError> {
     let agent = fetch_agent(context, &show.agent_id, show.read).await?;
     if show.watch.watch {
         let keep = |agent: &Agent| agent.id() == show.agent_id;
         let open = async || watch_agents(context, &agent.region_id).await;
-        return watch::follow(context, open, keep).await;
+        return watch::stream_table(context, open, keep).await;
     }
     context.output.one(&Agent::from(agent))
 }
@@ -142,13 +142,13 @@ pub(super) async fn fetch_agent(
     context: &Context,
     agent_id: &str,
     read: ConsistencyArgs,
-) -> Result<api::AgentState, Failure> {
+) -> Result<api::AgentState, CliError> {
     let request = api::GetAgentRequest {
         consistency: read.consistency(),
         agent_id: agent_id.to_owned(),
     };
     let call = context.cluster.call(request, async |channel, request| {
-        supervisor(channel).get_agent(request).await
+        supervisor_client(channel).get_agent(request).await
     });
     Ok(call.await?.value.agent.unwrap_or_default())
 }
@@ -157,15 +157,15 @@ pub(super) async fn fetch_agent(
 pub(super) async fn fetch_agents(
     context: &Context,
     request: api::ListAgentsRequest,
-) -> Result<Vec<api::AgentState>, Failure> {
-    let agents = pagination::all(async |page_token| {
+) -> Result<Vec<api::AgentState>, CliError> {
+    let agents = pagination::fetch_all_pages(async |page_token| {
         let request = api::ListAgentsRequest {
             page_size: pagination::PAGE_SIZE,
             page_token,
             ..request.clone()
         };
         let call = context.cluster.call(request, async |channel, request| {
-            supervisor(channel).list_agents(request).await
+            supervisor_client(channel).list_agents(request).await
         });
         let page = call.await?.value;
         Ok((page.agents, page.next_page_token))
@@ -177,12 +177,12 @@ pub(super) async fn fetch_agents(
 pub(super) async fn watch_agents(
     context: &Context,
     region_id: &str,
-) -> Result<Answer<Streaming<api::AgentState>>, Failure> {
+) -> Result<NodeResponse<Streaming<api::AgentState>>, CliError> {
     let request = api::WatchAgentsRequest {
         region_id: region_id.to_owned(),
     };
-    let open = context.cluster.open(request, async |channel, request| {
-        supervisor(channel).watch_agents(request).await
+    let open = context.cluster.open_stream(request, async |channel, request| {
+        supervisor_client(channel).watch_agents(request).await
     });
     open.await
 }

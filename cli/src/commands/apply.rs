@@ -10,7 +10,7 @@ use tonic::Code;
 use super::{Context, config, confirm, new_request_id};
 use crate::args::ActorArgs;
 use crate::client::MESSAGE_BYTES_MAX;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::view::Changes;
 use crate::config_file::File;
 
@@ -47,7 +47,7 @@ pub struct ApplyCommand {
 ///
 /// # Errors
 /// When the file is wrong, the cluster cannot be asked or refuses, or the user says no.
-pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliError> {
     let (name, text) = read(&command.file)?;
     let output = &context.output;
     let changes = if command.prune {
@@ -76,14 +76,14 @@ async fn change(
     command: &ApplyCommand,
     name: &str,
     text: &str,
-) -> Result<Changes, Failure> {
+) -> Result<Changes, CliError> {
     let (mut in_force, mut version) = config::in_force(context).await?;
     loop {
         let file = File::read_changes(name, text, &in_force)?;
         file.refuse_dangling(Some(&in_force))?;
         let sent = send(context, command, &file, Some(version), command.dry_run).await;
         let Err(failure) = sent else { return sent };
-        if !matches!(&failure, Failure::Server(error) if error.code == Code::FailedPrecondition) {
+        if !matches!(&failure, CliError::Server(error) if error.code == Code::FailedPrecondition) {
             return Err(failure);
         }
         let refused = version;
@@ -100,7 +100,7 @@ async fn send(
     file: &File,
     if_version: Option<u64>,
     dry_run: bool,
-) -> Result<Changes, Failure> {
+) -> Result<Changes, CliError> {
     let request = api::ApplyRequest {
         request_id: new_request_id(),
         actor: command.actor.name.clone(),
@@ -121,13 +121,13 @@ async fn send(
     Ok(Changes::new(dry_run, answer.value))
 }
 
-fn read(path: &str) -> Result<(String, String), Failure> {
+fn read(path: &str) -> Result<(String, String), CliError> {
     if path == "-" {
         let mut text = String::new();
         std::io::stdin().read_to_string(&mut text)?;
         return Ok(("stdin".to_owned(), text));
     }
     let text = std::fs::read_to_string(path)
-        .map_err(|error| Failure::Usage(format!("--file: cannot read {path}: {error}")))?;
+        .map_err(|error| CliError::Usage(format!("--file: cannot read {path}: {error}")))?;
     Ok((path.to_owned(), text))
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::{Context, watch};
 use crate::args::WatchArgs;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Clock, Field, Tabular, counted};
 use crate::time::rfc3339;
 
@@ -106,17 +106,17 @@ struct AuditVerification {
 ///
 /// # Errors
 /// Fails if a request fails or the hash chain is broken.
-pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), CliError> {
     match command {
         AuditCommand::List(list) if list.watch.watch => {
-            watch::list(context, async || fetch_rows(context, list.from).await).await
+            watch::poll_list(context, async || fetch_rows(context, list.from).await).await
         }
         AuditCommand::List(list) => context.output.list(&fetch_rows(context, list.from).await?),
         AuditCommand::Verify(verify) => {
             let (records, last) = fetch_records(context, 1).await?;
-            let end = verify_chain(&records, verify.known.as_ref()).map_err(Failure::Failed)?;
+            let end = verify_chain(&records, verify.known.as_ref()).map_err(CliError::Failed)?;
             if end != last {
-                return Err(Failure::Failed(
+                return Err(CliError::Failed(
                     "records are missing: the last digest does not match the cluster state".to_owned(),
                 ));
             }
@@ -137,7 +137,7 @@ pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), Failur
 }
 
 /// Fetches the last `count` records, with free-text reasons removed.
-pub(super) async fn fetch_latest_redacted(context: &Context, count: u64) -> Result<Vec<AuditRow>, Failure> {
+pub(super) async fn fetch_latest_redacted(context: &Context, count: u64) -> Result<Vec<AuditRow>, CliError> {
     // The page is empty, but the response has the number of the last record.
     let request = api::ListAuditRecordsRequest {
         from_number: u64::MAX,
@@ -160,7 +160,7 @@ pub(super) async fn fetch_latest_redacted(context: &Context, count: u64) -> Resu
     Ok(latest)
 }
 
-async fn fetch_rows(context: &Context, from: u64) -> Result<Vec<AuditRow>, Failure> {
+async fn fetch_rows(context: &Context, from: u64) -> Result<Vec<AuditRow>, CliError> {
     let (records, _) = fetch_records(context, from).await?;
     let rows = records.into_iter().map(|record| AuditRow {
         number: record.number,
@@ -178,7 +178,7 @@ async fn fetch_rows(context: &Context, from: u64) -> Result<Vec<AuditRow>, Failu
 async fn fetch_records(
     context: &Context,
     from: u64,
-) -> Result<(Vec<api::AuditRecord>, Vec<u8>), Failure> {
+) -> Result<(Vec<api::AuditRecord>, Vec<u8>), CliError> {
     let mut all = Vec::new();
     let mut from_number = from;
     loop {

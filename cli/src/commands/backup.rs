@@ -13,7 +13,7 @@ use serde::Serialize;
 use tonic::Streaming;
 
 use super::{Context, stop_signal};
-use crate::error::{Failure, ServerError};
+use crate::error::{CliError, ServerError};
 use crate::output::{Clock, Field, Tabular};
 use crate::time::rfc3339;
 use crate::view::millis_of;
@@ -101,13 +101,13 @@ impl Tabular for Kept {
     }
 }
 
-impl From<PlaceError> for Failure {
+impl From<PlaceError> for CliError {
     fn from(error: PlaceError) -> Self {
         match error {
             PlaceError::Address { .. } | PlaceError::Environment { .. } => {
-                Failure::Usage(error.to_string())
+                CliError::Usage(error.to_string())
             }
-            _ => Failure::Failed(error.to_string()),
+            _ => CliError::Failed(error.to_string()),
         }
     }
 }
@@ -116,7 +116,7 @@ impl From<PlaceError> for Failure {
 ///
 /// # Errors
 /// Whatever it fails with; nothing is left of a backup that is not whole.
-pub async fn run(context: &Context, command: BackupCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: BackupCommand) -> Result<(), CliError> {
     match command {
         BackupCommand::Create(create) => {
             let written = write(context, &create).await?;
@@ -152,23 +152,23 @@ fn told(written: &Written) -> String {
     )
 }
 
-async fn write(context: &Context, create: &Create) -> Result<Written, Failure> {
+async fn write(context: &Context, create: &Create) -> Result<Written, CliError> {
     let place = Place::at(&create.place)?;
     // Before anything is asked for: no node makes a backup that could not be kept.
     place.prepare().await?;
     let request = api::BackupRequest {
         then: (create.at.map(Then::AtMs)).or(create.at_index.map(Then::AtIndex)),
     };
-    let call = context.cluster.open(request, async |channel, request| {
+    let call = context.cluster.open_stream(request, async |channel, request| {
         AdminServiceClient::new(channel).backup(request).await
     });
     let answer = call.await?;
     let (mut stream, endpoint) = (answer.value, answer.endpoint);
     let server =
-        |status: tonic::Status| Failure::Server(Box::new(ServerError::new(&status, &endpoint)));
+        |status: tonic::Status| CliError::Server(Box::new(ServerError::new(&status, &endpoint)));
     let first = stream.message().await.map_err(server)?;
     let Some(Part::Head(head)) = first.and_then(|response| response.part) else {
-        return Err(Failure::Failed(
+        return Err(CliError::Failed(
             "the node sent no head of a backup: try another node".to_owned(),
         ));
     };
@@ -220,7 +220,7 @@ async fn fill(
     stream: &mut Streaming<api::BackupResponse>,
     endpoint: &str,
     bar: &ProgressBar,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     loop {
         match stream.message().await {
             Ok(None) => return Ok(()),
@@ -231,7 +231,7 @@ async fn fill(
                 }
             }
             Err(status) => {
-                return Err(Failure::Server(Box::new(ServerError::new(
+                return Err(CliError::Server(Box::new(ServerError::new(
                     &status, endpoint,
                 ))));
             }

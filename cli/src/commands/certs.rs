@@ -10,7 +10,7 @@ use meridian_tls::read::Facts;
 use serde::Serialize;
 
 use crate::args::RoleArg;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Clock, Field, Output, Tabular, Tone};
 use crate::time::rfc3339;
 
@@ -163,11 +163,11 @@ struct CertificateOutput {
     valid_until: Option<String>,
 }
 
-impl From<TlsError> for Failure {
+impl From<TlsError> for CliError {
     fn from(error: TlsError) -> Self {
         match error {
-            TlsError::Name { .. } | TlsError::Incomplete(_) => Failure::Usage(error.to_string()),
-            _ => Failure::Failed(error.to_string()),
+            TlsError::Name { .. } | TlsError::Incomplete(_) => CliError::Usage(error.to_string()),
+            _ => CliError::Failed(error.to_string()),
         }
     }
 }
@@ -177,7 +177,7 @@ impl From<TlsError> for Failure {
 /// # Errors
 /// Returns [`CliError::Usage`] for an invalid name and [`CliError::Failed`] for a file error.
 /// Nothing is changed in either case.
-pub fn run(output: &Output, command: CertsCommand) -> Result<(), Failure> {
+pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
     match command {
         CertsCommand::Init(InitCaArgs { place, days }) => {
             let (_, issued) = Authority::new(&place.cluster, days)?;
@@ -226,10 +226,10 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), Failure> {
 }
 
 impl CertDirArgs {
-    fn load_ca(&self) -> Result<Authority, Failure> {
+    fn load_ca(&self) -> Result<Authority, CliError> {
         let [certificate, key] = ["ca.pem", "ca.key"].map(|file| self.dir.join(file));
         if !certificate.exists() {
-            return Err(Failure::Failed(format!(
+            return Err(CliError::Failed(format!(
                 "{}: CA not found; create it with `meridian certs init`, or give its directory \
                  with --dir",
                 certificate.display()
@@ -244,7 +244,7 @@ impl CertDirArgs {
         issued: &Issued,
         stem: &str,
         next: impl FnOnce(&str, &str) -> String,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let (certificate, key) = issued.write(&self.dir, stem, self.force)?;
         let facts = Pem::read(&certificate)?.facts()?;
         let until_ms = facts

@@ -8,7 +8,7 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use super::chats::{self, StartChatArgs};
 use super::{Context, new_request_id};
 use crate::args::ActorArgs;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers;
 use crate::output::Clock;
 use crate::view::{Outlook, millis_of};
@@ -135,7 +135,7 @@ pub struct EstimateWaitArgs {
 }
 
 /// Shows the estimated wait for a new chat.
-pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> Result<(), Failure> {
+pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> Result<(), CliError> {
     let request = api::GetOutlookRequest {
         chat: Some(args.chat.to_request()),
         zone: args.zone,
@@ -163,7 +163,7 @@ pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> 
 }
 
 /// Leaves a message.
-pub(super) async fn leave_message(context: &Context, message: LeaveMessageArgs) -> Result<(), Failure> {
+pub(super) async fn leave_message(context: &Context, message: LeaveMessageArgs) -> Result<(), CliError> {
     let request = api::LeaveMessageRequest {
         request_id: new_request_id(),
         chat_id: message.chat_id,
@@ -181,7 +181,7 @@ pub(super) async fn leave_message(context: &Context, message: LeaveMessageArgs) 
 }
 
 /// Starts, changes or stops the supervision of a chat.
-pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Result<(), Failure> {
+pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Result<(), CliError> {
     let mode = match args.mode {
         SuperviseMode::Monitor => api::WatchMode::Monitor,
         SuperviseMode::Whisper => api::WatchMode::Whisper,
@@ -202,7 +202,7 @@ pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Re
 }
 
 /// Transfers a chat as a supervisor.
-pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(), Failure> {
+pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(), CliError> {
     let request = api::MoveChatRequest {
         request_id: new_request_id(),
         supervisor_id: args.actor.name,
@@ -219,7 +219,7 @@ pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(
 }
 
 /// Closes a chat that continued on another channel.
-pub(super) async fn close_tracked(context: &Context, args: CloseTrackedArgs) -> Result<(), Failure> {
+pub(super) async fn close_tracked(context: &Context, args: CloseTrackedArgs) -> Result<(), CliError> {
     let request = api::CloseTrackedRequest {
         request_id: new_request_id(),
         supervisor_id: args.actor.name,

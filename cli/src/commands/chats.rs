@@ -7,8 +7,8 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 
 use super::{Context, chat_actions, watch, pagination, new_request_id};
 use crate::args::{ConsistencyArgs, WatchArgs};
-use crate::client::supervisor;
-use crate::error::Failure;
+use crate::client::supervisor_client;
+use crate::error::CliError;
 use crate::completers;
 use crate::output::{Clock, Tabular as _};
 use crate::view::{Chat, Explanation, millis_of};
@@ -208,10 +208,10 @@ pub(super) fn parse_skill(text: &str) -> Result<api::SkillLevel, String> {
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
-pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliError> {
     match command {
         ChatsCommand::List(list) if list.watch.watch => {
-            watch::list(context, async || fetch_chats(context, &list).await).await
+            watch::poll_list(context, async || fetch_chats(context, &list).await).await
         }
         ChatsCommand::List(list) => context.output.list(&fetch_chats(context, &list).await?),
         ChatsCommand::Show(show) if show.watch.watch => watch_chat(context, show.one.chat_id).await,
@@ -233,8 +233,8 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), Failure
     }
 }
 
-async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat>, Failure> {
-    let rows = pagination::all(async |page_token| {
+async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat>, CliError> {
+    let rows = pagination::fetch_all_pages(async |page_token| {
         let request = api::ListChatsRequest {
             consistency: list.read.consistency(),
             page_size: pagination::PAGE_SIZE,
@@ -244,7 +244,7 @@ async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat
             agent_id: list.agent.clone().unwrap_or_default(),
         };
         let call = context.cluster.call(request, async |channel, request| {
-            supervisor(channel).list_chats(request).await
+            supervisor_client(channel).list_chats(request).await
         });
         let page = call.await?.value;
         Ok((page.chats, page.next_page_token))
@@ -252,7 +252,7 @@ async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat
     Ok(rows.await?.into_iter().map(Chat::from).collect())
 }
 
-pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(), Failure> {
+pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(), CliError> {
     let chat = chat.unwrap_or_default();
     if context.output.only_ids() {
         return context.output.text(&chat.chat_id);
@@ -264,7 +264,7 @@ pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(
 }
 
 /// Fetches and prints a chat after a visitor's request, whose own response has only visitor fields.
-pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(), Failure> {
+pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(), CliError> {
     if context.output.only_ids() {
         return context.output.text(chat_id);
     }
@@ -273,24 +273,24 @@ pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(),
         chat_id: chat_id.to_owned(),
     };
     let call = context.cluster.call(request, async |channel, request| {
-        supervisor(channel).get_chat(request).await
+        supervisor_client(channel).get_chat(request).await
     });
     print_chat(context, call.await?.value.chat)
 }
 
-async fn show_chat(context: &Context, one: ReadChatArgs) -> Result<(), Failure> {
+async fn show_chat(context: &Context, one: ReadChatArgs) -> Result<(), CliError> {
     let consistency = one.read.consistency();
     let request = api::GetChatRequest {
         consistency,
         chat_id: one.chat_id,
     };
     let call = context.cluster.call(request, async |channel, request| {
-        supervisor(channel).get_chat(request).await
+        supervisor_client(channel).get_chat(request).await
     });
     print_chat(context, call.await?.value.chat)
 }
 
-async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Failure> {
+async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), CliError> {
     let at = args.at.map(Then::AtMs);
     let request = api::ExplainChatRequest {
         consistency: args.one.read.consistency(),
@@ -299,7 +299,7 @@ async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Fa
     };
     let historical = request.then.is_some();
     let call = context.cluster.call(request, async |channel, request| {
-        supervisor(channel).explain_chat(request).await
+        supervisor_client(channel).explain_chat(request).await
     });
     let explanation = Explanation::new(call.await?.value, historical);
     context.output.document(&explanation, || {
@@ -307,7 +307,7 @@ async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Fa
     })
 }
 
-async fn watch_chat(context: &Context, chat_id: String) -> Result<(), Failure> {
+async fn watch_chat(context: &Context, chat_id: String) -> Result<(), CliError> {
     let output = &context.output;
     let show = |chat: api::Chat| {
         let view = Chat::from(chat);
@@ -324,8 +324,8 @@ async fn watch_chat(context: &Context, chat_id: String) -> Result<(), Failure> {
 pub(super) async fn for_each_change(
     context: &Context,
     chat_id: String,
-    mut on_change: impl FnMut(api::Chat) -> Result<bool, Failure>,
-) -> Result<(), Failure> {
+    mut on_change: impl FnMut(api::Chat) -> Result<bool, CliError>,
+) -> Result<(), CliError> {
     let request = api::GetChatRequest {
         chat_id,
         ..Default::default()
@@ -333,8 +333,8 @@ pub(super) async fn for_each_change(
     let open = async || {
         let call = context
             .cluster
-            .open(request.clone(), async |channel, request| {
-                supervisor(channel).watch_chat(request).await
+            .open_stream(request.clone(), async |channel, request| {
+                supervisor_client(channel).watch_chat(request).await
             });
         call.await
     };
@@ -348,7 +348,7 @@ pub(super) async fn for_each_change(
         last = Some(chat.clone());
         on_change(chat)
     };
-    watch::each(context, open, skip_stale).await
+    watch::for_each_message(context, open, skip_stale).await
 }
 
 impl StartChatArgs {
@@ -381,7 +381,7 @@ impl StartChatArgs {
     }
 }
 
-async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), Failure> {
+async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliError> {
     let request = start.to_request();
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel).start_chat(request).await
@@ -414,7 +414,7 @@ fn print_next_steps(context: &Context, chat_id: &str) {
     ));
 }
 
-async fn leave_chat(context: &Context, chat_id: String) -> Result<(), Failure> {
+async fn leave_chat(context: &Context, chat_id: String) -> Result<(), CliError> {
     let request = api::LeaveChatRequest {
         request_id: new_request_id(),
         chat_id,
@@ -433,7 +433,7 @@ async fn rate_chat(
     chat_id: String,
     stars: u32,
     comment: String,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let request = api::RateChatRequest {
         request_id: new_request_id(),
         chat_id: chat_id.clone(),

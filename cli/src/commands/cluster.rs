@@ -12,7 +12,7 @@ use super::restore::{self, Recover, Restore};
 use super::set_time::{self, SetTime};
 use super::{Context, confirm, watch, ready, new_request_id};
 use crate::args::{ActorArgs, WatchArgs};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers;
 use crate::time::parse_millis;
 use crate::view::{Answered, Leadership, Logged, Member, Status};
@@ -184,7 +184,7 @@ struct Snapshot {
 ///
 /// # Errors
 /// When the cluster cannot be asked, refuses, or is not well.
-pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Status(WatchArgs { watch: true }) => {
             let output = &context.output;
@@ -193,7 +193,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), Failu
                 let problems = problems.map(|p| format!("{}\n", output.paint.error(p)));
                 status.page(output) + &problems.collect::<String>()
             };
-            watch::document(context, async || look(context).await, page).await
+            watch::poll_document(context, async || look(context).await, page).await
         }
         ClusterCommand::Status(_) => status(context).await,
         ClusterCommand::Ready => ready::run(context).await,
@@ -218,8 +218,8 @@ fn admin(channel: Channel) -> AdminServiceClient<Channel> {
 
 /// What the first node that answers knows of the cluster.
 pub(super) async fn ask(
-    cluster: &crate::client::Cluster,
-) -> Result<crate::client::Answer<api::ClusterStatusResponse>, Failure> {
+    cluster: &crate::client::ClusterClient,
+) -> Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError> {
     let request = api::ClusterStatusRequest {};
     let call = cluster.call(request, async |channel, request| {
         admin(channel).cluster_status(request).await
@@ -229,13 +229,13 @@ pub(super) async fn ask(
 
 /// What each endpoint knows of the cluster; asked all at once.
 pub(super) async fn ask_each(
-    cluster: &crate::client::Cluster,
+    cluster: &crate::client::ClusterClient,
 ) -> Vec<(
     String,
-    Result<crate::client::Answer<api::ClusterStatusResponse>, Failure>,
+    Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError>,
 )> {
     let mut answers = tokio::task::JoinSet::new();
-    for (order, (endpoint, node)) in cluster.each().into_iter().enumerate() {
+    for (order, (endpoint, node)) in cluster.per_endpoint().into_iter().enumerate() {
         answers.spawn(async move { (order, endpoint, ask(&node).await) });
     }
     let mut answers = answers.join_all().await;
@@ -247,17 +247,17 @@ pub(super) async fn ask_each(
 }
 
 /// Why one endpoint, asked alone, gave no answer.
-pub(super) fn silence(failure: &Failure) -> String {
+pub(super) fn silence(failure: &CliError) -> String {
     match failure {
-        Failure::Unreachable { tried } => tried.first().map_or_else(String::new, |t| t.1.clone()),
+        CliError::Unreachable { tried } => tried.first().map_or_else(String::new, |t| t.1.clone()),
         other => other.to_string(),
     }
 }
 
 /// How the cluster stands by what every endpoint says.
-pub(super) async fn look(context: &Context) -> Result<Status, Failure> {
+pub(super) async fn look(context: &Context) -> Result<Status, CliError> {
     let answers = ask_each(&context.cluster).await.into_iter();
-    let said = |(endpoint, answer): (_, Result<crate::client::Answer<_>, _>)| {
+    let said = |(endpoint, answer): (_, Result<crate::client::NodeResponse<_>, _>)| {
         (endpoint, answer.map(|a| a.value).map_err(|f| silence(&f)))
     };
     let answers: Vec<Answered> = answers.map(said).collect();
@@ -266,28 +266,28 @@ pub(super) async fn look(context: &Context) -> Result<Status, Failure> {
         Some((endpoint.clone(), why.clone()))
     };
     let tried = answers.iter().filter_map(silent).collect();
-    Status::new(answers).ok_or(Failure::Unreachable { tried })
+    Status::new(answers).ok_or(CliError::Unreachable { tried })
 }
 
-async fn status(context: &Context) -> Result<(), Failure> {
+async fn status(context: &Context) -> Result<(), CliError> {
     let status = look(context).await?;
     context
         .output
         .document(&status, || status.page(&context.output))?;
     match status.is_healthy() {
         true => Ok(()),
-        false => Err(Failure::Failed(status.problems().join("; "))),
+        false => Err(CliError::Failed(status.problems().join("; "))),
     }
 }
 
-async fn members(context: &Context, verb: MembersVerb) -> Result<(), Failure> {
+async fn members(context: &Context, verb: MembersVerb) -> Result<(), CliError> {
     let cluster = &context.cluster;
     let list = async || {
         let members = ask(cluster).await?.value.members.into_iter();
-        Ok::<Vec<_>, Failure>(members.map(Member::from).collect())
+        Ok::<Vec<_>, CliError>(members.map(Member::from).collect())
     };
     let changed = match verb {
-        MembersVerb::List(WatchArgs { watch: true }) => return watch::list(context, list).await,
+        MembersVerb::List(WatchArgs { watch: true }) => return watch::poll_list(context, list).await,
         MembersVerb::List(_) => return context.output.list(&list().await?),
         MembersVerb::AddLearner { member } => {
             let request = api::AddLearnerRequest {
@@ -318,10 +318,10 @@ async fn members(context: &Context, verb: MembersVerb) -> Result<(), Failure> {
     context.output.list(&members)
 }
 
-async fn init(context: &Context, members: Vec<NewMember>) -> Result<(), Failure> {
+async fn init(context: &Context, members: Vec<NewMember>) -> Result<(), CliError> {
     let mut seen = std::collections::BTreeSet::new();
     if let Some(twice) = members.iter().find(|m| !seen.insert(m.node_id)) {
-        return Err(Failure::Usage(format!(
+        return Err(CliError::Usage(format!(
             "--member: node {} is given twice",
             twice.node_id
         )));
@@ -331,7 +331,7 @@ async fn init(context: &Context, members: Vec<NewMember>) -> Result<(), Failure>
         members: members.clone(),
     };
     // Whoever forms a cluster has just started its nodes.
-    let cluster = context.cluster.patient();
+    let cluster = context.cluster.with_connect_retries();
     let call = cluster.call(request, async |channel, request| {
         admin(channel).initialize_cluster(request).await
     });
@@ -354,7 +354,7 @@ async fn init(context: &Context, members: Vec<NewMember>) -> Result<(), Failure>
     context.output.list(&members)
 }
 
-async fn leader(context: &Context, command: LeaderCommand) -> Result<(), Failure> {
+async fn leader(context: &Context, command: LeaderCommand) -> Result<(), CliError> {
     let output = &context.output;
     if let Some(node_id) = command.move_to {
         let moved = lead(&context.cluster, node_id).await?;
@@ -373,9 +373,9 @@ async fn leader(context: &Context, command: LeaderCommand) -> Result<(), Failure
     if command.watch.watch {
         let ask = async || {
             let now = leadership(&context.cluster).await?;
-            Ok::<_, Failure>(Leadership::from(now))
+            Ok::<_, CliError>(Leadership::from(now))
         };
-        return watch::document(context, ask, |now: &Leadership| now.page(output)).await;
+        return watch::poll_document(context, ask, |now: &Leadership| now.page(output)).await;
     }
     let shown = if command.pin.is_some() || command.unpin {
         let request = api::PinLeaderRequest {
@@ -395,7 +395,7 @@ async fn leader(context: &Context, command: LeaderCommand) -> Result<(), Failure
     output.document(&shown, || shown.page(output))?;
     match shown.leader_id() {
         Some(_) => Ok(()),
-        None => Err(Failure::Failed(
+        None => Err(CliError::Failed(
             "no leader is known: `meridian doctor` tells what is wrong".to_owned(),
         )),
     }
@@ -403,8 +403,8 @@ async fn leader(context: &Context, command: LeaderCommand) -> Result<(), Failure
 
 /// Who leads, and where leadership should stand.
 pub(super) async fn leadership(
-    cluster: &crate::client::Cluster,
-) -> Result<api::Leadership, Failure> {
+    cluster: &crate::client::ClusterClient,
+) -> Result<api::Leadership, CliError> {
     let request = api::GetLeadershipRequest {};
     let call = cluster.call(request, async |channel, request| {
         admin(channel).get_leadership(request).await
@@ -414,9 +414,9 @@ pub(super) async fn leadership(
 
 /// Has a voter lead.
 pub(super) async fn lead(
-    cluster: &crate::client::Cluster,
+    cluster: &crate::client::ClusterClient,
     node_id: u64,
-) -> Result<api::TransferLeaderResponse, Failure> {
+) -> Result<api::TransferLeaderResponse, CliError> {
     let request = api::TransferLeaderRequest { node_id };
     let call = cluster.call(request, async |channel, request| {
         admin(channel).transfer_leader(request).await
@@ -424,7 +424,7 @@ pub(super) async fn lead(
     Ok(call.await?.value)
 }
 
-async fn snapshot(context: &Context) -> Result<(), Failure> {
+async fn snapshot(context: &Context) -> Result<(), CliError> {
     let request = api::SnapshotRequest {};
     let call = context.cluster.call(request, async |channel, request| {
         admin(channel).snapshot(request).await
@@ -442,7 +442,7 @@ async fn snapshot(context: &Context) -> Result<(), Failure> {
     })
 }
 
-async fn log_level(context: &Context, command: LogLevelCommand) -> Result<(), Failure> {
+async fn log_level(context: &Context, command: LogLevelCommand) -> Result<(), CliError> {
     let filter = match command.reset {
         true => Some(String::new()),
         false => command.filter,
@@ -452,7 +452,7 @@ async fn log_level(context: &Context, command: LogLevelCommand) -> Result<(), Fa
     context.output.list(&logged)?;
     match silent.first() {
         None => Ok(()),
-        Some((endpoint, why)) => Err(Failure::Failed(format!(
+        Some((endpoint, why)) => Err(CliError::Failed(format!(
             "{endpoint} does not answer: {why}"
         ))),
     }
@@ -462,9 +462,9 @@ async fn log_level(context: &Context, command: LogLevelCommand) -> Result<(), Fa
 pub(super) async fn logged(
     context: &Context,
     filter: Option<(String, u32)>,
-) -> Result<(Vec<Logged>, Vec<(String, String)>), Failure> {
+) -> Result<(Vec<Logged>, Vec<(String, String)>), CliError> {
     let (mut logged, mut silent) = (Vec::new(), Vec::new());
-    for (endpoint, node) in context.cluster.each() {
+    for (endpoint, node) in context.cluster.per_endpoint() {
         let answer = match filter.clone() {
             None => {
                 let call = node.call(api::GetLogFilterRequest {}, async |channel, request| {
@@ -483,12 +483,12 @@ pub(super) async fn logged(
         match answer {
             Ok(now) => logged.push(Logged::new(endpoint, now.unwrap_or_default())),
             // The others are asked all the same.
-            Err(Failure::Unreachable { tried }) => silent.extend(tried),
+            Err(CliError::Unreachable { tried }) => silent.extend(tried),
             Err(refused) => return Err(refused),
         }
     }
     if logged.is_empty() {
-        return Err(Failure::Unreachable { tried: silent });
+        return Err(CliError::Unreachable { tried: silent });
     }
     Ok((logged, silent))
 }

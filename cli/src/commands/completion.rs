@@ -4,7 +4,7 @@ use clap::Args;
 use clap_complete::Shell;
 use clap_complete::env::Shells;
 
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers::COMPLETE_ENV_VAR;
 use crate::output::Output;
 
@@ -31,11 +31,11 @@ pub struct CompletionCommand {
 ///
 /// # Errors
 /// Fails if stdout is closed or full.
-pub fn run(output: &Output, command: &CompletionCommand) -> Result<(), Failure> {
+pub fn run(output: &Output, command: &CompletionCommand) -> Result<(), CliError> {
     let shell = command.shell.to_string();
     let shells = Shells::builtins();
     let Some(shell) = shells.completer(&shell) else {
-        return Err(Failure::Failed(format!("completion is not supported for {shell}")));
+        return Err(CliError::Failed(format!("completion is not supported for {shell}")));
     };
     let mut script = Vec::new();
     shell.write_registration(COMPLETE_ENV_VAR, NAME, NAME, NAME, &mut script)?;

@@ -10,7 +10,7 @@ use super::confirm::confirm;
 use super::{Context, watch, pagination, new_request_id};
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::client::MESSAGE_BYTES_MAX;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers;
 use crate::view::{Changes, Version};
 use crate::config_file::{Kind, World};
@@ -84,7 +84,7 @@ pub struct Delete {
 ///
 /// # Errors
 /// When the cluster cannot be asked or refuses.
-pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), CliError> {
     match command {
         ConfigCommand::Show(show) => {
             let whole = read_version(context, show.read, show.version).await?.0;
@@ -97,7 +97,7 @@ pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), Failur
         }
         ConfigCommand::History(ask) if ask.watch.watch => {
             let history = async || history(context, ask.limit, ask.read).await;
-            watch::list(context, history).await
+            watch::poll_list(context, history).await
         }
         ConfigCommand::History(ask) => {
             let versions = history(context, ask.limit, ask.read).await?;
@@ -112,7 +112,7 @@ pub(super) async fn history(
     context: &Context,
     limit: u32,
     read: ConsistencyArgs,
-) -> Result<Vec<Version>, Failure> {
+) -> Result<Vec<Version>, CliError> {
     let request = api::ListConfigurationVersionsRequest {
         consistency: read.consistency(),
         page_size: limit,
@@ -134,7 +134,7 @@ fn part(
     whole: api::Configuration,
     kind: Kind,
     id: Option<&str>,
-) -> Result<api::Configuration, Failure> {
+) -> Result<api::Configuration, CliError> {
     let wanted = |own: &str| id.is_none_or(|id| id == own);
     let mut part = api::Configuration::default();
     let found = match kind {
@@ -162,7 +162,7 @@ fn part(
     match (found, id) {
         (0, Some(id)) => {
             let kind = kind.word();
-            Err(Failure::NotFound(format!(
+            Err(CliError::NotFound(format!(
                 "there is no {kind} '{id}'; `meridian config show {kind}` prints those there are"
             )))
         }
@@ -170,7 +170,7 @@ fn part(
     }
 }
 
-async fn delete(context: &Context, ask: Delete) -> Result<(), Failure> {
+async fn delete(context: &Context, ask: Delete) -> Result<(), CliError> {
     if !ask.dry_run {
         let question = format!("Remove {} {}?", ask.kind.word(), ask.ids.join(", "));
         confirm(&question, ask.yes)?;
@@ -202,7 +202,7 @@ async fn delete(context: &Context, ask: Delete) -> Result<(), Failure> {
 ///
 /// # Errors
 /// When the cluster cannot be asked or refuses.
-pub async fn get(context: &Context, read: ConsistencyArgs) -> Result<api::Configuration, Failure> {
+pub async fn get(context: &Context, read: ConsistencyArgs) -> Result<api::Configuration, CliError> {
     Ok(read_version(context, read, None).await?.0)
 }
 
@@ -210,7 +210,7 @@ pub async fn get(context: &Context, read: ConsistencyArgs) -> Result<api::Config
 ///
 /// # Errors
 /// When the cluster cannot be asked or refuses.
-pub(super) async fn in_force(context: &Context) -> Result<(api::Configuration, u64), Failure> {
+pub(super) async fn in_force(context: &Context) -> Result<(api::Configuration, u64), CliError> {
     read_version(context, ConsistencyArgs { fresh: true }, None).await
 }
 
@@ -219,9 +219,9 @@ async fn read_version(
     context: &Context,
     read: ConsistencyArgs,
     version: Option<u64>,
-) -> Result<(api::Configuration, u64), Failure> {
+) -> Result<(api::Configuration, u64), CliError> {
     let version = Cell::new(version);
-    let parts = pagination::all(async |page_token: String| {
+    let parts = pagination::fetch_all_pages(async |page_token: String| {
         let request = api::GetConfigurationRequest {
             consistency: read.consistency(),
             page_size: pagination::PAGE_SIZE,

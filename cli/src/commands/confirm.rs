@@ -1,45 +1,46 @@
-//! Asks before something goes that does not come back.
+//! Confirmation prompts for destructive commands.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
-use crate::error::Failure;
+use crate::error::CliError;
 
-/// Asks on the terminal; with `yes` nobody is asked, and without a terminal it is refused.
+/// Prompts for confirmation, unless `yes` is set.
 ///
 /// # Errors
-/// [`Failure::Usage`] when nobody can be asked, [`Failure::Failed`] when the answer is not yes.
-pub fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
+/// Returns [`CliError::Usage`] without a terminal, and [`CliError::Failed`] if the user declines.
+pub fn confirm(question: &str, yes: bool) -> Result<(), CliError> {
     if yes {
         return Ok(());
     }
-    is_possible(question)?;
-    let answer = answer(&format!("{question} [y/N]"))?;
-    agreed(matches!(answer.to_ascii_lowercase().as_str(), "y" | "yes"))
+    require_terminal(question)?;
+    let answer = read_answer(&format!("{question} [y/N]"))?;
+    abort_unless(matches!(answer.to_ascii_lowercase().as_str(), "y" | "yes"))
 }
 
-/// Has whoever does it name what goes, as a yes is too easily given. See [`is_possible`] first.
+/// Requires the user to type a name, which is harder to do by accident. Call [`require_terminal`]
+/// first.
 ///
 /// # Errors
-/// [`Failure::Failed`] when it is not named.
-pub fn by_name(question: &str, is_named: impl FnOnce(&str) -> bool) -> Result<(), Failure> {
-    let name = answer(question)?;
-    agreed(!name.is_empty() && is_named(&name))
+/// Returns [`CliError::Failed`] if the name does not match.
+pub fn confirm_by_name(question: &str, is_named: impl FnOnce(&str) -> bool) -> Result<(), CliError> {
+    let name = read_answer(question)?;
+    abort_unless(!name.is_empty() && is_named(&name))
 }
 
-/// Refuses where there is no terminal to ask `question` on.
+/// Checks that `question` can be asked interactively.
 ///
 /// # Errors
-/// [`Failure::Usage`].
-pub fn is_possible(question: &str) -> Result<(), Failure> {
+/// Returns [`CliError::Usage`] if stdin is not a terminal.
+pub fn require_terminal(question: &str) -> Result<(), CliError> {
     match std::io::stdin().is_terminal() {
         true => Ok(()),
-        false => Err(Failure::Usage(format!(
-            "{question} Nobody can be asked here; give --yes"
+        false => Err(CliError::Usage(format!(
+            "{question} Cannot prompt without a terminal; give --yes"
         ))),
     }
 }
 
-fn answer(question: &str) -> Result<String, Failure> {
+fn read_answer(question: &str) -> Result<String, CliError> {
     let mut stderr = std::io::stderr();
     write!(stderr, "{question} ")?;
     stderr.flush()?;
@@ -48,9 +49,9 @@ fn answer(question: &str) -> Result<String, Failure> {
     Ok(answer.trim().to_owned())
 }
 
-fn agreed(agreed: bool) -> Result<(), Failure> {
+fn abort_unless(agreed: bool) -> Result<(), CliError> {
     match agreed {
         true => Ok(()),
-        false => Err(Failure::Failed("nothing was changed".to_owned())),
+        false => Err(CliError::Failed("nothing was changed".to_owned())),
     }
 }

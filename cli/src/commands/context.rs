@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::confirm::confirm;
 use crate::args::{Cli, GlobalArgs};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers;
 use crate::output::{Clock, Field, Output, Tabular, Tone};
 use crate::settings::{Contexts, Origin, SETTINGS, Saved, identify, settle};
@@ -147,7 +147,7 @@ impl Tabular for Setting {
 ///
 /// # Errors
 /// When the file of contexts cannot be used, or there is no such context.
-pub fn run(output: &Output, global: GlobalArgs, command: ContextCommand) -> Result<(), Failure> {
+pub fn run(output: &Output, global: GlobalArgs, command: ContextCommand) -> Result<(), CliError> {
     let mut contexts = Contexts::read()?;
     match command {
         ContextCommand::List => {
@@ -161,7 +161,7 @@ pub fn run(output: &Output, global: GlobalArgs, command: ContextCommand) -> Resu
         ContextCommand::Use { name } => {
             let name = match name.as_str() {
                 "-" => contexts.former.clone().ok_or_else(|| {
-                    Failure::Usage("no other context was in use; name one".to_owned())
+                    CliError::Usage("no other context was in use; name one".to_owned())
                 })?,
                 _ => name,
             };
@@ -203,15 +203,15 @@ fn in_use(output: &Output, global: &GlobalArgs, name: &str) {
     }
 }
 
-fn keep(output: &Output, global: &GlobalArgs, mut contexts: Contexts, add: Add) -> Result<(), Failure> {
+fn keep(output: &Output, global: &GlobalArgs, mut contexts: Contexts, add: Add) -> Result<(), CliError> {
     let name = add.name;
     if contexts.contexts.contains_key(&name) && !add.replace {
-        return Err(Failure::Usage(format!(
+        return Err(CliError::Usage(format!(
             "context '{name}' is there already; give --replace, or another name"
         )));
     }
     if global.origins.of("endpoints") == Origin::Default {
-        return Err(Failure::Usage(
+        return Err(CliError::Usage(
             "--endpoint: a context has to say which nodes to ask; give https://HOST:PORT, several with commas"
                 .to_owned(),
         ));
@@ -251,7 +251,7 @@ fn keep(output: &Output, global: &GlobalArgs, mut contexts: Contexts, add: Add) 
 }
 
 /// What holds, and why.
-fn show(output: &Output, mut global: GlobalArgs, contexts: &Contexts) -> Result<(), Failure> {
+fn show(output: &Output, mut global: GlobalArgs, contexts: &Contexts) -> Result<(), CliError> {
     let asked = global.context.clone().or_else(|| contexts.current.clone());
     settle(&mut global)?;
     let asked = asked.filter(|name| !name.is_empty() && global.context.is_none());

@@ -12,8 +12,8 @@ use serde::Serialize;
 
 use super::Context;
 use super::cluster::silence;
-use crate::client::Cluster;
-use crate::error::Failure;
+use crate::client::ClusterClient;
+use crate::error::CliError;
 use crate::output::{Clock, Field, Tabular, counted};
 use crate::time::{format_millis, now_ms};
 
@@ -80,7 +80,7 @@ struct Node {
 ///
 /// # Errors
 /// [`Failure::Failed`] when something is critical or a warning, or nobody could be asked.
-pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
     let Look { found, asked } = look(context).await?;
     context.output.list(&found)?;
     let bad = found.iter().filter(|f| f.severity > Severity::Notice);
@@ -93,7 +93,7 @@ pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), Failure> {
             ));
             Ok(())
         }
-        bad => Err(Failure::Failed(format!(
+        bad => Err(CliError::Failed(format!(
             "{} to see to",
             counted(bad, "finding")
         ))),
@@ -109,9 +109,9 @@ pub(super) struct Look {
 }
 
 /// Looks the cluster over.
-pub(super) async fn look(context: &Context) -> Result<Look, Failure> {
+pub(super) async fn look(context: &Context) -> Result<Look, CliError> {
     let mut asked = tokio::task::JoinSet::new();
-    for (endpoint, cluster) in context.cluster.each() {
+    for (endpoint, cluster) in context.cluster.per_endpoint() {
         asked.spawn(async move { (endpoint.clone(), ask(endpoint, &cluster).await) });
     }
     let (mut nodes, mut found, mut silent) = (Vec::new(), Vec::new(), Vec::new());
@@ -122,7 +122,7 @@ pub(super) async fn look(context: &Context) -> Result<Look, Failure> {
             Err(why) => {
                 found.push(unanswered(&endpoint, &why));
                 silent.push((endpoint, silence(&why)));
-                if matches!(why, Failure::Server(_)) {
+                if matches!(why, CliError::Server(_)) {
                     refused = Some(why);
                 }
             }
@@ -130,7 +130,7 @@ pub(super) async fn look(context: &Context) -> Result<Look, Failure> {
     }
     if nodes.is_empty() {
         // Who is not let in by any is told why, and not to look for a network.
-        return Err(refused.unwrap_or(Failure::Unreachable { tried: silent }));
+        return Err(refused.unwrap_or(CliError::Unreachable { tried: silent }));
     }
     nodes.sort_by(|a, b| a.endpoint.cmp(&b.endpoint));
     agree(&nodes, &mut found);
@@ -148,7 +148,7 @@ pub(super) async fn look(context: &Context) -> Result<Look, Failure> {
     Ok(Look { found, asked })
 }
 
-fn unanswered(endpoint: &str, why: &Failure) -> Finding {
+fn unanswered(endpoint: &str, why: &CliError) -> Finding {
     Finding {
         severity: Severity::Critical,
         about: endpoint.to_owned(),
@@ -157,10 +157,10 @@ fn unanswered(endpoint: &str, why: &Failure) -> Finding {
     }
 }
 
-async fn ask(endpoint: String, cluster: &Cluster) -> Result<Node, Failure> {
+async fn ask(endpoint: String, cluster: &ClusterClient) -> Result<Node, CliError> {
     let status = super::cluster::ask(cluster).await?.value;
     let (began, before) = (Instant::now(), now_ms());
-    let long = cluster.at_least(EXAMINED_WITHIN);
+    let long = cluster.with_min_timeout(EXAMINED_WITHIN);
     let examined = long.call(api::ExamineRequest {}, async |channel, request| {
         AdminServiceClient::new(channel).examine(request).await
     });
@@ -432,7 +432,7 @@ fn examined(nodes: &[Node], found: &mut Vec<Finding>) {
 /// What those who answered say now.
 async fn statuses(context: &Context, answer: &BTreeSet<String>) -> Vec<api::ClusterStatusResponse> {
     let mut asked = tokio::task::JoinSet::new();
-    let ways = context.cluster.each().into_iter();
+    let ways = context.cluster.per_endpoint().into_iter();
     for (_, cluster) in ways.filter(|(endpoint, _)| answer.contains(endpoint)) {
         asked.spawn(async move {
             let answer = super::cluster::ask(&cluster).await;

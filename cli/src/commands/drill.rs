@@ -12,7 +12,7 @@ use meridian_proto::livechat::v1::drain_nodes_request::What;
 
 use super::{Context, cluster, confirm, nodes, new_request_id};
 use crate::args::ActorArgs;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers;
 use crate::time::parse_duration;
 use steps::Drill;
@@ -78,7 +78,7 @@ pub struct Power {
 /// [`Failure::Usage`] when the cluster would not survive it, or leadership is pinned, and [`Failure::Server`] when it refuses to drain the
 /// nodes, before anything is done; [`Failure::Failed`] when users waited longer than the cluster's timings allow, or something could not be
 /// undone.
-pub async fn run(context: &Context, command: DrillCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: DrillCommand) -> Result<(), CliError> {
     let (question, yes) = command.question();
     let drill = Drill::new(context, everybody(context).await?);
     let affected = drill.affected(&command)?;
@@ -101,7 +101,7 @@ pub async fn run(context: &Context, command: DrillCommand) -> Result<(), Failure
         .document(&report, || report.page(&context.output))?;
     match report.verdict() {
         None => Ok(()),
-        Some(why) => Err(Failure::Failed(why)),
+        Some(why) => Err(CliError::Failed(why)),
     }
 }
 
@@ -170,24 +170,24 @@ impl Power {
 }
 
 /// What every endpoint says; a drill on a cluster that is not whole would be an accident.
-async fn everybody(context: &Context) -> Result<Vec<steps::Node>, Failure> {
-    let channels = context.cluster.without_token()?.channels();
+async fn everybody(context: &Context) -> Result<Vec<steps::Node>, CliError> {
+    let channels = context.cluster.ensure_no_token()?.channels();
     let answers = cluster::ask_each(&context.cluster).await;
     let heard = answers.iter().any(|(_, answer)| answer.is_ok());
     let mut nodes = Vec::new();
-    let each = context.cluster.each().into_iter().zip(channels);
+    let each = context.cluster.per_endpoint().into_iter().zip(channels);
     for (((endpoint, one), channel), (_, answer)) in each.zip(answers) {
         let status = match answer {
-            Err(why @ Failure::Unreachable { .. }) if heard => {
+            Err(why @ CliError::Unreachable { .. }) if heard => {
                 let why = cluster::silence(&why);
-                return Err(Failure::Failed(format!(
+                return Err(CliError::Failed(format!(
                     "{endpoint} does not answer ({why}); a drill starts on a cluster that is well"
                 )));
             }
             answer => answer?.value,
         };
         if status.leader_id == 0 {
-            return Err(Failure::Failed(format!(
+            return Err(CliError::Failed(format!(
                 "{endpoint} knows no leader; a drill starts on a cluster that is well"
             )));
         }
@@ -200,7 +200,7 @@ async fn everybody(context: &Context) -> Result<Vec<steps::Node>, Failure> {
     }
     let leaders: BTreeSet<u64> = nodes.iter().map(|n| n.status.leader_id).collect();
     if leaders.len() > 1 {
-        return Err(Failure::Failed(
+        return Err(CliError::Failed(
             "the nodes name different leaders; a drill starts on a cluster that is well".to_owned(),
         ));
     }
@@ -209,7 +209,7 @@ async fn everybody(context: &Context) -> Result<Vec<steps::Node>, Failure> {
     let mut unnamed = members.filter(|m: &&api::Member| !named.contains(&m.node_id));
     match unnamed.next() {
         None => Ok(nodes),
-        Some(member) => Err(Failure::Usage(format!(
+        Some(member) => Err(CliError::Usage(format!(
             "node {} at {} has no endpoint here; name every node with --endpoint, so that all can be watched",
             member.node_id, member.peer_address
         ))),
@@ -217,11 +217,11 @@ async fn everybody(context: &Context) -> Result<Vec<steps::Node>, Failure> {
 }
 
 /// Whether none is drained already: to undo a drill would undo that as well.
-fn undrained(affected: &[api::Member]) -> Result<(), Failure> {
+fn undrained(affected: &[api::Member]) -> Result<(), CliError> {
     let drained = |m: &api::Member| Some((m.node_id, m.drain.as_ref()?.by.clone()));
     match affected.iter().find_map(drained) {
         None => Ok(()),
-        Some((id, by)) => Err(Failure::Usage(format!(
+        Some((id, by)) => Err(CliError::Usage(format!(
             "{by} had node {id} drained, and the drill would have it take people in again: nothing was done; \
              `meridian cluster drain {id} --undo` once the work on it is done"
         ))),

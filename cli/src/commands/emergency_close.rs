@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::{Context, watch, new_request_id};
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers;
 use crate::output::{Clock, Field, Tabular};
 use crate::time::{parse_millis, rfc3339};
@@ -139,11 +139,11 @@ impl Tabular for EmergencyCloseRow {
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
-pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<(), CliError> {
     let closed = match command {
         EmergencyCloseCommand::List(ListClosesArgs { watch, read }) => {
             if watch.watch {
-                return watch::list(context, async || fetch_closes(context, read).await).await;
+                return watch::poll_list(context, async || fetch_closes(context, read).await).await;
             }
             return context.output.list(&fetch_closes(context, read).await?);
         }
@@ -181,7 +181,7 @@ fn to_rows(closed: Vec<api::Closed>) -> Vec<EmergencyCloseRow> {
     closed.into_iter().map(EmergencyCloseRow::from).collect()
 }
 
-async fn fetch_closes(context: &Context, read: ConsistencyArgs) -> Result<Vec<EmergencyCloseRow>, Failure> {
+async fn fetch_closes(context: &Context, read: ConsistencyArgs) -> Result<Vec<EmergencyCloseRow>, CliError> {
     let request = api::ListClosedRequest {
         consistency: read.consistency(),
     };
@@ -192,7 +192,7 @@ async fn fetch_closes(context: &Context, read: ConsistencyArgs) -> Result<Vec<Em
 }
 
 /// Closes or reopens, and returns the emergency closes that are then active.
-async fn send_close_request(context: &Context, request: api::CloseNowRequest) -> Result<Vec<EmergencyCloseRow>, Failure> {
+async fn send_close_request(context: &Context, request: api::CloseNowRequest) -> Result<Vec<EmergencyCloseRow>, CliError> {
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).close_now(request).await
     });

@@ -15,7 +15,7 @@ use meridian_calendar::ical::{self, Imported, Mark};
 use meridian_calendar::osm::{self, Known, OsmError};
 use meridian_calendar::{HORIZON_DAYS_MAX, Hours, Plan};
 
-use crate::error::{Failure, Violation};
+use crate::error::{CliError, Violation};
 use crate::output::{Output, printable};
 
 /// Check, preview and import working hours; needs no cluster.
@@ -33,7 +33,7 @@ pub enum HoursCommand {
 ///
 /// # Errors
 /// When what is given cannot be read, or the lint finds something.
-pub fn run(output: &Output, command: HoursCommand) -> Result<(), Failure> {
+pub fn run(output: &Output, command: HoursCommand) -> Result<(), CliError> {
     match command {
         HoursCommand::Lint(command) => lint::run(output, &command),
         HoursCommand::Preview(command) => preview::run(output, &command),
@@ -50,13 +50,13 @@ struct Holidays {
 }
 
 impl Holidays {
-    fn read(&self, from: Date, days: u32, zone: &str) -> Result<Imported, Failure> {
+    fn read(&self, from: Date, days: u32, zone: &str) -> Result<Imported, CliError> {
         let Some(path) = &self.path else {
             return Ok(Imported::default());
         };
         let file = std::fs::read(path)
-            .map_err(|error| Failure::Usage(format!("--ics: cannot read {path}: {error}")))?;
-        ical::holidays_from(&file, from, days, zone).map_err(|error| Failure::Invalid {
+            .map_err(|error| CliError::Usage(format!("--ics: cannot read {path}: {error}")))?;
+        ical::holidays_from(&file, from, days, zone).map_err(|error| CliError::Invalid {
             summary: format!("{path} cannot be used"),
             violations: vec![Violation {
                 file: Some(path.clone()),
@@ -122,7 +122,7 @@ fn from_osm(
     zone: &str,
     imported: Imported,
     (from, days): (Date, u32),
-) -> Result<Named, Failure> {
+) -> Result<Named, CliError> {
     let known = known(&imported, from, days);
     let plan = osm::import(text, zone, &known).map_err(|error| refuse_osm(&error))?;
     let names = imported.dates.into_iter().collect();
@@ -142,8 +142,8 @@ fn known(imported: &Imported, from: Date, days: u32) -> Known {
     }
 }
 
-fn refuse_osm(error: &OsmError) -> Failure {
-    Failure::Invalid {
+fn refuse_osm(error: &OsmError) -> CliError {
+    CliError::Invalid {
         summary: "--osm cannot be turned into a schedule".to_owned(),
         violations: vec![Violation {
             file: None,
@@ -156,23 +156,23 @@ fn refuse_osm(error: &OsmError) -> Failure {
 }
 
 /// Looks a zone up, and the date it has now unless another is given.
-fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), Failure> {
+fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliError> {
     let zone =
-        meridian_calendar::zone(zone).map_err(|error| Failure::Usage(format!("--{error}")))?;
+        meridian_calendar::zone(zone).map_err(|error| CliError::Usage(format!("--{error}")))?;
     let today = || Timestamp::now().to_zoned_datetime(zone.clone()).date();
     let first = from.unwrap_or_else(today);
     Ok((zone, first))
 }
 
 /// A file's name and text; `-` is standard input.
-pub(super) fn read(path: &str) -> Result<(String, String), Failure> {
+pub(super) fn read(path: &str) -> Result<(String, String), CliError> {
     if path == "-" {
         let mut text = String::new();
         std::io::stdin().read_to_string(&mut text)?;
         return Ok(("stdin".to_owned(), text));
     }
     let text = std::fs::read_to_string(path)
-        .map_err(|error| Failure::Usage(format!("FILE: cannot read {path}: {error}")))?;
+        .map_err(|error| CliError::Usage(format!("FILE: cannot read {path}: {error}")))?;
     Ok((path.to_owned(), text))
 }
 

@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use super::confirm::confirm;
 use super::{Context, watch, new_request_id};
 use crate::args::{ActorArgs, RoleArg, WatchArgs};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers;
 use crate::output::{Clock, Field, Tabular, Tone};
 use crate::time::{parse_millis, rfc3339};
@@ -144,11 +144,11 @@ struct NewKeyOutput {
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
-pub async fn run(context: &Context, command: KeysCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError> {
     match command {
         KeysCommand::Create(create) => create_key(context, create).await,
         KeysCommand::List(WatchArgs { watch: true }) => {
-            watch::list(context, async || fetch_keys(context).await).await
+            watch::poll_list(context, async || fetch_keys(context).await).await
         }
         KeysCommand::List(_) => context.output.list(&fetch_keys(context).await?),
         KeysCommand::Delete(delete) => {
@@ -184,7 +184,7 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), Failure>
     }
 }
 
-async fn fetch_keys(context: &Context) -> Result<Vec<ApiKeyRow>, Failure> {
+async fn fetch_keys(context: &Context) -> Result<Vec<ApiKeyRow>, CliError> {
     let request = api::ListApiKeysRequest {};
     let answer = context.cluster.call(request, async |channel, request| {
         AccessServiceClient::new(channel).list_api_keys(request).await
@@ -201,7 +201,7 @@ pub(super) fn generate_secret() -> (String, Vec<u8>) {
     (secret, digest)
 }
 
-async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), Failure> {
+async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliError> {
     let (secret, secret_sha256) = generate_secret();
     let now = Clock::system().now_ms;
     let until = create.expires.map(|ms| now.saturating_add_unsigned(ms));

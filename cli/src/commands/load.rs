@@ -16,7 +16,7 @@ use meridian_load::threshold::Rank;
 use meridian_load::{LoadError, scenario};
 
 use super::{Context, stop_signal};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Field, Output, Paint, Tone, render_table};
 
 /// Arguments of `meridian load`.
@@ -61,7 +61,7 @@ pub struct LoadCommand {
 ///
 /// # Errors
 /// An option or the scenario is wrong, the cluster cannot be reached, a threshold did not hold, or a signal ended it.
-pub async fn run(context: &Context, command: LoadCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError> {
     let output = &context.output;
     let report = match &command.scenario {
         None => together(&command.add)?,
@@ -86,7 +86,7 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), Failure>
     output.document(&report, || table(&report, output.paint))?;
     report
         .failure()
-        .map_or(Ok(()), |why| Err(Failure::Failed(why)))
+        .map_or(Ok(()), |why| Err(CliError::Failed(why)))
 }
 
 impl LoadCommand {
@@ -102,7 +102,7 @@ impl LoadCommand {
         Ok(scenario)
     }
 
-    async fn play(&self, context: &Context, scenario: Scenario) -> Result<Report, Failure> {
+    async fn play(&self, context: &Context, scenario: Scenario) -> Result<Report, CliError> {
         let plan = Plan::new(scenario)?;
         let (load, seats) = plan.offered_load();
         context.output.note(&format!(
@@ -120,8 +120,8 @@ impl LoadCommand {
         };
         let ways = context
             .cluster
-            .without_token()?
-            .ways(self.connections.into());
+            .ensure_no_token()?
+            .channel_pools(self.connections.into());
         let way = |(endpoint, channels)| Way { endpoint, channels };
         let ways = ways.into_iter().map(way).collect();
         let live = Live::new(&context.output, plan.scenario.time.takes.ms);
@@ -129,7 +129,7 @@ impl LoadCommand {
             live.show(stage, standing)
         });
         let ended = tokio::select! {
-            played = played => played.map_err(Failure::from),
+            played = played => played.map_err(CliError::from),
             stopped = stop_signal() => Err(stopped),
         };
         live.0.finish_and_clear();
@@ -161,13 +161,13 @@ fn toml(scenario: &Scenario) -> Result<String, LoadError> {
     toml::to_string(scenario).map_err(|error| LoadError::Scenario(error.to_string()))
 }
 
-impl From<LoadError> for Failure {
+impl From<LoadError> for CliError {
     fn from(error: LoadError) -> Self {
         let text = error.to_string();
         match error {
-            LoadError::Unreachable { tried } => Failure::Unreachable { tried },
-            LoadError::Refused { .. } | LoadError::Page(_) => Failure::Failed(text),
-            _ => Failure::Usage(text),
+            LoadError::Unreachable { tried } => CliError::Unreachable { tried },
+            LoadError::Refused { .. } | LoadError::Page(_) => CliError::Failed(text),
+            _ => CliError::Usage(text),
         }
     }
 }

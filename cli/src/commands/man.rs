@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory as _};
 
 use crate::args::Cli;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::Output;
 
 /// Arguments of `meridian man`.
@@ -23,13 +23,13 @@ pub struct ManCommand {
 ///
 /// # Errors
 /// Fails if the pages cannot be written.
-pub fn run(output: &Output, command: &ManCommand) -> Result<(), Failure> {
+pub fn run(output: &Output, command: &ManCommand) -> Result<(), CliError> {
     let folder = command.folder.display();
     let write = || {
         std::fs::create_dir_all(&command.folder)?;
         clap_mangen::generate_to(Cli::command(), &command.folder)
     };
-    write().map_err(|error| Failure::Failed(format!("cannot write to {folder}: {error}")))?;
+    write().map_err(|error| CliError::Failed(format!("cannot write to {folder}: {error}")))?;
     output.note(&format!("wrote the manual pages to {folder}; start with meridian.1"));
     Ok(())
 }

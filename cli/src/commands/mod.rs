@@ -39,15 +39,15 @@ mod set_time;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::{Cli, CliCommand};
-use crate::client::Cluster;
-use crate::error::Failure;
+use crate::client::ClusterClient;
+use crate::error::CliError;
 use crate::output::Output;
 
 /// The client and the output that commands use.
 #[derive(Clone, Debug)]
 pub struct Context {
     /// Client for the configured endpoints.
-    pub cluster: Cluster,
+    pub cluster: ClusterClient,
     /// Writer for results and notes.
     pub output: Output,
 }
@@ -56,7 +56,7 @@ pub struct Context {
 ///
 /// # Errors
 /// Returns the command's error.
-pub async fn run(cli: Cli, output: Output) -> Result<(), Failure> {
+pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
     let global = cli.global;
     if cli.command.is_local() {
         return match cli.command {
@@ -101,13 +101,13 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), Failure> {
 }
 
 /// Waits for SIGINT, SIGTERM or SIGHUP, and returns the matching error.
-pub(crate) async fn stop_signal() -> Failure {
+pub(crate) async fn stop_signal() -> CliError {
     let wait = async |kind: SignalKind| match signal(kind) {
         Ok(mut signals) => {
             signals.recv().await;
-            Failure::Stopped(kind.as_raw_value())
+            CliError::Stopped(kind.as_raw_value())
         }
-        Err(error) => Failure::from(error),
+        Err(error) => CliError::from(error),
     };
     tokio::select! {
         failure = wait(SignalKind::interrupt()) => failure,

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::{Context, keys, new_request_id};
 use crate::args::ActorArgs;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::counted;
 use crate::time::{format_rough, now_ms, parse_millis};
 use crate::view::Member;
@@ -77,7 +77,7 @@ struct Invited {
 ///
 /// # Errors
 /// When the cluster cannot be asked or refuses.
-pub async fn invite(context: &Context, command: Invite) -> Result<(), Failure> {
+pub async fn invite(context: &Context, command: Invite) -> Result<(), CliError> {
     let (secret, digest) = keys::generate_secret();
     let node_id = command.node_id;
     let ask = api::InviteNodeRequest {
@@ -116,7 +116,7 @@ pub async fn invite(context: &Context, command: Invite) -> Result<(), Failure> {
 ///
 /// # Errors
 /// When the cluster refuses, or somebody is left when the time is over.
-pub async fn drain(context: &Context, command: Drain) -> Result<(), Failure> {
+pub async fn drain(context: &Context, command: Drain) -> Result<(), CliError> {
     let output = &context.output;
     let ask = api::DrainNodesRequest {
         request_id: new_request_id(),
@@ -150,7 +150,7 @@ pub(super) async fn emptied(
     context: &Context,
     mut ask: api::DrainNodesRequest,
     mut members: Vec<api::Member>,
-) -> Result<Vec<api::Member>, Failure> {
+) -> Result<Vec<api::Member>, CliError> {
     let within = Duration::from_millis(ask.within_ms.into());
     let ids = ids(&members);
     ask.dry_run = true;
@@ -166,7 +166,7 @@ pub(super) async fn emptied(
             left += " and leadership";
         }
         if began.elapsed() > within + SEEN_WITHIN {
-            return Err(Failure::Failed(format!(
+            return Err(CliError::Failed(format!(
                 "node {ids} is not empty, with {left} left; a drain lasts until --undo"
             )));
         }
@@ -193,14 +193,14 @@ pub(super) fn ids(members: &[api::Member]) -> String {
 pub(super) async fn ask_to_drain(
     context: &Context,
     ask: &api::DrainNodesRequest,
-) -> Result<Vec<api::Member>, Failure> {
+) -> Result<Vec<api::Member>, CliError> {
     let call = context.cluster.call(ask.clone(), async |channel, ask| {
         AdminServiceClient::new(channel).drain_nodes(ask).await
     });
     Ok(call.await?.value.members)
 }
 
-fn list(context: &Context, members: Vec<api::Member>) -> Result<(), Failure> {
+fn list(context: &Context, members: Vec<api::Member>) -> Result<(), CliError> {
     let members: Vec<_> = members.into_iter().map(Member::from).collect();
     context.output.list(&members)
 }

@@ -1,17 +1,17 @@
-//! Reads a list page by page until its end.
+//! Fetches all pages of a list.
 
-use crate::error::Failure;
+use crate::error::CliError;
 
-/// Objects asked for at once; the API allows 1000.
+/// Page size of list requests. The API allows 1000.
 pub const PAGE_SIZE: u32 = 500;
 
-/// Calls `page` with the token of the page before until there is none, and gives everything in order.
+/// Calls `page` with each next page token, and returns all items in order.
 ///
 /// # Errors
-/// What `page` fails with, or when a node repeats a token, which would never end.
-pub async fn all<T, F>(page: F) -> Result<Vec<T>, Failure>
+/// Fails if `page` fails, or if a node repeats a token, which would loop forever.
+pub async fn fetch_all_pages<T, F>(page: F) -> Result<Vec<T>, CliError>
 where
-    F: AsyncFn(String) -> Result<(Vec<T>, String), Failure>,
+    F: AsyncFn(String) -> Result<(Vec<T>, String), CliError>,
 {
     let mut rows = Vec::new();
     let mut token = String::new();
@@ -22,7 +22,7 @@ where
             return Ok(rows);
         }
         if next == token {
-            return Err(Failure::Failed(
+            return Err(CliError::Failed(
                 "the node sent the same page token twice".to_owned(),
             ));
         }
@@ -35,13 +35,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn pages_are_joined_and_a_circle_ends() {
-        let joined = all(async |token| match token.as_str() {
+    async fn joins_pages_and_rejects_a_repeated_token() {
+        let joined = fetch_all_pages(async |token| match token.as_str() {
             "" => Ok((vec![1, 2], "a".to_owned())),
             _ => Ok((vec![3], String::new())),
         });
         assert_eq!(joined.await.unwrap(), [1, 2, 3]);
-        let circle = all(async |_| Ok((vec![1], "a".to_owned()))).await;
+        let circle = fetch_all_pages(async |_| Ok((vec![1], "a".to_owned()))).await;
         assert_eq!(
             circle.unwrap_err().to_string(),
             "the node sent the same page token twice"

@@ -6,8 +6,8 @@ use tonic::Streaming;
 
 use super::{Context, watch, pagination};
 use crate::args::{ConsistencyArgs, WatchArgs};
-use crate::client::{Answer, supervisor};
-use crate::error::Failure;
+use crate::client::{NodeResponse, supervisor_client};
+use crate::error::CliError;
 use crate::completers;
 use crate::output::Tabular as _;
 use crate::view::Queue;
@@ -58,7 +58,7 @@ struct ShowQueueArgs {
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
-pub async fn run(context: &Context, command: QueuesCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: QueuesCommand) -> Result<(), CliError> {
     let list = match command.verb {
         Some(QueuesSubcommand::List(list)) => list,
         Some(QueuesSubcommand::Show(show)) => return show_queue(context, show).await,
@@ -66,18 +66,18 @@ pub async fn run(context: &Context, command: QueuesCommand) -> Result<(), Failur
     };
     if list.watch.watch {
         let open = async || watch_queues(context).await;
-        return watch::follow(context, open, |_: &Queue| true).await;
+        return watch::stream_table(context, open, |_: &Queue| true).await;
     }
     let rows = fetch_queues(context, list.read).await?;
     let rows: Vec<_> = rows.into_iter().map(Queue::from).collect();
     context.output.list(&rows)
 }
 
-async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), Failure> {
+async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), CliError> {
     let queue = fetch_queue(context, &show.queue_id, show.read).await?;
     if show.watch.watch {
         let keep = |queue: &Queue| queue.id() == show.queue_id;
-        return watch::follow(context, async || watch_queues(context).await, keep).await;
+        return watch::stream_table(context, async || watch_queues(context).await, keep).await;
     }
     context.output.one(&Queue::from(queue))
 }
@@ -87,27 +87,27 @@ pub(super) async fn fetch_queue(
     context: &Context,
     queue_id: &str,
     read: ConsistencyArgs,
-) -> Result<api::QueueState, Failure> {
+) -> Result<api::QueueState, CliError> {
     let mut queues = fetch_queues(context, read).await?.into_iter();
     queues
         .find(|queue| queue.queue_id == queue_id)
         .ok_or_else(|| {
-            Failure::NotFound(format!(
+            CliError::NotFound(format!(
                 "there is no queue '{queue_id}'; list queues with `meridian queues`"
             ))
         })
 }
 
 /// Fetches all queues.
-pub(super) async fn fetch_queues(context: &Context, read: ConsistencyArgs) -> Result<Vec<api::QueueState>, Failure> {
-    let queues = pagination::all(async |page_token| {
+pub(super) async fn fetch_queues(context: &Context, read: ConsistencyArgs) -> Result<Vec<api::QueueState>, CliError> {
+    let queues = pagination::fetch_all_pages(async |page_token| {
         let request = api::ListQueuesRequest {
             consistency: read.consistency(),
             page_size: pagination::PAGE_SIZE,
             page_token,
         };
         let call = context.cluster.call(request, async |channel, request| {
-            supervisor(channel).list_queues(request).await
+            supervisor_client(channel).list_queues(request).await
         });
         let page = call.await?.value;
         Ok((page.queues, page.next_page_token))
@@ -118,10 +118,10 @@ pub(super) async fn fetch_queues(context: &Context, read: ConsistencyArgs) -> Re
 /// Streams the current queues, then their changes.
 pub(super) async fn watch_queues(
     context: &Context,
-) -> Result<Answer<Streaming<api::QueueState>>, Failure> {
+) -> Result<NodeResponse<Streaming<api::QueueState>>, CliError> {
     let request = api::WatchQueuesRequest::default();
-    let open = context.cluster.open(request, async |channel, request| {
-        supervisor(channel).watch_queues(request).await
+    let open = context.cluster.open_stream(request, async |channel, request| {
+        supervisor_client(channel).watch_queues(request).await
     });
     open.await
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use tokio::process::Command;
 
 use super::{confirm, stop_signal};
-use crate::error::{Failure, exit};
+use crate::error::{CliError, exit};
 use crate::node_binary::NodeBinary;
 use crate::output::Output;
 
@@ -91,7 +91,7 @@ struct Made {
 ///
 /// # Errors
 /// Those of the node's program, and as [`confirm::by_name`]; nothing is made then.
-pub async fn recover(output: &Output, command: Recover) -> Result<(), Failure> {
+pub async fn recover(output: &Output, command: Recover) -> Result<(), CliError> {
     let Recover {
         from,
         first,
@@ -101,7 +101,7 @@ pub async fn recover(output: &Output, command: Recover) -> Result<(), Failure> {
     let program = first.program()?;
     // Without it the program refuses, and says what it means; nobody need be asked for that.
     if accept_loss && !yes {
-        confirm::is_possible("A cluster is given up.")?;
+        confirm::require_terminal("A cluster is given up.")?;
         let left = run(&program, &["verify".into(), from.clone().into()]).await?;
         let question = format!(
             "{left}\n\
@@ -111,7 +111,7 @@ pub async fn recover(output: &Output, command: Recover) -> Result<(), Failure> {
         );
         // As the program has just told it.
         let is_named = |name: &str| left.contains(&format!("cluster '{name}' "));
-        confirm::by_name(&question, is_named)?;
+        confirm::confirm_by_name(&question, is_named)?;
     }
     let loss = accept_loss.then_some("--accept-loss");
     first.make(output, &program, "recover", &from, loss).await
@@ -121,16 +121,16 @@ pub async fn recover(output: &Output, command: Recover) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Those of the node's program; nothing is made then.
-pub async fn restore(output: &Output, command: Restore) -> Result<(), Failure> {
+pub async fn restore(output: &Output, command: Restore) -> Result<(), CliError> {
     let Restore { from, first } = command;
     let program = first.program()?;
     first.make(output, &program, "restore", &from, None).await
 }
 
 impl First {
-    fn program(&self) -> Result<PathBuf, Failure> {
+    fn program(&self) -> Result<PathBuf, CliError> {
         let found = self.program.resolve_path();
-        found.map_err(|problem| Failure::Usage(format!("{}: {problem}", NodeBinary::FLAG)))
+        found.map_err(|problem| CliError::Usage(format!("{}: {problem}", NodeBinary::FLAG)))
     }
 
     async fn make(
@@ -140,7 +140,7 @@ impl First {
         how: &str,
         from: &Path,
         more: Option<&str>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let mut arguments: Vec<OsString> = vec![how.into()];
         arguments.extend(more.map(OsString::from));
         let mut give = |flag: &str, value: OsString| {
@@ -175,14 +175,14 @@ impl First {
 ///
 /// # Errors
 /// What it complained of, with its own exit code; or it was stopped with this one.
-async fn run(program: &Path, arguments: &[OsString]) -> Result<String, Failure> {
+async fn run(program: &Path, arguments: &[OsString]) -> Result<String, CliError> {
     let child = Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .map_err(|why| Failure::Failed(format!("{}: {why}", program.display())))?;
+        .map_err(|why| CliError::Failed(format!("{}: {why}", program.display())))?;
     let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
     let ended = child.wait_with_output();
     tokio::pin!(ended);
@@ -202,12 +202,12 @@ async fn run(program: &Path, arguments: &[OsString]) -> Result<String, Failure> 
     }
 }
 
-fn failure(status: ExitStatus, complaint: &str) -> Failure {
+fn failure(status: ExitStatus, complaint: &str) -> CliError {
     let complaint = complaint.strip_prefix("error: ").unwrap_or(complaint);
     match status.code() {
-        Some(code) if code == i32::from(exit::USAGE) => Failure::Usage(complaint.to_owned()),
-        Some(_) if !complaint.is_empty() => Failure::Failed(complaint.to_owned()),
-        _ => Failure::Failed(format!(
+        Some(code) if code == i32::from(exit::USAGE) => CliError::Usage(complaint.to_owned()),
+        Some(_) if !complaint.is_empty() => CliError::Failed(complaint.to_owned()),
+        _ => CliError::Failed(format!(
             "the node's program ended with {status}: {complaint}"
         )),
     }

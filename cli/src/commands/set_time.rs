@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::{Context, confirm, new_request_id};
 use crate::args::ActorArgs;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::time::{format_rough, rfc3339};
 use crate::view::millis_of;
 
@@ -40,7 +40,7 @@ struct Corrected {
 ///
 /// # Errors
 /// If the cluster rejects it, or the user does not confirm.
-pub async fn run(context: &Context, command: SetTime) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: SetTime) -> Result<(), CliError> {
     let question = match command.to.and_then(rfc3339) {
         Some(to) => format!("Set the cluster's time to {to}?"),
         None => "Set the cluster's time to that of the voters' clocks?".to_owned(),

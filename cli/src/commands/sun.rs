@@ -15,7 +15,7 @@ use meridian_proto::livechat::v1 as api;
 
 use super::{Context, config, hours};
 use crate::args::ConsistencyArgs;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::Output;
 use crate::config_file::File;
 
@@ -89,7 +89,7 @@ impl SunCommand {
 ///
 /// # Errors
 /// When the cluster cannot be asked, or there are gaps.
-pub async fn run(context: &Context, command: &SunCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: &SunCommand) -> Result<(), CliError> {
     let configuration = config::get(context, command.what().read).await?;
     look(&context.output, command, &configuration)
 }
@@ -98,7 +98,7 @@ pub async fn run(context: &Context, command: &SunCommand) -> Result<(), Failure>
 ///
 /// # Errors
 /// When the file cannot be read or is wrong, or there are gaps.
-pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), Failure> {
+pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), CliError> {
     let (name, text) = hours::read(command.file().unwrap_or("-"))?;
     let file = File::read(&name, &text)?;
     file.refuse_dangling(None)?;
@@ -109,7 +109,7 @@ fn look(
     output: &Output,
     command: &SunCommand,
     configuration: &api::Configuration,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let queues = queues(configuration, command.what().queue.as_deref())?;
     match command {
         SunCommand::Show(command) => {
@@ -118,7 +118,7 @@ fn look(
             let chart = chart::chart(configuration, &schedules, &queues, at)?;
             output.document(&chart, || chart.text(output.paint))
         }
-        SunCommand::Gaps(_) if queues.is_empty() => Err(Failure::Failed(
+        SunCommand::Gaps(_) if queues.is_empty() => Err(CliError::Failed(
             "there is no queue to look at, so gaps cannot be found".to_owned(),
         )),
         SunCommand::Gaps(command) => {
@@ -134,7 +134,7 @@ fn look(
 fn queues<'a>(
     configuration: &'a api::Configuration,
     id: Option<&str>,
-) -> Result<Vec<&'a api::Queue>, Failure> {
+) -> Result<Vec<&'a api::Queue>, CliError> {
     let all = configuration.queues.iter();
     let found: Vec<_> = all.filter(|q| id.is_none_or(|id| q.id == id)).collect();
     if let (Some(id), []) = (id, found.as_slice()) {
@@ -143,7 +143,7 @@ fn queues<'a>(
             [] => "there are none".to_owned(),
             ids => format!("name one of {}", ids.join(", ")),
         };
-        return Err(Failure::Usage(format!("--queue: no queue '{id}'; {ids}")));
+        return Err(CliError::Usage(format!("--queue: no queue '{id}'; {ids}")));
     }
     Ok(found)
 }
@@ -160,8 +160,8 @@ fn instant(text: &str) -> Result<Timestamp, String> {
     at.ok_or_else(|| "write it like 2026-12-25 or 2026-12-25T14:30Z, from 1970 to 9000".to_owned())
 }
 
-fn utc(at: Millis) -> Result<Timestamp, Failure> {
-    Timestamp::from_millisecond(at).map_err(|e| Failure::Failed(format!("a time: {e}")))
+fn utc(at: Millis) -> Result<Timestamp, CliError> {
+    Timestamp::from_millisecond(at).map_err(|e| CliError::Failed(format!("a time: {e}")))
 }
 
 /// A time in a region's zone; none where the cluster knows a zone that this program does not.

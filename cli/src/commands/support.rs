@@ -18,9 +18,9 @@ use tonic::transport::Uri;
 
 use super::{Context, agents, audit, cluster, config, context as contexts, doctor, queues};
 use crate::args::{GlobalArgs, ConsistencyArgs};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::Output;
-use crate::credentials::Trust;
+use crate::credentials::CredentialArgs;
 use crate::view::{Agent, Leadership, Queue};
 use crate::config_file::World;
 use scrub::Scrub;
@@ -80,7 +80,7 @@ pub async fn run(
     context: &Context,
     global: &GlobalArgs,
     command: SupportCommand,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let at = Timestamp::now();
     let name = format!("meridian-support-{}", at.strftime("%Y%m%dT%H%M%SZ"));
     let file = command.file.clone();
@@ -103,7 +103,7 @@ pub async fn run(
         missing,
     };
     pack(&file, &name, at.as_second(), &files).map_err(|error| {
-        Failure::Failed(format!(
+        CliError::Failed(format!(
             "cannot write {}: {error}; name another file",
             written.file
         ))
@@ -145,16 +145,16 @@ impl Parts {
     async fn add<T: Serialize>(
         &mut self,
         name: impl Into<String>,
-        part: impl Future<Output = Result<T, Failure>>,
+        part: impl Future<Output = Result<T, CliError>>,
     ) {
         let name = name.into();
         self.bar.set_message(name.clone());
         let value = |part: T| {
-            serde_json::to_value(part).map_err(|error| Failure::Failed(error.to_string()))
+            serde_json::to_value(part).map_err(|error| CliError::Failed(error.to_string()))
         };
         let part = part.await.and_then(value).unwrap_or_else(|failure| {
             self.missing.push(name.clone());
-            failure.told()
+            failure.to_json()
         });
         self.found.push((name, part));
         self.bar.inc(1);
@@ -207,7 +207,7 @@ async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand
         let metrics = async {
             let page = fetch(page, &global.trust);
             let asked = tokio::time::timeout(cluster.timeout(), page).await;
-            let late = || Failure::Failed("it does not answer".to_owned());
+            let late = || CliError::Failed("it does not answer".to_owned());
             asked.map_err(|_| late())?
         };
         parts.add(name, metrics).await;
@@ -235,11 +235,11 @@ fn program(global: &GlobalArgs) -> Value {
 }
 
 /// A page as text.
-async fn fetch(page: &Uri, trust: &Trust) -> Result<String, Failure> {
+async fn fetch(page: &Uri, trust: &CredentialArgs) -> Result<String, CliError> {
     let answer = match page.scheme_str() {
         Some("https") => {
-            let stream = trust.dialler("http/1.1")?.call(page.clone()).await;
-            let stream = stream.map_err(|why| Failure::Failed(why.to_string()))?;
+            let stream = trust.build_connector("http/1.1")?.call(page.clone()).await;
+            let stream = stream.map_err(|why| CliError::Failed(why.to_string()))?;
             ask(stream.into_inner(), page).await?
         }
         _ => ask(TcpStream::connect(host(page)).await?, page).await?,
@@ -247,7 +247,7 @@ async fn fetch(page: &Uri, trust: &Trust) -> Result<String, Failure> {
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
     match head.split(' ').nth(1) {
         Some("200") => Ok(body.to_owned()),
-        _ => Err(Failure::Failed(format!(
+        _ => Err(CliError::Failed(format!(
             "there are no metrics at {page}: {}",
             head.lines().next().unwrap_or_default()
         ))),

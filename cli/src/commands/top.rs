@@ -27,7 +27,7 @@ use self::look::Look;
 use self::model::{Heard, Model};
 use self::screen::Screen;
 use super::{Context, stop_signal};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Clock, Format};
 
 /// The screen is drawn anew so often, for times move on; after a key at once.
@@ -50,10 +50,10 @@ pub struct TopCommand {
 ///
 /// # Errors
 /// When the terminal is lost, or a single look cannot be had.
-pub async fn run(context: &Context, command: &TopCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: &TopCommand) -> Result<(), CliError> {
     let output = &context.output;
     if output.format != Format::Table {
-        return Err(Failure::Usage(
+        return Err(CliError::Usage(
             "--output: top draws for people; `cluster status`, `queues` and `agents` tell programs the same".to_owned(),
         ));
     }
@@ -66,19 +66,19 @@ pub async fn run(context: &Context, command: &TopCommand) -> Result<(), Failure>
         return print(context, theme).await;
     }
     let quiet = Context {
-        cluster: context.cluster.silent(),
+        cluster: context.cluster.without_notes(),
         output: output.clone(),
     };
     let (tell, hear) = mpsc::channel(64);
     tokio::select! {
         ended = watch(hear, theme) => ended,
         failure = stop_signal() => Err(failure),
-        () = feed::forever(&quiet, &tell) => Err(Failure::Failed("nothing more is heard".to_owned())),
+        () = feed::forever(&quiet, &tell) => Err(CliError::Failed("nothing more is heard".to_owned())),
     }
 }
 
 /// Draws until whoever looks has seen enough.
-async fn watch(mut hear: mpsc::Receiver<Heard>, theme: Theme) -> Result<(), Failure> {
+async fn watch(mut hear: mpsc::Receiver<Heard>, theme: Theme) -> Result<(), CliError> {
     let mut screen = Screen::open(theme.colour)?;
     let mut events = screen::events();
     let mut tick = tokio::time::interval(TICK);
@@ -106,7 +106,7 @@ async fn watch(mut hear: mpsc::Receiver<Heard>, theme: Theme) -> Result<(), Fail
     }
 }
 
-async fn print(context: &Context, theme: Theme) -> Result<(), Failure> {
+async fn print(context: &Context, theme: Theme) -> Result<(), CliError> {
     let mut model = Model::default();
     let heard = feed::once(context).await?;
     let clock = Clock::system();

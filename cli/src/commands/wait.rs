@@ -10,7 +10,7 @@ use meridian_proto::livechat::v1 as api;
 use super::agents::{self, PresenceArg};
 use super::{Context, chats, cluster, watch, queues};
 use crate::args::ConsistencyArgs;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::completers;
 use crate::time::format_millis;
 use crate::view::{closed_word, phase_word, presence_word};
@@ -107,11 +107,11 @@ pub enum ChatCondition {
 }
 
 impl ChatCondition {
-    fn is_met(self, chat: &api::Chat) -> Result<bool, Failure> {
+    fn is_met(self, chat: &api::Chat) -> Result<bool, CliError> {
         let closed = chat.phase() == api::ChatPhase::Closed;
         match self {
             Self::Accepted if chat.answered_ms != 0 => Ok(true),
-            Self::Accepted if closed => Err(Failure::Failed(format!(
+            Self::Accepted if closed => Err(CliError::Failed(format!(
                 "chat {} was closed before an agent accepted it ({})",
                 chat.chat_id,
                 closed_word(chat.closed)
@@ -136,10 +136,10 @@ pub enum QueueCondition {
 /// # Errors
 /// Returns [`CliError::TimedOut`] with the last observed state. Fails early if the condition can no
 /// longer be met.
-pub async fn run(context: &Context, command: WaitCommand) -> Result<(), Failure> {
+pub async fn run(context: &Context, command: WaitCommand) -> Result<(), CliError> {
     let limit = context.cluster.timeout();
     let context = Context {
-        cluster: context.cluster.within(REQUEST_TIMEOUT).silent(),
+        cluster: context.cluster.with_max_timeout(REQUEST_TIMEOUT).without_notes(),
         ..context.clone()
     };
     let seen = RefCell::new("no node responded".to_owned());
@@ -148,7 +148,7 @@ pub async fn run(context: &Context, command: WaitCommand) -> Result<(), Failure>
             match check_condition(&context, &command, &seen).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
-                Err(failure) if watch::is_away(&failure) => {
+                Err(failure) if watch::is_unavailable(&failure) => {
                     seen.replace(failure.to_string());
                 }
                 Err(failure) => return Err(failure),
@@ -166,7 +166,7 @@ pub async fn run(context: &Context, command: WaitCommand) -> Result<(), Failure>
         }
         Err(_) => {
             let limit = format_millis(limit.as_millis() as u64);
-            Err(Failure::Late(format!(
+            Err(CliError::TimedOut(format!(
                 "timed out after {limit}: {seen}; raise --timeout to wait longer"
             )))
         }
@@ -180,7 +180,7 @@ async fn check_condition(
     context: &Context,
     command: &WaitCommand,
     seen: &RefCell<String>,
-) -> Result<bool, Failure> {
+) -> Result<bool, CliError> {
     match command {
         WaitCommand::Cluster { state } => {
             let (met, words) = check_cluster(context, *state).await?;
@@ -203,7 +203,7 @@ async fn check_condition(
                     return Ok(false);
                 }
                 if agent.removed {
-                    return Err(Failure::NotFound(format!(
+                    return Err(CliError::NotFound(format!(
                         "agent {agent_id} was removed or has left region {region}"
                     )));
                 }
@@ -213,7 +213,7 @@ async fn check_condition(
                 ));
                 Ok(agent.presence == state.to_proto())
             };
-            watch::each(
+            watch::for_each_message(
                 context,
                 async || agents::watch_agents(context, &region).await,
                 take,
@@ -227,7 +227,7 @@ async fn check_condition(
                     return Ok(false);
                 }
                 if queue.removed {
-                    return Err(Failure::NotFound(format!("queue {queue_id} was removed")));
+                    return Err(CliError::NotFound(format!("queue {queue_id} was removed")));
                 }
                 let (waiting, offered) = (queue.waiting, queue.offered);
                 let open = queue.open && queue.closed_until_ms == 0;
@@ -240,13 +240,13 @@ async fn check_condition(
                     QueueCondition::Open => open,
                 })
             };
-            watch::each(context, async || queues::watch_queues(context).await, take).await?;
+            watch::for_each_message(context, async || queues::watch_queues(context).await, take).await?;
         }
     }
     Ok(true)
 }
 
-async fn check_cluster(context: &Context, state: ClusterCondition) -> Result<(bool, String), Failure> {
+async fn check_cluster(context: &Context, state: ClusterCondition) -> Result<(bool, String), CliError> {
     if state == ClusterCondition::Healthy {
         let status = cluster::look(context).await?;
         let words = match status.is_healthy() {

@@ -1,4 +1,4 @@
-//! Follows what changes: redraws a page on a terminal, else writes one line a change.
+//! Implements `--watch`. Redraws the page on a terminal; otherwise prints one line per change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,106 +9,106 @@ use tokio::signal::unix::{SignalKind, signal};
 use tonic::{Code, Status, Streaming};
 
 use super::Context;
-use crate::client::Answer;
-use crate::error::{Failure, ServerError};
+use crate::client::NodeResponse;
+use crate::error::{CliError, ServerError};
 use crate::output::{Clock, Format, Output, Tabular, printable};
 
-/// Time between two looks at whether the table must be redrawn.
+/// Interval between checks for a pending redraw.
 const TICK: Duration = Duration::from_millis(250);
-/// Ticks after which it is redrawn anyway, because "ago" moves on.
+/// Maximum ticks between redraws, to keep relative times current.
 const TICKS_MAX: u32 = 4;
-/// Time between two questions where no stream tells of changes.
-const LOOK: Duration = Duration::from_secs(2);
-/// First and longest pause before a broken stream is opened again.
-const REOPEN: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+/// Poll interval for data that has no watch stream.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Initial and maximum backoff before reopening a broken stream.
+const REOPEN_BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 const CLEAR: &str = "\u{1b}[H\u{1b}[2J\u{1b}[3J";
 
-/// Whether a stream that ended so may go on at another node.
+/// True if a stream that failed with `status` may be reopened.
 pub fn may_reopen(status: &Status) -> bool {
-    // A connection that breaks in the middle shows as any of these.
+    // A broken connection can produce any of these codes.
     matches!(
         status.code(),
         Code::Unavailable | Code::Unknown | Code::Cancelled | Code::Internal
     )
 }
 
-/// Whether no node could answer, which passes when one comes back.
-pub fn is_away(failure: &Failure) -> bool {
+/// True if the error is transient: no node is reachable or available.
+pub fn is_unavailable(failure: &CliError) -> bool {
     match failure {
-        Failure::Unreachable { .. } => true,
-        Failure::Server(error) => error.code == Code::Unavailable,
+        CliError::Unreachable { .. } => true,
+        CliError::Server(error) => error.code == Code::Unavailable,
         _ => false,
     }
 }
 
-/// Opens a stream that broke again, for as long as no node can be reached: a node that restarts comes back.
+/// Reopens a broken stream. Retries as long as no node is available, since nodes may be restarting.
 ///
 /// # Errors
-/// What a node refuses it with.
+/// Fails if a node rejects the request.
 pub async fn reopen<T>(
     context: &Context,
     (endpoint, why): (&str, &str),
-    open: impl AsyncFn() -> Result<T, Failure>,
-) -> Result<T, Failure> {
+    open: impl AsyncFn() -> Result<T, CliError>,
+) -> Result<T, CliError> {
     let output = &context.output;
     output.note(&format!(
         "{endpoint}: the stream ended ({why}); opening it again until Ctrl-C"
     ));
-    let mut pause = REOPEN.0;
-    let mut told = String::new();
+    let mut pause = REOPEN_BACKOFF.0;
+    let mut last_error = String::new();
     loop {
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(REOPEN.1);
+        pause = (pause * 2).min(REOPEN_BACKOFF.1);
         let failure = match open().await {
             Ok(opened) => return Ok(opened),
-            Err(failure) if is_away(&failure) => failure,
-            Err(refused) => return Err(refused),
+            Err(failure) if is_unavailable(&failure) => failure,
+            Err(error) => return Err(error),
         };
-        try_again(output, &failure, &mut told);
+        report_retry(output, &failure, &mut last_error);
     }
 }
 
-/// Tells that it is tried again, once for each reason in a row.
-fn try_again(output: &Output, failure: &Failure, told: &mut String) {
+/// Prints a retry note, unless the error equals the previous one.
+fn report_retry(output: &Output, failure: &CliError, last_error: &mut String) {
     let now = failure.to_string();
-    if now != *told {
+    if now != *last_error {
         output.note(&format!("{now}; trying again"));
-        *told = now;
+        *last_error = now;
     }
 }
 
-/// Lets Ctrl-C end what would go on for ever.
+/// Runs `work` until it finishes or the user presses Ctrl-C.
 ///
 /// # Errors
-/// What the work fails with, or [`Failure::Stopped`].
+/// Returns the error of `work`, or [`CliError::Stopped`].
 pub async fn until_interrupted<T>(
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
+    work: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
     let interrupt = SignalKind::interrupt();
     let mut interrupted = signal(interrupt)?;
     tokio::select! {
         done = work => done,
-        _ = interrupted.recv() => Err(Failure::Stopped(interrupt.as_raw_value())),
+        _ = interrupted.recv() => Err(CliError::Stopped(interrupt.as_raw_value())),
     }
 }
 
-/// Hands every message of a stream to `take` until that says it is enough; a stream that breaks is opened again.
+/// Passes each message to `on_message` until it returns true. Reopens the stream if it breaks.
 ///
 /// # Errors
-/// When no node can be reached at first, one refuses, or `take` fails.
-pub async fn each<M>(
+/// Fails if the first attempt reaches no node, a node rejects the request, or `on_message` fails.
+pub async fn for_each_message<M>(
     context: &Context,
-    open: impl AsyncFn() -> Result<Answer<Streaming<M>>, Failure>,
-    mut take: impl FnMut(M) -> Result<bool, Failure>,
-) -> Result<(), Failure> {
+    open: impl AsyncFn() -> Result<NodeResponse<Streaming<M>>, CliError>,
+    mut on_message: impl FnMut(M) -> Result<bool, CliError>,
+) -> Result<(), CliError> {
     let mut answer = open().await?;
     loop {
         let (mut stream, endpoint) = (answer.value, answer.endpoint);
         let why = loop {
-            match next(&mut stream, &endpoint).await? {
-                Next::Ended(why) => break why,
-                Next::Message(message) => {
-                    if take(message)? {
+            match read_stream_item(&mut stream, &endpoint).await? {
+                StreamItem::Ended(why) => break why,
+                StreamItem::Message(message) => {
+                    if on_message(message)? {
                         return Ok(());
                     }
                 }
@@ -118,62 +118,63 @@ pub async fn each<M>(
     }
 }
 
-/// What comes next of a stream.
-enum Next<M> {
+/// The result of reading from a stream.
+enum StreamItem<M> {
     Message(M),
-    /// It may be opened again; why it ended.
+    /// The stream ended for this reason and may be reopened.
     Ended(String),
 }
 
-async fn next<M>(stream: &mut Streaming<M>, endpoint: &str) -> Result<Next<M>, Failure> {
+async fn read_stream_item<M>(stream: &mut Streaming<M>, endpoint: &str) -> Result<StreamItem<M>, CliError> {
     match stream.message().await {
-        Ok(Some(message)) => Ok(Next::Message(message)),
-        Ok(None) => Ok(Next::Ended("the node closed it".to_owned())),
-        Err(status) if may_reopen(&status) => Ok(Next::Ended(status.message().to_owned())),
-        Err(status) => Err(Failure::Server(Box::new(ServerError::new(
+        Ok(Some(message)) => Ok(StreamItem::Message(message)),
+        Ok(None) => Ok(StreamItem::Ended("the node closed it".to_owned())),
+        Err(status) if may_reopen(&status) => Ok(StreamItem::Ended(status.message().to_owned())),
+        Err(status) => Err(CliError::Server(Box::new(ServerError::new(
             &status, endpoint,
         )))),
     }
 }
 
-/// Follows until the user stops it. What `keep` refuses is left out.
+/// Shows the streamed rows that match `keep`, until Ctrl-C.
 ///
 /// # Errors
-/// When no node can be reached at first, or the output is closed.
-pub async fn follow<M, V, O>(
+/// Fails if the first attempt reaches no node, or the output is closed.
+pub async fn stream_table<M, V, O>(
     context: &Context,
     open: O,
     keep: impl Fn(&V) -> bool,
-) -> Result<(), Failure>
+) -> Result<(), CliError>
 where
     V: Tabular + From<M>,
-    O: AsyncFn() -> Result<Answer<Streaming<M>>, Failure>,
+    O: AsyncFn() -> Result<NodeResponse<Streaming<M>>, CliError>,
 {
-    until_interrupted(follow_on(context, open, keep)).await
+    until_interrupted(stream_table_forever(context, open, keep)).await
 }
 
-async fn follow_on<M, V, O>(
+async fn stream_table_forever<M, V, O>(
     context: &Context,
     open: O,
     keep: impl Fn(&V) -> bool,
-) -> Result<(), Failure>
+) -> Result<(), CliError>
 where
     V: Tabular + From<M>,
-    O: AsyncFn() -> Result<Answer<Streaming<M>>, Failure>,
+    O: AsyncFn() -> Result<NodeResponse<Streaming<M>>, CliError>,
 {
     let output = &context.output;
-    let redraw = redraws(output);
+    let redraw = can_redraw(output);
     let mut rows: BTreeMap<String, V> = BTreeMap::new();
     let mut tick = tokio::time::interval(TICK);
     let mut answer = open().await?;
     loop {
         let (mut stream, endpoint) = (answer.value, answer.endpoint);
-        // What went while nobody told stays away; the new stream begins with all there is.
+        // A new stream starts with all current rows. Clearing drops those removed while
+        // disconnected.
         rows.clear();
         let (mut dirty, mut ticks) = (true, 0);
         let why = loop {
             let next = tokio::select! {
-                next = next(&mut stream, &endpoint) => next?,
+                next = read_stream_item(&mut stream, &endpoint) => next?,
                 _ = tick.tick(), if redraw => {
                     ticks += 1;
                     if dirty || ticks >= TICKS_MAX {
@@ -184,8 +185,8 @@ where
                 }
             };
             let view = match next {
-                Next::Ended(why) => break why,
-                Next::Message(message) => V::from(message),
+                StreamItem::Ended(why) => break why,
+                StreamItem::Message(message) => V::from(message),
             };
             if redraw && (view.removed() || !keep(&view)) {
                 rows.remove(&view.id());
@@ -194,7 +195,7 @@ where
             } else if redraw {
                 rows.insert(view.id(), view);
             } else {
-                output.event(&view, || line(output, &view))?;
+                output.event(&view, || format_change(output, &view))?;
             }
             dirty = true;
         };
@@ -202,104 +203,104 @@ where
     }
 }
 
-/// Shows a list again and again until the user stops it, where no stream tells of changes.
+/// Polls a list and shows its changes until Ctrl-C.
 ///
 /// # Errors
-/// When no node can be reached at first, one refuses, or the output is closed.
-pub async fn list<V: Tabular>(
+/// Fails if the first attempt reaches no node, a node rejects the request, or the output is closed.
+pub async fn poll_list<V: Tabular>(
     context: &Context,
-    ask: impl AsyncFn() -> Result<Vec<V>, Failure>,
-) -> Result<(), Failure> {
+    fetch: impl AsyncFn() -> Result<Vec<V>, CliError>,
+) -> Result<(), CliError> {
     let output = &context.output;
-    let mut told: BTreeMap<String, Value> = BTreeMap::new();
+    let mut previous: BTreeMap<String, Value> = BTreeMap::new();
     let show = |rows: Vec<V>| {
-        if redraws(output) {
+        if can_redraw(output) {
             return output.text(&format!("{CLEAR}{}", output.table(&rows)));
         }
-        let mut gone = std::mem::take(&mut told);
+        let mut gone = std::mem::take(&mut previous);
         for row in &rows {
-            let now = value(row)?;
+            let now = to_json_value(row)?;
             if gone.remove(&row.id()).as_ref() != Some(&now) {
-                output.event(row, || line(output, row))?;
+                output.event(row, || format_change(output, row))?;
             }
-            told.insert(row.id(), now);
+            previous.insert(row.id(), now);
         }
         for (id, mut last) in gone {
             if let Some(fields) = last.as_object_mut() {
                 fields.insert("removed".to_owned(), true.into());
             }
-            output.event(&last, || removed(output, &id))?;
+            output.event(&last, || format_removal(output, &id))?;
         }
         Ok(())
     };
-    again(context, ask, show).await
+    poll_until_interrupted(context, fetch, show).await
 }
 
-/// Shows one thing again and again until the user stops it, where no stream tells of changes.
+/// Polls a document and shows its changes until Ctrl-C.
 ///
 /// # Errors
-/// As [`list`].
-pub async fn document<T: Serialize>(
+/// See [`poll_list`].
+pub async fn poll_document<T: Serialize>(
     context: &Context,
-    ask: impl AsyncFn() -> Result<T, Failure>,
+    fetch: impl AsyncFn() -> Result<T, CliError>,
     page: impl Fn(&T) -> String,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let output = &context.output;
-    let mut told = Value::Null;
+    let mut previous = Value::Null;
     let show = |thing: T| {
-        if redraws(output) {
+        if can_redraw(output) {
             return output.text(&format!("{CLEAR}{}", page(&thing)));
         }
-        let now = value(&thing)?;
-        if now != told {
+        let now = to_json_value(&thing)?;
+        if now != previous {
             output.event(&thing, || page(&thing))?;
-            told = now;
+            previous = now;
         }
         Ok(())
     };
-    again(context, ask, show).await
+    poll_until_interrupted(context, fetch, show).await
 }
 
-async fn again<T>(
+async fn poll_until_interrupted<T>(
     context: &Context,
-    ask: impl AsyncFn() -> Result<T, Failure>,
-    mut show: impl FnMut(T) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let looks = async {
-        show(ask().await?)?;
-        let mut told = String::new();
+    fetch: impl AsyncFn() -> Result<T, CliError>,
+    mut show: impl FnMut(T) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    let polling = async {
+        show(fetch().await?)?;
+        let mut last_error = String::new();
         loop {
-            tokio::time::sleep(LOOK).await;
-            match ask().await {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            match fetch().await {
                 Ok(now) => {
                     show(now)?;
-                    told.clear();
+                    last_error.clear();
                 }
-                Err(failure) if is_away(&failure) => {
-                    try_again(&context.output, &failure, &mut told);
+                Err(failure) if is_unavailable(&failure) => {
+                    report_retry(&context.output, &failure, &mut last_error);
                 }
-                Err(refused) => return Err(refused),
+                Err(error) => return Err(error),
             }
         }
     };
-    until_interrupted(looks).await
+    until_interrupted(polling).await
 }
 
-/// Whether somebody looks at a page that can be drawn anew.
-fn redraws(output: &Output) -> bool {
+/// True if the output is a table on a terminal, which can be redrawn.
+fn can_redraw(output: &Output) -> bool {
     output.terminal && output.format == Format::Table && !output.quiet
 }
 
-fn value<T: Serialize>(thing: &T) -> Result<Value, Failure> {
-    serde_json::to_value(thing).map_err(|e| Failure::Failed(format!("cannot write JSON: {e}")))
+fn to_json_value<T: Serialize>(thing: &T) -> Result<Value, CliError> {
+    serde_json::to_value(thing).map_err(|e| CliError::Failed(format!("cannot write JSON: {e}")))
 }
 
-fn line<V: Tabular>(output: &Output, view: &V) -> String {
+fn format_change<V: Tabular>(output: &Output, view: &V) -> String {
     if output.quiet {
         return view.id();
     }
     if view.removed() {
-        return removed(output, &view.id());
+        return format_removal(output, &view.id());
     }
     let clock = Clock::system();
     let cells = output.cells(view, &clock).into_iter();
@@ -307,7 +308,7 @@ fn line<V: Tabular>(output: &Output, view: &V) -> String {
     format!("{}  {}", clock.local(clock.now_ms), cells.join("  "))
 }
 
-fn removed(output: &Output, id: &str) -> String {
+fn format_removal(output: &Output, id: &str) -> String {
     if output.quiet {
         return id.to_owned();
     }

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::{Context, agents};
 use crate::args::ConsistencyArgs;
-use crate::client::supervisor;
-use crate::error::Failure;
+use crate::client::supervisor_client;
+use crate::error::CliError;
 use crate::completers;
 use crate::time::format_millis;
 use crate::view::Chat;
@@ -50,14 +50,14 @@ struct IneligibleChatRow {
 }
 
 /// Shows the chats that an agent would be offered after signing on.
-pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<(), Failure> {
+pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<(), CliError> {
     let agent = args.agent_id.clone();
     let request = api::WhatIfRequest {
         agent_id: args.agent_id,
         overtime: args.overtime,
     };
     let call = context.cluster.call(request, async |channel, request| {
-        supervisor(channel).what_if(request).await
+        supervisor_client(channel).what_if(request).await
     });
     let response = call.await?.value;
     let refusal = |r: api::Refusal| {
@@ -136,7 +136,7 @@ fn gini(mut values: Vec<u64>) -> f64 {
 }
 
 /// Shows how evenly chats were distributed.
-pub(super) async fn show_fairness(context: &Context, args: FairnessArgs) -> Result<(), Failure> {
+pub(super) async fn show_fairness(context: &Context, args: FairnessArgs) -> Result<(), CliError> {
     let request = api::ListAgentsRequest {
         consistency: args.read.consistency(),
         region_id: args.region.unwrap_or_default(),

@@ -5,7 +5,7 @@ use jiff::civil::{Date, DateTime, Time, Weekday};
 use meridian_calendar::{CalendarError, Closure, Hours, Plan, WeeklyShift};
 use meridian_proto::livechat::v1 as api;
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// Days as the API names them, from Monday.
 pub(super) const DAYS: [(&str, Weekday); 7] = [
@@ -32,7 +32,7 @@ pub struct Read {
 ///
 /// # Errors
 /// When it is not.
-pub fn read(schedule: &api::Schedule) -> Result<Read, Failure> {
+pub fn read(schedule: &api::Schedule) -> Result<Read, CliError> {
     let (week, shifts) = weekly(&schedule.week)?;
     let (pauses, breaks) = weekly(&schedule.breaks)?;
     let mut plan = Plan {
@@ -45,7 +45,7 @@ pub fn read(schedule: &api::Schedule) -> Result<Read, Failure> {
     }
     for exception in &schedule.exceptions {
         let hours = exception.hours.iter();
-        let hours: Result<Vec<_>, Failure> =
+        let hours: Result<Vec<_>, CliError> =
             hours.map(|h| Ok((time(&h.from)?, time(&h.to)?))).collect();
         plan.exceptions.insert(date(&exception.date)?, hours?);
     }
@@ -86,7 +86,7 @@ pub(super) fn check(schedule: &api::Schedule) -> Result<(), CalendarError> {
 /// Days counted out: what begins on each, and the entry it comes from.
 type Weekly = (Vec<WeeklyShift>, Vec<(usize, &'static str)>);
 
-fn weekly(list: &[api::WeeklyShift]) -> Result<Weekly, Failure> {
+fn weekly(list: &[api::WeeklyShift]) -> Result<Weekly, CliError> {
     let (mut week, mut entries) = (Vec::new(), Vec::new());
     for (entry, shift) in list.iter().enumerate() {
         let (start, end) = (time(&shift.from)?, time(&shift.to)?);
@@ -100,19 +100,19 @@ fn weekly(list: &[api::WeeklyShift]) -> Result<Weekly, Failure> {
     Ok((week, entries))
 }
 
-fn local(text: &str) -> Result<DateTime, Failure> {
+fn local(text: &str) -> Result<DateTime, CliError> {
     text.parse()
-        .map_err(|e| Failure::Failed(format!("local time '{text}': {e}")))
+        .map_err(|e| CliError::Failed(format!("local time '{text}': {e}")))
 }
 
-fn time(text: &str) -> Result<Time, Failure> {
+fn time(text: &str) -> Result<Time, CliError> {
     let text = if text == "24:00" { "00:00" } else { text };
-    Time::strptime("%H:%M", text).map_err(|e| Failure::Failed(format!("time '{text}': {e}")))
+    Time::strptime("%H:%M", text).map_err(|e| CliError::Failed(format!("time '{text}': {e}")))
 }
 
-fn date(text: &str) -> Result<Date, Failure> {
+fn date(text: &str) -> Result<Date, CliError> {
     text.parse()
-        .map_err(|e| Failure::Failed(format!("date '{text}': {e}")))
+        .map_err(|e| CliError::Failed(format!("date '{text}': {e}")))
 }
 
 /// Hours as a schedule; days with the same hours stand together, and a closure within a minute takes all of it.

@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1::Configuration;
 
 use super::World;
 use super::tree::{self, At, Node, Value};
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// Fields that plan a schedule's hours by the week. `spans` replaces them, and each of them replaces `spans`.
 const PLANNED: [&str; 5] = ["week", "holidays", "exceptions", "breaks", "closures"];
@@ -16,12 +16,12 @@ const PLANNED: [&str; 5] = ["week", "holidays", "exceptions", "breaks", "closure
 ///
 /// # Errors
 /// The configuration cannot be written as a file.
-pub(super) fn complete(file: &mut Node, in_force: &Configuration) -> Result<(), Failure> {
+pub(super) fn complete(file: &mut Node, in_force: &Configuration) -> Result<(), CliError> {
     let Value::Map(sections) = &mut file.value else {
         return Ok(());
     };
     let shown = crate::output::yaml(&World::from(named(sections, in_force)))?;
-    let shown = tree::parse(&shown).map_err(|error| Failure::Failed(error.message))?;
+    let shown = tree::parse(&shown).map_err(|error| CliError::Failed(error.message))?;
     let Value::Map(shown) = shown.value else {
         return Ok(());
     };
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn a_new_object_still_needs_its_fields() {
         let refused = File::read_changes("new.yaml", "agents: [{id: new}]", &in_force());
-        let Err(Failure::Invalid { violations, .. }) = refused else {
+        let Err(CliError::Invalid { violations, .. }) = refused else {
             panic!("{refused:?}");
         };
         assert!(violations.iter().any(|v| v.field == "agents[0].name"));

@@ -15,7 +15,7 @@ mod tree;
 
 use meridian_proto::livechat::v1::Configuration;
 
-use crate::error::{Failure, Violation};
+use crate::error::{CliError, Violation};
 use crate::output::counted;
 use reader::{Problem, Reader};
 use references::References;
@@ -38,7 +38,7 @@ impl File {
     ///
     /// # Errors
     /// [`Failure::Invalid`] with everything that is wrong.
-    pub fn read(name: &str, text: &str) -> Result<Self, Failure> {
+    pub fn read(name: &str, text: &str) -> Result<Self, CliError> {
         Self::of(name, parse(name, text)?, None)
     }
 
@@ -46,14 +46,14 @@ impl File {
     ///
     /// # Errors
     /// As [`File::read`].
-    pub fn read_changes(name: &str, text: &str, in_force: &Configuration) -> Result<Self, Failure> {
+    pub fn read_changes(name: &str, text: &str, in_force: &Configuration) -> Result<Self, CliError> {
         let mut tree = parse(name, text)?;
         left_out::complete(&mut tree, in_force)?;
         Self::of(name, tree, Some(in_force))
     }
 
     /// Checks the file; `known` is the cluster's configuration, if ids may refer to it.
-    fn of(name: &str, tree: tree::Node, known: Option<&Configuration>) -> Result<Self, Failure> {
+    fn of(name: &str, tree: tree::Node, known: Option<&Configuration>) -> Result<Self, CliError> {
         let mut reader = Reader::default();
         let mut references = References::default();
         let configuration = objects::configuration(&mut reader, &mut references, &tree);
@@ -77,7 +77,7 @@ impl File {
     ///
     /// # Errors
     /// [`Failure::Invalid`] with all of them.
-    pub fn refuse_dangling(&self, known: Option<&Configuration>) -> Result<(), Failure> {
+    pub fn refuse_dangling(&self, known: Option<&Configuration>) -> Result<(), CliError> {
         let problems = unresolved(&self.dangling, known);
         if problems.is_empty() {
             Ok(())
@@ -87,8 +87,8 @@ impl File {
     }
 
     /// Names the line of every field a node complained about.
-    pub fn place(&self, failure: Failure) -> Failure {
-        let Failure::Server(mut error) = failure else {
+    pub fn place(&self, failure: CliError) -> CliError {
+        let CliError::Server(mut error) = failure else {
             return failure;
         };
         for violation in &mut error.violations {
@@ -101,11 +101,11 @@ impl File {
                 violation.field = path;
             }
         }
-        Failure::Server(error)
+        CliError::Server(error)
     }
 }
 
-fn parse(name: &str, text: &str) -> Result<tree::Node, Failure> {
+fn parse(name: &str, text: &str) -> Result<tree::Node, CliError> {
     tree::parse(text).map_err(|error| {
         let problem = Problem {
             at: error.at,
@@ -138,7 +138,7 @@ fn defines(configuration: &Configuration, dangling: &Dangling) -> bool {
     }
 }
 
-fn refuse(name: &str, mut problems: Vec<Problem>) -> Failure {
+fn refuse(name: &str, mut problems: Vec<Problem>) -> CliError {
     problems.sort_by_key(|p| p.at.map(|at| (at.line, at.column)));
     let violations: Vec<_> = problems
         .into_iter()
@@ -151,7 +151,7 @@ fn refuse(name: &str, mut problems: Vec<Problem>) -> Failure {
         })
         .collect();
     let problems = counted(violations.len(), "problem");
-    Failure::Invalid {
+    CliError::Invalid {
         summary: format!("{name} has {problems}; nothing was sent"),
         violations,
     }

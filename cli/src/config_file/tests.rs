@@ -10,7 +10,7 @@ fn complaints(text: &str) -> Vec<String> {
     let read = File::read("world.yaml", text).and_then(|f| f.refuse_dangling(None));
     match read {
         Ok(()) => Vec::new(),
-        Err(Failure::Invalid { violations, .. }) => {
+        Err(CliError::Invalid { violations, .. }) => {
             violations.iter().map(ToString::to_string).collect()
         }
         Err(other) => panic!("{other:?}"),
@@ -318,7 +318,7 @@ fn references_must_lead_somewhere() {
         }],
         ..Default::default()
     };
-    let Err(Failure::Invalid {
+    let Err(CliError::Invalid {
         violations,
         summary,
     }) = file.refuse_dangling(Some(&known))
@@ -352,7 +352,7 @@ fn a_mistake_in_a_part_is_reported_without_what_the_cluster_has() {
         ..Default::default()
     };
     let part = "agents: [{id: a, capactiy: 5}]";
-    let Err(Failure::Invalid { violations, .. }) = File::read_changes("part.yaml", part, &known)
+    let Err(CliError::Invalid { violations, .. }) = File::read_changes("part.yaml", part, &known)
     else {
         panic!("the field is unknown");
     };
@@ -482,7 +482,7 @@ fn a_node_s_complaint_is_placed_in_the_file() {
     let status =
         tonic::Status::with_error_details(tonic::Code::InvalidArgument, "refused", details);
     let error = crate::error::ServerError::new(&status, "http://n:1");
-    let Failure::Server(error) = file.place(Failure::Server(Box::new(error))) else {
+    let CliError::Server(error) = file.place(CliError::Server(Box::new(error))) else {
         panic!("it stays a server's error");
     };
     let told: Vec<_> = error.violations.iter().map(ToString::to_string).collect();

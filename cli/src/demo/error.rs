@@ -2,7 +2,7 @@
 
 use meridian_cluster::ClusterError;
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// Why the demo could not be played.
 #[derive(Debug, thiserror::Error)]
@@ -44,11 +44,11 @@ impl DemoError {
     }
 }
 
-impl From<DemoError> for Failure {
+impl From<DemoError> for CliError {
     fn from(error: DemoError) -> Self {
         match error {
-            DemoError::Option { .. } => Failure::Usage(error.to_string()),
-            _ => Failure::Failed(error.to_string()),
+            DemoError::Option { .. } => CliError::Usage(error.to_string()),
+            _ => CliError::Failed(error.to_string()),
         }
     }
 }

@@ -21,7 +21,7 @@ use meridian_proto::livechat::v1 as api;
 use tempfile::TempDir;
 
 use crate::commands::stop_signal;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Clock, Format, Output, counted};
 use crate::time::now_ms;
 use crate::view::Explanation;
@@ -40,7 +40,7 @@ const SIGN_ON_MS: i64 = 6_000;
 ///
 /// # Errors
 /// An option is wrong, the cluster cannot be started, the audit found a fault, or a signal ended it.
-pub async fn run(output: &Output, command: DemoCommand) -> Result<(), Failure> {
+pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> {
     let mut output = output.clone();
     if command.json {
         output.format = Format::Json;
@@ -63,7 +63,7 @@ pub async fn run(output: &Output, command: DemoCommand) -> Result<(), Failure> {
         nodes.stop().await;
     }
     // The logs tell why; who ends the demo by hand has seen enough.
-    if matches!(&ended, Err(f) if !matches!(f, Failure::Stopped(_) | Failure::OutputClosed)) {
+    if matches!(&ended, Err(f) if !matches!(f, CliError::Stopped(_) | CliError::OutputClosed)) {
         ground.keep(&output);
     }
     ended
@@ -114,7 +114,7 @@ async fn play(
     setting: &Setting,
     ground: &Ground,
     running: &mut Option<Nodes>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     for line in setting.told(command) {
         output.note(&line);
     }
@@ -156,7 +156,7 @@ async fn play(
     match report.faults.len() {
         // A reader that went away is no fault, but does not hide one.
         0 => printed,
-        n => Err(Failure::Failed(format!(
+        n => Err(CliError::Failed(format!(
             "the audit found {}",
             counted(n, "fault")
         ))),
@@ -168,7 +168,7 @@ fn print(
     report: &Report,
     evidence: &Evidence,
     regions: &[String],
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     output.document(report, || chart::report(report, regions))?;
     let sample = eventful(evidence).filter(|_| output.format == Format::Table && !output.quiet);
     let Some(sample) = sample else {

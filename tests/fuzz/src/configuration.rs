@@ -1,6 +1,6 @@
 //! What an organisation is made of: the file that people write, and the message that nodes take.
 
-use meridian_cli::error::Failure;
+use meridian_cli::error::CliError;
 use meridian_cli::output::yaml;
 use meridian_cli::config_file::{File, World, calendar};
 use meridian_node::convert::api as convert;
@@ -25,7 +25,7 @@ pub fn config(data: &[u8]) {
     };
     let file = match File::read("world.yaml", text) {
         Ok(file) => file,
-        Err(Failure::Invalid { violations, .. }) => {
+        Err(CliError::Invalid { violations, .. }) => {
             assert!(!violations.is_empty(), "refused, and nothing is wrong");
             for violation in &violations {
                 assert!(

@@ -173,7 +173,7 @@ fn what_a_replica_finds_is_told_as_it_says() {
 #[test]
 fn a_node_that_does_not_answer() {
     let tried = vec![("http://n1:7001".to_owned(), "no connection".to_owned())];
-    let why = Failure::Unreachable { tried };
+    let why = CliError::Unreachable { tried };
     let found = unanswered("http://n1:7001", &why);
     assert_eq!(found.severity, Severity::Critical);
     assert_eq!(found.what, "does not answer: no connection");

@@ -10,9 +10,9 @@ use tonic::transport::Channel;
 
 use super::DrillCommand;
 use super::felt::{Report, Row, Users};
-use crate::client::Cluster;
+use crate::client::ClusterClient;
 use crate::commands::{Context, cluster, nodes, pagination, new_request_id, stop_signal};
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// How long a node may take to be back once it is started.
 const BACK_WITHIN: Duration = Duration::from_secs(120);
@@ -28,7 +28,7 @@ pub struct Node {
     /// As the user named it.
     pub endpoint: String,
     /// It alone.
-    pub cluster: Cluster,
+    pub cluster: ClusterClient,
     /// For users who ask it again and again.
     pub channel: Channel,
     /// What it said before the drill.
@@ -74,7 +74,7 @@ impl<'a> Drill<'a> {
     ///
     /// # Errors
     /// There are none.
-    pub fn affected(&self, command: &DrillCommand) -> Result<Vec<api::Member>, Failure> {
+    pub fn affected(&self, command: &DrillCommand) -> Result<Vec<api::Member>, CliError> {
         let is = |member: &&api::Member| match command {
             DrillCommand::Leader { .. } => false,
             DrillCommand::Node { node_id, .. } => member.node_id == *node_id,
@@ -89,7 +89,7 @@ impl<'a> Drill<'a> {
             DrillCommand::Leader { .. } => return Ok(affected),
         };
         match affected.is_empty() {
-            true => Err(Failure::Usage(format!(
+            true => Err(CliError::Usage(format!(
                 "{missing}; see `meridian cluster members`"
             ))),
             false => Ok(affected),
@@ -100,11 +100,11 @@ impl<'a> Drill<'a> {
     ///
     /// # Errors
     /// None is.
-    pub fn survives(&self, affected: &[api::Member]) -> Result<(), Failure> {
+    pub fn survives(&self, affected: &[api::Member]) -> Result<(), CliError> {
         let voters = self.members().iter().filter(|m| m.voter).count();
         let lost = affected.iter().filter(|m| m.voter).count();
         if voters < 2 || 2 * (voters - lost) <= voters {
-            return Err(Failure::Usage(format!(
+            return Err(CliError::Usage(format!(
                 "of {voters} voters {} would be left, which is no majority that can fail over: nothing was done",
                 voters - lost
             )));
@@ -136,14 +136,14 @@ impl<'a> Drill<'a> {
         command: &DrillCommand,
         affected: &[api::Member],
         pin: Option<&api::LeaderPin>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let Some(pin) = pin else { return Ok(()) };
         let mut leads = self.heirs(command, affected);
         leads.push(self.led);
         let outside = |m: &&api::Member| leads.contains(&m.node_id) && m.region_id != pin.region_id;
         match self.members().iter().find(outside) {
             None => Ok(()),
-            Some(member) => Err(Failure::Usage(format!(
+            Some(member) => Err(CliError::Usage(format!(
                 "leadership is pinned to '{region}' by {}, and the drill would have node {} of '{}' lead: nothing was done; let it go \
                  by `meridian cluster leader --unpin`, and pin it again afterwards by `--pin {region}`",
                 pin.by,
@@ -162,7 +162,7 @@ impl<'a> Drill<'a> {
         mut self,
         command: DrillCommand,
         affected: Vec<api::Member>,
-    ) -> Result<Report, Failure> {
+    ) -> Result<Report, CliError> {
         // Until now whoever asked for the end got it at once.
         self.stops = stops();
         let before = self.agents().await?;
@@ -176,7 +176,7 @@ impl<'a> Drill<'a> {
         for (node, users) in self.nodes.iter().zip(&self.users) {
             let felt = users.felt(calm);
             if felt.answered == 0 {
-                return Err(Failure::Failed(format!(
+                return Err(CliError::Failed(format!(
                     "nobody who asks {} is answered, so there is nothing to compare with: nothing was done; a drill takes an operator \
                      and a cluster that is well",
                     node.endpoint
@@ -228,7 +228,7 @@ impl<'a> Drill<'a> {
         &mut self,
         command: &DrillCommand,
         affected: &[api::Member],
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         if let Some((ask, lasts)) = command.drains() {
             // Leadership goes by itself, as it does before maintenance.
             return self.drain(affected, ask, lasts).await;
@@ -244,7 +244,7 @@ impl<'a> Drill<'a> {
     }
 
     /// Has a node lead.
-    async fn lead(&mut self, id: u64) -> Result<(), Failure> {
+    async fn lead(&mut self, id: u64) -> Result<(), CliError> {
         let began = Instant::now();
         cluster::lead(&self.context.cluster, id).await?;
         self.step(format!("node {id} is made the leader"), began)
@@ -257,7 +257,7 @@ impl<'a> Drill<'a> {
         &mut self,
         affected: &[api::Member],
         (stop, start, lasts): (&str, &str, Duration),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let began = Instant::now();
         for node in affected {
             // Also when the command fails: it may have stopped it all the same.
@@ -276,7 +276,7 @@ impl<'a> Drill<'a> {
         affected: &[api::Member],
         ask: api::DrainNodesRequest,
         lasts: Duration,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let (began, context, ids) = (Instant::now(), self.context, nodes::ids(affected));
         // Also when the call fails: they may be drained all the same.
         self.drained = Some((ids.clone(), ask.clone()));
@@ -284,7 +284,7 @@ impl<'a> Drill<'a> {
         let empty = async {
             nodes::emptied(context, ask, members).await?;
             tokio::time::sleep(lasts).await;
-            Ok::<_, Failure>(())
+            Ok::<_, CliError>(())
         };
         let emptied = self.unless_stopped(empty).await;
         self.step(format!("node {ids} is drained"), began).await;
@@ -295,10 +295,10 @@ impl<'a> Drill<'a> {
     ///
     /// # Errors
     /// Somebody asked for the end.
-    async fn pause(&mut self, pause: Duration) -> Result<(), Failure> {
+    async fn pause(&mut self, pause: Duration) -> Result<(), CliError> {
         let pause = async {
             tokio::time::sleep(pause).await;
-            Ok::<_, Failure>(())
+            Ok::<_, CliError>(())
         };
         self.unless_stopped(pause).await
     }
@@ -309,12 +309,12 @@ impl<'a> Drill<'a> {
     /// Its own, or somebody asked for the end.
     async fn unless_stopped(
         &mut self,
-        something: impl Future<Output = Result<(), Failure>>,
-    ) -> Result<(), Failure> {
+        something: impl Future<Output = Result<(), CliError>>,
+    ) -> Result<(), CliError> {
         tokio::select! {
             biased;
             _ = self.stops.wait_for(|stops| *stops > 0) => {
-                Err(Failure::Failed("it was interrupted".to_owned()))
+                Err(CliError::Failed("it was interrupted".to_owned()))
             }
             done = something => done,
         }
@@ -436,8 +436,8 @@ impl<'a> Drill<'a> {
     }
 
     /// Agents who are signed on, and by which session.
-    async fn agents(&self) -> Result<BTreeMap<String, u64>, Failure> {
-        let pages = pagination::all(async |page_token| {
+    async fn agents(&self) -> Result<BTreeMap<String, u64>, CliError> {
+        let pages = pagination::fetch_all_pages(async |page_token| {
             let ask = api::ListAgentsRequest {
                 consistency: api::Consistency::Linearizable.into(),
                 page_size: pagination::PAGE_SIZE,
@@ -464,7 +464,7 @@ impl<'a> Drill<'a> {
     async fn agents_since(
         &self,
         before: &BTreeMap<String, u64>,
-    ) -> Result<(usize, usize), Failure> {
+    ) -> Result<(usize, usize), CliError> {
         let began = Instant::now();
         loop {
             let now = self.agents().await?;
@@ -492,9 +492,9 @@ fn stops() -> watch::Receiver<u32> {
 }
 
 /// Runs what the operator gave for a node; what it complains of is theirs to see.
-async fn shell(command: &str, node: &api::Member) -> Result<(), Failure> {
+async fn shell(command: &str, node: &api::Member) -> Result<(), CliError> {
     let told = |what: &dyn std::fmt::Display| {
-        Failure::Failed(format!("'{command}' for node {}: {what}", node.node_id))
+        CliError::Failed(format!("'{command}' for node {}: {what}", node.node_id))
     };
     // A signal to everybody in the terminal is for us alone; and what it leaves running may not hold us up.
     let mut shell = tokio::process::Command::new("sh")

@@ -6,7 +6,7 @@ use meridian_calendar::HORIZON_DAYS_MAX;
 use meridian_proto::livechat::v1 as api;
 
 use super::{Holidays, Named, first_day, from_osm};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Output, counted, printable};
 use crate::config_file::{File, World, calendar};
 
@@ -36,7 +36,7 @@ pub struct ImportCommand {
 ///
 /// # Errors
 /// When the hours or the file cannot be read or make no schedule.
-pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), Failure> {
+pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), CliError> {
     let (_, from) = first_day(&command.zone, command.from)?;
     let imported = command.holidays.read(from, command.days, &command.zone)?;
     command.holidays.report(output, &imported);

@@ -9,7 +9,7 @@ use serde::Serialize;
 use tonic::Code;
 
 use super::{Holidays, add, first_day, known, read};
-use crate::error::{Failure, ServerError, Violation};
+use crate::error::{CliError, ServerError, Violation};
 use crate::output::{Output, counted};
 use crate::config_file::{File, calendar};
 
@@ -48,7 +48,7 @@ struct Findings {
 ///
 /// # Errors
 /// When there is something to tell, or what is given cannot be read.
-pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), Failure> {
+pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError> {
     let (looked_at, findings) = match (&command.file, &command.osm) {
         (Some(path), _) => lint_file(path, command)?,
         (_, osm) => lint_osm(osm.as_deref().unwrap_or_default(), command)?,
@@ -65,14 +65,14 @@ pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), Failure>
     })?;
     match count {
         0 => Ok(()),
-        n => Err(Failure::Failed(format!(
+        n => Err(CliError::Failed(format!(
             "{looked_at}: {}",
             counted(n, "finding")
         ))),
     }
 }
 
-fn lint_osm(text: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), Failure> {
+fn lint_osm(text: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
     let (_, from) = first_day(&command.zone, command.from)?;
     let holidays = &command.holidays;
     let imported = holidays.read(from, HORIZON_DAYS_MAX, &command.zone)?;
@@ -81,7 +81,7 @@ fn lint_osm(text: &str, command: &LintCommand) -> Result<(String, Vec<Violation>
     Ok(("--osm".to_owned(), found.collect()))
 }
 
-fn lint_file(path: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), Failure> {
+fn lint_file(path: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
     let (name, text) = read(path)?;
     let file = File::read(&name, &text)?;
     let mut findings = Vec::new();
@@ -116,7 +116,7 @@ fn lint_schedule(
     at: &str,
     schedule: &api::Schedule,
     command: &LintCommand,
-) -> Result<Vec<Violation>, Failure> {
+) -> Result<Vec<Violation>, CliError> {
     if let Some(last) = schedule.spans.last() {
         // Planned elsewhere, in UTC: only their age can be told.
         let passed = last.to_ms <= Timestamp::now().as_millisecond();
@@ -189,7 +189,7 @@ fn violation(field: String, finding: Finding) -> Violation {
 /// Findings with the lines of their fields, in the file's order. The file places what a node complains of,
 /// so they are handed to it in that form.
 fn placed(file: &File, violations: Vec<Violation>) -> Vec<Violation> {
-    let complaint = Failure::Server(Box::new(ServerError {
+    let complaint = CliError::Server(Box::new(ServerError {
         code: Code::InvalidArgument,
         message: String::new(),
         endpoint: String::new(),
@@ -198,7 +198,7 @@ fn placed(file: &File, violations: Vec<Violation>) -> Vec<Violation> {
         retry_after: None,
     }));
     let mut placed = match file.place(complaint) {
-        Failure::Server(error) => error.violations,
+        CliError::Server(error) => error.violations,
         _ => Vec::new(),
     };
     placed.sort_by_key(|v| (v.line, v.column));

@@ -11,7 +11,7 @@ use meridian_calendar::{Hours, zone_data};
 use serde::Serialize;
 
 use super::{Holidays, Named, add, first_day, from_osm, read, week};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Field, Output, counted, render_table};
 use crate::time::format_millis;
 use crate::config_file::{File, calendar};
@@ -85,7 +85,7 @@ struct Week {
 ///
 /// # Errors
 /// When what is given cannot be read.
-pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), Failure> {
+pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliError> {
     let (name, named, from) = match (&command.file, &command.osm, &command.zone) {
         (_, Some(osm), Some(zone)) => {
             let (_, from) = first_day(zone, command.from)?;
@@ -98,7 +98,7 @@ pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), Failu
     };
     let (zone, _) = first_day(&named.hours.plan.zone, Some(from))?;
     let days = outlook::outlook(&named.hours, from, command.days)
-        .map_err(|error| Failure::Failed(error.to_string()))?;
+        .map_err(|error| CliError::Failed(error.to_string()))?;
     let preview = Preview {
         schedule: name,
         zone: named.hours.plan.zone.clone(),
@@ -115,7 +115,7 @@ fn scheduled(
     path: &str,
     command: &PreviewCommand,
     output: &Output,
-) -> Result<(String, Named, Date), Failure> {
+) -> Result<(String, Named, Date), CliError> {
     let (name, text) = read(path)?;
     let file = File::read(&name, &text)?;
     let schedules = &file.configuration.schedules;
@@ -130,14 +130,14 @@ fn scheduled(
             true => "has no schedules".to_owned(),
             false => format!("has {}", ids.join(", ")),
         };
-        return Err(Failure::Usage(format!(
+        return Err(CliError::Usage(format!(
             "--schedule: {name} {ids}; name one of them"
         )));
     };
     if !schedule.spans.is_empty() {
         let id = &schedule.id;
         let fix = "they are in UTC as the file has them";
-        return Err(Failure::Usage(format!(
+        return Err(CliError::Usage(format!(
             "--schedule: '{id}' is made of spans; {fix}"
         )));
     }
@@ -150,10 +150,10 @@ fn scheduled(
     Ok((schedule.id.clone(), Named { hours, names }, from))
 }
 
-fn rows(named: &Named, zone: &TimeZone, days: &[Day]) -> Result<Vec<Row>, Failure> {
-    let span = |s: &meridian_calendar::Span| -> Result<Span, Failure> {
+fn rows(named: &Named, zone: &TimeZone, days: &[Day]) -> Result<Vec<Row>, CliError> {
+    let span = |s: &meridian_calendar::Span| -> Result<Span, CliError> {
         let at = |ms| {
-            Timestamp::from_millisecond(ms).map_err(|e| Failure::Failed(format!("a time: {e}")))
+            Timestamp::from_millisecond(ms).map_err(|e| CliError::Failed(format!("a time: {e}")))
         };
         let (from_utc, to_utc) = (at(s.start)?, at(s.end)?);
         Ok(Span {
@@ -163,7 +163,7 @@ fn rows(named: &Named, zone: &TimeZone, days: &[Day]) -> Result<Vec<Row>, Failur
             to_utc,
         })
     };
-    let row = |day: &Day| -> Result<Row, Failure> {
+    let row = |day: &Day| -> Result<Row, CliError> {
         let notes = day.notes.iter();
         Ok(Row {
             date: day.date,

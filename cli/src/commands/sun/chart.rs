@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::coverage::{self, DAY_MS, Schedules};
 use super::{local, utc};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Paint, printable};
 
 /// Slots of a day, one column each.
@@ -65,7 +65,7 @@ pub(super) fn chart(
     schedules: &Schedules,
     queues: &[&api::Queue],
     at: Millis,
-) -> Result<Chart, Failure> {
+) -> Result<Chart, CliError> {
     let start = at - at.rem_euclid(DAY_MS);
     let day = Span {
         start,

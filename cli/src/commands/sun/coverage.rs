@@ -10,7 +10,7 @@ use meridian_routing::ids::{RegionId, ScheduleId};
 use meridian_routing::model::{Region, Schedule};
 use meridian_routing::state::State;
 
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::config_file::calendar;
 
 /// One day.
@@ -28,14 +28,14 @@ pub(super) type Schedules = BTreeMap<String, Schedule>;
 pub(super) fn resolve(
     configuration: &api::Configuration,
     from: Millis,
-) -> Result<Schedules, Failure> {
+) -> Result<Schedules, CliError> {
     let first = from - Millis::from(BEFORE_DAYS) * DAY_MS;
     let resolve = |(i, given): (usize, &api::Schedule)| {
         let spans = match given.spans.as_slice() {
             [] => calendar::read(given)?
                 .hours
                 .resolve(first, HORIZON_DAYS_MAX)
-                .map_err(|e| Failure::Failed(format!("schedules[{i}] ({}).{e}", given.id)))?,
+                .map_err(|e| CliError::Failed(format!("schedules[{i}] ({}).{e}", given.id)))?,
             planned => planned
                 .iter()
                 .map(|s| Span {
@@ -73,7 +73,7 @@ pub(super) fn sun_order(
     configuration: &api::Configuration,
     schedules: &Schedules,
     at: Millis,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, CliError> {
     let used: BTreeSet<&String> = configuration.regions.iter().map(|r| &r.schedule).collect();
     let mut changes = Vec::new();
     for id in used {
@@ -100,16 +100,16 @@ pub(super) fn sun_order(
         command: Command::Configure(changes),
     };
     let outcome = core.apply(&stamped).result;
-    outcome.map_err(|e| Failure::Failed(format!("the sun order cannot be computed: {e}")))?;
+    outcome.map_err(|e| CliError::Failed(format!("the sun order cannot be computed: {e}")))?;
     let mut order: Vec<_> = core.sun_order().into_iter().collect();
     order.sort_by_key(|(_, place)| *place);
     Ok(order.into_iter().map(|(id, _)| id.into()).collect())
 }
 
-fn known<'a>(schedules: &'a Schedules, id: &str) -> Result<&'a Schedule, Failure> {
+fn known<'a>(schedules: &'a Schedules, id: &str) -> Result<&'a Schedule, CliError> {
     // The cluster may have removed it between two pages.
     schedules.get(id).ok_or_else(|| {
-        Failure::Failed(format!(
+        CliError::Failed(format!(
             "schedule '{id}' is used but not there; define it or ask again"
         ))
     })
@@ -174,7 +174,7 @@ pub(super) fn cover<'a>(
     configuration: &'a api::Configuration,
     schedules: &'a Schedules,
     queue: &api::Queue,
-) -> Result<Cover<'a>, Failure> {
+) -> Result<Cover<'a>, CliError> {
     let step = queue.steps.first();
     let level = step.map_or(api::LanguageLevel::Fluent as i32, |s| s.language_level);
     let regions = step.map_or(&[][..], |s| &s.regions);
@@ -182,7 +182,7 @@ pub(super) fn cover<'a>(
     let mut promised = BTreeSet::new();
     for tag in &queue.languages {
         let bad =
-            |e: LanguageError| Failure::Failed(format!("queue '{}': languages: {e}", queue.id));
+            |e: LanguageError| CliError::Failed(format!("queue '{}': languages: {e}", queue.id));
         promised.insert(label(&spoken(tag).map_err(bad)?));
     }
     let mut labels = promised.clone();
@@ -192,7 +192,7 @@ pub(super) fn cover<'a>(
         let mut good = Vec::new();
         for language in &agent.languages {
             let bad =
-                |e: LanguageError| Failure::Failed(format!("agent '{}': languages: {e}", agent.id));
+                |e: LanguageError| CliError::Failed(format!("agent '{}': languages: {e}", agent.id));
             let variety = spoken(&language.language).map_err(bad)?;
             labels.insert(label(&variety));
             if language.level >= level {
@@ -204,7 +204,7 @@ pub(super) fn cover<'a>(
         }
     }
     let language = |label: String| {
-        let wanted = wanted(&label).map_err(|e| Failure::Failed(format!("language: {e}")))?;
+        let wanted = wanted(&label).map_err(|e| CliError::Failed(format!("language: {e}")))?;
         let near = |v: &Variety| distance(&wanted, v).is_some_and(|apart| apart <= NEAR);
         let (mut shifts, mut whenever) = (BTreeMap::new(), Vec::new());
         for (agent, _) in speakers.iter().filter(|(_, good)| good.iter().any(near)) {
@@ -229,7 +229,7 @@ pub(super) fn cover<'a>(
         id => Some(known(schedules, id)?),
     };
     let languages = labels.into_iter().map(language);
-    let languages = languages.collect::<Result<_, Failure>>()?;
+    let languages = languages.collect::<Result<_, CliError>>()?;
     Ok(Cover {
         open,
         staffed: agents.count() > 0,

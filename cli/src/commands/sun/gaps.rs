@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::coverage::{self, DAY_MS, Language, Schedules};
 use super::weekly::{Repeated, combine};
 use super::{local, utc};
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::output::{Field, Output, Tone, counted, render_table};
 
 /// All that was found.
@@ -97,7 +97,7 @@ pub(super) fn report(
     queues: &[&api::Queue],
     (from, days): (Millis, u32),
     thin: bool,
-) -> Result<Report, Failure> {
+) -> Result<Report, CliError> {
     let window = Span {
         start: from,
         end: from + Millis::from(days) * DAY_MS,
@@ -176,7 +176,7 @@ fn row(
     queue: &str,
     language: &Language,
     repeated: Repeated,
-) -> Result<Row, Failure> {
+) -> Result<Row, CliError> {
     let (first, last) = (repeated.gaps[0], repeated.gaps[repeated.gaps.len() - 1]);
     let (from_utc, to_utc) = (utc(first.span.start)?, utc(first.span.end)?);
     let next = |(at, agent): (Millis, &api::Agent)| {
@@ -194,7 +194,7 @@ fn row(
                 at: clock(at_utc)?,
             })
         };
-        Ok::<_, Failure>(Next {
+        Ok::<_, CliError>(Next {
             agent: agent.id.clone(),
             region: agent.region.clone(),
             at_utc,
@@ -223,7 +223,7 @@ impl Report {
     ///
     /// # Errors
     /// When there are gaps, or the output is closed.
-    pub(super) fn tell(&self, output: &Output) -> Result<(), Failure> {
+    pub(super) fn tell(&self, output: &Output) -> Result<(), CliError> {
         output.document(self, || self.text(output))?;
         let gaps: usize = self.gaps.iter().map(|r| r.count).sum();
         let window = format!("from {} to {}", minute(self.from), minute(self.to));
@@ -238,7 +238,7 @@ impl Report {
         let found = found.map(|(count, noun, rest)| format!("{} {rest}", counted(count, noun)));
         match found.collect::<Vec<_>>().join(", ") {
             none if none.is_empty() => Ok(()),
-            found => Err(Failure::Failed(found)),
+            found => Err(CliError::Failed(found)),
         }
     }
 

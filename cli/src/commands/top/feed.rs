@@ -13,9 +13,9 @@ use tonic::{Code, Streaming};
 use super::model::{Heard, News, Part};
 use super::nodes::Said;
 use crate::args::ConsistencyArgs;
-use crate::client::{Answer, supervisor};
+use crate::client::{NodeResponse, supervisor_client};
 use crate::commands::{Context, agents, cluster, config, queues};
-use crate::error::{Failure, ServerError};
+use crate::error::{CliError, ServerError};
 
 /// Between two rounds of asking every node.
 const NODES_EVERY: Duration = Duration::from_secs(2);
@@ -34,7 +34,7 @@ const REOPEN_AFTER: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// When the cluster cannot be asked or refuses.
-pub async fn once(context: &Context) -> Result<Vec<Heard>, Failure> {
+pub async fn once(context: &Context) -> Result<Vec<Heard>, CliError> {
     let version = Cell::new(None);
     let (agents, queues, waiting, plan, nodes) = tokio::try_join!(
         all_agents(context),
@@ -98,7 +98,7 @@ fn fit_of(said: &[Said]) -> BTreeSet<String> {
 async fn again(
     tell: &Sender<Heard>,
     (part, every): (Part, Duration),
-    ask: impl AsyncFn() -> Result<Heard, Failure>,
+    ask: impl AsyncFn() -> Result<Heard, CliError>,
 ) {
     loop {
         let heard = ask().await;
@@ -115,16 +115,16 @@ async fn again(
 async fn follow<T>(
     (context, fit): (&Context, &watch::Receiver<BTreeSet<String>>),
     (tell, part, heard): (&Sender<Heard>, Part, impl Fn(News<T>) -> Heard),
-    open: impl AsyncFn(&Context) -> Result<Answer<Streaming<T>>, Failure>,
-    all: impl AsyncFn(&Context) -> Result<Vec<T>, Failure>,
+    open: impl AsyncFn(&Context) -> Result<NodeResponse<Streaming<T>>, CliError>,
+    all: impl AsyncFn(&Context) -> Result<Vec<T>, CliError>,
 ) {
     let listen = async || {
         let mut fit = fit.clone();
         let context = Context {
-            cluster: context.cluster.preferring(&fit.borrow()),
+            cluster: context.cluster.with_preferred(&fit.borrow()),
             output: context.output.clone(),
         };
-        let Answer {
+        let NodeResponse {
             value: mut stream,
             endpoint,
             ..
@@ -133,22 +133,22 @@ async fn follow<T>(
         let mut news = News::All(endpoint.clone(), all(&context).await?);
         loop {
             if tell.send(heard(news)).await.is_err() {
-                return Ok::<(), Failure>(());
+                return Ok::<(), CliError>(());
             }
             let unfit = fit.wait_for(|fit| !fit.is_empty() && !fit.contains(&endpoint));
             let next = tokio::select! {
                 next = stream.message() => next,
                 _ = unfit => {
                     let why = format!("{endpoint} has lost the cluster; another node is asked");
-                    return Err(Failure::Failed(why));
+                    return Err(CliError::Failed(why));
                 }
             };
             news = match next {
                 Ok(Some(item)) => News::Changed(item),
-                Ok(None) => return Err(Failure::Failed(format!("{endpoint} closed the stream"))),
+                Ok(None) => return Err(CliError::Failed(format!("{endpoint} closed the stream"))),
                 Err(status) => {
                     let error = ServerError::new(&status, &endpoint);
-                    return Err(Failure::Server(Box::new(error)));
+                    return Err(CliError::Server(Box::new(error)));
                 }
             };
         }
@@ -165,12 +165,12 @@ async fn follow<T>(
     }
 }
 
-async fn all_agents(context: &Context) -> Result<Vec<api::AgentState>, Failure> {
+async fn all_agents(context: &Context) -> Result<Vec<api::AgentState>, CliError> {
     agents::fetch_agents(context, api::ListAgentsRequest::default()).await
 }
 
 /// Chats that wait, and those that are on offer.
-async fn waiting(context: &Context) -> Result<Heard, Failure> {
+async fn waiting(context: &Context) -> Result<Heard, CliError> {
     let list = async |phase: api::ChatPhase| {
         let request = api::ListChatsRequest {
             page_size: WAITING_MAX,
@@ -178,9 +178,9 @@ async fn waiting(context: &Context) -> Result<Heard, Failure> {
             ..Default::default()
         };
         let call = context.cluster.call(request, async |channel, request| {
-            supervisor(channel).list_chats(request).await
+            supervisor_client(channel).list_chats(request).await
         });
-        Ok::<_, Failure>(call.await?.value)
+        Ok::<_, CliError>(call.await?.value)
     };
     let (waiting, offered) =
         tokio::try_join!(list(api::ChatPhase::Waiting), list(api::ChatPhase::Offered))?;
@@ -190,7 +190,7 @@ async fn waiting(context: &Context) -> Result<Heard, Failure> {
 }
 
 /// The configuration, unless it is of the version known, which it then is.
-async fn plan(context: &Context, known: &Cell<Option<u64>>) -> Result<Heard, Failure> {
+async fn plan(context: &Context, known: &Cell<Option<u64>>) -> Result<Heard, CliError> {
     let request = api::GetConfigurationRequest {
         page_size: 1,
         ..Default::default()
@@ -210,9 +210,9 @@ async fn plan(context: &Context, known: &Cell<Option<u64>>) -> Result<Heard, Fai
 }
 
 async fn nodes(context: &Context) -> Heard {
-    let answers = cluster::ask_each(&context.cluster.within(NODE_MAX)).await;
-    let closed = |failure: &Failure| match failure {
-        Failure::Server(error) => error.code == Code::PermissionDenied,
+    let answers = cluster::ask_each(&context.cluster.with_max_timeout(NODE_MAX)).await;
+    let closed = |failure: &CliError| match failure {
+        CliError::Server(error) => error.code == Code::PermissionDenied,
         _ => false,
     };
     if answers
@@ -221,7 +221,7 @@ async fn nodes(context: &Context) -> Heard {
     {
         return Heard::NodesClosed;
     }
-    let said = |(endpoint, answer): (_, Result<Answer<_>, Failure>)| Said {
+    let said = |(endpoint, answer): (_, Result<NodeResponse<_>, CliError>)| Said {
         endpoint,
         stale_ms: answer.as_ref().map_or(0, |a| a.stale_ms.unwrap_or(0)),
         status: answer.map(|a| a.value).map_err(|f| cluster::silence(&f)),

@@ -7,7 +7,7 @@ use ratatui::crossterm::event::{self, Event};
 use ratatui::crossterm::style::force_color_output;
 use tokio::sync::mpsc;
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// The screen; given back when it is dropped, and before a panic is told of.
 pub struct Screen {
@@ -19,7 +19,7 @@ impl Screen {
     ///
     /// # Errors
     /// When the terminal cannot be had.
-    pub fn open(colour: bool) -> Result<Self, Failure> {
+    pub fn open(colour: bool) -> Result<Self, CliError> {
         // What the command line says outranks the environment, which the library would ask.
         force_color_output(colour);
         match ratatui::try_init() {
@@ -35,7 +35,7 @@ impl Screen {
     ///
     /// # Errors
     /// When the terminal is gone.
-    pub fn draw(&mut self, draw: impl FnOnce(&mut Buffer)) -> Result<(), Failure> {
+    pub fn draw(&mut self, draw: impl FnOnce(&mut Buffer)) -> Result<(), CliError> {
         self.terminal.draw(|frame| draw(frame.buffer_mut()))?;
         Ok(())
     }
