@@ -212,7 +212,7 @@ async fn a_long_backup_goes_in_parts_and_is_written_once() {
     assert_eq!(store.holds().objects[KEY], long());
     let again = create(&store, &node).await;
     assert_eq!(again.status.code(), Some(0), "{}", err(&again));
-    assert!(out(&again).contains("was there already"), "{}", out(&again));
+    assert!(out(&again).contains("already exists and is identical"), "{}", out(&again));
     {
         let holds = store.holds();
         assert_eq!((holds.begun, holds.uploads.len()), (1, 0));

@@ -1,4 +1,5 @@
-//! Backups of a running cluster. What is made of them is made where a node is to run: see `meridian cluster restore`.
+//! `meridian backup`: creates and lists backups. Restoring runs on the new node's machine: see
+//! `meridian cluster restore`.
 
 use std::path::PathBuf;
 
@@ -18,50 +19,51 @@ use crate::output::{Clock, Field, Tabular};
 use crate::time::rfc3339;
 use crate::view::millis_of;
 
-const STORES: &str = "\
-A store is one that speaks the S3 protocol. The environment says where it is and who asks:
-  AWS_ENDPOINT_URL       its URL, for one that is not Amazon's; http:// sends in the clear
-  AWS_REGION             the region; us-east-1 where there is an endpoint
+const S3_HELP: &str = "\
+S3-compatible stores are configured by environment variables:
+  AWS_ENDPOINT_URL  URL of a store other than Amazon S3; http:// is unencrypted
+  AWS_REGION        region; defaults to us-east-1 if AWS_ENDPOINT_URL is set
   AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN";
 
-/// Backups of the cluster while it runs.
+/// Subcommands of `meridian backup`.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Write a backup into a directory or a store, from the first endpoint that answers
-    Create(Create),
-    /// List the backups in a directory or a store; asks no cluster
-    List(List),
+    /// Back up the running cluster to a directory or S3, from the first endpoint that responds
+    Create(CreateBackupArgs),
+    /// List the backups in a directory or S3; needs no cluster
+    List(ListBackupsArgs),
 }
 
-/// A backup to write.
+/// Arguments of `meridian backup create`.
 #[derive(Debug, Args)]
-#[command(after_help = STORES)]
-pub struct Create {
-    /// Directory or s3://BUCKET/PREFIX for it; it is named after the cluster and the log index
+#[command(after_help = S3_HELP)]
+pub struct CreateBackupArgs {
+    /// Target directory or s3://BUCKET/PREFIX; the file is named after the cluster and log index
     #[arg(value_name = "PLACE", default_value = ".")]
     place: PathBuf,
-    /// As of this time, such as 2026-11-25T14:30Z, as far as the node keeps its past
+    /// Back up the state at this time, such as 2026-11-25T14:30Z, within the node's replay
+    /// retention
     #[arg(long, value_name = "TIME", value_parser = millis_of, conflicts_with = "at_index")]
     at: Option<i64>,
-    /// As of right after this log index
+    /// Back up the state just after this log index
     #[arg(long, value_name = "INDEX")]
     at_index: Option<u64>,
 }
 
-/// Where to look for backups.
+/// Arguments of `meridian backup list`.
 #[derive(Debug, Args)]
-#[command(after_help = STORES)]
-pub struct List {
+#[command(after_help = S3_HELP)]
+pub struct ListBackupsArgs {
     /// Directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE", default_value = ".")]
     place: PathBuf,
 }
 
-/// A backup that was written.
+/// The result of creating a backup.
 #[derive(Debug, Serialize)]
-struct Written {
+struct BackupOutput {
     file: String,
-    /// False where the very same was there already.
+    /// False if an identical backup already existed.
     new: bool,
     endpoint: String,
     cluster_id: String,
@@ -73,9 +75,9 @@ struct Written {
     bytes: u64,
 }
 
-/// A backup that is kept.
+/// One stored backup in the output.
 #[derive(Debug, Serialize)]
-struct Kept {
+struct BackupRow {
     file: String,
     log_index: Option<u64>,
     bytes: u64,
@@ -84,7 +86,7 @@ struct Kept {
     written_ms: i64,
 }
 
-impl Tabular for Kept {
+impl Tabular for BackupRow {
     const HEADER: &'static [&'static str] = &["backup", "log index", "bytes", "written"];
 
     fn id(&self) -> String {
@@ -115,17 +117,17 @@ impl From<PlaceError> for CliError {
 /// Runs the command.
 ///
 /// # Errors
-/// Whatever it fails with; nothing is left of a backup that is not whole.
+/// Fails if the node or the store fails. An incomplete backup is discarded.
 pub async fn run(context: &Context, command: BackupCommand) -> Result<(), CliError> {
     match command {
         BackupCommand::Create(create) => {
-            let written = write(context, &create).await?;
-            context.output.document(&written, || told(&written))
+            let written = create_backup(context, &create).await?;
+            context.output.document(&written, || format_backup(&written))
         }
         BackupCommand::List(list) => {
-            let place = Place::at(&list.place)?;
-            let kept = place.list().await?.into_iter().map(|kept| Kept {
-                file: place.full_name(&kept.name),
+            let store = Place::at(&list.place)?;
+            let kept = store.list().await?.into_iter().map(|kept| BackupRow {
+                file: store.full_name(&kept.name),
                 log_index: kept.log_index,
                 bytes: kept.bytes,
                 written_at: rfc3339(kept.written_ms),
@@ -136,13 +138,14 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<(), CliErr
     }
 }
 
-fn told(written: &Written) -> String {
+fn format_backup(written: &BackupOutput) -> String {
     let holds = match written.new {
-        true => "holds",
-        false => "was there already, the same: it holds",
+        true => "contains",
+        false => "already exists and is identical: it contains",
     };
     format!(
-        "{} {holds} '{}' up to log index {} ({}), {} bytes from {}\nMake a new cluster of it: meridian cluster restore --help",
+        "{} {holds} '{}' up to log index {} ({}), {} bytes from {}\nTo restore it: meridian \
+         cluster restore --help",
         written.file,
         written.cluster_id,
         written.log_index,
@@ -152,10 +155,10 @@ fn told(written: &Written) -> String {
     )
 }
 
-async fn write(context: &Context, create: &Create) -> Result<Written, CliError> {
-    let place = Place::at(&create.place)?;
-    // Before anything is asked for: no node makes a backup that could not be kept.
-    place.prepare().await?;
+async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<BackupOutput, CliError> {
+    let store = Place::at(&create.place)?;
+    // Check the store first, so that the node does not build a backup that cannot be saved.
+    store.prepare().await?;
     let request = api::BackupRequest {
         then: (create.at.map(Then::AtMs)).or(create.at_index.map(Then::AtIndex)),
     };
@@ -169,7 +172,7 @@ async fn write(context: &Context, create: &Create) -> Result<Written, CliError> 
     let first = stream.message().await.map_err(server)?;
     let Some(Part::Head(head)) = first.and_then(|response| response.part) else {
         return Err(CliError::Failed(
-            "the node sent no head of a backup: try another node".to_owned(),
+            "the node sent no backup header; try another node".to_owned(),
         ));
     };
     let name = name_of(&head.cluster_id, head.log_index);
@@ -177,31 +180,31 @@ async fn write(context: &Context, create: &Create) -> Result<Written, CliError> 
         bytes: head.bytes,
         crc32c: head.crc32c,
     };
-    let writer = place.write(&name, whole).await?;
+    let writer = store.write(&name, whole).await?;
     let new = writer.is_some();
     if let Some(mut writer) = writer {
         let bar = "{bar:30} {bytes}/{total_bytes}, {eta} to go";
         let bar = context.output.bar(head.bytes, bar);
         let filled = tokio::select! {
-            filled = fill(&mut writer, &mut stream, &endpoint, &bar) => filled,
+            filled = download_backup(&mut writer, &mut stream, &endpoint, &bar) => filled,
             stopped = stop_signal() => Err(stopped),
         };
         bar.finish_and_clear();
         match filled {
             Ok(()) => writer.finish().await?,
             Err(failure) => {
-                // What it fails with counts; that parts may be left is said beside it.
+                // Return the original error. A failed cleanup is only a note.
                 if let Err(left) = writer.abandon().await {
                     context
                         .output
-                        .note(&format!("parts of it may be left in the store: {left}"));
+                        .note(&format!("a partial upload may be left in the store: {left}"));
                 }
                 return Err(failure);
             }
         }
     }
-    Ok(Written {
-        file: place.full_name(&name),
+    Ok(BackupOutput {
+        file: store.full_name(&name),
         new,
         endpoint,
         cluster_id: head.cluster_id,
@@ -214,8 +217,8 @@ async fn write(context: &Context, create: &Create) -> Result<Written, CliError> 
     })
 }
 
-/// Takes all of a backup that a node sends.
-async fn fill(
+/// Copies the backup data from the stream to the writer.
+async fn download_backup(
     writer: &mut Writer<'_>,
     stream: &mut Streaming<api::BackupResponse>,
     endpoint: &str,

@@ -7,9 +7,9 @@ use meridian_tls::address::parse_address;
 use serde::Serialize;
 use tonic::transport::Channel;
 
-use super::nodes::{self, Drain, Invite};
-use super::restore::{self, Recover, Restore};
-use super::set_time::{self, SetTime};
+use super::nodes::{self, DrainArgs, InviteArgs};
+use super::restore::{self, RecoverArgs, RestoreArgs};
+use super::set_time::{self, SetTimeArgs};
 use super::{Context, confirm, watch, ready, new_request_id};
 use crate::args::{ActorArgs, WatchArgs};
 use crate::error::CliError;
@@ -17,100 +17,129 @@ use crate::completers;
 use crate::time::parse_millis;
 use crate::view::{Answered, Leadership, Logged, Member, Status};
 
-/// The cluster: its health, members, leader and snapshots.
+/// Subcommands of `meridian cluster`.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Ask every endpoint how it stands; exit code 1 when something is wrong
+    /// Show the status of every endpoint; exits with 1 if the cluster is unhealthy
     Status(WatchArgs),
-    /// Ask every endpoint whether it takes people in; exit code 1 when not. Needs no certificate or key of yours: for
-    /// health checks
+    /// Check that every endpoint accepts clients; exits with 1 if one does not
+    ///
+    /// Needs no client certificate or API key, so it can serve as a health check.
     Ready,
-    /// List members, add one, give it a vote, or take it out
+    /// List, add, promote and remove members
     Members(MembersCommand),
-    /// Form a new cluster of the members given, and wait until one of them leads
+    /// Form a new cluster and wait for a leader
     Init {
-        /// A founding member as ID=REGION@HOST:PORT, the peer address; repeat it for each
+        /// Initial member as ID=REGION@HOST:PORT, with its peer address; repeat for each member
         #[arg(long = "member", value_name = "MEMBER", required = true, value_parser = parse_member)]
         members: Vec<NewMember>,
     },
-    /// Let a new node in, which gets a vote by itself, or takes another's place
-    Invite(Invite),
-    /// Empty a node or a region before it is stopped, or have it take people in again
-    Drain(Drain),
-    /// Show who leads and why, move leadership, or pin it to a region
+    /// Invite a node to join the cluster, or to replace a member
+    ///
+    /// Prints the token to pass to the node as --join-token. An existing learner can be invited
+    /// too.
+    ///
+    /// The node becomes a voter once it has caught up and can communicate with all voters. A second
+    /// or fourth voter waits for one more. A node also waits if its vote would make one region
+    /// indispensable. `meridian cluster status` shows why a node is waiting.
+    Invite(InviteArgs),
+    /// Drain a node or a region for maintenance, and wait until it can be stopped
+    ///
+    /// A drained node accepts no new clients and gives up leadership. Agents and visitors move to
+    /// other nodes once they are idle. The drain continues if you interrupt this command. It lasts
+    /// until --undo, even across restarts.
+    Drain(DrainArgs),
+    /// Show the leader, transfer leadership, or pin it to a region
+    ///
+    /// Without options, shows the leader, the origin of writes, and the estimated write latency
+    /// under each voter.
+    ///
+    /// Leadership follows the sun. It moves to another region once writes would be clearly faster
+    /// there for 30 seconds. It moves at most once a minute.
     Leader(LeaderCommand),
-    /// Write a snapshot on the first endpoint that answers
+    /// Write a snapshot on the first endpoint that responds
     Snapshot,
-    /// Make the first node of a new cluster from what one node left, after a majority was lost for good
-    Recover(Recover),
-    /// Make the first node of a new cluster from a backup
-    Restore(Restore),
-    /// Correct the cluster's time, also backwards
-    SetTime(SetTime),
-    /// Show what every endpoint logs, or have them log more or less for a while
+    /// Create a new cluster from a surviving node after permanently losing the majority
+    ///
+    /// If a majority of the voters can still return, start them instead: that loses no data.
+    ///
+    /// Works offline. It reads the data directory of a stopped node without changing it. Every
+    /// entry in that node's log is applied, even if it was never committed. Entries that only the
+    /// lost nodes had are gone.
+    ///
+    /// Never start the old cluster's nodes again. Old and new nodes reject each other.
+    Recover(RecoverArgs),
+    /// Create the first node of a new cluster from a backup
+    ///
+    /// Works offline and does not affect the original cluster. Nodes of the two clusters reject
+    /// each other.
+    Restore(RestoreArgs),
+    /// Correct the cluster's time, forwards or backwards
+    ///
+    /// `meridian doctor` reports a wrong time. Arrival times and deadlines shift with the
+    /// correction, so waits keep their length. Schedules, callbacks and expiry dates do not shift.
+    SetTime(SetTimeArgs),
+    /// Show or temporarily change the log level
+    ///
+    /// Applies to every endpoint. To change one node, pass only that node with --endpoint.
     LogLevel(LogLevelCommand),
 }
 
-/// Show what every endpoint logs, or have them log more or less for a while; they go back by themselves.
-///
-/// Each endpoint is asked for itself: name one alone with --endpoint to change one node.
+/// Arguments of `meridian cluster log-level`.
 #[derive(Debug, Args)]
 pub struct LogLevelCommand {
-    /// A level (error, warn, info, debug, trace, off), or PART=LEVEL such as openraft=debug; several with commas
+    /// Level (error, warn, info, debug, trace, off) or TARGET=LEVEL, such as openraft=debug;
+    /// comma-separated
     filter: Option<String>,
-    /// For how long, at most 24h
+    /// Time until the level reverts, at most 24h
     #[arg(long = "for", value_name = "DURATION", default_value = "15m", value_parser = parse_millis, requires = "filter")]
     lasts: u64,
-    /// Back to what the nodes logged when they were started
+    /// Revert to the level that the nodes started with
     #[arg(long, conflicts_with = "filter")]
     reset: bool,
 }
 
-/// List members, add one, give it a vote, or take it out.
+/// Arguments of `meridian cluster members`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct MembersCommand {
     #[command(flatten)]
     watch: WatchArgs,
     #[command(subcommand)]
-    verb: Option<MembersVerb>,
+    verb: Option<MembersSubcommand>,
 }
 
 #[derive(Debug, Subcommand)]
-enum MembersVerb {
-    /// List members by id; the same as no word at all
+enum MembersSubcommand {
+    /// List members (default)
     List(WatchArgs),
-    /// Add a node that follows without a vote, or give a member its new address; a voter keeps its vote
+    /// Add a non-voting member, or update a member's address; a voter keeps its vote
     AddLearner {
-        /// The node as ID=REGION@HOST:PORT, the peer address
+        /// Node as ID=REGION@HOST:PORT, with its peer address
         #[arg(value_parser = parse_member)]
         member: NewMember,
     },
-    /// Give a learner that has caught up a vote
+    /// Promote a learner to voter once it has caught up
     Promote {
-        /// Its node id
+        /// Node id
         #[arg(add = completers::node_ids())]
         node_id: u64,
     },
-    /// Take a voter or learner out; drain it first where people work through it
+    /// Remove a voter or a learner; drain it first if it has clients
     Remove {
-        /// Its node id
+        /// Node id
         #[arg(add = completers::node_ids())]
         node_id: u64,
-        /// Do not ask
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },
 }
 
-/// Show who leads and why, move leadership, or pin it to a region.
-///
-/// Leadership follows the sun: the leader counts where writes come from, and hands over to another region once writes would
-/// take clearly less time there for half a minute, a minute after the last change at the earliest. Without a flag this
-/// tells who leads since when, where writes come from, and what a write would take on average with each voter as leader.
+/// Arguments of `meridian cluster leader`.
 #[derive(Debug, Args)]
 pub struct LeaderCommand {
-    /// Make this voter the leader; unless leadership is pinned, it may go on from there
+    /// Transfer leadership to this voter; it may move again unless pinned
     #[arg(long, value_name = "ID", conflicts_with_all = ["pin", "unpin", "watch"], add = completers::node_ids())]
     move_to: Option<u64>,
     /// Keep leadership in this region whenever a voter there has caught up; survives restarts
@@ -157,7 +186,7 @@ fn parse_member(text: &str) -> Result<NewMember, String> {
 }
 
 impl NewMember {
-    fn message(self, voter: bool) -> api::Member {
+    fn into_proto(self, voter: bool) -> api::Member {
         api::Member {
             node_id: self.node_id,
             region_id: self.region_id,
@@ -169,21 +198,21 @@ impl NewMember {
 }
 
 #[derive(Serialize)]
-struct Moved {
+struct LeaderTransferOutput {
     leader_id: u64,
     gap_ms: u32,
 }
 
 #[derive(Serialize)]
-struct Snapshot {
+struct SnapshotOutput {
     endpoint: String,
     log_index: u64,
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When the cluster cannot be asked, refuses, or is not well.
+/// Fails if the cluster is unreachable, rejects the request, or is unhealthy.
 pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Status(WatchArgs { watch: true }) => {
@@ -193,42 +222,42 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
                 let problems = problems.map(|p| format!("{}\n", output.paint.error(p)));
                 status.page(output) + &problems.collect::<String>()
             };
-            watch::poll_document(context, async || look(context).await, page).await
+            watch::poll_document(context, async || collect_status(context).await, page).await
         }
-        ClusterCommand::Status(_) => status(context).await,
+        ClusterCommand::Status(_) => show_status(context).await,
         ClusterCommand::Ready => ready::run(context).await,
         ClusterCommand::Members(MembersCommand { watch, verb }) => {
-            members(context, verb.unwrap_or(MembersVerb::List(watch))).await
+            run_members(context, verb.unwrap_or(MembersSubcommand::List(watch))).await
         }
-        ClusterCommand::Init { members } => init(context, members).await,
-        ClusterCommand::Invite(command) => nodes::invite(context, command).await,
-        ClusterCommand::Drain(command) => nodes::drain(context, command).await,
-        ClusterCommand::Leader(command) => leader(context, command).await,
-        ClusterCommand::Snapshot => snapshot(context).await,
-        ClusterCommand::Recover(command) => restore::recover(&context.output, command).await,
-        ClusterCommand::Restore(command) => restore::restore(&context.output, command).await,
+        ClusterCommand::Init { members } => init_cluster(context, members).await,
+        ClusterCommand::Invite(command) => nodes::invite_node(context, command).await,
+        ClusterCommand::Drain(command) => nodes::drain_nodes(context, command).await,
+        ClusterCommand::Leader(command) => run_leader(context, command).await,
+        ClusterCommand::Snapshot => trigger_snapshot(context).await,
+        ClusterCommand::Recover(command) => restore::recover_cluster(&context.output, command).await,
+        ClusterCommand::Restore(command) => restore::restore_backup(&context.output, command).await,
         ClusterCommand::SetTime(command) => set_time::run(context, command).await,
-        ClusterCommand::LogLevel(command) => log_level(context, command).await,
+        ClusterCommand::LogLevel(command) => run_log_level(context, command).await,
     }
 }
 
-fn admin(channel: Channel) -> AdminServiceClient<Channel> {
+fn admin_client(channel: Channel) -> AdminServiceClient<Channel> {
     AdminServiceClient::new(channel)
 }
 
-/// What the first node that answers knows of the cluster.
-pub(super) async fn ask(
+/// Fetches the cluster status from the first node that responds.
+pub(super) async fn fetch_status(
     cluster: &crate::client::ClusterClient,
 ) -> Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError> {
     let request = api::ClusterStatusRequest {};
     let call = cluster.call(request, async |channel, request| {
-        admin(channel).cluster_status(request).await
+        admin_client(channel).cluster_status(request).await
     });
     call.await
 }
 
-/// What each endpoint knows of the cluster; asked all at once.
-pub(super) async fn ask_each(
+/// Fetches the cluster status from all endpoints concurrently.
+pub(super) async fn fetch_all_statuses(
     cluster: &crate::client::ClusterClient,
 ) -> Vec<(
     String,
@@ -236,7 +265,7 @@ pub(super) async fn ask_each(
 )> {
     let mut answers = tokio::task::JoinSet::new();
     for (order, (endpoint, node)) in cluster.per_endpoint().into_iter().enumerate() {
-        answers.spawn(async move { (order, endpoint, ask(&node).await) });
+        answers.spawn(async move { (order, endpoint, fetch_status(&node).await) });
     }
     let mut answers = answers.join_all().await;
     answers.sort_by_key(|(order, ..)| *order);
@@ -246,21 +275,21 @@ pub(super) async fn ask_each(
         .collect()
 }
 
-/// Why one endpoint, asked alone, gave no answer.
-pub(super) fn silence(failure: &CliError) -> String {
+/// Returns the reason why a request to a single endpoint failed.
+pub(super) fn failure_reason(failure: &CliError) -> String {
     match failure {
         CliError::Unreachable { tried } => tried.first().map_or_else(String::new, |t| t.1.clone()),
         other => other.to_string(),
     }
 }
 
-/// How the cluster stands by what every endpoint says.
-pub(super) async fn look(context: &Context) -> Result<Status, CliError> {
-    let answers = ask_each(&context.cluster).await.into_iter();
-    let said = |(endpoint, answer): (_, Result<crate::client::NodeResponse<_>, _>)| {
-        (endpoint, answer.map(|a| a.value).map_err(|f| silence(&f)))
+/// Combines the responses of all endpoints into one status.
+pub(super) async fn collect_status(context: &Context) -> Result<Status, CliError> {
+    let answers = fetch_all_statuses(&context.cluster).await.into_iter();
+    let to_result = |(endpoint, answer): (_, Result<crate::client::NodeResponse<_>, _>)| {
+        (endpoint, answer.map(|a| a.value).map_err(|f| failure_reason(&f)))
     };
-    let answers: Vec<Answered> = answers.map(said).collect();
+    let answers: Vec<Answered> = answers.map(to_result).collect();
     let silent = |(endpoint, answer): &Answered| {
         let why = answer.as_ref().err()?;
         Some((endpoint.clone(), why.clone()))
@@ -269,8 +298,8 @@ pub(super) async fn look(context: &Context) -> Result<Status, CliError> {
     Status::new(answers).ok_or(CliError::Unreachable { tried })
 }
 
-async fn status(context: &Context) -> Result<(), CliError> {
-    let status = look(context).await?;
+async fn show_status(context: &Context) -> Result<(), CliError> {
+    let status = collect_status(context).await?;
     context
         .output
         .document(&status, || status.page(&context.output))?;
@@ -280,36 +309,36 @@ async fn status(context: &Context) -> Result<(), CliError> {
     }
 }
 
-async fn members(context: &Context, verb: MembersVerb) -> Result<(), CliError> {
+async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), CliError> {
     let cluster = &context.cluster;
     let list = async || {
-        let members = ask(cluster).await?.value.members.into_iter();
+        let members = fetch_status(cluster).await?.value.members.into_iter();
         Ok::<Vec<_>, CliError>(members.map(Member::from).collect())
     };
     let changed = match verb {
-        MembersVerb::List(WatchArgs { watch: true }) => return watch::poll_list(context, list).await,
-        MembersVerb::List(_) => return context.output.list(&list().await?),
-        MembersVerb::AddLearner { member } => {
+        MembersSubcommand::List(WatchArgs { watch: true }) => return watch::poll_list(context, list).await,
+        MembersSubcommand::List(_) => return context.output.list(&list().await?),
+        MembersSubcommand::AddLearner { member } => {
             let request = api::AddLearnerRequest {
-                member: Some(member.message(false)),
+                member: Some(member.into_proto(false)),
             };
             let call = cluster.call(request, async |channel, request| {
-                admin(channel).add_learner(request).await
+                admin_client(channel).add_learner(request).await
             });
             call.await?.value.members
         }
-        MembersVerb::Promote { node_id } => {
+        MembersSubcommand::Promote { node_id } => {
             let request = api::PromoteRequest { node_id };
             let call = cluster.call(request, async |channel, request| {
-                admin(channel).promote(request).await
+                admin_client(channel).promote(request).await
             });
             call.await?.value.members
         }
-        MembersVerb::Remove { node_id, yes } => {
-            confirm::confirm(&format!("Take node {node_id} out of the cluster?"), yes)?;
+        MembersSubcommand::Remove { node_id, yes } => {
+            confirm::confirm(&format!("Remove node {node_id} from the cluster?"), yes)?;
             let request = api::RemoveMemberRequest { node_id };
             let call = cluster.call(request, async |channel, request| {
-                admin(channel).remove_member(request).await
+                admin_client(channel).remove_member(request).await
             });
             call.await?.value.members
         }
@@ -318,7 +347,7 @@ async fn members(context: &Context, verb: MembersVerb) -> Result<(), CliError> {
     context.output.list(&members)
 }
 
-async fn init(context: &Context, members: Vec<NewMember>) -> Result<(), CliError> {
+async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), CliError> {
     let mut seen = std::collections::BTreeSet::new();
     if let Some(twice) = members.iter().find(|m| !seen.insert(m.node_id)) {
         return Err(CliError::Usage(format!(
@@ -326,19 +355,19 @@ async fn init(context: &Context, members: Vec<NewMember>) -> Result<(), CliError
             twice.node_id
         )));
     }
-    let members: Vec<_> = members.into_iter().map(|m| m.message(true)).collect();
+    let members: Vec<_> = members.into_iter().map(|m| m.into_proto(true)).collect();
     let request = api::InitializeClusterRequest {
         members: members.clone(),
     };
-    // Whoever forms a cluster has just started its nodes.
+    // The nodes of a new cluster may still be starting.
     let cluster = context.cluster.with_connect_retries();
     let call = cluster.call(request, async |channel, request| {
-        admin(channel).initialize_cluster(request).await
+        admin_client(channel).initialize_cluster(request).await
     });
     let answer = call.await?;
     let leader_id = answer.value.leader_id;
     let led = match leader_id {
-        0 => "nobody leads yet: start the other members, and see `meridian cluster status`"
+        0 => "no leader yet: start the other members, then check `meridian cluster status`"
             .to_owned(),
         id => format!("node {id} leads"),
     };
@@ -354,11 +383,11 @@ async fn init(context: &Context, members: Vec<NewMember>) -> Result<(), CliError
     context.output.list(&members)
 }
 
-async fn leader(context: &Context, command: LeaderCommand) -> Result<(), CliError> {
+async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), CliError> {
     let output = &context.output;
     if let Some(node_id) = command.move_to {
-        let moved = lead(&context.cluster, node_id).await?;
-        let moved = Moved {
+        let moved = transfer_leader(&context.cluster, node_id).await?;
+        let moved = LeaderTransferOutput {
             leader_id: moved.leader_id,
             gap_ms: moved.gap_ms,
         };
@@ -371,11 +400,11 @@ async fn leader(context: &Context, command: LeaderCommand) -> Result<(), CliErro
         });
     }
     if command.watch.watch {
-        let ask = async || {
-            let now = leadership(&context.cluster).await?;
+        let fetch = async || {
+            let now = fetch_leadership(&context.cluster).await?;
             Ok::<_, CliError>(Leadership::from(now))
         };
-        return watch::poll_document(context, ask, |now: &Leadership| now.page(output)).await;
+        return watch::poll_document(context, fetch, |now: &Leadership| now.page(output)).await;
     }
     let shown = if command.pin.is_some() || command.unpin {
         let request = api::PinLeaderRequest {
@@ -385,52 +414,52 @@ async fn leader(context: &Context, command: LeaderCommand) -> Result<(), CliErro
             unpin: command.unpin,
         };
         let call = context.cluster.call(request, async |channel, request| {
-            admin(channel).pin_leader(request).await
+            admin_client(channel).pin_leader(request).await
         });
         call.await?.value.leadership
     } else {
-        Some(leadership(&context.cluster).await?)
+        Some(fetch_leadership(&context.cluster).await?)
     };
     let shown = Leadership::from(shown.unwrap_or_default());
     output.document(&shown, || shown.page(output))?;
     match shown.leader_id() {
         Some(_) => Ok(()),
         None => Err(CliError::Failed(
-            "no leader is known: `meridian doctor` tells what is wrong".to_owned(),
+            "no leader is known; run `meridian doctor`".to_owned(),
         )),
     }
 }
 
-/// Who leads, and where leadership should stand.
-pub(super) async fn leadership(
+/// Fetches the current leader and the data behind its placement.
+pub(super) async fn fetch_leadership(
     cluster: &crate::client::ClusterClient,
 ) -> Result<api::Leadership, CliError> {
     let request = api::GetLeadershipRequest {};
     let call = cluster.call(request, async |channel, request| {
-        admin(channel).get_leadership(request).await
+        admin_client(channel).get_leadership(request).await
     });
     Ok(call.await?.value.leadership.unwrap_or_default())
 }
 
-/// Has a voter lead.
-pub(super) async fn lead(
+/// Transfers leadership to a voter.
+pub(super) async fn transfer_leader(
     cluster: &crate::client::ClusterClient,
     node_id: u64,
 ) -> Result<api::TransferLeaderResponse, CliError> {
     let request = api::TransferLeaderRequest { node_id };
     let call = cluster.call(request, async |channel, request| {
-        admin(channel).transfer_leader(request).await
+        admin_client(channel).transfer_leader(request).await
     });
     Ok(call.await?.value)
 }
 
-async fn snapshot(context: &Context) -> Result<(), CliError> {
+async fn trigger_snapshot(context: &Context) -> Result<(), CliError> {
     let request = api::SnapshotRequest {};
     let call = context.cluster.call(request, async |channel, request| {
-        admin(channel).snapshot(request).await
+        admin_client(channel).snapshot(request).await
     });
     let answer = call.await?;
-    let snapshot = Snapshot {
+    let snapshot = SnapshotOutput {
         endpoint: answer.endpoint,
         log_index: answer.value.log_index,
     };
@@ -442,15 +471,15 @@ async fn snapshot(context: &Context) -> Result<(), CliError> {
     })
 }
 
-async fn log_level(context: &Context, command: LogLevelCommand) -> Result<(), CliError> {
+async fn run_log_level(context: &Context, command: LogLevelCommand) -> Result<(), CliError> {
     let filter = match command.reset {
         true => Some(String::new()),
         false => command.filter,
     };
     let for_ms = u32::try_from(command.lasts).unwrap_or(u32::MAX);
-    let (logged, silent) = logged(context, filter.map(|filter| (filter, for_ms))).await?;
+    let (logged, unreachable) = get_or_set_log_filters(context, filter.map(|filter| (filter, for_ms))).await?;
     context.output.list(&logged)?;
-    match silent.first() {
+    match unreachable.first() {
         None => Ok(()),
         Some((endpoint, why)) => Err(CliError::Failed(format!(
             "{endpoint} does not answer: {why}"
@@ -458,39 +487,41 @@ async fn log_level(context: &Context, command: LogLevelCommand) -> Result<(), Cl
     }
 }
 
-/// What every endpoint logs, after it was given a filter for so many ms, if any; and those that do not answer.
-pub(super) async fn logged(
+/// Sets the log filter on every endpoint, if a filter and its duration in ms are given.
+///
+/// Returns the resulting filters and the unreachable endpoints.
+pub(super) async fn get_or_set_log_filters(
     context: &Context,
     filter: Option<(String, u32)>,
 ) -> Result<(Vec<Logged>, Vec<(String, String)>), CliError> {
-    let (mut logged, mut silent) = (Vec::new(), Vec::new());
+    let (mut logged, mut unreachable) = (Vec::new(), Vec::new());
     for (endpoint, node) in context.cluster.per_endpoint() {
         let answer = match filter.clone() {
             None => {
                 let call = node.call(api::GetLogFilterRequest {}, async |channel, request| {
-                    admin(channel).get_log_filter(request).await
+                    admin_client(channel).get_log_filter(request).await
                 });
                 call.await.map(|answer| answer.value.logged)
             }
             Some((filter, for_ms)) => {
                 let request = api::SetLogFilterRequest { filter, for_ms };
                 let call = node.call(request, async |channel, request| {
-                    admin(channel).set_log_filter(request).await
+                    admin_client(channel).set_log_filter(request).await
                 });
                 call.await.map(|answer| answer.value.logged)
             }
         };
         match answer {
             Ok(now) => logged.push(Logged::new(endpoint, now.unwrap_or_default())),
-            // The others are asked all the same.
-            Err(CliError::Unreachable { tried }) => silent.extend(tried),
-            Err(refused) => return Err(refused),
+            // Continue with the other endpoints.
+            Err(CliError::Unreachable { tried }) => unreachable.extend(tried),
+            Err(error) => return Err(error),
         }
     }
     if logged.is_empty() {
-        return Err(CliError::Unreachable { tried: silent });
+        return Err(CliError::Unreachable { tried: unreachable });
     }
-    Ok((logged, silent))
+    Ok((logged, unreachable))
 }
 
 #[cfg(test)]
@@ -498,7 +529,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_read() {
+    fn parses_members() {
         let member = parse_member("1=eu-west@10.0.0.1:7100").unwrap();
         assert_eq!((member.node_id, member.region_id.as_str()), (1, "eu-west"));
         assert_eq!(

@@ -11,7 +11,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use serde::Serialize;
 
 use super::Context;
-use super::cluster::silence;
+use super::cluster::failure_reason;
 use crate::client::ClusterClient;
 use crate::error::CliError;
 use crate::output::{Clock, Field, Tabular, counted};
@@ -121,7 +121,7 @@ pub(super) async fn look(context: &Context) -> Result<Look, CliError> {
             Ok(node) => nodes.push(node),
             Err(why) => {
                 found.push(unanswered(&endpoint, &why));
-                silent.push((endpoint, silence(&why)));
+                silent.push((endpoint, failure_reason(&why)));
                 if matches!(why, CliError::Server(_)) {
                     refused = Some(why);
                 }
@@ -152,13 +152,13 @@ fn unanswered(endpoint: &str, why: &CliError) -> Finding {
     Finding {
         severity: Severity::Critical,
         about: endpoint.to_owned(),
-        what: format!("does not answer: {}", silence(why)),
+        what: format!("does not answer: {}", failure_reason(why)),
         cure: "see whether the node runs, and its log".to_owned(),
     }
 }
 
 async fn ask(endpoint: String, cluster: &ClusterClient) -> Result<Node, CliError> {
-    let status = super::cluster::ask(cluster).await?.value;
+    let status = super::cluster::fetch_status(cluster).await?.value;
     let (began, before) = (Instant::now(), now_ms());
     let long = cluster.with_min_timeout(EXAMINED_WITHIN);
     let examined = long.call(api::ExamineRequest {}, async |channel, request| {
@@ -435,7 +435,7 @@ async fn statuses(context: &Context, answer: &BTreeSet<String>) -> Vec<api::Clus
     let ways = context.cluster.per_endpoint().into_iter();
     for (_, cluster) in ways.filter(|(endpoint, _)| answer.contains(endpoint)) {
         asked.spawn(async move {
-            let answer = super::cluster::ask(&cluster).await;
+            let answer = super::cluster::fetch_status(&cluster).await;
             answer.ok().map(|answer| answer.value)
         });
     }

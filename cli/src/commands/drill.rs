@@ -83,7 +83,7 @@ pub async fn run(context: &Context, command: DrillCommand) -> Result<(), CliErro
     let drill = Drill::new(context, everybody(context).await?);
     let affected = drill.affected(&command)?;
     drill.survives(&affected)?;
-    let pin = cluster::leadership(&context.cluster).await?.pin;
+    let pin = cluster::fetch_leadership(&context.cluster).await?.pin;
     drill.may_lead(&command, &affected, pin.as_ref())?;
     if let Some((ask, _)) = command.drains() {
         undrained(&affected)?;
@@ -92,7 +92,7 @@ pub async fn run(context: &Context, command: DrillCommand) -> Result<(), CliErro
             dry_run: true,
             ..ask
         };
-        nodes::ask_to_drain(context, &dry_run).await?;
+        nodes::send_drain_request(context, &dry_run).await?;
     }
     confirm::confirm(&question, yes)?;
     let report = drill.run(command, affected).await?;
@@ -172,14 +172,14 @@ impl Power {
 /// What every endpoint says; a drill on a cluster that is not whole would be an accident.
 async fn everybody(context: &Context) -> Result<Vec<steps::Node>, CliError> {
     let channels = context.cluster.ensure_no_token()?.channels();
-    let answers = cluster::ask_each(&context.cluster).await;
+    let answers = cluster::fetch_all_statuses(&context.cluster).await;
     let heard = answers.iter().any(|(_, answer)| answer.is_ok());
     let mut nodes = Vec::new();
     let each = context.cluster.per_endpoint().into_iter().zip(channels);
     for (((endpoint, one), channel), (_, answer)) in each.zip(answers) {
         let status = match answer {
             Err(why @ CliError::Unreachable { .. }) if heard => {
-                let why = cluster::silence(&why);
+                let why = cluster::failure_reason(&why);
                 return Err(CliError::Failed(format!(
                     "{endpoint} does not answer ({why}); a drill starts on a cluster that is well"
                 )));

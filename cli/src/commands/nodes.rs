@@ -1,4 +1,4 @@
-//! `meridian cluster invite` and `drain`: nodes come in, and are drained before they stop.
+//! `meridian cluster invite` and `meridian cluster drain`.
 
 use std::time::{Duration, Instant};
 
@@ -15,52 +15,45 @@ use crate::output::counted;
 use crate::time::{format_rough, now_ms, parse_millis};
 use crate::view::Member;
 
-/// How often it is looked who is left.
-const LOOKS_EVERY: Duration = Duration::from_millis(500);
-/// How long after everybody had to go the last may be seen.
-const SEEN_WITHIN: Duration = Duration::from_secs(30);
+/// Interval between checks of a drain's progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Extra time after the drain deadline for the last disconnects to become visible.
+const DRAIN_MARGIN: Duration = Duration::from_secs(30);
 
-/// Let a new node in, which then gets a vote by itself; or give a member without a vote one.
-///
-/// Prints what the node shows as --join-token. It is brought up to date, and votes as soon as it has caught up, all voters and it reach
-/// each other, and the cluster is the better for it: not as the second or fourth voter, for which it waits for one more, and not where
-/// a region would come to be indispensable. `meridian cluster status` tells what it waits for.
+/// Arguments of `meridian cluster invite`.
 #[derive(Debug, Args)]
-pub struct Invite {
-    /// Its number, never used before in this cluster
+pub struct InviteArgs {
+    /// Node id; a new node needs an id that this cluster has never used
     node_id: u64,
-    /// The voter whose place it takes, in one step; for a node that is lost, or is to go
+    /// Lost or retiring voter to replace in a single membership change
     #[arg(long, value_name = "ID")]
     replaces: Option<u64>,
-    /// How long it may take to come in
+    /// Validity of the invitation
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_millis)]
     expires: u64,
-    /// Take the invitation back
+    /// Revoke the invitation
     #[arg(long, conflicts_with_all = ["replaces", "expires"])]
     undo: bool,
     #[command(flatten)]
     actor: ActorArgs,
 }
 
-/// Empty a node or a region before its machines are worked on, and wait until it may be stopped.
-///
-/// It takes nobody in any more, agents and visitors go on by other nodes as soon as they have nothing in hand, and leadership goes.
-/// All of that goes on when this command is stopped, and lasts until --undo, whatever is started anew meanwhile.
+/// Arguments of `meridian cluster drain`.
 #[derive(Debug, Args)]
-pub struct Drain {
-    /// Its number
+pub struct DrainArgs {
+    /// Node id
     #[arg(required_unless_present = "region", conflicts_with = "region")]
     node_id: Option<u64>,
-    /// Every node that stands there, all at once, so that nobody moves twice
+    /// Drain all nodes of this region together, so that no client moves twice
     #[arg(long, value_name = "REGION")]
     region: Option<String>,
-    /// By when everybody is to have gone, whatever they have in hand; 1s to 1h
+    /// Deadline after which even busy clients must move; 1s to 1h
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_millis)]
     within: u64,
-    /// Have it take people in again
+    /// End the drain and accept clients again
     #[arg(long, conflicts_with_all = ["within", "dry_run"])]
     undo: bool,
-    /// Tell whether it can be done and who would have to go, but change nothing
+    /// Check that the drain is possible and show its impact, without draining
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -68,19 +61,19 @@ pub struct Drain {
 }
 
 #[derive(Serialize)]
-struct Invited {
+struct InviteOutput {
     node_id: u64,
     token: String,
 }
 
-/// Runs it.
+/// Creates or revokes an invitation.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
-pub async fn invite(context: &Context, command: Invite) -> Result<(), CliError> {
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), CliError> {
     let (secret, digest) = keys::generate_secret();
     let node_id = command.node_id;
-    let ask = api::InviteNodeRequest {
+    let request = api::InviteNodeRequest {
         request_id: new_request_id(),
         actor: command.actor.name,
         node_id,
@@ -89,16 +82,16 @@ pub async fn invite(context: &Context, command: Invite) -> Result<(), CliError> 
         secret_sha256: digest,
         undo: command.undo,
     };
-    let call = context.cluster.call(ask, async |channel, ask| {
-        AdminServiceClient::new(channel).invite_node(ask).await
+    let call = context.cluster.call(request, async |channel, request| {
+        AdminServiceClient::new(channel).invite_node(request).await
     });
     call.await?;
     if command.undo {
         let output = &context.output;
-        output.note(&format!("Node {node_id} is not invited any more."));
+        output.note(&format!("Revoked the invitation of node {node_id}."));
         return Ok(());
     }
-    let invited = Invited {
+    let invited = InviteOutput {
         node_id,
         token: format!("mjoin.{node_id}.{secret}"),
     };
@@ -106,19 +99,20 @@ pub async fn invite(context: &Context, command: Invite) -> Result<(), CliError> 
         .output
         .document(&invited, || format!("{}\n", invited.token))?;
     context.output.note(&format!(
-        "Start node {node_id} within {} with this as --join-token, and with --join HOST:PORT of any node. It is shown this once.",
+        "Start node {node_id} within {} with this token as --join-token, and --join HOST:PORT of \
+         any member. The token is shown only once.",
         format_rough(command.expires)
     ));
     Ok(())
 }
 
-/// Runs it.
+/// Drains nodes, or ends a drain.
 ///
 /// # Errors
-/// When the cluster refuses, or somebody is left when the time is over.
-pub async fn drain(context: &Context, command: Drain) -> Result<(), CliError> {
+/// Fails if the cluster rejects the request, or the nodes are not empty by the deadline.
+pub async fn drain_nodes(context: &Context, command: DrainArgs) -> Result<(), CliError> {
     let output = &context.output;
-    let ask = api::DrainNodesRequest {
+    let request = api::DrainNodesRequest {
         request_id: new_request_id(),
         actor: command.actor.name,
         what: match (command.node_id, command.region) {
@@ -129,32 +123,32 @@ pub async fn drain(context: &Context, command: Drain) -> Result<(), CliError> {
         undo: command.undo,
         dry_run: command.dry_run,
     };
-    let members = ask_to_drain(context, &ask).await?;
+    let members = send_drain_request(context, &request).await?;
     if command.undo || command.dry_run {
-        return list(context, members);
+        return print_members(context, members);
     }
-    let members = emptied(context, ask, members).await?;
-    let ids = ids(&members);
-    list(context, members)?;
+    let members = wait_drained(context, request, members).await?;
+    let ids = format_node_ids(&members);
+    print_members(context, members)?;
     output.note(&format!(
-        "Node {ids} may be stopped. When it is back, --undo has it take people in again."
+        "Node {ids} may be stopped. When it is back, end the drain with --undo."
     ));
     Ok(())
 }
 
-/// Waits until nobody works through these nodes, which were just asked to be drained, and none of them leads.
+/// Waits until the draining nodes have no agents and none of them is the leader.
 ///
 /// # Errors
-/// Somebody is left when the time is over, or another node is lost meanwhile; they stay drained.
-pub(super) async fn emptied(
+/// Fails on timeout, or if another node fails in the meantime. The nodes stay drained.
+pub(super) async fn wait_drained(
     context: &Context,
-    mut ask: api::DrainNodesRequest,
+    mut request: api::DrainNodesRequest,
     mut members: Vec<api::Member>,
 ) -> Result<Vec<api::Member>, CliError> {
-    let within = Duration::from_millis(ask.within_ms.into());
-    let ids = ids(&members);
-    ask.dry_run = true;
-    let (began, mut told) = (Instant::now(), None);
+    let within = Duration::from_millis(request.within_ms.into());
+    let ids = format_node_ids(&members);
+    request.dry_run = true;
+    let (began, mut last_progress) = (Instant::now(), None);
     loop {
         let agents: u32 = members.iter().map(|m| m.agents).sum();
         let leads = members.iter().any(|m| m.leader);
@@ -165,42 +159,43 @@ pub(super) async fn emptied(
         if leads {
             left += " and leadership";
         }
-        if began.elapsed() > within + SEEN_WITHIN {
+        if began.elapsed() > within + DRAIN_MARGIN {
             return Err(CliError::Failed(format!(
-                "node {ids} is not empty, with {left} left; a drain lasts until --undo"
+                "node {ids} still has {left}; the drain continues until --undo"
             )));
         }
-        if told.as_ref() != Some(&left) {
-            context.output.note(&format!("node {ids}: {left} are left"));
-            told = Some(left);
+        if last_progress.as_ref() != Some(&left) {
+            context.output.note(&format!("node {ids}: {left} remaining"));
+            last_progress = Some(left);
         }
-        tokio::time::sleep(LOOKS_EVERY).await;
-        // Refused when another node is lost meanwhile: then these must not stop, too.
-        members = ask_to_drain(context, &ask).await?;
+        tokio::time::sleep(POLL_INTERVAL).await;
+        // The dry run is rejected if another node has failed, because stopping these is then
+        // unsafe.
+        members = send_drain_request(context, &request).await?;
     }
 }
 
-/// Their numbers, for people.
-pub(super) fn ids(members: &[api::Member]) -> String {
+/// Returns the node ids, separated by commas.
+pub(super) fn format_node_ids(members: &[api::Member]) -> String {
     let ids: Vec<_> = members.iter().map(|m| m.node_id.to_string()).collect();
     ids.join(", ")
 }
 
-/// Has nodes drained, or not any more, or asks how far that has come; gives how they stand.
+/// Sends a drain, undo or dry-run request, and returns the affected members.
 ///
 /// # Errors
-/// The cluster cannot be asked, or refuses.
-pub(super) async fn ask_to_drain(
+/// Fails if the cluster is unreachable or rejects the request.
+pub(super) async fn send_drain_request(
     context: &Context,
-    ask: &api::DrainNodesRequest,
+    request: &api::DrainNodesRequest,
 ) -> Result<Vec<api::Member>, CliError> {
-    let call = context.cluster.call(ask.clone(), async |channel, ask| {
-        AdminServiceClient::new(channel).drain_nodes(ask).await
+    let call = context.cluster.call(request.clone(), async |channel, request| {
+        AdminServiceClient::new(channel).drain_nodes(request).await
     });
     Ok(call.await?.value.members)
 }
 
-fn list(context: &Context, members: Vec<api::Member>) -> Result<(), CliError> {
+fn print_members(context: &Context, members: Vec<api::Member>) -> Result<(), CliError> {
     let members: Vec<_> = members.into_iter().map(Member::from).collect();
     context.output.list(&members)
 }

@@ -7,19 +7,19 @@ use tonic_health::pb::health_client::HealthClient;
 use super::Context;
 use crate::error::CliError;
 
-/// Asks every endpoint whether it takes people in, as anybody may who reaches it.
+/// Runs the gRPC health check on every endpoint. It needs no authentication.
 ///
 /// # Errors
-/// When one does not, or does not answer.
+/// Fails if an endpoint is unreachable or not ready.
 pub async fn run(context: &Context) -> Result<(), CliError> {
     for (endpoint, node) in context.cluster.per_endpoint() {
-        // No service named: the node as a whole.
+        // An empty service name checks the whole node.
         let call = node.call(HealthCheckRequest::default(), async |channel, request| {
             HealthClient::new(channel).check(request).await
         });
         if call.await?.value.status() != ServingStatus::Serving {
             return Err(CliError::Failed(format!(
-                "{endpoint} takes nobody in; `meridian cluster status` tells why"
+                "{endpoint} is not ready; see `meridian cluster status` for the reason"
             )));
         }
     }

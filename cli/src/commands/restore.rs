@@ -1,5 +1,8 @@
-//! `meridian cluster recover` and `restore`: the first node of a new cluster, made of what an old one left. The node's program
-//! does it, for it opens what nodes keep on their disks; this finds it, explains, and asks.
+//! `meridian cluster recover` and `meridian cluster restore`: create the first node of a new
+//! cluster.
+//!
+//! Only the node binary can open the storage. This module asks for confirmation and runs that
+//! binary.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -16,58 +19,52 @@ use crate::error::{CliError, exit};
 use crate::node_binary::NodeBinary;
 use crate::output::Output;
 
-/// Make the first node of a new cluster from what one node left, after a majority was lost for good.
-///
-/// For a cluster that will never decide anything again: as long as a majority of its voters may come back, start those, and
-/// nothing is lost. Everything in the log of the node that is left counts, whether it was ever decided or not; what only the lost
-/// nodes had is gone. Asks no cluster: it reads the directory of a node that does not run, and changes nothing in it.
-/// The nodes of the old cluster must never run again; they and the new ones refuse each other.
+/// Arguments of `meridian cluster recover`.
 #[derive(Debug, Args)]
-pub struct Recover {
-    /// Data directory of the node that is left, of several that whose last entry has the greatest term, then the greatest index; it stays as it is
+pub struct RecoverArgs {
+    /// Data directory of the surviving node. Among several, pick the highest last log term, then
+    /// index
     #[arg(long, value_name = "DIR")]
     from: PathBuf,
     #[command(flatten)]
-    first: First,
-    /// Say that the majority is lost for good, and that what it alone had may be lost with it
+    first: FirstNodeArgs,
+    /// Confirm that the majority is permanently lost, and accept possible data loss
     #[arg(long)]
     accept_loss: bool,
-    /// Do not ask for the name of the old cluster
+    /// Skip the prompt for the old cluster's name
     #[arg(long)]
     yes: bool,
 }
 
-/// Make the first node of a new cluster from a backup.
-///
-/// Asks no cluster: the one that the backup came from is not touched, and nodes of the two refuse each other.
+/// Arguments of `meridian cluster restore`.
 #[derive(Debug, Args)]
-pub struct Restore {
-    /// The backup: a file, or s3://BUCKET/KEY as the environment lets us (see `meridian backup create --help`)
+pub struct RestoreArgs {
+    /// Backup file or s3://BUCKET/KEY; see `meridian backup create --help` for S3 settings
     #[arg(long, value_name = "BACKUP")]
     from: PathBuf,
     #[command(flatten)]
-    first: First,
+    first: FirstNodeArgs,
 }
 
-/// The first node of a new cluster; the node's program checks it.
+/// Settings of the new cluster's first node. The node binary validates them.
 #[derive(Debug, Args)]
-struct First {
-    /// Directory for everything it keeps; new or empty
+struct FirstNodeArgs {
+    /// Data directory of the new node; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// Its number, from 1
+    /// Id of the new node, 1 or greater
     #[arg(long, value_name = "ID")]
     node_id: u64,
-    /// The region it stands in
+    /// Region of the new node
     #[arg(long)]
     region: String,
-    /// Where peers reach it, as HOST:PORT
+    /// Address that peers connect to, as HOST:PORT
     #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
     peer_address: String,
-    /// Name of the new cluster; without it, that of the old one
+    /// Name of the new cluster; defaults to the old name
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
-    /// Who makes it, for the audit: `meridian cluster status` tells it ever after
+    /// Name for the audit log; also shown permanently in `meridian cluster status`
     #[arg(
         long,
         value_name = "NAME",
@@ -79,103 +76,104 @@ struct First {
     program: NodeBinary,
 }
 
-/// What was made.
+/// The result of a restore or a recovery.
 #[derive(Serialize)]
-struct Made {
+struct RestoreOutput {
     node_id: u64,
     data: PathBuf,
     told: String,
 }
 
-/// Recovers. The loss is accepted by flag, and the old cluster named by whoever does it, unless nobody is to be asked.
+/// Recovers from a data directory. Requires `--accept-loss`, and prompts for the old cluster's name
+/// unless `--yes` is set.
 ///
 /// # Errors
-/// Those of the node's program, and as [`confirm::by_name`]; nothing is made then.
-pub async fn recover(output: &Output, command: Recover) -> Result<(), CliError> {
-    let Recover {
+/// Fails if the node binary or [`confirm::confirm_by_name`] fails. Nothing is created in that case.
+pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<(), CliError> {
+    let RecoverArgs {
         from,
         first,
         accept_loss,
         yes,
     } = command;
-    let program = first.program()?;
-    // Without it the program refuses, and says what it means; nobody need be asked for that.
+    let program = first.binary_path()?;
+    // Without `--accept-loss` the node binary fails with an explanation, so no prompt is needed.
     if accept_loss && !yes {
-        confirm::require_terminal("A cluster is given up.")?;
-        let left = run(&program, &["verify".into(), from.clone().into()]).await?;
+        confirm::require_terminal("Recovery abandons the old cluster.")?;
+        let summary = run_node_binary(&program, &["verify".into(), from.clone().into()]).await?;
         let question = format!(
-            "{left}\n\
-             What only other nodes had is gone for good. What this node's log holds counts, even where it was never decided.\n\
-             As long as a majority of the old voters may come back, start them instead: nothing is lost then.\n\
-             No node of the old cluster may ever run again. Name the cluster that is given up:"
+            "{summary}\n\
+             Entries that only other nodes had are lost. This node's uncommitted entries apply.\n\
+             If a majority of the old voters can return, start them instead: that loses no data.\n\
+             Never start the old nodes again. Type the name of the old cluster to confirm:"
         );
-        // As the program has just told it.
-        let is_named = |name: &str| left.contains(&format!("cluster '{name}' "));
+        // Match the name against the output of `meridian-node verify`.
+        let is_named = |name: &str| summary.contains(&format!("cluster '{name}' "));
         confirm::confirm_by_name(&question, is_named)?;
     }
     let loss = accept_loss.then_some("--accept-loss");
-    first.make(output, &program, "recover", &from, loss).await
+    first.create_node(output, &program, "recover", &from, loss).await
 }
 
-/// Restores.
+/// Restores from a backup.
 ///
 /// # Errors
-/// Those of the node's program; nothing is made then.
-pub async fn restore(output: &Output, command: Restore) -> Result<(), CliError> {
-    let Restore { from, first } = command;
-    let program = first.program()?;
-    first.make(output, &program, "restore", &from, None).await
+/// Fails if the node binary fails. Nothing is created in that case.
+pub async fn restore_backup(output: &Output, command: RestoreArgs) -> Result<(), CliError> {
+    let RestoreArgs { from, first } = command;
+    let program = first.binary_path()?;
+    first.create_node(output, &program, "restore", &from, None).await
 }
 
-impl First {
-    fn program(&self) -> Result<PathBuf, CliError> {
+impl FirstNodeArgs {
+    fn binary_path(&self) -> Result<PathBuf, CliError> {
         let found = self.program.resolve_path();
         found.map_err(|problem| CliError::Usage(format!("{}: {problem}", NodeBinary::FLAG)))
     }
 
-    async fn make(
+    async fn create_node(
         self,
         output: &Output,
         program: &Path,
-        how: &str,
+        subcommand: &str,
         from: &Path,
-        more: Option<&str>,
+        extra_flag: Option<&str>,
     ) -> Result<(), CliError> {
-        let mut arguments: Vec<OsString> = vec![how.into()];
-        arguments.extend(more.map(OsString::from));
-        let mut give = |flag: &str, value: OsString| {
-            // In one piece, so that no value passes for a flag.
+        let mut arguments: Vec<OsString> = vec![subcommand.into()];
+        arguments.extend(extra_flag.map(OsString::from));
+        let mut add_flag = |flag: &str, value: OsString| {
+            // Use `--flag=value`, so that a value cannot be mistaken for a flag.
             let mut argument = OsString::from(format!("--{flag}="));
             argument.push(value);
             arguments.push(argument);
         };
-        give("from", from.into());
-        give("data", self.data.clone().into());
-        give("node-id", self.node_id.to_string().into());
-        give("region", self.region.into());
-        give("peer-address", self.peer_address.into());
-        give("actor", self.actor.into());
+        add_flag("from", from.into());
+        add_flag("data", self.data.clone().into());
+        add_flag("node-id", self.node_id.to_string().into());
+        add_flag("region", self.region.into());
+        add_flag("peer-address", self.peer_address.into());
+        add_flag("actor", self.actor.into());
         if let Some(cluster) = self.cluster {
-            give("cluster", cluster.into());
+            add_flag("cluster", cluster.into());
         }
-        let told = run(program, &arguments).await?;
-        let made = Made {
+        let told = run_node_binary(program, &arguments).await?;
+        let result = RestoreOutput {
             node_id: self.node_id,
             data: self.data,
             told,
         };
-        output.document(&made, || match output.quiet {
-            true => made.node_id.to_string(),
-            false => made.told.clone(),
+        output.document(&result, || match output.quiet {
+            true => result.node_id.to_string(),
+            false => result.told.clone(),
         })
     }
 }
 
-/// Runs the node's program to its end, and gives what it said.
+/// Runs the node binary to completion and returns its stdout.
 ///
 /// # Errors
-/// What it complained of, with its own exit code; or it was stopped with this one.
-async fn run(program: &Path, arguments: &[OsString]) -> Result<String, CliError> {
+/// Returns its error message, or [`CliError::Stopped`] if a signal stops both processes.
+async fn run_node_binary(program: &Path, arguments: &[OsString]) -> Result<String, CliError> {
     let child = Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
@@ -189,7 +187,7 @@ async fn run(program: &Path, arguments: &[OsString]) -> Result<String, CliError>
     let done = tokio::select! {
         done = &mut ended => done?,
         stopped = stop_signal() => {
-            // It clears up and ends; where the signal came to both, once more does no harm. Nor does it where it has ended.
+            // Let the child clean up and exit. A duplicate or late signal is harmless.
             let _ = pid.map(|pid| kill_process(pid, Signal::TERM));
             let _ = ended.await;
             return Err(stopped);
@@ -198,17 +196,17 @@ async fn run(program: &Path, arguments: &[OsString]) -> Result<String, CliError>
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
     match done.status.success() {
         true => Ok(text(&done.stdout)),
-        false => Err(failure(done.status, &text(&done.stderr))),
+        false => Err(exit_error(done.status, &text(&done.stderr))),
     }
 }
 
-fn failure(status: ExitStatus, complaint: &str) -> CliError {
-    let complaint = complaint.strip_prefix("error: ").unwrap_or(complaint);
+fn exit_error(status: ExitStatus, stderr: &str) -> CliError {
+    let message = stderr.strip_prefix("error: ").unwrap_or(stderr);
     match status.code() {
-        Some(code) if code == i32::from(exit::USAGE) => CliError::Usage(complaint.to_owned()),
-        Some(_) if !complaint.is_empty() => CliError::Failed(complaint.to_owned()),
+        Some(code) if code == i32::from(exit::USAGE) => CliError::Usage(message.to_owned()),
+        Some(_) if !message.is_empty() => CliError::Failed(message.to_owned()),
         _ => CliError::Failed(format!(
-            "the node's program ended with {status}: {complaint}"
+            "meridian-node ended with {status}: {message}"
         )),
     }
 }

@@ -11,16 +11,13 @@ use crate::error::CliError;
 use crate::time::{format_rough, rfc3339};
 use crate::view::millis_of;
 
-/// Correct the cluster's time, also backwards.
-///
-/// `meridian doctor` tells whether it is wrong. Times that the cluster stamped move with it, such as arrivals and deadlines: nobody
-/// has waited longer or shorter. Times that people chose stay, such as schedules, call-backs and expiry dates.
+/// Arguments of `meridian cluster set-time`.
 #[derive(Debug, Args)]
-pub struct SetTime {
-    /// The right time, such as 2026-12-01T09:00:00Z; left out, it is what a majority of the voters' clocks shows
+pub struct SetTimeArgs {
+    /// Correct time, such as 2026-12-01T09:00:00Z; defaults to the time of a majority of voters
     #[arg(value_name = "TIME", value_parser = millis_of)]
     to: Option<i64>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -29,7 +26,7 @@ pub struct SetTime {
 
 /// The correction that was made.
 #[derive(Serialize)]
-struct Corrected {
+struct SetTimeOutput {
     before: Option<String>,
     now: Option<String>,
     moved_ms: i64,
@@ -40,7 +37,7 @@ struct Corrected {
 ///
 /// # Errors
 /// If the cluster rejects it, or the user does not confirm.
-pub async fn run(context: &Context, command: SetTime) -> Result<(), CliError> {
+pub async fn run(context: &Context, command: SetTimeArgs) -> Result<(), CliError> {
     let question = match command.to.and_then(rfc3339) {
         Some(to) => format!("Set the cluster's time to {to}?"),
         None => "Set the cluster's time to that of the voters' clocks?".to_owned(),
@@ -55,7 +52,7 @@ pub async fn run(context: &Context, command: SetTime) -> Result<(), CliError> {
         AdminServiceClient::new(channel).set_time(request).await
     });
     let answer = call.await?.value;
-    let corrected = Corrected {
+    let corrected = SetTimeOutput {
         before: rfc3339(answer.before_ms),
         now: rfc3339(answer.now_ms),
         moved_ms: answer.now_ms - answer.before_ms,
@@ -63,12 +60,12 @@ pub async fn run(context: &Context, command: SetTime) -> Result<(), CliError> {
     };
     context.output.document(&corrected, || {
         let moved = format_rough(corrected.moved_ms.unsigned_abs());
-        let way = if corrected.moved_ms < 0 {
+        let direction = if corrected.moved_ms < 0 {
             "back"
         } else {
             "ahead"
         };
         let now = corrected.now.as_deref().unwrap_or_default();
-        format!("the cluster's time was set {way} by {moved}; it is {now}")
+        format!("the cluster's time was set {direction} by {moved}; it is {now}")
     })
 }

@@ -167,7 +167,7 @@ async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand
     parts
         .add("program.json", async { Ok(program(global)) })
         .await;
-    parts.add("status.json", cluster::look(context)).await;
+    parts.add("status.json", cluster::collect_status(context)).await;
     let findings = async {
         let mut found = doctor::look(context).await?.found;
         for finding in &mut found {
@@ -195,9 +195,9 @@ async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand
         Ok(agents.map(Agent::from).collect::<Vec<_>>())
     };
     parts.add("agents.json", agents).await;
-    let leadership = async { Ok(Leadership::from(cluster::leadership(cluster).await?)) };
+    let leadership = async { Ok(Leadership::from(cluster::fetch_leadership(cluster).await?)) };
     parts.add("leadership.json", leadership).await;
-    let logged = async { Ok(cluster::logged(context, None).await?.0) };
+    let logged = async { Ok(cluster::get_or_set_log_filters(context, None).await?.0) };
     parts.add("logs.json", logged).await;
     parts
         .add("audit.json", audit::fetch_latest_redacted(context, LATEST.into()))

@@ -248,14 +248,14 @@ async fn check_condition(
 
 async fn check_cluster(context: &Context, state: ClusterCondition) -> Result<(bool, String), CliError> {
     if state == ClusterCondition::Healthy {
-        let status = cluster::look(context).await?;
+        let status = cluster::collect_status(context).await?;
         let words = match status.is_healthy() {
             true => "the cluster is healthy".to_owned(),
             false => status.problems().join("; "),
         };
         return Ok((status.is_healthy(), words));
     }
-    let status = cluster::ask(&context.cluster).await?.value;
+    let status = cluster::fetch_status(&context.cluster).await?.value;
     let count = status.members.len() as u64;
     let votes = |id: u64| status.members.iter().any(|m| m.node_id == id && m.voter);
     Ok(match (state, status.leader_id) {

@@ -246,7 +246,7 @@ impl<'a> Drill<'a> {
     /// Has a node lead.
     async fn lead(&mut self, id: u64) -> Result<(), CliError> {
         let began = Instant::now();
-        cluster::lead(&self.context.cluster, id).await?;
+        cluster::transfer_leader(&self.context.cluster, id).await?;
         self.step(format!("node {id} is made the leader"), began)
             .await;
         Ok(())
@@ -265,7 +265,7 @@ impl<'a> Drill<'a> {
             shell(stop, node).await?;
         }
         let paused = self.pause(lasts).await;
-        let ids = nodes::ids(affected);
+        let ids = nodes::format_node_ids(affected);
         self.step(format!("node {ids} is stopped"), began).await;
         paused
     }
@@ -277,12 +277,12 @@ impl<'a> Drill<'a> {
         ask: api::DrainNodesRequest,
         lasts: Duration,
     ) -> Result<(), CliError> {
-        let (began, context, ids) = (Instant::now(), self.context, nodes::ids(affected));
+        let (began, context, ids) = (Instant::now(), self.context, nodes::format_node_ids(affected));
         // Also when the call fails: they may be drained all the same.
         self.drained = Some((ids.clone(), ask.clone()));
-        let members = nodes::ask_to_drain(context, &ask).await?;
+        let members = nodes::send_drain_request(context, &ask).await?;
         let empty = async {
-            nodes::emptied(context, ask, members).await?;
+            nodes::wait_drained(context, ask, members).await?;
             tokio::time::sleep(lasts).await;
             Ok::<_, CliError>(())
         };
@@ -345,7 +345,7 @@ impl<'a> Drill<'a> {
                 undo: true,
                 ..ask
             };
-            while let Err(why) = nodes::ask_to_drain(self.context, &undo).await {
+            while let Err(why) = nodes::send_drain_request(self.context, &undo).await {
                 if began.elapsed() > BACK_WITHIN {
                     return left.push(why.to_string());
                 }
@@ -393,7 +393,7 @@ impl<'a> Drill<'a> {
     /// Who leads, as that node says itself.
     async fn leader(&self) -> Option<u64> {
         for node in &self.nodes {
-            if let Ok(answer) = cluster::ask(&node.cluster).await
+            if let Ok(answer) = cluster::fetch_status(&node.cluster).await
                 && answer.value.leader_id == node.status.node_id
             {
                 return Some(node.status.node_id);
@@ -407,7 +407,7 @@ impl<'a> Drill<'a> {
         let mut decided = None;
         loop {
             for node in &self.nodes {
-                let Ok(answer) = cluster::ask(&node.cluster).await else {
+                let Ok(answer) = cluster::fetch_status(&node.cluster).await else {
                     continue;
                 };
                 let status = answer.value;

@@ -210,7 +210,7 @@ async fn plan(context: &Context, known: &Cell<Option<u64>>) -> Result<Heard, Cli
 }
 
 async fn nodes(context: &Context) -> Heard {
-    let answers = cluster::ask_each(&context.cluster.with_max_timeout(NODE_MAX)).await;
+    let answers = cluster::fetch_all_statuses(&context.cluster.with_max_timeout(NODE_MAX)).await;
     let closed = |failure: &CliError| match failure {
         CliError::Server(error) => error.code == Code::PermissionDenied,
         _ => false,
@@ -224,7 +224,7 @@ async fn nodes(context: &Context) -> Heard {
     let said = |(endpoint, answer): (_, Result<NodeResponse<_>, CliError>)| Said {
         endpoint,
         stale_ms: answer.as_ref().map_or(0, |a| a.stale_ms.unwrap_or(0)),
-        status: answer.map(|a| a.value).map_err(|f| cluster::silence(&f)),
+        status: answer.map(|a| a.value).map_err(|f| cluster::failure_reason(&f)),
     };
     Heard::Nodes(answers.into_iter().map(said).collect())
 }
