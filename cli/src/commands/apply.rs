@@ -14,7 +14,7 @@ use crate::error::CliError;
 use crate::view::Changes;
 use crate::config_file::File;
 
-/// Change the configuration to what a file says
+/// Apply a configuration file
 #[derive(Debug, Args)]
 #[command(
     before_help = "\
@@ -23,46 +23,46 @@ Example:
   meridian apply -f sales.yaml --dry-run           # shows what would change
   meridian apply -f sales.yaml",
     after_help = "\
-What the file leaves out stays as it is. An empty value (`[]`, `0s`, `~`) clears a field.
-With --prune the file is the whole configuration. Every field: docs/settings.md"
+Omitted objects and fields are unchanged. An empty value (`[]`, `0s`, `~`) clears a field.
+With --prune the file is the whole configuration. Field reference: docs/settings.md"
 )]
 pub struct ApplyCommand {
     /// Configuration file; - reads standard input
     #[arg(short, long, value_name = "PATH")]
     file: String,
-    /// Show what would change, and change nothing
+    /// Show the changes without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Remove what the file leaves out: objects, and fields of objects
+    /// Delete objects and clear fields that the file omits
     #[arg(long)]
     prune: bool,
-    /// Remove without asking
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
     actor: ActorArgs,
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When the file is wrong, the cluster cannot be asked or refuses, or the user says no.
+/// Fails if the file is invalid, the request fails, or the user declines.
 pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliError> {
-    let (name, text) = read(&command.file)?;
+    let (name, text) = read_input(&command.file)?;
     let output = &context.output;
     let changes = if command.prune {
         let file = File::read(&name, &text)?;
         file.refuse_dangling(None)?;
         if !command.dry_run && !command.yes {
-            let plan = send(context, &command, &file, None, true).await?;
+            let plan = send_apply(context, &command, &file, None, true).await?;
             if plan.removed > 0 {
                 output.note(plan.diff(output.paint_err).trim_end());
                 confirm::confirm(&format!("Remove {}?", plan.removed_words()), false)?;
             }
         }
-        send(context, &command, &file, None, command.dry_run).await?
+        send_apply(context, &command, &file, None, command.dry_run).await?
     } else {
-        change(context, &command, &name, &text).await?
+        merge_and_apply(context, &command, &name, &text).await?
     };
     if output.only_ids() {
         return Ok(());
@@ -70,31 +70,32 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
     output.document(&changes, || changes.diff(output.paint))
 }
 
-/// Sends the file with everything that it leaves out, and again if the configuration changed in between.
-async fn change(
+/// Merges the file into the current configuration and applies it. Retries after a concurrent
+/// change.
+async fn merge_and_apply(
     context: &Context,
     command: &ApplyCommand,
     name: &str,
     text: &str,
 ) -> Result<Changes, CliError> {
-    let (mut in_force, mut version) = config::in_force(context).await?;
+    let (mut current, mut version) = config::fetch_latest_config(context).await?;
     loop {
-        let file = File::read_changes(name, text, &in_force)?;
-        file.refuse_dangling(Some(&in_force))?;
-        let sent = send(context, command, &file, Some(version), command.dry_run).await;
+        let file = File::read_changes(name, text, &current)?;
+        file.refuse_dangling(Some(&current))?;
+        let sent = send_apply(context, command, &file, Some(version), command.dry_run).await;
         let Err(failure) = sent else { return sent };
         if !matches!(&failure, CliError::Server(error) if error.code == Code::FailedPrecondition) {
             return Err(failure);
         }
-        let refused = version;
-        (in_force, version) = config::in_force(context).await?;
-        if version == refused {
+        let rejected_version = version;
+        (current, version) = config::fetch_latest_config(context).await?;
+        if version == rejected_version {
             return Err(failure);
         }
     }
 }
 
-async fn send(
+async fn send_apply(
     context: &Context,
     command: &ApplyCommand,
     file: &File,
@@ -121,7 +122,7 @@ async fn send(
     Ok(Changes::new(dry_run, answer.value))
 }
 
-fn read(path: &str) -> Result<(String, String), CliError> {
+fn read_input(path: &str) -> Result<(String, String), CliError> {
     if path == "-" {
         let mut text = String::new();
         std::io::stdin().read_to_string(&mut text)?;

@@ -15,44 +15,45 @@ use crate::completers;
 use crate::view::{Changes, Version};
 use crate::config_file::{Kind, World};
 
-/// The configuration, in force and in former versions.
+/// Subcommands of `meridian config`.
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Print it, or a part, as the file `meridian apply` reads
-    #[command(after_help = "To change one agent:\n  \
-        meridian config show agent ana > ana.yaml           # then edit it\n  \
-        meridian apply -f ana.yaml\n\n\
-        To go back to a former version:\n  \
-        meridian config show --version 7 > former.yaml\n  \
-        meridian apply -f former.yaml --prune --dry-run     # what would change\n  \
-        meridian apply -f former.yaml --prune")]
-    Show(Show),
-    /// List its versions, the newest first: who changed what and when
-    History(History),
-    /// Take regions, schedules, queues or agents out of it
-    Delete(Delete),
+    /// Print all or part of the configuration, in the format of `meridian apply`
+    #[command(after_help = "To change one agent:
+  meridian config show agent ana > ana.yaml           # then edit it
+  meridian apply -f ana.yaml
+
+To roll back to an earlier version:
+  meridian config show --version 7 > old.yaml
+  meridian apply -f old.yaml --prune --dry-run        # preview the changes
+  meridian apply -f old.yaml --prune")]
+    Show(ShowConfigArgs),
+    /// List configuration versions with author, time and changes, newest first
+    History(ConfigHistoryArgs),
+    /// Delete regions, schedules, queues or agents
+    Delete(DeleteConfigArgs),
 }
 
-/// What to print.
+/// Arguments of `meridian config show`.
 #[derive(Debug, Args)]
-pub struct Show {
+pub struct ShowConfigArgs {
     /// Only objects of this kind
     #[arg(value_enum)]
     kind: Option<Kind>,
-    /// Only this one
+    /// Only the object with this id
     #[arg(add = completers::object_ids())]
     id: Option<String>,
-    /// A former version, as `config history` numbers them; without it the one in force
+    /// Version to print, from `config history`; defaults to the current one
     #[arg(long)]
     version: Option<u64>,
     #[command(flatten)]
     read: ConsistencyArgs,
 }
 
-/// What to list.
+/// Arguments of `meridian config history`.
 #[derive(Debug, Args)]
-pub struct History {
-    /// At most so many versions
+pub struct ConfigHistoryArgs {
+    /// Maximum number of versions
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
     #[command(flatten)]
@@ -61,54 +62,54 @@ pub struct History {
     read: ConsistencyArgs,
 }
 
-/// What to take out.
+/// Arguments of `meridian config delete`.
 #[derive(Debug, Args)]
-pub struct Delete {
-    /// What they are
+pub struct DeleteConfigArgs {
+    /// Kind of the objects
     #[arg(value_enum)]
     kind: Kind,
-    /// Their ids
+    /// Ids of the objects
     #[arg(value_name = "ID", required = true, add = completers::object_ids())]
     ids: Vec<String>,
-    /// Show what would change, and change nothing
+    /// Show the changes without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
     actor: ActorArgs,
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
+/// Fails if the cluster is unreachable or rejects the request.
 pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), CliError> {
     match command {
         ConfigCommand::Show(show) => {
-            let whole = read_version(context, show.read, show.version).await?.0;
-            let world = World::from(match show.kind {
-                Some(kind) => part(whole, kind, show.id.as_deref())?,
+            let whole = fetch_version(context, show.read, show.version).await?.0;
+            let document = World::from(match show.kind {
+                Some(kind) => select_objects(whole, kind, show.id.as_deref())?,
                 None => whole,
             });
-            let text = crate::output::yaml(&world)?;
-            context.output.document(&world, || text)
+            let text = crate::output::yaml(&document)?;
+            context.output.document(&document, || text)
         }
-        ConfigCommand::History(ask) if ask.watch.watch => {
-            let history = async || history(context, ask.limit, ask.read).await;
+        ConfigCommand::History(args) if args.watch.watch => {
+            let history = async || fetch_history(context, args.limit, args.read).await;
             watch::poll_list(context, history).await
         }
-        ConfigCommand::History(ask) => {
-            let versions = history(context, ask.limit, ask.read).await?;
+        ConfigCommand::History(args) => {
+            let versions = fetch_history(context, args.limit, args.read).await?;
             context.output.list(&versions)
         }
-        ConfigCommand::Delete(ask) => delete(context, ask).await,
+        ConfigCommand::Delete(args) => delete_objects(context, args).await,
     }
 }
 
-/// The newest versions, at most so many.
-pub(super) async fn history(
+/// Fetches the newest `limit` versions.
+pub(super) async fn fetch_history(
     context: &Context,
     limit: u32,
     read: ConsistencyArgs,
@@ -129,8 +130,8 @@ pub(super) async fn history(
     Ok(versions.into_iter().map(Version::from).collect())
 }
 
-/// What there is of a kind, or the one of this id.
-fn part(
+/// Returns the objects of one kind, or only the one with `id`.
+fn select_objects(
     whole: api::Configuration,
     kind: Kind,
     id: Option<&str>,
@@ -163,34 +164,34 @@ fn part(
         (0, Some(id)) => {
             let kind = kind.word();
             Err(CliError::NotFound(format!(
-                "there is no {kind} '{id}'; `meridian config show {kind}` prints those there are"
+                "there is no {kind} '{id}'; list them with `meridian config show {kind}`"
             )))
         }
         _ => Ok(part),
     }
 }
 
-async fn delete(context: &Context, ask: Delete) -> Result<(), CliError> {
-    if !ask.dry_run {
-        let question = format!("Remove {} {}?", ask.kind.word(), ask.ids.join(", "));
-        confirm(&question, ask.yes)?;
+async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(), CliError> {
+    if !args.dry_run {
+        let question = format!("Remove {} {}?", args.kind.word(), args.ids.join(", "));
+        confirm(&question, args.yes)?;
     }
     let mut request = api::ApplyRequest {
         request_id: new_request_id(),
-        actor: ask.actor.name,
-        dry_run: ask.dry_run,
+        actor: args.actor.name,
+        dry_run: args.dry_run,
         ..Default::default()
     };
-    match ask.kind {
-        Kind::Region => request.remove_regions = ask.ids,
-        Kind::Schedule => request.remove_schedules = ask.ids,
-        Kind::Queue => request.remove_queues = ask.ids,
-        Kind::Agent => request.remove_agents = ask.ids,
+    match args.kind {
+        Kind::Region => request.remove_regions = args.ids,
+        Kind::Schedule => request.remove_schedules = args.ids,
+        Kind::Queue => request.remove_queues = args.ids,
+        Kind::Agent => request.remove_agents = args.ids,
     }
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).apply(request).await
     });
-    let changes = Changes::new(ask.dry_run, call.await?.value);
+    let changes = Changes::new(args.dry_run, call.await?.value);
     let output = &context.output;
     match output.only_ids() {
         true => Ok(()),
@@ -198,24 +199,24 @@ async fn delete(context: &Context, ask: Delete) -> Result<(), CliError> {
     }
 }
 
-/// The configuration in force.
+/// Fetches the current configuration.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
-pub async fn get(context: &Context, read: ConsistencyArgs) -> Result<api::Configuration, CliError> {
-    Ok(read_version(context, read, None).await?.0)
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn fetch_config(context: &Context, read: ConsistencyArgs) -> Result<api::Configuration, CliError> {
+    Ok(fetch_version(context, read, None).await?.0)
 }
 
-/// The configuration in force, and its version.
+/// Fetches the current configuration and its version with a linearizable read.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
-pub(super) async fn in_force(context: &Context) -> Result<(api::Configuration, u64), CliError> {
-    read_version(context, ConsistencyArgs { fresh: true }, None).await
+/// Fails if the cluster is unreachable or rejects the request.
+pub(super) async fn fetch_latest_config(context: &Context) -> Result<(api::Configuration, u64), CliError> {
+    fetch_version(context, ConsistencyArgs { fresh: true }, None).await
 }
 
-/// The configuration, page by page, however large it is: every page is of the version that the first one was.
-async fn read_version(
+/// Fetches all pages of a configuration. Later pages are pinned to the version of the first.
+async fn fetch_version(
     context: &Context,
     read: ConsistencyArgs,
     version: Option<u64>,

@@ -181,9 +181,9 @@ async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand
         Ok(found)
     };
     parts.add("doctor.json", findings).await;
-    let configuration = async { Ok(World::from(config::get(context, read).await?)) };
+    let configuration = async { Ok(World::from(config::fetch_config(context, read).await?)) };
     parts.add("configuration.json", configuration).await;
-    let history = config::history(context, LATEST, read);
+    let history = config::fetch_history(context, LATEST, read);
     parts.add("configuration-history.json", history).await;
     let queues = async {
         let queues = queues::fetch_queues(context, read).await?.into_iter();

@@ -204,7 +204,7 @@ async fn plan(context: &Context, known: &Cell<Option<u64>>) -> Result<Heard, Cli
     if known.get() == Some(version) {
         return Ok(Heard::Plan(None));
     }
-    let plan = config::get(context, ConsistencyArgs::default()).await?;
+    let plan = config::fetch_config(context, ConsistencyArgs::default()).await?;
     known.set(Some(version));
     Ok(Heard::Plan(Some(Box::new(plan))))
 }
