@@ -395,7 +395,7 @@ async fn a_support_bundle_tells_how_things_are_and_of_nobody() {
     assert!(person.starts_with("person-"), "{told:?}");
     assert!(parts["configuration-history.json"].contains(person));
     assert!(parts["configuration.json"].contains("lisbon-day"));
-    assert!(parts["doctor.json"].contains("one voter alone"));
+    assert!(parts["doctor.json"].contains("only one voter"));
     // Nothing that is there is written over.
     let again = meridian(&["support-bundle", &named, "--endpoint", &url]).await;
     assert_eq!(again.status.code(), Some(1), "{}", err(&again));

@@ -1,5 +1,5 @@
-//! Looks a live cluster over: whether its nodes agree, what it would not survive, and what is likely not meant so. Each
-//! finding comes with its cure.
+//! `meridian doctor`: checks a live cluster for inconsistencies, risks and likely mistakes. Each
+//! finding includes a fix.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,20 +20,22 @@ use crate::time::{format_millis, now_ms};
 #[cfg(test)]
 mod tests;
 
-/// Clocks further apart than this order nothing wrongly, but make logs hard to read; in ms.
-const CLOCKS_APART_MAX: u64 = 500;
-/// A node this many entries behind is not merely a round trip behind.
+/// Clock skew above which doctor warns, in ms. Skew does not affect ordering, but makes logs hard
+/// to compare.
+const CLOCK_SKEW_MAX_MS: u64 = 500;
+/// Lag in log entries above which doctor warns. A round trip cannot explain more.
 const LAG_MAX: u64 = 5_000;
-/// How often nodes are asked before it is said that their hashes could not be compared: they move on meanwhile.
-const COMPARED: usize = 10;
-/// How long a node may take to look itself over: it reads a former state, however large, and carries commands out for some seconds.
-const EXAMINED_WITHIN: Duration = Duration::from_secs(60);
+/// Attempts to observe all nodes at the same log index, to compare their state hashes.
+const HASH_ATTEMPTS: usize = 10;
+/// Minimum timeout for a node's diagnostics, which load an earlier state and replay commands for
+/// several seconds.
+const DIAGNOSTICS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Look the cluster over: name every node with --endpoint.
+/// Arguments of `meridian doctor`.
 #[derive(Debug, Args)]
 pub struct DoctorCommand {}
 
-/// How bad a finding is; the worst is the greatest.
+/// The severity of a finding, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Severity {
@@ -42,16 +44,16 @@ enum Severity {
     Critical,
 }
 
-/// One thing that calls for somebody.
+/// One finding and its fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Finding {
+pub(super) struct DoctorFinding {
     severity: Severity,
     about: String,
     pub(super) what: String,
     cure: String,
 }
 
-impl Tabular for Finding {
+impl Tabular for DoctorFinding {
     const HEADER: &'static [&'static str] = &["SEVERITY", "ABOUT", "FINDING", "CURE"];
     fn id(&self) -> String {
         self.about.clone()
@@ -67,119 +69,119 @@ impl Tabular for Finding {
     }
 }
 
-/// What one node says.
-struct Node {
+/// One node's status and diagnostics.
+struct NodeDiagnosis {
     endpoint: String,
     status: api::ClusterStatusResponse,
-    examined: api::ExamineResponse,
-    /// How far its clock is ahead of ours, at least and at most, in ms.
-    ahead: (i64, i64),
+    diagnostics: api::ExamineResponse,
+    /// Lower and upper bound of the node's clock minus the local clock, in ms.
+    clock_offset_ms: (i64, i64),
 }
 
 /// Runs the command.
 ///
 /// # Errors
-/// [`Failure::Failed`] when something is critical or a warning, or nobody could be asked.
+/// Fails if there is a warning or a critical finding, or if no node responds.
 pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
-    let Look { found, asked } = look(context).await?;
+    let DoctorReport { findings: found, node_count: asked } = diagnose_cluster(context).await?;
     context.output.list(&found)?;
     let bad = found.iter().filter(|f| f.severity > Severity::Notice);
     match bad.count() {
         0 => {
             context.output.note(&format!(
-                "{} asked, {}, nothing to see to",
+                "{} checked, {}, no problems",
                 counted(asked, "node"),
                 counted(found.len(), "notice")
             ));
             Ok(())
         }
         bad => Err(CliError::Failed(format!(
-            "{} to see to",
+            "{} to fix",
             counted(bad, "finding")
         ))),
     }
 }
 
-/// What a look at the cluster gave.
-pub(super) struct Look {
-    /// The worst first.
-    pub(super) found: Vec<Finding>,
-    /// How many nodes answered.
-    asked: usize,
+/// The result of checking the cluster.
+pub(super) struct DoctorReport {
+    /// Findings, most severe first.
+    pub(super) findings: Vec<DoctorFinding>,
+    /// Number of nodes that responded.
+    node_count: usize,
 }
 
-/// Looks the cluster over.
-pub(super) async fn look(context: &Context) -> Result<Look, CliError> {
-    let mut asked = tokio::task::JoinSet::new();
+/// Queries every endpoint and runs all checks.
+pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, CliError> {
+    let mut tasks = tokio::task::JoinSet::new();
     for (endpoint, cluster) in context.cluster.per_endpoint() {
-        asked.spawn(async move { (endpoint.clone(), ask(endpoint, &cluster).await) });
+        tasks.spawn(async move { (endpoint.clone(), diagnose_node(endpoint, &cluster).await) });
     }
-    let (mut nodes, mut found, mut silent) = (Vec::new(), Vec::new(), Vec::new());
-    let mut refused = None;
-    for (endpoint, answer) in asked.join_all().await {
+    let (mut nodes, mut found, mut unreachable) = (Vec::new(), Vec::new(), Vec::new());
+    let mut rejection = None;
+    for (endpoint, answer) in tasks.join_all().await {
         match answer {
             Ok(node) => nodes.push(node),
             Err(why) => {
-                found.push(unanswered(&endpoint, &why));
-                silent.push((endpoint, failure_reason(&why)));
+                found.push(unreachable_finding(&endpoint, &why));
+                unreachable.push((endpoint, failure_reason(&why)));
                 if matches!(why, CliError::Server(_)) {
-                    refused = Some(why);
+                    rejection = Some(why);
                 }
             }
         }
     }
     if nodes.is_empty() {
-        // Who is not let in by any is told why, and not to look for a network.
-        return Err(refused.unwrap_or(CliError::Unreachable { tried: silent }));
+        // Prefer a rejection, so that an authorization error does not look like a network problem.
+        return Err(rejection.unwrap_or(CliError::Unreachable { tried: unreachable }));
     }
     nodes.sort_by(|a, b| a.endpoint.cmp(&b.endpoint));
-    agree(&nodes, &mut found);
-    voters(&nodes, &mut found);
-    clocks(&nodes, &mut found);
-    examined(&nodes, &mut found);
-    let answer: BTreeSet<_> = nodes.iter().map(|n| n.endpoint.clone()).collect();
-    let statuses = async || statuses(context, &answer).await;
-    found.extend(hashes(joined(&nodes).len(), statuses).await);
-    // The worst first; what several replicas found stands side by side then, and is told once.
-    let place = |f: &Finding| (Reverse(f.severity), f.about.clone(), f.what.clone());
-    found.sort_by_cached_key(place);
+    check_agreement(&nodes, &mut found);
+    check_membership(&nodes, &mut found);
+    check_clocks(&nodes, &mut found);
+    add_node_findings(&nodes, &mut found);
+    let reachable: BTreeSet<_> = nodes.iter().map(|n| n.endpoint.clone()).collect();
+    let statuses = async || fetch_statuses(context, &reachable).await;
+    found.extend(check_state_hashes(joined_nodes(&nodes).len(), statuses).await);
+    // Sort by severity. Equal findings from several replicas become adjacent and are merged.
+    let sort_key = |f: &DoctorFinding| (Reverse(f.severity), f.about.clone(), f.what.clone());
+    found.sort_by_cached_key(sort_key);
     found.dedup();
-    let asked = nodes.len();
-    Ok(Look { found, asked })
+    let node_count = nodes.len();
+    Ok(DoctorReport { findings: found, node_count })
 }
 
-fn unanswered(endpoint: &str, why: &CliError) -> Finding {
-    Finding {
+fn unreachable_finding(endpoint: &str, why: &CliError) -> DoctorFinding {
+    DoctorFinding {
         severity: Severity::Critical,
         about: endpoint.to_owned(),
         what: format!("does not answer: {}", failure_reason(why)),
-        cure: "see whether the node runs, and its log".to_owned(),
+        cure: "check that the node is running, and read its log".to_owned(),
     }
 }
 
-async fn ask(endpoint: String, cluster: &ClusterClient) -> Result<Node, CliError> {
+async fn diagnose_node(endpoint: String, cluster: &ClusterClient) -> Result<NodeDiagnosis, CliError> {
     let status = super::cluster::fetch_status(cluster).await?.value;
     let (began, before) = (Instant::now(), now_ms());
-    let long = cluster.with_min_timeout(EXAMINED_WITHIN);
+    let long = cluster.with_min_timeout(DIAGNOSTICS_TIMEOUT);
     let examined = long.call(api::ExamineRequest {}, async |channel, request| {
         AdminServiceClient::new(channel).examine(request).await
     });
     let examined = examined.await?.value;
-    // It looked at its clock at some moment on the way there or back, and then at the rest.
-    let looked = Duration::from_millis(examined.took_ms.into());
-    let ways = began.elapsed().saturating_sub(looked);
-    let took = i64::try_from(ways.as_millis()).unwrap_or(i64::MAX);
+    // The node read its clock during the round trip, before it ran the diagnostics.
+    let processing = Duration::from_millis(examined.took_ms.into());
+    let round_trip = began.elapsed().saturating_sub(processing);
+    let took = i64::try_from(round_trip.as_millis()).unwrap_or(i64::MAX);
     let ahead = examined.now_ms - before;
-    Ok(Node {
+    Ok(NodeDiagnosis {
         endpoint,
         status,
-        examined,
-        ahead: (ahead - took, ahead),
+        diagnostics: examined,
+        clock_offset_ms: (ahead - took, ahead),
     })
 }
 
-/// The nodes that belong to a cluster; all of them if none does.
-fn joined(nodes: &[Node]) -> Vec<&Node> {
+/// Returns the nodes that belong to a cluster, or all nodes if none does.
+fn joined_nodes(nodes: &[NodeDiagnosis]) -> Vec<&NodeDiagnosis> {
     let none = nodes.iter().all(|n| n.status.founded.is_empty());
     let joined = nodes
         .iter()
@@ -188,39 +190,41 @@ fn joined(nodes: &[Node]) -> Vec<&Node> {
 }
 
 /// Reports nodes that no leader has reached yet, while others form a cluster. They know neither members nor a leader.
-fn outsiders(nodes: &[Node], found: &mut Vec<Finding>) {
+fn check_unjoined_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     let formed = nodes.iter().find(|n| !n.status.founded.is_empty());
     let Some(formed) = formed else { return };
     for node in nodes.iter().filter(|n| n.status.founded.is_empty()) {
         let id = node.status.node_id;
         let member = formed.status.members.iter().find(|m| m.node_id == id);
-        let (what, cure) = match member {
+        let (what, fix) = match member {
             Some(member) => (
                 format!(
                     "it has no data of this cluster: no leader has reached it at {}, or its disk was emptied",
                     member.peer_address
                 ),
                 format!(
-                    "never in the cluster before: let the other nodes through to that address, or correct it by `meridian cluster members add-learner {id}={}@HOST:PORT`. Disk emptied: `meridian cluster invite NUMBER --replaces {id}`, with a number never used",
+                    "new node: allow the other nodes to reach that address, or correct it with \
+                     `meridian cluster members add-learner {id}={}@HOST:PORT`. Emptied disk: \
+                     `meridian cluster invite NUMBER --replaces {id}`, with an unused node id",
                     member.region_id
                 ),
             ),
             None => (
-                "it is no member of the cluster".to_owned(),
+                "it is not a member of the cluster".to_owned(),
                 format!("`meridian cluster invite {id}`, and start it with --join"),
             ),
         };
-        found.push(Finding {
+        found.push(DoctorFinding {
             severity: Severity::Warning,
             about: format!("node {id}"),
             what,
-            cure,
+            cure: fix,
         });
     }
 }
 
 /// Reports nodes that were removed from the cluster and still run.
-fn removed(nodes: &[Node], found: &mut Vec<Finding>) {
+fn check_removed_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     let newest = nodes.iter().max_by_key(|n| n.status.applied_index);
     let members = newest.map(|n| &n.status.members);
     let Some(members) = members.filter(|members| !members.is_empty()) else {
@@ -230,69 +234,71 @@ fn removed(nodes: &[Node], found: &mut Vec<Finding>) {
     let left = nodes
         .iter()
         .filter(|n| !n.status.founded.is_empty() && !member(n.status.node_id));
-    found.extend(left.map(|node| Finding {
+    found.extend(left.map(|node| DoctorFinding {
         severity: Severity::Warning,
         about: format!("node {}", node.status.node_id),
         what: "it was removed from the cluster and still runs".to_owned(),
-        cure: "stop it; clients that use it are refused".to_owned(),
+        cure: "stop it; it rejects all clients".to_owned(),
     }));
 }
 
-/// Whether all are of one cluster, of one version, and follow one leader.
-fn agree(nodes: &[Node], found: &mut Vec<Finding>) {
-    outsiders(nodes, found);
-    removed(nodes, found);
-    let nodes = joined(nodes);
-    let mut differ = |what: &str, severity, said: &dyn Fn(&Node) -> String, cure: &str| {
+/// Checks that the nodes agree on cluster, leader and version, and that none lags.
+fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    check_unjoined_nodes(nodes, found);
+    check_removed_nodes(nodes, found);
+    let nodes = joined_nodes(nodes);
+    let mut differ = |what: &str, severity, value_of: &dyn Fn(&NodeDiagnosis) -> String, fix: &str| {
         let mut by: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for node in &nodes {
-            by.entry(said(node)).or_default().push(&node.endpoint);
+            by.entry(value_of(node)).or_default().push(&node.endpoint);
         }
         if by.len() > 1 {
-            let told = by
+            let groups = by
                 .iter()
-                .map(|(said, who)| format!("{} say {said}", who.join(", ")));
-            found.push(Finding {
+                .map(|(value, endpoints)| format!("{} say {value}", endpoints.join(", ")));
+            found.push(DoctorFinding {
                 severity,
                 about: "cluster".to_owned(),
                 what: format!(
                     "nodes differ in {what}: {}",
-                    told.collect::<Vec<_>>().join("; ")
+                    groups.collect::<Vec<_>>().join("; ")
                 ),
-                cure: cure.to_owned(),
+                cure: fix.to_owned(),
             });
         }
     };
-    let name = |n: &Node| format!("'{}' founded {}", n.status.cluster_id, n.status.founded);
+    let name = |n: &NodeDiagnosis| format!("'{}' founded {}", n.status.cluster_id, n.status.founded);
     differ(
-        "the cluster they are of",
+        "cluster identity",
         Severity::Critical,
         &name,
-        "the endpoints name two clusters, or one was restored or recovered: stop the nodes of the one that is given up",
+        "the endpoints belong to two clusters, perhaps after a restore or recovery: stop the \
+         nodes of the old one",
     );
-    let leader = |n: &Node| match n.status.leader_id {
+    let leader = |n: &NodeDiagnosis| match n.status.leader_id {
         0 => "none".to_owned(),
         id => format!("node {id}"),
     };
     differ(
-        "who leads",
+        "their leader",
         Severity::Warning,
         &leader,
-        "look again: an election may be under way; if it stays so, see whether the nodes reach each other both ways",
+        "retry, as an election may be in progress; if it persists, check connectivity between the \
+         nodes in both directions",
     );
-    let version = |n: &Node| n.status.version.clone();
+    let version = |n: &NodeDiagnosis| n.status.version.clone();
     differ(
         "their version",
         Severity::Notice,
         &version,
-        "finish the upgrade: new kinds of commands wait until every node knows them",
+        "finish the upgrade: new features stay off until every node supports them",
     );
     if nodes.iter().all(|n| n.status.leader_id == 0) {
-        found.push(Finding {
+        found.push(DoctorFinding {
             severity: Severity::Critical,
             about: "cluster".to_owned(),
-            what: "nobody leads: nothing is decided".to_owned(),
-            cure: "start the voters that are down; docs/recovery.md has what to do when they never come back".to_owned(),
+            what: "there is no leader, so no write can commit".to_owned(),
+            cure: "start the voters that are down; if they are permanently lost, see docs/recovery.md".to_owned(),
         });
     }
     let last = nodes
@@ -303,50 +309,50 @@ fn agree(nodes: &[Node], found: &mut Vec<Finding>) {
     for node in nodes {
         let behind = last - node.status.applied_index;
         if behind > LAG_MAX {
-            found.push(Finding {
+            found.push(DoctorFinding {
                 severity: Severity::Warning,
                 about: format!("node {}", node.status.node_id),
                 what: format!("is {behind} log entries behind"),
-                cure: "see its log, its disk and its way to the leader".to_owned(),
+                cure: "check its log, its disk and its connection to the leader".to_owned(),
             });
         }
     }
 }
 
-/// What the membership would not survive.
-fn voters(nodes: &[Node], found: &mut Vec<Finding>) {
-    // As whoever knows most says.
+/// Checks the fault tolerance of the membership.
+fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    // Use the membership of the most up-to-date node.
     let Some(newest) = nodes.iter().max_by_key(|n| n.status.applied_index) else {
         return;
     };
     let members = &newest.status.members;
     let voters: Vec<_> = members.iter().filter(|m| m.voter).collect();
-    let mut tell = |severity, what: String, cure: &str| {
-        found.push(Finding {
+    let mut report = |severity, what: String, fix: &str| {
+        found.push(DoctorFinding {
             severity,
             about: "membership".to_owned(),
             what,
-            cure: cure.to_owned(),
+            cure: fix.to_owned(),
         });
     };
     match voters.len() {
-        0 => tell(
+        0 => report(
             Severity::Critical,
             "no cluster is formed".to_owned(),
             "`meridian cluster init`",
         ),
-        1 => tell(
+        1 => report(
             Severity::Warning,
-            "one voter alone: its loss is the loss of everything since the last backup".to_owned(),
+            "only one voter: losing it loses all data since the last backup".to_owned(),
             "add two more (`meridian cluster invite`)",
         ),
-        count if count % 2 == 0 => tell(
+        count if count % 2 == 0 => report(
             Severity::Notice,
             format!(
-                "{count} voters survive no more losses than {} would",
+                "{count} voters tolerate no more failures than {} would",
                 count - 1
             ),
-            "add one, or take one out",
+            "add or remove one voter",
         ),
         _ => {}
     }
@@ -357,45 +363,47 @@ fn voters(nodes: &[Node], found: &mut Vec<Finding>) {
     let majority = voters.len() / 2 + 1;
     for (region, count) in regions {
         if voters.len() > 1 && voters.len() - count < majority {
-            tell(
+            report(
                 Severity::Warning,
                 format!(
-                    "region {region} has {count} of {} voters: the others cannot decide without it",
+                    "region {region} has {count} of {} voters: there is no majority without it",
                     voters.len()
                 ),
-                "place voters in three regions or more, none of them with half of all",
+                "spread the voters over at least three regions, each with fewer than half",
             );
         }
     }
-    let asked: BTreeSet<_> = nodes.iter().map(|n| n.status.node_id).collect();
-    for member in members.iter().filter(|m| !asked.contains(&m.node_id)) {
-        tell(
+    let checked: BTreeSet<_> = nodes.iter().map(|n| n.status.node_id).collect();
+    for member in members.iter().filter(|m| !checked.contains(&m.node_id)) {
+        report(
             Severity::Notice,
-            format!("node {} was not asked", member.node_id),
-            "name its endpoint too, or, where it is lost for good, have another take its place (`meridian cluster invite`, `--replaces`)",
+            format!("node {} was not checked", member.node_id),
+            "pass its endpoint too; if it is permanently lost, replace it (`meridian cluster \
+             invite`, `--replaces`)",
         );
     }
     for learner in members.iter().filter(|m| !m.voter) {
-        tell(
+        report(
             Severity::Notice,
             format!("node {} has no vote", learner.node_id),
-            "`meridian cluster status` says what it waits for; `meridian cluster members promote` gives it a vote at once",
+            "`meridian cluster status` shows why it is waiting; `meridian cluster members \
+             promote` makes it a voter now",
         );
     }
 }
 
-/// Clocks that are apart for certain, whatever the ways took.
-fn clocks(nodes: &[Node], found: &mut Vec<Finding>) {
-    let first = nodes.iter().max_by_key(|n| n.ahead.0);
-    let last = nodes.iter().min_by_key(|n| n.ahead.1);
+/// Reports clock skew that network delay cannot explain.
+fn check_clocks(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    let first = nodes.iter().max_by_key(|n| n.clock_offset_ms.0);
+    let last = nodes.iter().min_by_key(|n| n.clock_offset_ms.1);
     let (Some(first), Some(last)) = (first, last) else {
         return;
     };
-    let apart = u64::try_from(first.ahead.0 - last.ahead.1).unwrap_or(0);
-    let off = |node: &Node| (node.ahead.0 + node.ahead.1).abs();
+    let apart = u64::try_from(first.clock_offset_ms.0 - last.clock_offset_ms.1).unwrap_or(0);
+    let off = |node: &NodeDiagnosis| (node.clock_offset_ms.0 + node.clock_offset_ms.1).abs();
     let nearer = if off(first) < off(last) { first } else { last };
-    if apart > CLOCKS_APART_MAX {
-        found.push(Finding {
+    if apart > CLOCK_SKEW_MAX_MS {
+        found.push(DoctorFinding {
             severity: Severity::Warning,
             about: "clocks".to_owned(),
             what: format!(
@@ -405,16 +413,16 @@ fn clocks(nodes: &[Node], found: &mut Vec<Finding>) {
                 format_millis(apart),
                 nearer.status.node_id
             ),
-            cure: "keep every node's clock by NTP: logs are hard to read side by side until then"
+            cure: "synchronize all clocks with NTP; skew makes logs hard to compare"
                 .to_owned(),
         });
     }
 }
 
-/// What each replica finds in what it has; replicas that have the same find the same.
-fn examined(nodes: &[Node], found: &mut Vec<Finding>) {
-    for finding in nodes.iter().flat_map(|n| &n.examined.findings) {
-        found.push(Finding {
+/// Adds each node's own findings. Replicas with equal state report equal findings.
+fn add_node_findings(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    for finding in nodes.iter().flat_map(|n| &n.diagnostics.findings) {
+        found.push(DoctorFinding {
             severity: match finding.severity() {
                 api::Severity::Critical => Severity::Critical,
                 api::Severity::Warning => Severity::Warning,
@@ -429,27 +437,28 @@ fn examined(nodes: &[Node], found: &mut Vec<Finding>) {
     }
 }
 
-/// What those who answered say now.
-async fn statuses(context: &Context, answer: &BTreeSet<String>) -> Vec<api::ClusterStatusResponse> {
-    let mut asked = tokio::task::JoinSet::new();
-    let ways = context.cluster.per_endpoint().into_iter();
-    for (_, cluster) in ways.filter(|(endpoint, _)| answer.contains(endpoint)) {
-        asked.spawn(async move {
+/// Fetches the current status of the `reachable` endpoints.
+async fn fetch_statuses(context: &Context, reachable: &BTreeSet<String>) -> Vec<api::ClusterStatusResponse> {
+    let mut tasks = tokio::task::JoinSet::new();
+    let clients = context.cluster.per_endpoint().into_iter();
+    for (_, cluster) in clients.filter(|(endpoint, _)| reachable.contains(endpoint)) {
+        tasks.spawn(async move {
             let answer = super::cluster::fetch_status(&cluster).await;
             answer.ok().map(|answer| answer.value)
         });
     }
-    asked.join_all().await.into_iter().flatten().collect()
+    tasks.join_all().await.into_iter().flatten().collect()
 }
 
-/// Whether replicas that stand at the same log index have the same state; so many `nodes` are asked again and again, until
-/// all were met at one.
-async fn hashes(
+/// Compares the state hashes of replicas at equal log indexes.
+///
+/// Polls until all `nodes` were seen at one index, at most [`HASH_ATTEMPTS`] times.
+async fn check_state_hashes(
     nodes: usize,
     statuses: impl AsyncFn() -> Vec<api::ClusterStatusResponse>,
-) -> Option<Finding> {
+) -> Option<DoctorFinding> {
     let mut seen: BTreeMap<u64, BTreeMap<u64, u64>> = BTreeMap::new();
-    for _ in 0..COMPARED {
+    for _ in 0..HASH_ATTEMPTS {
         for status in statuses().await {
             let at = seen.entry(status.applied_index).or_default();
             at.insert(status.node_id, status.state_hash);
@@ -457,13 +466,13 @@ async fn hashes(
         for (index, hashes) in &seen {
             let different: BTreeSet<_> = hashes.values().collect();
             if different.len() > 1 {
-                let told = hashes
+                let details = hashes
                     .iter()
                     .map(|(node, hash)| format!("node {node} has {hash:016x}"));
-                return Some(Finding {
+                return Some(DoctorFinding {
                     severity: Severity::Critical,
                     about: "state".to_owned(),
-                    what: format!("replicas differ at log index {index}: {}", told.collect::<Vec<_>>().join(", ")),
+                    what: format!("replicas differ at log index {index}: {}", details.collect::<Vec<_>>().join(", ")),
                     cure: "take a backup from the majority that agrees, replace the node that differs, and report it".to_owned(),
                 });
             }
@@ -472,12 +481,12 @@ async fn hashes(
             return None;
         }
     }
-    Some(Finding {
+    Some(DoctorFinding {
         severity: Severity::Notice,
         about: "state".to_owned(),
         what:
-            "the nodes were never met at one log index, so their states could not all be compared"
+            "the nodes were never seen at the same log index, so not all states were compared"
                 .to_owned(),
-        cure: "ask again when less is going on".to_owned(),
+        cure: "retry under lower load".to_owned(),
     })
 }

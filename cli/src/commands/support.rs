@@ -169,7 +169,7 @@ async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand
         .await;
     parts.add("status.json", cluster::collect_status(context)).await;
     let findings = async {
-        let mut found = doctor::look(context).await?.found;
+        let mut found = doctor::diagnose_cluster(context).await?.findings;
         for finding in &mut found {
             // Why somebody closed something follows who did.
             if finding.what.starts_with("it was closed at once by ")
