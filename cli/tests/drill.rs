@@ -122,11 +122,11 @@ async fn a_drill_that_cannot_be_watched_survived_or_led_is_not_begun() {
     let blind = meridian(&blind).await;
     assert_eq!(blind.status.code(), Some(2), "{}", out(&blind));
     assert!(err(&blind).contains("node 2"), "{}", err(&blind));
-    let nowhere = "no node stands in region 'mars'";
+    let nowhere = "region 'mars' has no nodes";
     cluster
         .refuses(&["region", "mars", stop, start], nowhere)
         .await;
-    let lost = "of 3 voters 1 would be left, which is no majority";
+    let lost = "of 3 voters 1 would remain, too few for a failover";
     cluster.refuses(&["region", "us", stop, start], lost).await;
     cluster.refuses(&["region", "us"], lost).await;
 
@@ -135,7 +135,7 @@ async fn a_drill_that_cannot_be_watched_survived_or_led_is_not_begun() {
     let pinned = pin().await;
     assert_eq!(pinned.status.code(), Some(0), "{}", err(&pinned));
     let elsewhere =
-        "pinned to 'eu' by operator:tester, and the drill would have node 2 of 'us' lead";
+        "pinned to 'eu' by operator:tester, but the drill would move it to node 2 in 'us'";
     cluster.refuses(&["leader"], elsewhere).await;
     cluster.refuses(&["leader"], "--unpin").await;
     cluster
@@ -155,7 +155,7 @@ async fn a_drill_that_cannot_be_watched_survived_or_led_is_not_begun() {
     // Whoever works on a machine had it drained, and is to find it so.
     let drained = cluster.ask(&["cluster", "drain", "3"]).await;
     assert_eq!(drained.status.code(), Some(0), "{}", err(&drained));
-    let worked_on = "operator:tester had node 3 drained";
+    let worked_on = "operator:tester drained node 3";
     cluster.refuses(&["node", "3"], worked_on).await;
     assert_eq!(cluster.drained_by().await, ["operator:tester"]);
     let undone = cluster.ask(&["cluster", "drain", "3", "--undo"]).await;
@@ -240,7 +240,7 @@ async fn a_drill_tells_what_users_felt_and_undoes_itself() {
         assert!(one["answered"].as_u64() > Some(20), "{report}");
         assert!(one["longest_ms"].as_u64() < Some(2_000), "{report}");
     }
-    let back = parted(&report, "node 1 takes people in again").1;
+    let back = parted(&report, "node 1 accepts clients again").1;
     assert_eq!(back.len(), 3, "{report}");
     assert_eq!(
         (&report["failed"], &report["left"]),
@@ -263,7 +263,7 @@ async fn a_drill_tells_what_users_felt_and_undoes_itself() {
     let told = "the drill was not finished: 'echo no >&2; false' for node";
     assert!(err(&fails).contains(told), "{}", err(&fails));
     assert!(
-        out(&fails).contains("everything is as it was"),
+        out(&fails).contains("all changes were undone"),
         "{}",
         out(&fails)
     );
@@ -311,7 +311,7 @@ async fn a_drill_that_is_interrupted_undoes_what_it_did() {
     );
     assert!(told.contains("node 1 is started"), "{told}");
     assert!(
-        out(&ended).contains("everything is as it was"),
+        out(&ended).contains("all changes were undone"),
         "{}",
         out(&ended)
     );
@@ -343,7 +343,7 @@ async fn a_drain_that_is_interrupted_is_undone() {
         "{told}"
     );
     let page = out(&ended);
-    assert!(page.contains("everything is as it was"), "{page}");
+    assert!(page.contains("all changes were undone"), "{page}");
     assert!(cluster.drained_by().await.is_empty());
     assert_eq!(cluster.leader().await, 1);
 }

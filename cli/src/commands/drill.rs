@@ -1,6 +1,9 @@
-//! Failover drills on a live cluster: moves leadership, drains nodes, or stops and starts them, measures what users felt, and undoes it.
+//! `meridian drill`: failover drills on a live cluster.
+//!
+//! A drill transfers leadership, drains nodes or stops them. It measures the impact on clients,
+//! then undoes its changes.
 
-mod felt;
+mod latency_probe;
 mod steps;
 
 use std::collections::BTreeSet;
@@ -17,55 +20,57 @@ use crate::completers;
 use crate::time::parse_duration;
 use steps::Drill;
 
-/// By when everybody is to have gone from a drained node, as where maintenance says nothing else; in ms.
-const EMPTY_WITHIN_MS: u32 = 300_000;
+/// Drain deadline in ms; the default of `meridian cluster drain`.
+const DRAIN_DEADLINE_MS: u32 = 300_000;
 
-/// Practise a failover on the live cluster: measures what users feel, and undoes itself.
+/// Subcommands of `meridian drill`.
 #[derive(Debug, Subcommand)]
 pub enum DrillCommand {
-    /// Have every other voter lead for a moment, then the one that led before
+    /// Transfer leadership to each other voter in turn, then back
     Leader {
-        /// Do not ask
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },
-    /// Drain a node, or stop it, and undo that
+    /// Drain or stop a node, then bring it back
     Node {
-        /// Its node id
+        /// Node id
         #[arg(add = completers::node_ids())]
         node_id: u64,
-        /// How it is done
+        /// Outage options
         #[command(flatten)]
-        power: Power,
-        /// Do not ask
+        power: OutageArgs,
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },
-    /// Drain every node of a region, or lead from another one and stop them, and undo that
+    /// Drain or stop all nodes of a region, then bring them back; leadership moves away first
     Region {
-        /// Its id
+        /// Region id
         #[arg(add = completers::node_region_ids())]
         region_id: String,
-        /// How it is done
+        /// Outage options
         #[command(flatten)]
-        power: Power,
-        /// Do not ask
+        power: OutageArgs,
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },
 }
 
-/// How nodes are taken away: drained, or stopped and started by a shell here, with MERIDIAN_NODE_ID and MERIDIAN_PEER_ADDRESS set.
+/// Options for taking nodes out of service, by a drain or by local shell commands.
 #[derive(Clone, Debug, Args)]
-pub struct Power {
-    /// What stops a node, such as 'ssh node$MERIDIAN_NODE_ID systemctl stop meridian-node'; left out = it is drained, as before
-    /// maintenance
+pub struct OutageArgs {
+    /// Shell command that stops a node; without it the node is drained
+    ///
+    /// It runs locally, with MERIDIAN_NODE_ID and MERIDIAN_PEER_ADDRESS set. Example: 'ssh
+    /// node$MERIDIAN_NODE_ID systemctl stop meridian-node'
     #[arg(long, value_name = "COMMAND", requires = "start")]
     stop: Option<String>,
-    /// What starts it again
+    /// Shell command that starts the node again
     #[arg(long, value_name = "COMMAND", requires = "stop")]
     start: Option<String>,
-    /// How long it stays down, or drained once it is empty
+    /// Time that the node stays stopped, or stays drained once it is empty
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     down_for: Duration,
     #[command(flatten)]
@@ -75,22 +80,24 @@ pub struct Power {
 /// Runs the command.
 ///
 /// # Errors
-/// [`Failure::Usage`] when the cluster would not survive it, or leadership is pinned, and [`Failure::Server`] when it refuses to drain the
-/// nodes, before anything is done; [`Failure::Failed`] when users waited longer than the cluster's timings allow, or something could not be
-/// undone.
+/// - [`CliError::Usage`] if no majority would remain, or leadership is pinned. Nothing is changed.
+/// - [`CliError::Server`] if the cluster rejects the drain. Nothing is changed.
+/// - [`CliError::Failed`] if clients waited longer than the failover bound, or a step was not
+///   undone.
 pub async fn run(context: &Context, command: DrillCommand) -> Result<(), CliError> {
-    let (question, yes) = command.question();
-    let drill = Drill::new(context, everybody(context).await?);
-    let affected = drill.affected(&command)?;
-    drill.survives(&affected)?;
+    let (question, yes) = command.confirmation_prompt();
+    let drill = Drill::new(context, fetch_healthy_nodes(context).await?);
+    let affected = drill.affected_members(&command)?;
+    drill.check_quorum(&affected)?;
     let pin = cluster::fetch_leadership(&context.cluster).await?.pin;
-    drill.may_lead(&command, &affected, pin.as_ref())?;
-    if let Some((ask, _)) = command.drains() {
-        undrained(&affected)?;
-        // Whoever may not drain them could not undo it either, and would wait for that in vain.
+    drill.check_leader_pin(&command, &affected, pin.as_ref())?;
+    if let Some((request, _)) = command.drain_request() {
+        ensure_not_drained(&affected)?;
+        // Check with a dry run first. Without permission to drain, the undo would retry until it
+        // times out.
         let dry_run = api::DrainNodesRequest {
             dry_run: true,
-            ..ask
+            ..request
         };
         nodes::send_drain_request(context, &dry_run).await?;
     }
@@ -98,15 +105,15 @@ pub async fn run(context: &Context, command: DrillCommand) -> Result<(), CliErro
     let report = drill.run(command, affected).await?;
     context
         .output
-        .document(&report, || report.page(&context.output))?;
-    match report.verdict() {
+        .document(&report, || report.render(&context.output))?;
+    match report.failure_reason() {
         None => Ok(()),
         Some(why) => Err(CliError::Failed(why)),
     }
 }
 
 impl DrillCommand {
-    fn question(&self) -> (String, bool) {
+    fn confirmation_prompt(&self) -> (String, bool) {
         match self {
             Self::Leader { yes } => ("Move leadership through every voter?".to_owned(), *yes),
             Self::Node {
@@ -128,24 +135,24 @@ impl DrillCommand {
         }
     }
 
-    fn power(&self) -> Option<&Power> {
+    fn outage_args(&self) -> Option<&OutageArgs> {
         match self {
             Self::Leader { .. } => None,
             Self::Node { power, .. } | Self::Region { power, .. } => Some(power),
         }
     }
 
-    /// What stops nodes, what starts them, and how long they stay down; `None` = none is stopped.
-    fn stops(&self) -> Option<(&str, &str, Duration)> {
-        let power = self.power()?;
+    /// Returns the stop command, the start command and the downtime; `None` if no node is stopped.
+    fn stop_commands(&self) -> Option<(&str, &str, Duration)> {
+        let power = self.outage_args()?;
         let (stop, start) = (power.stop.as_deref()?, power.start.as_deref()?);
         Some((stop, start, power.down_for))
     }
 
-    /// What drains nodes, and how long they stay so once they are empty; `None` = none is drained.
-    fn drains(&self) -> Option<(api::DrainNodesRequest, Duration)> {
-        let power = self.power().filter(|power| power.stop.is_none())?;
-        let ask = api::DrainNodesRequest {
+    /// Returns the drain request and the time to stay empty; `None` if no node is drained.
+    fn drain_request(&self) -> Option<(api::DrainNodesRequest, Duration)> {
+        let power = self.outage_args().filter(|power| power.stop.is_none())?;
+        let request = api::DrainNodesRequest {
             request_id: new_request_id(),
             actor: power.actor.name.clone(),
             what: match self {
@@ -153,14 +160,14 @@ impl DrillCommand {
                 Self::Node { node_id, .. } => Some(What::NodeId(*node_id)),
                 Self::Region { region_id, .. } => Some(What::RegionId(region_id.clone())),
             },
-            within_ms: EMPTY_WITHIN_MS,
+            within_ms: DRAIN_DEADLINE_MS,
             ..Default::default()
         };
-        Some((ask, power.down_for))
+        Some((request, power.down_for))
     }
 }
 
-impl Power {
+impl OutageArgs {
     fn verb(&self) -> &'static str {
         match self.stop {
             Some(_) => "Stop",
@@ -169,29 +176,30 @@ impl Power {
     }
 }
 
-/// What every endpoint says; a drill on a cluster that is not whole would be an accident.
-async fn everybody(context: &Context) -> Result<Vec<steps::Node>, CliError> {
+/// Fetches the status of every node. Fails unless the cluster is healthy, since a drill could then
+/// cause an outage.
+async fn fetch_healthy_nodes(context: &Context) -> Result<Vec<steps::DrillNode>, CliError> {
     let channels = context.cluster.ensure_no_token()?.channels();
     let answers = cluster::fetch_all_statuses(&context.cluster).await;
-    let heard = answers.iter().any(|(_, answer)| answer.is_ok());
+    let any_reachable = answers.iter().any(|(_, answer)| answer.is_ok());
     let mut nodes = Vec::new();
     let each = context.cluster.per_endpoint().into_iter().zip(channels);
     for (((endpoint, one), channel), (_, answer)) in each.zip(answers) {
         let status = match answer {
-            Err(why @ CliError::Unreachable { .. }) if heard => {
+            Err(why @ CliError::Unreachable { .. }) if any_reachable => {
                 let why = cluster::failure_reason(&why);
                 return Err(CliError::Failed(format!(
-                    "{endpoint} does not answer ({why}); a drill starts on a cluster that is well"
+                    "{endpoint} does not answer ({why}); a drill requires a healthy cluster"
                 )));
             }
             answer => answer?.value,
         };
         if status.leader_id == 0 {
             return Err(CliError::Failed(format!(
-                "{endpoint} knows no leader; a drill starts on a cluster that is well"
+                "{endpoint} has no leader; a drill requires a healthy cluster"
             )));
         }
-        nodes.push(steps::Node {
+        nodes.push(steps::DrillNode {
             endpoint,
             cluster: one,
             channel,
@@ -201,7 +209,7 @@ async fn everybody(context: &Context) -> Result<Vec<steps::Node>, CliError> {
     let leaders: BTreeSet<u64> = nodes.iter().map(|n| n.status.leader_id).collect();
     if leaders.len() > 1 {
         return Err(CliError::Failed(
-            "the nodes name different leaders; a drill starts on a cluster that is well".to_owned(),
+            "the nodes report different leaders; a drill requires a healthy cluster".to_owned(),
         ));
     }
     let named: BTreeSet<u64> = nodes.iter().map(|n| n.status.node_id).collect();
@@ -210,20 +218,20 @@ async fn everybody(context: &Context) -> Result<Vec<steps::Node>, CliError> {
     match unnamed.next() {
         None => Ok(nodes),
         Some(member) => Err(CliError::Usage(format!(
-            "node {} at {} has no endpoint here; name every node with --endpoint, so that all can be watched",
+            "no endpoint is given for node {} at {}; pass every node with --endpoint",
             member.node_id, member.peer_address
         ))),
     }
 }
 
-/// Whether none is drained already: to undo a drill would undo that as well.
-fn undrained(affected: &[api::Member]) -> Result<(), CliError> {
+/// Rejects the drill if an affected node is already drained, because the undo would end that drain.
+fn ensure_not_drained(affected: &[api::Member]) -> Result<(), CliError> {
     let drained = |m: &api::Member| Some((m.node_id, m.drain.as_ref()?.by.clone()));
     match affected.iter().find_map(drained) {
         None => Ok(()),
         Some((id, by)) => Err(CliError::Usage(format!(
-            "{by} had node {id} drained, and the drill would have it take people in again: nothing was done; \
-             `meridian cluster drain {id} --undo` once the work on it is done"
+            "{by} drained node {id}, and the drill would end that drain; finish the maintenance \
+             and run `meridian cluster drain {id} --undo` first"
         ))),
     }
 }

@@ -1,4 +1,4 @@
-//! What a drill does, and how it is undone.
+//! Runs the steps of a drill and undoes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -9,72 +9,72 @@ use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use super::DrillCommand;
-use super::felt::{Report, Row, Users};
+use super::latency_probe::{DrillReport, DrillStepRow, LatencyProbe};
 use crate::client::ClusterClient;
 use crate::commands::{Context, cluster, nodes, pagination, new_request_id, stop_signal};
 use crate::error::CliError;
 
-/// How long a node may take to be back once it is started.
-const BACK_WITHIN: Duration = Duration::from_secs(120);
-/// How long agents may take to be back.
-const AGENTS_BACK_WITHIN: Duration = Duration::from_secs(30);
-/// How often something that takes a while is looked at.
-const LOOKS_EVERY: Duration = Duration::from_millis(200);
-/// How long things are left as they are between steps, so that users feel them.
-const SETTLES: Duration = Duration::from_secs(1);
+/// Timeout for each undo step and each shell command.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout for agents to reconnect.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval between polls and retries.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Pause after each step, so that the probes can measure its effect.
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
-/// One node.
-pub struct Node {
-    /// As the user named it.
+/// A node that the drill observes.
+pub struct DrillNode {
+    /// The node's endpoint.
     pub endpoint: String,
-    /// It alone.
+    /// A client for this node only.
     pub cluster: ClusterClient,
-    /// For users who ask it again and again.
+    /// The channel for latency probes.
     pub channel: Channel,
-    /// What it said before the drill.
+    /// The node's status before the drill.
     pub status: api::ClusterStatusResponse,
 }
 
-/// A drill on these nodes.
+/// The state of a drill.
 pub struct Drill<'a> {
     context: &'a Context,
-    nodes: Vec<Node>,
-    users: Vec<Users>,
-    /// The longest wait before anything was done, in ms.
-    calm_ms: u64,
-    /// How often somebody asked for the end.
-    stops: watch::Receiver<u32>,
-    rows: Vec<Row>,
-    /// Who led before.
-    led: u64,
-    /// What is stopped, and what starts it again.
+    nodes: Vec<DrillNode>,
+    probes: Vec<LatencyProbe>,
+    /// Longest wait before the first step, in ms.
+    baseline_ms: u64,
+    /// Number of stop signals received.
+    stop_signals: watch::Receiver<u32>,
+    rows: Vec<DrillStepRow>,
+    /// The leader before the drill.
+    original_leader: u64,
+    /// The start command of each stopped node.
     stopped: BTreeMap<u64, String>,
-    /// Which nodes are drained, and by what they were.
+    /// The ids of the drained nodes, and the request that drained them.
     drained: Option<(String, api::DrainNodesRequest)>,
 }
 
 impl<'a> Drill<'a> {
-    /// Nothing is done yet.
-    pub fn new(context: &'a Context, nodes: Vec<Node>) -> Self {
-        let led = nodes.first().map_or(0, |n| n.status.leader_id);
+    /// Prepares a drill without changing the cluster.
+    pub fn new(context: &'a Context, nodes: Vec<DrillNode>) -> Self {
+        let original_leader = nodes.first().map_or(0, |n| n.status.leader_id);
         Self {
             context,
             nodes,
-            users: Vec::new(),
-            calm_ms: 0,
-            stops: watch::channel(0).1,
+            probes: Vec::new(),
+            baseline_ms: 0,
+            stop_signals: watch::channel(0).1,
             rows: Vec::new(),
-            led,
+            original_leader,
             stopped: BTreeMap::new(),
             drained: None,
         }
     }
 
-    /// Which nodes a command takes away.
+    /// Returns the nodes that the command drains or stops.
     ///
     /// # Errors
-    /// There are none.
-    pub fn affected(&self, command: &DrillCommand) -> Result<Vec<api::Member>, CliError> {
+    /// Fails if no member matches the node id or the region.
+    pub fn affected_members(&self, command: &DrillCommand) -> Result<Vec<api::Member>, CliError> {
         let is = |member: &&api::Member| match command {
             DrillCommand::Leader { .. } => false,
             DrillCommand::Node { node_id, .. } => member.node_id == *node_id,
@@ -84,7 +84,7 @@ impl<'a> Drill<'a> {
         let missing = match command {
             DrillCommand::Node { node_id, .. } => format!("there is no node {node_id}"),
             DrillCommand::Region { region_id, .. } => {
-                format!("no node stands in region '{region_id}'")
+                format!("region '{region_id}' has no nodes")
             }
             DrillCommand::Leader { .. } => return Ok(affected),
         };
@@ -96,56 +96,57 @@ impl<'a> Drill<'a> {
         }
     }
 
-    /// Whether a majority is left, and somebody else to lead.
+    /// Checks that the cluster can fail over without the affected nodes.
     ///
     /// # Errors
-    /// None is.
-    pub fn survives(&self, affected: &[api::Member]) -> Result<(), CliError> {
+    /// Fails if there is only one voter, or no majority would remain.
+    pub fn check_quorum(&self, affected: &[api::Member]) -> Result<(), CliError> {
         let voters = self.members().iter().filter(|m| m.voter).count();
         let lost = affected.iter().filter(|m| m.voter).count();
         if voters < 2 || 2 * (voters - lost) <= voters {
             return Err(CliError::Usage(format!(
-                "of {voters} voters {} would be left, which is no majority that can fail over: nothing was done",
+                "of {voters} voters {} would remain, too few for a failover; nothing was changed",
                 voters - lost
             )));
         }
         Ok(())
     }
 
-    /// Who is made the leader on purpose, one after another, before what led before leads again.
-    fn heirs(&self, command: &DrillCommand, affected: &[api::Member]) -> Vec<u64> {
+    /// Returns the voters that the drill makes leader, in order.
+    fn planned_leaders(&self, command: &DrillCommand, affected: &[api::Member]) -> Vec<u64> {
         let gone = |id: u64| affected.iter().any(|member| member.node_id == id);
         let voters = self.members().iter().filter(|m| m.voter);
         let others = voters
             .map(|m| m.node_id)
-            .filter(|id| *id != self.led && !gone(*id));
+            .filter(|id| *id != self.original_leader && !gone(*id));
         match command {
             DrillCommand::Leader { .. } => others.collect(),
-            DrillCommand::Region { .. } if gone(self.led) => others.take(1).collect(),
+            DrillCommand::Region { .. } if gone(self.original_leader) => others.take(1).collect(),
             DrillCommand::Region { .. } | DrillCommand::Node { .. } => Vec::new(),
         }
     }
 
-    /// Whether leadership may stand wherever it is moved to. A pin is an operator's word, with a name and a time to it: no drill
-    /// takes it back.
+    /// Checks that the leadership pin allows every planned transfer. A drill never overrides an
+    /// operator's pin.
     ///
     /// # Errors
-    /// It is pinned elsewhere.
-    pub fn may_lead(
+    /// Fails if a planned leader is outside the pinned region.
+    pub fn check_leader_pin(
         &self,
         command: &DrillCommand,
         affected: &[api::Member],
         pin: Option<&api::LeaderPin>,
     ) -> Result<(), CliError> {
         let Some(pin) = pin else { return Ok(()) };
-        let mut leads = self.heirs(command, affected);
-        leads.push(self.led);
+        let mut leads = self.planned_leaders(command, affected);
+        leads.push(self.original_leader);
         let outside = |m: &&api::Member| leads.contains(&m.node_id) && m.region_id != pin.region_id;
         match self.members().iter().find(outside) {
             None => Ok(()),
             Some(member) => Err(CliError::Usage(format!(
-                "leadership is pinned to '{region}' by {}, and the drill would have node {} of '{}' lead: nothing was done; let it go \
-                 by `meridian cluster leader --unpin`, and pin it again afterwards by `--pin {region}`",
+                "leadership is pinned to '{region}' by {}, but the drill would move it to node {} \
+                 in '{}'; run `meridian cluster leader --unpin` first, and `--pin {region}` \
+                 afterwards",
                 pin.by,
                 member.node_id,
                 member.region_id,
@@ -154,47 +155,48 @@ impl<'a> Drill<'a> {
         }
     }
 
-    /// Does everything, undoes it, and tells what came of it.
+    /// Runs the drill, undoes it and returns the report.
     ///
     /// # Errors
-    /// The agents cannot be read, or users are not answered, before anything is done.
+    /// Fails before changing anything if the agents cannot be listed or the baseline probes fail.
     pub async fn run(
         mut self,
         command: DrillCommand,
         affected: Vec<api::Member>,
-    ) -> Result<Report, CliError> {
-        // Until now whoever asked for the end got it at once.
-        self.stops = stops();
-        let before = self.agents().await?;
-        self.users = self
+    ) -> Result<DrillReport, CliError> {
+        // From here on, a signal triggers the undo instead of ending the process.
+        self.stop_signals = count_stop_signals();
+        let before = self.fetch_agent_sessions().await?;
+        self.probes = self
             .nodes
             .iter()
-            .map(|node| Users::new(node.channel.clone()))
+            .map(|node| LatencyProbe::new(node.channel.clone()))
             .collect();
-        let calm = Instant::now();
-        tokio::time::sleep(SETTLES).await;
-        for (node, users) in self.nodes.iter().zip(&self.users) {
-            let felt = users.felt(calm);
-            if felt.answered == 0 {
+        let baseline_start = Instant::now();
+        tokio::time::sleep(SETTLE_TIME).await;
+        for (node, probe) in self.nodes.iter().zip(&self.probes) {
+            let stats = probe.stats_since(baseline_start);
+            if stats.answered == 0 {
                 return Err(CliError::Failed(format!(
-                    "nobody who asks {} is answered, so there is nothing to compare with: nothing was done; a drill takes an operator \
-                     and a cluster that is well",
+                    "no test write to {} succeeded, so the drill did not start; it requires the \
+                     operator role and a healthy cluster",
                     node.endpoint
                 )));
             }
-            self.calm_ms = self.calm_ms.max(felt.longest_ms);
+            self.baseline_ms = self.baseline_ms.max(stats.longest_ms);
         }
-        let done = self.steps(&command, &affected).await;
+        let done = self.run_steps(&command, &affected).await;
         let mut left = Vec::new();
-        let mut again = self.stops.clone();
+        let mut again = self.stop_signals.clone();
         let before_undo = *again.borrow();
         tokio::select! {
             () = self.undo(&mut left) => {}
             _ = again.wait_for(|stops| *stops > before_undo.max(1)) => {
-                if self.leader().await != Some(self.led) {
+                if self.find_leader().await != Some(self.original_leader) {
                     left.push(format!(
-                        "node {led} led before; `meridian cluster leader --move-to {led}` has it lead again",
-                        led = self.led
+                        "node {led} was the leader; restore that with `meridian cluster leader \
+                         --move-to {led}`",
+                        led = self.original_leader
                     ));
                 }
             }
@@ -205,16 +207,16 @@ impl<'a> Drill<'a> {
             .map(|id| format!("node {id} may be stopped"));
         left.extend(stopped);
         let drained = self.drained.iter().map(|(ids, _)| {
-            format!("node {ids} may be drained; `meridian cluster drain` with --undo has it take people in again")
+            format!("node {ids} may still be drained; run `meridian cluster drain` with --undo")
         });
         left.extend(drained);
-        let (agents_back, agents_missing) = match self.agents_since(&before).await {
+        let (agents_back, agents_missing) = match self.wait_for_agents(&before).await {
             Ok((back, missing)) => (Some(back), Some(missing)),
             Err(_) => (None, None),
         };
-        Ok(Report {
-            // An election may be lost in a healthy cluster; that adds less than half.
-            bound_ms: self.failover_ms_max() * 3 / 2 + self.calm_ms,
+        Ok(DrillReport {
+            // One election may fail even in a healthy cluster. That adds less than 50 %.
+            bound_ms: self.failover_ms_max() * 3 / 2 + self.baseline_ms,
             steps: self.rows,
             agents: before.len(),
             agents_back,
@@ -224,174 +226,174 @@ impl<'a> Drill<'a> {
         })
     }
 
-    async fn steps(
+    async fn run_steps(
         &mut self,
         command: &DrillCommand,
         affected: &[api::Member],
     ) -> Result<(), CliError> {
-        if let Some((ask, lasts)) = command.drains() {
-            // Leadership goes by itself, as it does before maintenance.
-            return self.drain(affected, ask, lasts).await;
+        if let Some((request, lasts)) = command.drain_request() {
+            // A drain transfers leadership automatically.
+            return self.drain_nodes(affected, request, lasts).await;
         }
-        for id in self.heirs(command, affected) {
+        for id in self.planned_leaders(command, affected) {
             self.pause(Duration::ZERO).await?;
-            self.lead(id).await?;
+            self.transfer_leadership(id).await?;
         }
-        match command.stops() {
-            Some(power) => self.down(affected, power).await,
+        match command.stop_commands() {
+            Some(power) => self.stop_nodes(affected, power).await,
             None => Ok(()),
         }
     }
 
-    /// Has a node lead.
-    async fn lead(&mut self, id: u64) -> Result<(), CliError> {
+    /// Transfers leadership to a node and records the step.
+    async fn transfer_leadership(&mut self, id: u64) -> Result<(), CliError> {
         let began = Instant::now();
         cluster::transfer_leader(&self.context.cluster, id).await?;
-        self.step(format!("node {id} is made the leader"), began)
+        self.record_step(format!("node {id} is made the leader"), began)
             .await;
         Ok(())
     }
 
     /// Stops nodes for a while.
-    async fn down(
+    async fn stop_nodes(
         &mut self,
         affected: &[api::Member],
         (stop, start, lasts): (&str, &str, Duration),
     ) -> Result<(), CliError> {
         let began = Instant::now();
         for node in affected {
-            // Also when the command fails: it may have stopped it all the same.
+            // Record it first: a failing command may still have stopped the node.
             self.stopped.insert(node.node_id, start.to_owned());
-            shell(stop, node).await?;
+            run_shell(stop, node).await?;
         }
         let paused = self.pause(lasts).await;
         let ids = nodes::format_node_ids(affected);
-        self.step(format!("node {ids} is stopped"), began).await;
+        self.record_step(format!("node {ids} is stopped"), began).await;
         paused
     }
 
     /// Drains nodes, and leaves them empty for a while.
-    async fn drain(
+    async fn drain_nodes(
         &mut self,
         affected: &[api::Member],
-        ask: api::DrainNodesRequest,
+        request: api::DrainNodesRequest,
         lasts: Duration,
     ) -> Result<(), CliError> {
         let (began, context, ids) = (Instant::now(), self.context, nodes::format_node_ids(affected));
-        // Also when the call fails: they may be drained all the same.
-        self.drained = Some((ids.clone(), ask.clone()));
-        let members = nodes::send_drain_request(context, &ask).await?;
+        // Record it first: a failing request may still have drained the nodes.
+        self.drained = Some((ids.clone(), request.clone()));
+        let members = nodes::send_drain_request(context, &request).await?;
         let empty = async {
-            nodes::wait_drained(context, ask, members).await?;
+            nodes::wait_drained(context, request, members).await?;
             tokio::time::sleep(lasts).await;
             Ok::<_, CliError>(())
         };
-        let emptied = self.unless_stopped(empty).await;
-        self.step(format!("node {ids} is drained"), began).await;
+        let emptied = self.unless_interrupted(empty).await;
+        self.record_step(format!("node {ids} is drained"), began).await;
         emptied
     }
 
-    /// Leaves things as they are for a while.
+    /// Sleeps for `pause`.
     ///
     /// # Errors
-    /// Somebody asked for the end.
+    /// Fails if a stop signal arrives.
     async fn pause(&mut self, pause: Duration) -> Result<(), CliError> {
         let pause = async {
             tokio::time::sleep(pause).await;
             Ok::<_, CliError>(())
         };
-        self.unless_stopped(pause).await
+        self.unless_interrupted(pause).await
     }
 
-    /// Waits for something.
+    /// Awaits `work`, unless a stop signal arrives first.
     ///
     /// # Errors
-    /// Its own, or somebody asked for the end.
-    async fn unless_stopped(
+    /// Fails if `work` fails or is interrupted.
+    async fn unless_interrupted(
         &mut self,
-        something: impl Future<Output = Result<(), CliError>>,
+        work: impl Future<Output = Result<(), CliError>>,
     ) -> Result<(), CliError> {
         tokio::select! {
             biased;
-            _ = self.stops.wait_for(|stops| *stops > 0) => {
+            _ = self.stop_signals.wait_for(|stops| *stops > 0) => {
                 Err(CliError::Failed("it was interrupted".to_owned()))
             }
-            done = something => done,
+            done = work => done,
         }
     }
 
-    /// Takes down what users felt since a step began.
-    async fn step(&mut self, what: String, began: Instant) {
+    /// Records each node's probe statistics since the step began.
+    async fn record_step(&mut self, what: String, began: Instant) {
         let took_ms = began.elapsed().as_millis() as u64;
-        tokio::time::sleep(SETTLES).await;
+        tokio::time::sleep(SETTLE_TIME).await;
         self.context.output.note(&what);
-        for (node, user) in self.nodes.iter().zip(&self.users) {
-            self.rows.push(Row {
+        for (node, probe) in self.nodes.iter().zip(&self.probes) {
+            self.rows.push(DrillStepRow {
                 step: what.clone(),
                 took_ms,
                 endpoint: node.endpoint.clone(),
                 stopped: self.stopped.contains_key(&node.status.node_id),
-                felt: user.felt(began),
+                stats: probe.stats_since(began),
             });
         }
     }
 
-    /// Has what is drained take people in again, starts what is stopped, and has the one lead that led before.
+    /// Ends the drain, starts the stopped nodes and restores the original leader.
     async fn undo(&mut self, left: &mut Vec<String>) {
         let began = Instant::now();
-        if let Some((ids, ask)) = self.drained.clone() {
+        if let Some((ids, request)) = self.drained.clone() {
             let undo = api::DrainNodesRequest {
                 request_id: new_request_id(),
                 undo: true,
-                ..ask
+                ..request
             };
             while let Err(why) = nodes::send_drain_request(self.context, &undo).await {
-                if began.elapsed() > BACK_WITHIN {
+                if began.elapsed() > RECOVERY_TIMEOUT {
                     return left.push(why.to_string());
                 }
-                tokio::time::sleep(LOOKS_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             self.drained = None;
-            self.step(format!("node {ids} takes people in again"), began)
+            self.record_step(format!("node {ids} accepts clients again"), began)
                 .await;
         }
         let stopped = self.stopped.clone();
         for (id, start) in &stopped {
             let member = self.members().iter().find(|m| m.node_id == *id).cloned();
             if let Some(member) = member
-                && let Err(why) = shell(start, &member).await
+                && let Err(why) = run_shell(start, &member).await
             {
                 left.push(why.to_string());
             }
         }
         let mut back = BTreeSet::new();
         for id in stopped.keys() {
-            match self.back(*id, began).await {
+            match self.wait_caught_up(*id, began).await {
                 Ok(()) => drop(back.insert(*id)),
                 Err(why) => left.push(why),
             }
         }
         if !stopped.is_empty() {
             let ids: Vec<String> = stopped.keys().map(u64::to_string).collect();
-            self.step(format!("node {} is started", ids.join(", ")), began)
+            self.record_step(format!("node {} is started", ids.join(", ")), began)
                 .await;
             self.stopped.retain(|id, _| !back.contains(id));
         }
-        // One that is just back may have to catch up first.
+        // Retry, because a restarted node may have to catch up first.
         let began = Instant::now();
-        while self.leader().await != Some(self.led) {
-            match self.lead(self.led).await {
+        while self.find_leader().await != Some(self.original_leader) {
+            match self.transfer_leadership(self.original_leader).await {
                 Ok(()) => {}
-                Err(why) if began.elapsed() > BACK_WITHIN => {
-                    return left.push(format!("node {} led before: {why}", self.led));
+                Err(why) if began.elapsed() > RECOVERY_TIMEOUT => {
+                    return left.push(format!("cannot transfer leadership back to node {}: {why}", self.original_leader));
                 }
-                Err(_) => tokio::time::sleep(LOOKS_EVERY).await,
+                Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
 
-    /// Who leads, as that node says itself.
-    async fn leader(&self) -> Option<u64> {
+    /// Returns the first node that reports itself as the leader.
+    async fn find_leader(&self) -> Option<u64> {
         for node in &self.nodes {
             if let Ok(answer) = cluster::fetch_status(&node.cluster).await
                 && answer.value.leader_id == node.status.node_id
@@ -402,9 +404,9 @@ impl<'a> Drill<'a> {
         None
     }
 
-    /// Waits until a node has all that was decided when it was first asked.
-    async fn back(&self, id: u64, began: Instant) -> Result<(), String> {
-        let mut decided = None;
+    /// Waits until a node has a leader and has applied all entries committed before the wait.
+    async fn wait_caught_up(&self, id: u64, began: Instant) -> Result<(), String> {
+        let mut committed = None;
         loop {
             for node in &self.nodes {
                 let Ok(answer) = cluster::fetch_status(&node.cluster).await else {
@@ -412,17 +414,17 @@ impl<'a> Drill<'a> {
                 };
                 let status = answer.value;
                 if node.status.node_id != id {
-                    decided = decided.or(Some(status.committed_index));
+                    committed = committed.or(Some(status.committed_index));
                 } else if status.leader_id != 0
-                    && decided.is_some_and(|decided| status.applied_index >= decided)
+                    && committed.is_some_and(|decided| status.applied_index >= decided)
                 {
                     return Ok(());
                 }
             }
-            if began.elapsed() > BACK_WITHIN {
-                return Err(format!("node {id} is not back"));
+            if began.elapsed() > RECOVERY_TIMEOUT {
+                return Err(format!("node {id} did not catch up in time"));
             }
-            tokio::time::sleep(LOOKS_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -435,17 +437,17 @@ impl<'a> Drill<'a> {
         most.unwrap_or(0).into()
     }
 
-    /// Agents who are signed on, and by which session.
-    async fn agents(&self) -> Result<BTreeMap<String, u64>, CliError> {
+    /// Returns the session epoch of each signed-on agent.
+    async fn fetch_agent_sessions(&self) -> Result<BTreeMap<String, u64>, CliError> {
         let pages = pagination::fetch_all_pages(async |page_token| {
-            let ask = api::ListAgentsRequest {
+            let request = api::ListAgentsRequest {
                 consistency: api::Consistency::Linearizable.into(),
                 page_size: pagination::PAGE_SIZE,
                 page_token,
                 ..Default::default()
             };
-            let call = self.context.cluster.call(ask, async |channel, ask| {
-                SupervisorServiceClient::new(channel).list_agents(ask).await
+            let call = self.context.cluster.call(request, async |channel, request| {
+                SupervisorServiceClient::new(channel).list_agents(request).await
             });
             let page = call.await?.value;
             Ok((page.agents, page.next_page_token))
@@ -460,27 +462,28 @@ impl<'a> Drill<'a> {
         Ok(on.map(|a| (a.agent_id, a.epoch)).collect())
     }
 
-    /// How many agents are back by another session, and how many are not back.
-    async fn agents_since(
+    /// Waits for agents to reconnect. Returns the number with a new session and the number still
+    /// missing.
+    async fn wait_for_agents(
         &self,
         before: &BTreeMap<String, u64>,
     ) -> Result<(usize, usize), CliError> {
         let began = Instant::now();
         loop {
-            let now = self.agents().await?;
+            let now = self.fetch_agent_sessions().await?;
             let missing = before.keys().filter(|id| !now.contains_key(*id)).count();
-            if missing == 0 || began.elapsed() > AGENTS_BACK_WITHIN {
+            if missing == 0 || began.elapsed() > RECONNECT_TIMEOUT {
                 let other =
                     |(id, epoch): &(&String, &u64)| now.get(*id).is_some_and(|e| e != *epoch);
                 return Ok((before.iter().filter(other).count(), missing));
             }
-            tokio::time::sleep(LOOKS_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// Counts how often somebody asks for the end.
-fn stops() -> watch::Receiver<u32> {
+/// Returns a counter of stop signals.
+fn count_stop_signals() -> watch::Receiver<u32> {
     let (send, receive) = watch::channel(0);
     tokio::spawn(async move {
         while !send.is_closed() {
@@ -491,12 +494,13 @@ fn stops() -> watch::Receiver<u32> {
     receive
 }
 
-/// Runs what the operator gave for a node; what it complains of is theirs to see.
-async fn shell(command: &str, node: &api::Member) -> Result<(), CliError> {
-    let told = |what: &dyn std::fmt::Display| {
+/// Runs the operator's shell command for a node. Its stderr is passed through.
+async fn run_shell(command: &str, node: &api::Member) -> Result<(), CliError> {
+    let failed = |what: &dyn std::fmt::Display| {
         CliError::Failed(format!("'{command}' for node {}: {what}", node.node_id))
     };
-    // A signal to everybody in the terminal is for us alone; and what it leaves running may not hold us up.
+    // A separate process group keeps Ctrl-C from the command. Without pipes, its background
+    // processes cannot block the drill.
     let mut shell = tokio::process::Command::new("sh")
         .args(["-c", command])
         .env("MERIDIAN_NODE_ID", node.node_id.to_string())
@@ -505,11 +509,11 @@ async fn shell(command: &str, node: &api::Member) -> Result<(), CliError> {
         .stdin(std::process::Stdio::null())
         .stdout(std::process::Stdio::null())
         .spawn()
-        .map_err(|error| told(&error))?;
-    match tokio::time::timeout(BACK_WITHIN, shell.wait()).await {
+        .map_err(|error| failed(&error))?;
+    match tokio::time::timeout(RECOVERY_TIMEOUT, shell.wait()).await {
         Ok(Ok(status)) if status.success() => Ok(()),
-        Ok(Ok(status)) => Err(told(&status)),
-        Ok(Err(error)) => Err(told(&error)),
-        Err(_) => Err(told(&"it does not come to an end")),
+        Ok(Ok(status)) => Err(failed(&status)),
+        Ok(Err(error)) => Err(failed(&error)),
+        Err(_) => Err(failed(&"timed out")),
     }
 }
