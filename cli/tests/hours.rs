@@ -81,11 +81,13 @@ schedules:
     assert_eq!(
         told,
         [
-            "2 schedules[0] no region, queue or agent of this file uses 'night'; take it out, or name it where it is meant",
+            "2 schedules[0] no region, queue or agent of this file uses 'night'; delete it, or \
+             assign it to one",
             "6 schedules[0].week[1] sun: starts at 01:30 on 2027-03-28, which the clock skips: it is 2027-03-28 02:30; give that date hours of its own where this is not meant",
             "6 schedules[0].week[1] sun: starts at 01:30 on 2027-10-31, which comes twice: the first counts; give that date hours of its own where this is not meant",
             "7 schedules[0].holidays 2025-12-25 has passed; put the coming ones in",
-            "8 schedules[1] no region, queue or agent of this file uses 'never'; take it out, or name it where it is meant",
+            "8 schedules[1] no region, queue or agent of this file uses 'never'; delete it, or \
+             assign it to one",
             "8 schedules[1].week has no shifts, so it never opens; give the week some, or take the schedule out",
         ]
     );
@@ -99,7 +101,7 @@ async fn lint_is_quiet_and_zero_when_clean() {
         (output.status.code(), out(&output)),
         (Some(0), String::new())
     );
-    assert_eq!(err(&output), "--osm: nothing to tell\n");
+    assert_eq!(err(&output), "--osm: no findings\n");
     let output = meridian(&[&clean[..], &["-o", "json"]].concat()).await;
     let report: Value = serde_json::from_str(&out(&output)).unwrap();
     assert_eq!(report["findings"], Value::Array(Vec::new()));

@@ -1,4 +1,4 @@
-//! `meridian hours`: checks, shows and imports working hours here, without a cluster.
+//! `meridian hours`: checks, previews and imports working hours. Works offline.
 
 mod import;
 mod lint;
@@ -18,21 +18,21 @@ use meridian_calendar::{HORIZON_DAYS_MAX, Hours, Plan};
 use crate::error::{CliError, Violation};
 use crate::output::{Output, printable};
 
-/// Check, preview and import working hours; needs no cluster.
+/// Subcommands of `meridian hours`.
 #[derive(Debug, Subcommand)]
 pub enum HoursCommand {
-    /// Tell what a schedule says but hardly means; ends with 1 if it finds anything
+    /// Check schedules for likely mistakes; exits with 1 if there are any
     Lint(lint::LintCommand),
     /// Show the coming days of a schedule, in local time and in UTC
     Preview(preview::PreviewCommand),
-    /// Turn OpenStreetMap's opening_hours into a schedule for the world file
+    /// Convert OpenStreetMap opening_hours to a schedule for the configuration file
     Import(import::ImportCommand),
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When what is given cannot be read, or the lint finds something.
+/// Fails if the input is invalid, or `lint` has findings.
 pub fn run(output: &Output, command: HoursCommand) -> Result<(), CliError> {
     match command {
         HoursCommand::Lint(command) => lint::run(output, &command),
@@ -41,16 +41,17 @@ pub fn run(output: &Output, command: HoursCommand) -> Result<(), CliError> {
     }
 }
 
-/// Holidays from a file, for every form of the command.
+/// The `--ics` option, shared by all subcommands.
 #[derive(Debug, Args)]
-struct Holidays {
-    /// An iCalendar file. Events of whole days are holidays, others closures; observances and free events stay open
+struct HolidayArgs {
+    /// iCalendar file. All-day events become holidays, timed events closures; observances and free
+    /// events are skipped
     #[arg(long = "ics", value_name = "PATH")]
     path: Option<String>,
 }
 
-impl Holidays {
-    fn read(&self, from: Date, days: u32, zone: &str) -> Result<Imported, CliError> {
+impl HolidayArgs {
+    fn load_calendar(&self, from: Date, days: u32, zone: &str) -> Result<Imported, CliError> {
         let Some(path) = &self.path else {
             return Ok(Imported::default());
         };
@@ -69,7 +70,7 @@ impl Holidays {
     }
 
     /// Prints the judgements made and the parts ignored while reading the file.
-    fn report(&self, output: &Output, imported: &Imported) {
+    fn print_import_notes(&self, output: &Output, imported: &Imported) {
         let path = self.path.as_deref().unwrap_or_default();
         for (mark, about) in [
             (Mark::Observance, "stays open on observances"),
@@ -82,19 +83,19 @@ impl Holidays {
             let events = imported.marked.iter().filter(|m| m.mark == mark);
             let events: Vec<_> = events.map(|m| format!("{} {}", m.days(), m.name)).collect();
             if !events.is_empty() {
-                let events = printable(&shortened(&events).join(", "));
+                let events = printable(&truncate_list(&events).join(", "));
                 output.note(&format!("{path}: {about}: {events}"));
             }
         }
         let notes: Vec<_> = imported.notes.iter().map(ToString::to_string).collect();
-        for note in shortened(&notes) {
+        for note in truncate_list(&notes) {
             output.note(&format!("{path}: {}", printable(&note)));
         }
     }
 }
 
-/// The first entries of a list, and the number of the others.
-fn shortened(list: &[String]) -> Vec<String> {
+/// Returns the first 20 entries, followed by a count of the rest.
+fn truncate_list(list: &[String]) -> Vec<String> {
     const SHOWN: usize = 20;
     let mut shown: Vec<_> = list.iter().take(SHOWN).cloned().collect();
     if list.len() > SHOWN {
@@ -103,37 +104,37 @@ fn shortened(list: &[String]) -> Vec<String> {
     shown
 }
 
-/// Adds what a file of holidays holds to a schedule's own.
-fn add(hours: &mut Hours, imported: &Imported) {
+/// Adds imported holidays and closures to a schedule.
+fn add_holidays(hours: &mut Hours, imported: &Imported) {
     let dates = imported.dates.iter().map(|(date, _)| *date);
     hours.plan.holidays.extend(dates);
     hours.closures.extend(imported.closures.iter().cloned());
 }
 
-/// Opening hours with what their dates are called.
-struct Named {
+/// Opening hours with the names of their holidays.
+struct HoursWithNames {
     hours: Hours,
     names: BTreeMap<Date, String>,
 }
 
-/// Reads OpenStreetMap's form, for the days given.
-fn from_osm(
+/// Parses OpenStreetMap `opening_hours` for the given date range.
+fn parse_osm(
     text: &str,
     zone: &str,
     imported: Imported,
     (from, days): (Date, u32),
-) -> Result<Named, CliError> {
-    let known = known(&imported, from, days);
-    let plan = osm::import(text, zone, &known).map_err(|error| refuse_osm(&error))?;
+) -> Result<HoursWithNames, CliError> {
+    let known = osm_context(&imported, from, days);
+    let plan = osm::import(text, zone, &known).map_err(|error| osm_error(&error))?;
     let names = imported.dates.into_iter().collect();
     let hours = Hours {
         closures: imported.closures,
         ..Hours::from(plan)
     };
-    Ok(Named { hours, names })
+    Ok(HoursWithNames { hours, names })
 }
 
-fn known(imported: &Imported, from: Date, days: u32) -> Known {
+fn osm_context(imported: &Imported, from: Date, days: u32) -> Known {
     let holidays = imported.dates.iter().map(|(date, _)| *date);
     Known {
         holidays: holidays.collect(),
@@ -142,7 +143,7 @@ fn known(imported: &Imported, from: Date, days: u32) -> Known {
     }
 }
 
-fn refuse_osm(error: &OsmError) -> CliError {
+fn osm_error(error: &OsmError) -> CliError {
     CliError::Invalid {
         summary: "--osm cannot be turned into a schedule".to_owned(),
         violations: vec![Violation {
@@ -155,7 +156,7 @@ fn refuse_osm(error: &OsmError) -> CliError {
     }
 }
 
-/// Looks a zone up, and the date it has now unless another is given.
+/// Returns the time zone and the start date, which defaults to today in that zone.
 fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliError> {
     let zone =
         meridian_calendar::zone(zone).map_err(|error| CliError::Usage(format!("--{error}")))?;
@@ -164,8 +165,8 @@ fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliErro
     Ok((zone, first))
 }
 
-/// A file's name and text; `-` is standard input.
-pub(super) fn read(path: &str) -> Result<(String, String), CliError> {
+/// Returns a file's display name and content. `-` means standard input.
+pub(super) fn read_input(path: &str) -> Result<(String, String), CliError> {
     if path == "-" {
         let mut text = String::new();
         std::io::stdin().read_to_string(&mut text)?;
@@ -176,23 +177,23 @@ pub(super) fn read(path: &str) -> Result<(String, String), CliError> {
     Ok((path.to_owned(), text))
 }
 
-/// A date of the command line.
-pub(super) fn date(text: &str) -> Result<Date, String> {
+/// Parses a date argument.
+pub(super) fn parse_date(text: &str) -> Result<Date, String> {
     let date = Date::strptime("%Y-%m-%d", text).ok();
-    // Near the ends of what is computed there is no day before or after.
+    // Stay away from the limits of the date type, so that adjacent days exist.
     let date = date.filter(|d| (1900..=9000).contains(&d.year()));
     date.ok_or_else(|| "write it like 2026-12-25, from 1900 to 9000".to_owned())
 }
 
-/// How many days of the command line.
-fn days(text: &str) -> Result<u32, String> {
+/// Parses a number of days.
+fn parse_days(text: &str) -> Result<u32, String> {
     let days = text.parse().ok();
     let days = days.filter(|d| (1..=HORIZON_DAYS_MAX).contains(d));
     days.ok_or_else(|| format!("give 1 to {HORIZON_DAYS_MAX}"))
 }
 
-/// The week alone, as OpenStreetMap writes it.
-fn week(plan: &Plan) -> String {
+/// Formats the weekly hours in OpenStreetMap syntax, without exceptions.
+fn format_week(plan: &Plan) -> String {
     osm::export(&Plan {
         zone: plan.zone.clone(),
         week: plan.week.clone(),

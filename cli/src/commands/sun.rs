@@ -99,7 +99,7 @@ pub async fn run(context: &Context, command: &SunCommand) -> Result<(), CliError
 /// # Errors
 /// When the file cannot be read or is wrong, or there are gaps.
 pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), CliError> {
-    let (name, text) = hours::read(command.file().unwrap_or("-"))?;
+    let (name, text) = hours::read_input(command.file().unwrap_or("-"))?;
     let file = File::read(&name, &text)?;
     file.refuse_dangling(None)?;
     look(output, command, &file.configuration)
@@ -151,7 +151,7 @@ fn queues<'a>(
 /// An instant or a date of the command line, in the years the routing core knows.
 fn instant(text: &str) -> Result<Timestamp, String> {
     let date = || {
-        let midnight = hours::date(text).ok()?.at(0, 0, 0, 0);
+        let midnight = hours::parse_date(text).ok()?.at(0, 0, 0, 0);
         TimeZone::UTC.to_timestamp(midnight).ok()
     };
     let at = text.parse::<Timestamp>().ok().or_else(date);

@@ -8,22 +8,22 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 use tonic::Code;
 
-use super::{Holidays, add, first_day, known, read};
+use super::{HolidayArgs, add_holidays, first_day, osm_context, read_input};
 use crate::error::{CliError, ServerError, Violation};
 use crate::output::{Output, counted};
 use crate::config_file::{File, calendar};
 
-/// Tell what a schedule says but hardly means.
+/// Arguments of `meridian hours lint`.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true).args(["file", "osm"]))]
 pub struct LintCommand {
-    /// A world file, every schedule of which is looked at; - reads standard input
+    /// Configuration file whose schedules to check; - reads standard input
     #[arg(value_name = "FILE")]
     file: Option<String>,
-    /// Or hours in OpenStreetMap's form, such as "Mo-Fr 09:00-17:00"
+    /// Check OpenStreetMap opening_hours instead, such as "Mo-Fr 09:00-17:00"
     #[arg(long, value_name = "TEXT")]
     osm: Option<String>,
-    /// Their IANA zone, which says what date it is and when the file's hours are
+    /// IANA time zone for --osm; determines today's date and the times of --ics events
     #[arg(
         long,
         value_name = "ZONE",
@@ -32,31 +32,31 @@ pub struct LintCommand {
     )]
     zone: String,
     #[command(flatten)]
-    holidays: Holidays,
-    /// First of the 400 days looked at; today without it
-    #[arg(long, value_name = "DATE", value_parser = super::date)]
+    holidays: HolidayArgs,
+    /// First of the 400 days to check; defaults to today
+    #[arg(long, value_name = "DATE", value_parser = super::parse_date)]
     from: Option<Date>,
 }
 
-/// What is told.
+/// The output of `meridian hours lint`.
 #[derive(Debug, Serialize)]
-struct Findings {
+struct LintReport {
     findings: Vec<Violation>,
 }
 
-/// Runs it.
+/// Prints the findings.
 ///
 /// # Errors
-/// When there is something to tell, or what is given cannot be read.
+/// Fails if there are findings or the input is invalid.
 pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError> {
-    let (looked_at, findings) = match (&command.file, &command.osm) {
+    let (subject, findings) = match (&command.file, &command.osm) {
         (Some(path), _) => lint_file(path, command)?,
         (_, osm) => lint_osm(osm.as_deref().unwrap_or_default(), command)?,
     };
-    let report = Findings { findings };
+    let report = LintReport { findings };
     let count = report.findings.len();
     if count == 0 && output.format == crate::output::Format::Table {
-        output.note(&format!("{looked_at}: nothing to tell"));
+        output.note(&format!("{subject}: no findings"));
         return Ok(());
     }
     output.document(&report, || {
@@ -66,7 +66,7 @@ pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError
     match count {
         0 => Ok(()),
         n => Err(CliError::Failed(format!(
-            "{looked_at}: {}",
+            "{subject}: {}",
             counted(n, "finding")
         ))),
     }
@@ -75,37 +75,37 @@ pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError
 fn lint_osm(text: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
     let (_, from) = first_day(&command.zone, command.from)?;
     let holidays = &command.holidays;
-    let imported = holidays.read(from, HORIZON_DAYS_MAX, &command.zone)?;
-    let found = osm::lint(text, &known(&imported, from, HORIZON_DAYS_MAX));
-    let found = found.into_iter().map(|f| violation(f.at.clone(), f));
+    let imported = holidays.load_calendar(from, HORIZON_DAYS_MAX, &command.zone)?;
+    let found = osm::lint(text, &osm_context(&imported, from, HORIZON_DAYS_MAX));
+    let found = found.into_iter().map(|f| to_violation(f.at.clone(), f));
     Ok(("--osm".to_owned(), found.collect()))
 }
 
 fn lint_file(path: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
-    let (name, text) = read(path)?;
+    let (name, text) = read_input(path)?;
     let file = File::read(&name, &text)?;
     let mut findings = Vec::new();
     let schedules = &file.configuration.schedules;
     for (i, schedule) in schedules.iter().enumerate() {
         let at = format!("schedules[{i}]");
-        if !used(&file.configuration, &schedule.id) {
-            let fix = "take it out, or name it where it is meant";
+        if !is_schedule_used(&file.configuration, &schedule.id) {
+            let fix = "delete it, or assign it to one";
             let problem = format!(
                 "no region, queue or agent of this file uses '{}'",
                 schedule.id
             );
             findings.push(Violation {
                 description: format!("{problem}; {fix}"),
-                ..blank(at.clone())
+                ..empty_violation(at.clone())
             });
         }
         findings.extend(lint_schedule(&at, schedule, command)?);
     }
-    let looked_at = format!("{name}: {}", counted(schedules.len(), "schedule"));
-    Ok((looked_at, placed(&file, findings)))
+    let subject = format!("{name}: {}", counted(schedules.len(), "schedule"));
+    Ok((subject, add_positions(&file, findings)))
 }
 
-fn used(configuration: &api::Configuration, id: &str) -> bool {
+fn is_schedule_used(configuration: &api::Configuration, id: &str) -> bool {
     let regions = configuration.regions.iter().map(|r| &r.schedule);
     let queues = configuration.queues.iter().map(|q| &q.schedule);
     let agents = configuration.agents.iter().map(|a| &a.schedule);
@@ -118,31 +118,32 @@ fn lint_schedule(
     command: &LintCommand,
 ) -> Result<Vec<Violation>, CliError> {
     if let Some(last) = schedule.spans.last() {
-        // Planned elsewhere, in UTC: only their age can be told.
+        // Explicit UTC spans can only be checked for expiry.
         let passed = last.to_ms <= Timestamp::now().as_millisecond();
         let old = passed.then(|| Violation {
-            description: "have all passed; plan the coming ones".to_owned(),
-            ..blank(format!("{at}.spans"))
+            description: "are all in the past; add future spans".to_owned(),
+            ..empty_violation(format!("{at}.spans"))
         });
         return Ok(old.into_iter().collect());
     }
     let (_, from) = first_day(&schedule.zone, command.from)?;
     let mut read = calendar::read(schedule)?;
     let holidays = &command.holidays;
-    let imported = holidays.read(from, HORIZON_DAYS_MAX, &schedule.zone)?;
-    // What only the calendar knows is none of the file's.
+    let imported = holidays.load_calendar(from, HORIZON_DAYS_MAX, &schedule.zone)?;
+    // Closures from this index on come from `--ics`, not from the configuration.
     let own = read.hours.closures.len();
-    add(&mut read.hours, &imported);
+    add_holidays(&mut read.hours, &imported);
     let mut found = Vec::new();
     for mut finding in meridian_calendar::lint::lint(&read.hours, from) {
         let mut field = format!("{at}.{}", finding.at);
         let lists = [("week", &read.shifts), ("breaks", &read.breaks)];
         let entry = lists.iter().find_map(|(list, entries)| {
-            let entry = entries.get(number(&finding.at, &format!("{list}["))?)?;
+            let entry = entries.get(parse_index(&finding.at, &format!("{list}["))?)?;
             Some((list, entry))
         });
         if let Some((list, (entry, day))) = entry {
-            // The calendar counts the shifts of each day, the file entries of several.
+            // The calendar indexes single shifts, whereas one entry in the file can cover several
+            // days.
             field = format!("{at}.{list}[{entry}]");
             finding.problem = format!("{day}: {}", finding.problem);
         } else if finding.at.starts_with("exceptions[") {
@@ -155,21 +156,21 @@ fn lint_schedule(
             field = format!("{at}.exceptions[{entry}]");
             let date = &schedule.exceptions[entry].date;
             finding.problem = format!("{date}: {}", finding.problem);
-        } else if number(&finding.at, "closures[").is_some_and(|n| n >= own) {
-            // These come with the holidays, which may serve schedules they do not touch.
+        } else if parse_index(&finding.at, "closures[").is_some_and(|n| n >= own) {
+            // Skip imported closures: a shared calendar need not affect every schedule.
             continue;
         }
-        found.push(violation(field, finding));
+        found.push(to_violation(field, finding));
     }
     Ok(found)
 }
 
-/// The number after a prefix such as `week[`.
-fn number(at: &str, prefix: &str) -> Option<usize> {
+/// Parses the index after a prefix such as `week[`.
+fn parse_index(at: &str, prefix: &str) -> Option<usize> {
     at.strip_prefix(prefix)?.split(']').next()?.parse().ok()
 }
 
-fn blank(field: String) -> Violation {
+fn empty_violation(field: String) -> Violation {
     Violation {
         file: None,
         line: None,
@@ -179,17 +180,18 @@ fn blank(field: String) -> Violation {
     }
 }
 
-fn violation(field: String, finding: Finding) -> Violation {
+fn to_violation(field: String, finding: Finding) -> Violation {
     Violation {
         description: format!("{}; {}", finding.problem, finding.fix),
-        ..blank(field)
+        ..empty_violation(field)
     }
 }
 
-/// Findings with the lines of their fields, in the file's order. The file places what a node complains of,
-/// so they are handed to it in that form.
-fn placed(file: &File, violations: Vec<Violation>) -> Vec<Violation> {
-    let complaint = CliError::Server(Box::new(ServerError {
+/// Adds file positions to findings and sorts by them.
+///
+/// Wraps the findings in a server error, because the file resolves positions only for those.
+fn add_positions(file: &File, violations: Vec<Violation>) -> Vec<Violation> {
+    let wrapped = CliError::Server(Box::new(ServerError {
         code: Code::InvalidArgument,
         message: String::new(),
         endpoint: String::new(),
@@ -197,7 +199,7 @@ fn placed(file: &File, violations: Vec<Violation>) -> Vec<Violation> {
         violations,
         retry_after: None,
     }));
-    let mut placed = match file.place(complaint) {
+    let mut placed = match file.place(wrapped) {
         CliError::Server(error) => error.violations,
         _ => Vec::new(),
     };

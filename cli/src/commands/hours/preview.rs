@@ -10,35 +10,35 @@ use meridian_calendar::outlook::{self, ClockChange, Day, Note};
 use meridian_calendar::{Hours, zone_data};
 use serde::Serialize;
 
-use super::{Holidays, Named, add, first_day, from_osm, read, week};
+use super::{HolidayArgs, HoursWithNames, add_holidays, first_day, parse_osm, read_input, format_week};
 use crate::error::CliError;
 use crate::output::{Field, Output, counted, render_table};
 use crate::time::format_millis;
 use crate::config_file::{File, calendar};
 
-/// Show the coming days of a schedule.
+/// Arguments of `meridian hours preview`.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true).args(["file", "osm"]))]
 pub struct PreviewCommand {
-    /// A world file; - reads standard input
+    /// Configuration file; - reads standard input
     #[arg(value_name = "FILE")]
     file: Option<String>,
-    /// The schedule of the file; needless where there is one
+    /// Schedule to preview; optional if the file has only one
     #[arg(long, value_name = "ID", conflicts_with = "osm")]
     schedule: Option<String>,
-    /// Or hours in OpenStreetMap's form, such as "Mo-Fr 09:00-17:00"
+    /// Preview OpenStreetMap opening_hours instead, such as "Mo-Fr 09:00-17:00"
     #[arg(long, value_name = "TEXT", requires = "zone")]
     osm: Option<String>,
-    /// Their IANA zone
+    /// IANA time zone for --osm
     #[arg(long, value_name = "ZONE", conflicts_with = "file")]
     zone: Option<String>,
     #[command(flatten)]
-    holidays: Holidays,
-    /// First date; today in the schedule's zone without it
-    #[arg(long, value_name = "DATE", value_parser = super::date)]
+    holidays: HolidayArgs,
+    /// First date; defaults to today in the schedule's time zone
+    #[arg(long, value_name = "DATE", value_parser = super::parse_date)]
     from: Option<Date>,
-    /// How many days, 1 to 400
-    #[arg(long, value_name = "N", default_value_t = 7, value_parser = super::days)]
+    /// Number of days, 1 to 400
+    #[arg(long, value_name = "N", default_value_t = 7, value_parser = super::parse_days)]
     days: u32,
 }
 
@@ -48,23 +48,23 @@ struct Preview {
     zone: String,
     zone_data: &'static str,
     week: String,
-    days: Vec<Row>,
-    weeks: Vec<Week>,
+    days: Vec<PreviewDay>,
+    weeks: Vec<WeekTotal>,
 }
 
 #[derive(Debug, Serialize)]
-struct Row {
+struct PreviewDay {
     date: Date,
     weekday: String,
-    spans: Vec<Span>,
-    breaks: Vec<Span>,
+    spans: Vec<PreviewSpan>,
+    breaks: Vec<PreviewSpan>,
     length_ms: i64,
     notes: Vec<String>,
 }
 
-/// A span with its offsets from UTC and in UTC.
+/// A time span, in local time and in UTC.
 #[derive(Debug, Serialize)]
-struct Span {
+struct PreviewSpan {
     #[serde(serialize_with = "rfc3339")]
     from: ZonedDateTime,
     #[serde(serialize_with = "rfc3339")]
@@ -73,28 +73,28 @@ struct Span {
     to_utc: Timestamp,
 }
 
-/// Seven days, or fewer at the end.
+/// The total of seven days. The last period may be shorter.
 #[derive(Debug, Serialize)]
-struct Week {
+struct WeekTotal {
     from: Date,
     days: usize,
     length_ms: i64,
 }
 
-/// Runs it.
+/// Prints the preview.
 ///
 /// # Errors
-/// When what is given cannot be read.
+/// Fails if the input is invalid.
 pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliError> {
     let (name, named, from) = match (&command.file, &command.osm, &command.zone) {
         (_, Some(osm), Some(zone)) => {
             let (_, from) = first_day(zone, command.from)?;
-            let imported = command.holidays.read(from, command.days, zone)?;
-            command.holidays.report(output, &imported);
-            let named = from_osm(osm, zone, imported, (from, command.days))?;
+            let imported = command.holidays.load_calendar(from, command.days, zone)?;
+            command.holidays.print_import_notes(output, &imported);
+            let named = parse_osm(osm, zone, imported, (from, command.days))?;
             ("--osm".to_owned(), named, from)
         }
-        (path, ..) => scheduled(path.as_deref().unwrap_or("-"), command, output)?,
+        (path, ..) => load_schedule(path.as_deref().unwrap_or("-"), command, output)?,
     };
     let (zone, _) = first_day(&named.hours.plan.zone, Some(from))?;
     let days = outlook::outlook(&named.hours, from, command.days)
@@ -103,20 +103,20 @@ pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliEr
         schedule: name,
         zone: named.hours.plan.zone.clone(),
         zone_data: zone_data(),
-        week: week(&named.hours.plan),
-        days: rows(&named, &zone, &days)?,
-        weeks: weeks(&days),
+        week: format_week(&named.hours.plan),
+        days: build_days(&named, &zone, &days)?,
+        weeks: weekly_totals(&days),
     };
-    output.document(&preview, || table(&preview, output))
+    output.document(&preview, || render_preview(&preview, output))
 }
 
-/// A schedule of the file.
-fn scheduled(
+/// Loads the selected schedule from the configuration file.
+fn load_schedule(
     path: &str,
     command: &PreviewCommand,
     output: &Output,
-) -> Result<(String, Named, Date), CliError> {
-    let (name, text) = read(path)?;
+) -> Result<(String, HoursWithNames, Date), CliError> {
+    let (name, text) = read_input(path)?;
     let file = File::read(&name, &text)?;
     let schedules = &file.configuration.schedules;
     let found = match (&command.schedule, schedules.as_slice()) {
@@ -136,49 +136,49 @@ fn scheduled(
     };
     if !schedule.spans.is_empty() {
         let id = &schedule.id;
-        let fix = "they are in UTC as the file has them";
+        let fix = "read their UTC times in the file";
         return Err(CliError::Usage(format!(
             "--schedule: '{id}' is made of spans; {fix}"
         )));
     }
     let mut hours = calendar::read(schedule)?.hours;
     let (_, from) = first_day(&schedule.zone, command.from)?;
-    let imported = command.holidays.read(from, command.days, &schedule.zone)?;
-    command.holidays.report(output, &imported);
-    add(&mut hours, &imported);
+    let imported = command.holidays.load_calendar(from, command.days, &schedule.zone)?;
+    command.holidays.print_import_notes(output, &imported);
+    add_holidays(&mut hours, &imported);
     let names: BTreeMap<_, _> = imported.dates.into_iter().collect();
-    Ok((schedule.id.clone(), Named { hours, names }, from))
+    Ok((schedule.id.clone(), HoursWithNames { hours, names }, from))
 }
 
-fn rows(named: &Named, zone: &TimeZone, days: &[Day]) -> Result<Vec<Row>, CliError> {
-    let span = |s: &meridian_calendar::Span| -> Result<Span, CliError> {
+fn build_days(named: &HoursWithNames, zone: &TimeZone, days: &[Day]) -> Result<Vec<PreviewDay>, CliError> {
+    let span = |s: &meridian_calendar::Span| -> Result<PreviewSpan, CliError> {
         let at = |ms| {
-            Timestamp::from_millisecond(ms).map_err(|e| CliError::Failed(format!("a time: {e}")))
+            Timestamp::from_millisecond(ms).map_err(|e| CliError::Failed(format!("invalid time: {e}")))
         };
         let (from_utc, to_utc) = (at(s.start)?, at(s.end)?);
-        Ok(Span {
+        Ok(PreviewSpan {
             from: from_utc.to_zoned_datetime(zone.clone()),
             to: to_utc.to_zoned_datetime(zone.clone()),
             from_utc,
             to_utc,
         })
     };
-    let row = |day: &Day| -> Result<Row, CliError> {
+    let row = |day: &Day| -> Result<PreviewDay, CliError> {
         let notes = day.notes.iter();
-        Ok(Row {
+        Ok(PreviewDay {
             date: day.date,
             weekday: day.date.strftime("%a").to_string(),
             spans: day.open.iter().map(span).collect::<Result<_, _>>()?,
             breaks: day.breaks.iter().map(span).collect::<Result<_, _>>()?,
             length_ms: outlook::total(std::slice::from_ref(day)),
-            notes: notes.map(|n| note(named, day.date, n)).collect(),
+            notes: notes.map(|n| format_note(named, day.date, n)).collect(),
         })
     };
     days.iter().map(row).collect()
 }
 
-fn weeks(days: &[Day]) -> Vec<Week> {
-    let week = |days: &[Day]| Week {
+fn weekly_totals(days: &[Day]) -> Vec<WeekTotal> {
+    let week = |days: &[Day]| WeekTotal {
         from: days[0].date,
         days: days.len(),
         length_ms: outlook::total(days),
@@ -186,7 +186,7 @@ fn weeks(days: &[Day]) -> Vec<Week> {
     days.chunks(7).map(week).collect()
 }
 
-fn note(named: &Named, date: Date, note: &Note) -> String {
+fn format_note(named: &HoursWithNames, date: Date, note: &Note) -> String {
     match note {
         Note::Holiday => match named.names.get(&date) {
             Some(name) if !name.is_empty() => format!("holiday: {name}"),
@@ -196,13 +196,13 @@ fn note(named: &Named, date: Date, note: &Note) -> String {
             Some(hours) if hours.is_empty() => "closed on this date".to_owned(),
             _ => "hours of its own".to_owned(),
         },
-        Note::Closure(number) => closure(&named.hours, *number, date),
-        Note::Clock(change) => clock(change),
+        Note::Closure(number) => format_closure(&named.hours, *number, date),
+        Note::Clock(change) => format_clock_change(change),
         Note::Skipped => "the zone skipped this date".to_owned(),
     }
 }
 
-fn closure(hours: &Hours, number: usize, date: Date) -> String {
+fn format_closure(hours: &Hours, number: usize, date: Date) -> String {
     let Some(closure) = hours.closures.get(number) else {
         return "closed".to_owned();
     };
@@ -220,7 +220,7 @@ fn closure(hours: &Hours, number: usize, date: Date) -> String {
     text
 }
 
-fn clock(change: &ClockChange) -> String {
+fn format_clock_change(change: &ClockChange) -> String {
     let (from, to) = (change.from, change.to);
     let word = if from < to { "forward" } else { "back" };
     let shown = match from.date() == to.date() {
@@ -234,17 +234,17 @@ fn clock(change: &ClockChange) -> String {
     )
 }
 
-fn table(preview: &Preview, output: &Output) -> String {
+fn render_preview(preview: &Preview, output: &Output) -> String {
     let rows = preview.days.iter().map(|row| {
-        let local = |s: &Span| [s.from.datetime(), s.to.datetime()];
-        let utc = |s: &Span| [s.from_utc, s.to_utc].map(|at| TimeZone::UTC.to_datetime(at));
+        let local = |s: &PreviewSpan| [s.from.datetime(), s.to.datetime()];
+        let utc = |s: &PreviewSpan| [s.from_utc, s.to_utc].map(|at| TimeZone::UTC.to_datetime(at));
         let mut notes = row.notes.clone();
         if !row.breaks.is_empty() {
-            let breaks = row.breaks.iter().map(|s| written(row.date, local(s)));
+            let breaks = row.breaks.iter().map(|s| format_span(row.date, local(s)));
             notes.push(format!("break {}", breaks.collect::<Vec<_>>().join(", ")));
         }
-        let list = |of: &dyn Fn(&Span) -> [jiff::civil::DateTime; 2]| {
-            let spans = row.spans.iter().map(|s| written(row.date, of(s)));
+        let list = |of: &dyn Fn(&PreviewSpan) -> [jiff::civil::DateTime; 2]| {
+            let spans = row.spans.iter().map(|s| format_span(row.date, of(s)));
             match row.spans.is_empty() {
                 true => "-".to_owned(),
                 false => spans.collect::<Vec<_>>().join(", "),
@@ -257,7 +257,7 @@ fn table(preview: &Preview, output: &Output) -> String {
             Field::from(list(&utc)),
             Field::from(match row.length_ms {
                 0 => "-".to_owned(),
-                length => millis(length),
+                length => format_length(length),
             }),
             Field::from(notes.join("; ")),
         ]
@@ -270,14 +270,14 @@ fn table(preview: &Preview, output: &Output) -> String {
     );
     for week in &preview.weeks {
         let days = counted(week.days, "day");
-        let (from, length) = (week.from, millis(week.length_ms));
+        let (from, length) = (week.from, format_length(week.length_ms));
         text += &format!("total of the {days} from {from}: {length}\n");
     }
     text
 }
 
-/// `09:00-17:00`; a time of another day than the row's has that day before it.
-fn written(date: Date, span: [jiff::civil::DateTime; 2]) -> String {
+/// Formats a span like `09:00-17:00`. A time outside `date` is prefixed with its weekday.
+fn format_span(date: Date, span: [jiff::civil::DateTime; 2]) -> String {
     let [from, to] = span;
     let clock = |at: jiff::civil::DateTime| match at.date() == date {
         true => at.strftime("%H:%M").to_string(),
@@ -292,7 +292,7 @@ fn written(date: Date, span: [jiff::civil::DateTime; 2]) -> String {
     format!("{}-{end}", clock(from))
 }
 
-fn millis(millis: i64) -> String {
+fn format_length(millis: i64) -> String {
     format_millis(millis.unsigned_abs())
 }
 
