@@ -11,7 +11,7 @@ use crate::commands::{
 };
 use crate::error::{CliError, exit};
 use crate::completers;
-use crate::output::{Shape, When};
+use crate::output::{OutputMode, ColorMode};
 use crate::settings::Origins;
 use crate::suggest::suggest;
 use crate::time::parse_timeout;
@@ -67,7 +67,7 @@ pub struct GlobalArgs {
     /// Output format
     #[arg(short, long, value_enum, default_value = "table", global = true)]
     #[arg(env = "MERIDIAN_OUTPUT", value_name = "FORMAT")]
-    pub output: Shape,
+    pub output: OutputMode,
     /// Coloured output
     #[arg(
         long,
@@ -76,7 +76,7 @@ pub struct GlobalArgs {
         default_value = "auto",
         global = true
     )]
-    pub color: When,
+    pub color: ColorMode,
     /// Print only ids, and no notes
     #[arg(short, long, global = true)]
     pub quiet: bool,

@@ -7,7 +7,7 @@ use serde::Serialize;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use crate::output::{Format, Paint};
+use crate::output::{Format, Painter};
 
 /// Exit codes. They are stable for scripts, and listed in `meridian --help`.
 pub mod exit {
@@ -257,7 +257,7 @@ impl CliError {
 
     /// Renders the error for stderr, with a trailing newline. Uses JSON if the output format is
     /// JSON.
-    pub fn render(&self, format: Format, paint: Paint) -> String {
+    pub fn render(&self, format: Format, paint: Painter) -> String {
         match format {
             Format::Json => format!("{}\n", self.to_json()),
             Format::Table | Format::Yaml => self.render_text(paint),
@@ -307,7 +307,7 @@ impl CliError {
         report
     }
 
-    fn render_text(&self, paint: Paint) -> String {
+    fn render_text(&self, paint: Painter) -> String {
         let mut text = String::new();
         // Writing to a String cannot fail.
         let mut line = |t: String| {

@@ -1,4 +1,4 @@
-//! Where results go: tables for people, JSON and YAML for programs.
+//! Writes results as tables, JSON or YAML.
 
 use std::io::{IsTerminal as _, Write as _};
 
@@ -10,36 +10,36 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::CliError;
 
-/// How results are asked for.
+/// The value of `--output`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Shape {
+pub enum OutputMode {
     /// Aligned columns
     Table,
-    /// The same, and more columns
+    /// A table with additional columns
     Wide,
-    /// One document; streams give one object a line
+    /// JSON; streams print one object per line
     Json,
-    /// One document; streams give one document each
+    /// YAML; streams print one document per item
     Yaml,
-    /// One id a line, as with --quiet
+    /// One id per line, like --quiet
     Name,
 }
 
-/// How results are written.
+/// The encoding of results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// Aligned columns.
     Table,
-    /// One document; streams give one object a line.
+    /// JSON. Streams print one object per line.
     Json,
-    /// One document; streams give one document each.
+    /// YAML. Streams print one document per item.
     Yaml,
 }
 
-/// Whether to colour.
+/// The value of `--color`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum When {
+pub enum ColorMode {
     /// On a terminal, unless `NO_COLOR` is set.
     Auto,
     /// Always.
@@ -48,25 +48,25 @@ pub enum When {
     Never,
 }
 
-/// Colours text, or leaves it.
+/// Applies ANSI styles if colour is enabled.
 #[derive(Clone, Copy, Debug)]
-pub struct Paint {
+pub struct Painter {
     on: bool,
 }
 
-impl Paint {
-    /// For a stream that is or is not a terminal. A flag outranks `NO_COLOR`.
-    pub fn new(when: When, terminal: bool) -> Self {
+impl Painter {
+    /// Creates a painter for one stream. `--color` overrides `NO_COLOR`.
+    pub fn new(when: ColorMode, terminal: bool) -> Self {
         let no_color = std::env::var_os("NO_COLOR").is_some_and(|v| !v.is_empty());
         let on = match when {
-            When::Always => true,
-            When::Never => false,
-            When::Auto => terminal && !no_color,
+            ColorMode::Always => true,
+            ColorMode::Never => false,
+            ColorMode::Auto => terminal && !no_color,
         };
         Self { on }
     }
 
-    /// Whether it colours.
+    /// True if colour is enabled.
     pub fn is_on(self) -> bool {
         self.on
     }
@@ -79,36 +79,36 @@ impl Paint {
         }
     }
 
-    /// Bad news, and what goes.
+    /// Colours text red, for errors and removals.
     pub fn error(self, text: &str) -> String {
         self.sgr("31", text)
     }
 
-    /// Good news, and what is new.
+    /// Colours text green, for successes and additions.
     pub fn good(self, text: &str) -> String {
         self.sgr("32", text)
     }
 
-    /// What deserves a look, and what changes.
+    /// Colours text yellow, for warnings and changes.
     pub fn warn(self, text: &str) -> String {
         self.sgr("33", text)
     }
 
-    /// What matters less.
+    /// Dims secondary text.
     pub fn dim(self, text: &str) -> String {
         self.sgr("2", text)
     }
 
-    /// Headings.
+    /// Makes text bold, for headings.
     pub fn bold(self, text: &str) -> String {
         self.sgr("1", text)
     }
 }
 
-/// How a cell is coloured.
+/// The colour of a table cell.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tone {
-    /// As it is.
+    /// The default colour.
     #[default]
     Plain,
     /// Green.
@@ -121,25 +121,25 @@ pub enum Tone {
 
 /// One cell of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Field(pub String, pub Tone);
+pub struct TableCell(pub String, pub Tone);
 
-impl<T: ToString> From<T> for Field {
+impl<T: ToString> From<T> for TableCell {
     fn from(value: T) -> Self {
-        Field(value.to_string(), Tone::Plain)
+        TableCell(value.to_string(), Tone::Plain)
     }
 }
 
-/// What a row needs to show moments.
+/// The current time and time zone, for formatting timestamps.
 #[derive(Clone, Debug)]
-pub struct Clock {
+pub struct DisplayClock {
     /// Now, in UTC milliseconds.
     pub now_ms: i64,
     /// The user's zone.
     pub zone: TimeZone,
 }
 
-impl Clock {
-    /// This machine's.
+impl DisplayClock {
+    /// Returns the system's time and time zone.
     pub fn system() -> Self {
         Self {
             now_ms: crate::time::now_ms(),
@@ -147,83 +147,83 @@ impl Clock {
         }
     }
 
-    /// `2m40s ago`; `-` when not set.
-    pub fn relative(&self, at_ms: i64) -> String {
+    /// Formats a time like `2m40s ago`, or `-` if it is unset.
+    pub fn format_relative(&self, at_ms: i64) -> String {
         match at_ms {
             0 => "-".to_owned(),
-            at => crate::time::relative(at, self.now_ms),
+            at => crate::time::format_relative(at, self.now_ms),
         }
     }
 
-    /// RFC 3339 in the user's zone; `-` when not set.
-    pub fn local(&self, at_ms: i64) -> String {
-        crate::time::local(at_ms, &self.zone)
+    /// Formats a time as RFC 3339 in the user's zone, or `-` if it is unset.
+    pub fn format_local(&self, at_ms: i64) -> String {
+        crate::time::format_local(at_ms, &self.zone)
     }
 }
 
-/// Something a table has rows of.
+/// A value that can be printed as a table row.
 pub trait Tabular: Serialize {
     /// Column headings.
     const HEADER: &'static [&'static str];
-    /// Headings of what `-o wide` adds.
-    const MORE: &'static [&'static str] = &[];
-    /// What `-q` prints, and what tells rows apart in a watch.
+    /// Headings of the columns that `-o wide` adds.
+    const WIDE_HEADER: &'static [&'static str] = &[];
+    /// Returns the id that `-q` prints and that identifies the row in a watch.
     fn id(&self) -> String;
-    /// One cell a heading.
-    fn row(&self, clock: &Clock) -> Vec<Field>;
-    /// One cell for each heading that `-o wide` adds.
-    fn more(&self, _: &Clock) -> Vec<Field> {
+    /// Returns one cell per heading.
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell>;
+    /// Returns the cells that `-o wide` adds.
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
         Vec::new()
     }
-    /// In a watch: the object was removed, and so is its row.
-    fn removed(&self) -> bool {
+    /// True if a watch reported the object as removed.
+    fn is_removed(&self) -> bool {
         false
     }
 }
 
-/// Where results go.
+/// Writes results to stdout and notes to stderr.
 #[derive(Clone, Debug)]
 pub struct Output {
-    /// How.
+    /// The output format.
     pub format: Format,
     /// Colours of stdout.
-    pub paint: Paint,
+    pub paint: Painter,
     /// Colours of stderr.
-    pub paint_err: Paint,
-    /// Ids only, and no notes.
+    pub paint_err: Painter,
+    /// True if only ids are printed, and no notes.
     pub quiet: bool,
-    /// More notes.
+    /// True if additional notes are printed.
     pub verbose: bool,
-    /// Every column there is.
+    /// True if tables include all columns.
     pub wide: bool,
-    /// Whether a person watches stdout.
+    /// True if stdout is a terminal.
     pub terminal: bool,
 }
 
 impl Output {
-    /// For this process's streams.
-    pub fn new(shape: Shape, color: When, quiet: bool, verbose: bool) -> Self {
+    /// Creates an output for this process's stdout and stderr.
+    pub fn new(mode: OutputMode, color: ColorMode, quiet: bool, verbose: bool) -> Self {
         let terminal = std::io::stdout().is_terminal();
         Self {
-            format: match shape {
-                Shape::Table | Shape::Wide | Shape::Name => Format::Table,
-                Shape::Json => Format::Json,
-                Shape::Yaml => Format::Yaml,
+            format: match mode {
+                OutputMode::Table | OutputMode::Wide | OutputMode::Name => Format::Table,
+                OutputMode::Json => Format::Json,
+                OutputMode::Yaml => Format::Yaml,
             },
-            wide: shape == Shape::Wide,
-            paint: Paint::new(color, terminal),
-            paint_err: Paint::new(color, std::io::stderr().is_terminal()),
-            quiet: quiet || shape == Shape::Name,
+            wide: mode == OutputMode::Wide,
+            paint: Painter::new(color, terminal),
+            paint_err: Painter::new(color, std::io::stderr().is_terminal()),
+            quiet: quiet || mode == OutputMode::Name,
             verbose,
             terminal,
         }
     }
 
-    /// Writes text as it is.
+    /// Prints text, adding a final newline if it is missing.
     ///
     /// # Errors
-    /// When stdout is closed or full.
-    pub fn text(&self, text: &str) -> Result<(), CliError> {
+    /// Fails if stdout is closed or full.
+    pub fn print_text(&self, text: &str) -> Result<(), CliError> {
         let mut out = std::io::stdout().lock();
         out.write_all(text.as_bytes())?;
         if !text.ends_with('\n') {
@@ -232,8 +232,8 @@ impl Output {
         Ok(out.flush()?)
     }
 
-    /// A bar on stderr, drawn as the template says; hidden where there is no terminal, or the output is to be quiet.
-    pub fn bar(&self, length: u64, template: &str) -> ProgressBar {
+    /// Creates a progress bar on stderr. It is hidden with `-q` or without a terminal.
+    pub fn progress_bar(&self, length: u64, template: &str) -> ProgressBar {
         let draws = !self.quiet && std::io::stderr().is_terminal();
         let target = if draws {
             ProgressDrawTarget::stderr()
@@ -247,108 +247,108 @@ impl Output {
         bar
     }
 
-    /// A remark for people on stderr, left out with `-q`.
-    pub fn note(&self, text: &str) {
+    /// Prints a note to stderr, unless `-q` is set.
+    pub fn print_note(&self, text: &str) {
         if !self.quiet {
-            // Without a stderr there is nobody to tell.
+            // A failed write to stderr cannot be reported.
             let _ = writeln!(std::io::stderr(), "{text}");
         }
     }
 
-    /// A remark only with `-v`.
-    pub fn detail(&self, text: &str) {
+    /// Prints a note to stderr if `-v` is set.
+    pub fn print_verbose(&self, text: &str) {
         if self.verbose {
             let _ = writeln!(std::io::stderr(), "{}", self.paint_err.dim(text));
         }
     }
 
-    /// A whole document, or with `-o table` what `table` makes of it.
+    /// Prints `value` as JSON or YAML, or the result of `table` for `-o table`.
     ///
     /// # Errors
-    /// When stdout is closed or full.
-    pub fn document<T: Serialize>(
+    /// Fails if stdout is closed or full.
+    pub fn print_document<T: Serialize>(
         &self,
         value: &T,
         table: impl FnOnce() -> String,
     ) -> Result<(), CliError> {
         match self.format {
-            Format::Table => self.text(&table()),
-            Format::Json => self.text(&json(value, true)?),
-            Format::Yaml => self.text(&yaml(value)?),
+            Format::Table => self.print_text(&table()),
+            Format::Json => self.print_text(&encode_json(value, true)?),
+            Format::Yaml => self.print_text(&encode_yaml(value)?),
         }
     }
 
-    /// A list: a table, or an array.
+    /// Prints a list as a table or an array.
     ///
     /// # Errors
-    /// When stdout is closed or full.
-    pub fn list<T: Tabular>(&self, rows: &[T]) -> Result<(), CliError> {
+    /// Fails if stdout is closed or full.
+    pub fn print_list<T: Tabular>(&self, rows: &[T]) -> Result<(), CliError> {
         if self.only_ids() {
             let ids: String = rows.iter().map(|r| r.id() + "\n").collect();
             return if ids.is_empty() {
                 Ok(())
             } else {
-                self.text(&ids)
+                self.print_text(&ids)
             };
         }
-        self.document(&rows, || self.table(rows))
+        self.print_document(&rows, || self.format_table(rows))
     }
 
-    /// One object: a line a column, or a document.
+    /// Prints one object, with one line per column or as a document.
     ///
     /// # Errors
-    /// When stdout is closed or full.
-    pub fn one<T: Tabular>(&self, object: &T) -> Result<(), CliError> {
+    /// Fails if stdout is closed or full.
+    pub fn print_object<T: Tabular>(&self, object: &T) -> Result<(), CliError> {
         match self.only_ids() {
-            true => self.text(&object.id()),
-            false => self.document(object, || self.sheet(object)),
+            true => self.print_text(&object.id()),
+            false => self.print_document(object, || self.format_details(object)),
         }
     }
 
-    /// Whether ids are all that is wanted.
+    /// True if only ids are printed.
     pub fn only_ids(&self) -> bool {
         self.quiet && self.format == Format::Table
     }
 
-    /// One element of a stream: a row without heading, a JSON line or a YAML document.
+    /// Prints one stream item as a row, a JSON line or a YAML document.
     ///
     /// # Errors
-    /// When stdout is closed or full.
-    pub fn event<T: Serialize>(
+    /// Fails if stdout is closed or full.
+    pub fn print_event<T: Serialize>(
         &self,
         value: &T,
         line: impl FnOnce() -> String,
     ) -> Result<(), CliError> {
         match self.format {
-            Format::Table => self.text(&line()),
-            Format::Json => self.text(&json(value, false)?),
-            Format::Yaml => self.text(&format!("---\n{}", yaml(value)?)),
+            Format::Table => self.print_text(&line()),
+            Format::Json => self.print_text(&encode_json(value, false)?),
+            Format::Yaml => self.print_text(&format!("---\n{}", encode_yaml(value)?)),
         }
     }
 
-    /// The rows as aligned text with a heading.
-    pub fn table<'a, T: Tabular + 'a>(&self, rows: impl IntoIterator<Item = &'a T>) -> String {
-        let clock = Clock::system();
+    /// Formats rows as a table with a header.
+    pub fn format_table<'a, T: Tabular + 'a>(&self, rows: impl IntoIterator<Item = &'a T>) -> String {
+        let clock = DisplayClock::system();
         let rows = rows.into_iter().map(|r| self.cells(r, &clock)).collect();
-        let more: &[&str] = if self.wide { T::MORE } else { &[] };
+        let more: &[&str] = if self.wide { T::WIDE_HEADER } else { &[] };
         render_table(&[T::HEADER, more].concat(), rows, self.paint)
     }
 
-    /// What a row of the object has, in as many columns as are wanted.
-    pub fn cells<T: Tabular>(&self, object: &T, clock: &Clock) -> Vec<Field> {
+    /// Returns an object's cells, including the wide ones for `-o wide`.
+    pub fn cells<T: Tabular>(&self, object: &T, clock: &DisplayClock) -> Vec<TableCell> {
         let mut cells = object.row(clock);
         if self.wide {
-            cells.extend(object.more(clock));
+            cells.extend(object.wide_cells(clock));
         }
         cells
     }
 
-    /// Every column of an object as a line.
-    pub fn sheet<T: Tabular>(&self, object: &T) -> String {
-        let clock = Clock::system();
-        let names = T::HEADER.iter().chain(T::MORE);
-        let cells = object.row(&clock).into_iter().chain(object.more(&clock));
-        let line = |(name, Field(text, _)): (&&str, Field)| {
+    /// Formats an object with one line per column.
+    pub fn format_details<T: Tabular>(&self, object: &T) -> String {
+        let clock = DisplayClock::system();
+        let names = T::HEADER.iter().chain(T::WIDE_HEADER);
+        let cells = object.row(&clock).into_iter().chain(object.wide_cells(&clock));
+        let line = |(name, TableCell(text, _)): (&&str, TableCell)| {
             let name = self.paint.dim(&format!("{:<14}", name.to_lowercase()));
             format!("{name} {}\n", printable(&text))
         };
@@ -356,8 +356,8 @@ impl Output {
     }
 }
 
-/// Aligned columns without frames, so that they can be cut and selected.
-pub fn render_table(header: &[&str], rows: Vec<Vec<Field>>, paint: Paint) -> String {
+/// Renders aligned columns without borders, so that they are easy to cut and copy.
+pub fn render_table(header: &[&str], rows: Vec<Vec<TableCell>>, paint: Painter) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_content_arrangement(ContentArrangement::Disabled);
@@ -375,7 +375,7 @@ pub fn render_table(header: &[&str], rows: Vec<Vec<Field>>, paint: Paint) -> Str
     for row in rows {
         table.add_row(
             row.into_iter()
-                .map(|field| cell(field, paint))
+                .map(|field| style_cell(field, paint))
                 .collect::<Vec<_>>(),
         );
     }
@@ -385,7 +385,7 @@ pub fn render_table(header: &[&str], rows: Vec<Vec<Field>>, paint: Paint) -> Str
     table.trim_fmt()
 }
 
-fn cell(Field(text, tone): Field, paint: Paint) -> Cell {
+fn style_cell(TableCell(text, tone): TableCell, paint: Painter) -> Cell {
     let cell = Cell::new(printable(&text));
     match tone {
         Tone::Good if paint.on => cell.fg(Color::Green),
@@ -395,26 +395,27 @@ fn cell(Field(text, tone): Field, paint: Paint) -> Cell {
     }
 }
 
-/// Text from visitors may hold control characters, which could move the cursor or break the table.
+/// Replaces control characters with spaces. In text from visitors they could move the cursor or
+/// break a table.
 pub fn printable(text: &str) -> String {
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
         .collect()
 }
 
-/// How many of something there are: one chat, or more chats.
-pub fn counted(count: usize, noun: &str) -> String {
+/// Formats a count with its noun: `1 chat`, `2 chats`.
+pub fn pluralize(count: usize, noun: &str) -> String {
     match count {
         1 => format!("1 {noun}"),
         n => format!("{n} {noun}s"),
     }
 }
 
-/// The value as JSON.
+/// Serializes a value as JSON.
 ///
 /// # Errors
-/// When it has no JSON form.
-pub fn json<T: Serialize>(value: &T, pretty: bool) -> Result<String, CliError> {
+/// Fails if JSON cannot represent the value.
+pub fn encode_json<T: Serialize>(value: &T, pretty: bool) -> Result<String, CliError> {
     let text = if pretty {
         serde_json::to_string_pretty(value)
     } else {
@@ -423,11 +424,11 @@ pub fn json<T: Serialize>(value: &T, pretty: bool) -> Result<String, CliError> {
     text.map_err(|e| CliError::Failed(format!("cannot write JSON: {e}")))
 }
 
-/// The value as YAML.
+/// Serializes a value as YAML.
 ///
 /// # Errors
-/// When it has no YAML form.
-pub fn yaml<T: Serialize>(value: &T) -> Result<String, CliError> {
+/// Fails if YAML cannot represent the value.
+pub fn encode_yaml<T: Serialize>(value: &T) -> Result<String, CliError> {
     serde_saphyr::to_string(value).map_err(|e| CliError::Failed(format!("cannot write YAML: {e}")))
 }
 
@@ -436,23 +437,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_align_and_nothing_trails() {
+    fn aligns_columns_without_trailing_spaces() {
         let rows = vec![
-            vec![Field::from("a"), Field::from("日本")],
+            vec![TableCell::from("a"), TableCell::from("日本")],
             vec![
-                Field::from("long-id"),
-                Field("ok\u{1b}[2J".to_owned(), Tone::Good),
+                TableCell::from("long-id"),
+                TableCell("ok\u{1b}[2J".to_owned(), Tone::Good),
             ],
         ];
-        let text = render_table(&["id", "state"], rows, Paint { on: false });
+        let text = render_table(&["id", "state"], rows, Painter { on: false });
         assert_eq!(text, "ID       STATE\na        日本\nlong-id  ok [2J");
     }
 
     #[test]
     fn colour_only_when_wanted() {
-        assert_eq!(Paint { on: true }.good("x"), "\u{1b}[32mx\u{1b}[0m");
-        assert_eq!(Paint::new(When::Never, true).good("x"), "x");
-        let rows = vec![vec![Field("x".to_owned(), Tone::Bad)]];
-        assert!(render_table(&["id"], rows, Paint { on: true }).contains("\u{1b}["));
+        assert_eq!(Painter { on: true }.good("x"), "\u{1b}[32mx\u{1b}[0m");
+        assert_eq!(Painter::new(ColorMode::Never, true).good("x"), "x");
+        let rows = vec![vec![TableCell("x".to_owned(), Tone::Bad)]];
+        assert!(render_table(&["id"], rows, Painter { on: true }).contains("\u{1b}["));
     }
 }

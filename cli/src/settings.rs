@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::args::GlobalArgs;
 use crate::error::{CliError, Violation};
-use crate::output::Shape;
+use crate::output::OutputMode;
 use crate::credentials::Token;
 
 /// Settings that a context may keep, as their options are known to clap, and the context itself.
@@ -88,7 +88,7 @@ pub struct Saved {
     /// File with it.
     pub token_file: Option<PathBuf>,
     /// How results are written.
-    pub output: Option<Shape>,
+    pub output: Option<OutputMode>,
 }
 
 /// The file of contexts.
@@ -346,10 +346,10 @@ token = "mkey.lab.x"
         assert_eq!(usual.endpoints, ["https://eu:7001", "https://us:7001"]);
         assert_eq!(usual.trust.ca, Some("/home/ana/ca.pem".into()));
         assert_eq!(usual.trust.key, Some("/keys/ana.key".into()));
-        assert_eq!(usual.output, Shape::Json);
+        assert_eq!(usual.output, OutputMode::Json);
         assert_eq!(usual.origins.of("ca"), Origin::Context);
         let nearer = settled(&["-o", "yaml", "--ca", "other.pem"]);
-        assert_eq!(nearer.output, Shape::Yaml);
+        assert_eq!(nearer.output, OutputMode::Yaml);
         assert_eq!(nearer.trust.ca, Some("other.pem".into()));
         assert_eq!(nearer.trust.cert, Some("/home/ana/ana.pem".into()));
         let lab = settled(&["--context", "lab"]);
@@ -365,7 +365,7 @@ token = "mkey.lab.x"
         assert!(one.trust.cert.is_some());
         let other = settled(&["--endpoint", "http://127.0.0.1:7001"]);
         assert!(other.context.is_none() && other.trust.cert.is_none());
-        assert_eq!(other.output, Shape::Table);
+        assert_eq!(other.output, OutputMode::Table);
         let named = settled(&["--endpoint", "https://new:7001", "--context", "prod"]);
         assert!(named.trust.cert.is_some());
     }

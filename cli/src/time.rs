@@ -1,4 +1,4 @@
-//! Durations and moments: how people write them and how they are shown.
+//! Parses and formats durations and timestamps.
 
 use std::time::Duration;
 
@@ -14,22 +14,23 @@ const UNITS: [(&str, u64); 5] = [
     ("ms", 1),
 ];
 
-/// Why a text is no duration.
+/// An error from parsing a duration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
-    /// It does not follow the grammar.
+    /// The syntax is invalid.
     #[error("'{0}' is not a duration; write it like 500ms, 20s, 2m40s or 1h")]
     Malformed(String),
-    /// It is no time to wait for an answer.
+    /// The timeout is outside 1 ms to 1 h.
     #[error("{0} is out of bounds; give 1ms to 1h")]
     OutOfBounds(String),
-    /// It does not fit 64 bits of milliseconds.
+    /// The number of milliseconds overflows 64 bits.
     #[error("'{0}' is too long a duration")]
     TooLong(String),
 }
 
-/// Milliseconds of a text such as `500ms`, `20s`, `2m40s` or `1h`: whole numbers with units, larger units
-/// first, no unit twice. `0` alone needs no unit.
+/// Parses a duration such as `500ms`, `20s` or `2m40s` into milliseconds.
+///
+/// Numbers are integers. Larger units come first, and each appears at most once. `0` needs no unit.
 ///
 /// # Errors
 /// See [`DurationError`].
@@ -42,12 +43,12 @@ pub fn parse_millis(text: &str) -> Result<u64, DurationError> {
     let mut units = UNITS.iter();
     let mut total = 0_u64;
     while !rest.is_empty() {
-        let (digits, tail) = split(rest, |c| c.is_ascii_digit());
-        let (unit, tail) = split(tail, |c| c.is_ascii_alphabetic());
+        let (digits, tail) = split_prefix(rest, |c| c.is_ascii_digit());
+        let (unit, tail) = split_prefix(tail, |c| c.is_ascii_alphabetic());
         if digits.is_empty() {
             return Err(malformed());
         }
-        // The iterator only moves on, which refuses units that repeat or rise.
+        // The iterator only advances, so repeated and out-of-order units are rejected.
         let (_, size) = units
             .find(|(name, _)| *name == unit)
             .ok_or_else(malformed)?;
@@ -67,12 +68,12 @@ pub fn parse_millis(text: &str) -> Result<u64, DurationError> {
     }
 }
 
-fn split(text: &str, keep: impl Fn(char) -> bool) -> (&str, &str) {
+fn split_prefix(text: &str, keep: impl Fn(char) -> bool) -> (&str, &str) {
     let end = text.find(|c| !keep(c)).unwrap_or(text.len());
     text.split_at(end)
 }
 
-/// As [`parse_millis`], for command-line options.
+/// Parses a duration in the syntax of [`parse_millis`].
 ///
 /// # Errors
 /// See [`DurationError`].
@@ -80,7 +81,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     parse_millis(text).map(Duration::from_millis)
 }
 
-/// As [`parse_duration`], for how long to wait for an answer: 1 ms to an hour.
+/// Parses a timeout between 1 ms and 1 h.
 ///
 /// # Errors
 /// See [`DurationError`].
@@ -94,14 +95,14 @@ pub fn parse_timeout(text: &str) -> Result<Duration, DurationError> {
     }
 }
 
-/// The shortest text [`parse_millis`] reads back as the same number.
+/// Formats a duration exactly, in the syntax of [`parse_millis`].
 pub fn format_millis(millis: u64) -> String {
     if millis == 0 {
         return "0s".to_owned();
     }
     let mut rest = millis;
     let mut text = String::new();
-    // Days are read but not written: "36h" is what people say of a shift or a wait.
+    // Skip days: "36h" is the usual form for a shift or a wait.
     for (unit, size) in &UNITS[1..] {
         if rest >= *size {
             text.push_str(&format!("{}{unit}", rest / size));
@@ -111,7 +112,7 @@ pub fn format_millis(millis: u64) -> String {
     text
 }
 
-/// The two largest units of a span, for people: `2m40s`, `3h`, `5d2h`.
+/// Formats a duration with its two largest units: `2m40s`, `3h`, `5d2h`.
 pub fn format_rough(millis: u64) -> String {
     if millis < 1_000 {
         return format!("{millis}ms");
@@ -136,8 +137,8 @@ pub fn format_rough(millis: u64) -> String {
     text
 }
 
-/// A moment seen from another: `2m40s ago`, `in 3h`, `now`.
-pub fn relative(at_ms: i64, now_ms: i64) -> String {
+/// Formats a time relative to `now_ms`: `2m40s ago`, `in 3h`, `now`.
+pub fn format_relative(at_ms: i64, now_ms: i64) -> String {
     let distance = at_ms.abs_diff(now_ms);
     match at_ms {
         _ if distance < 1_000 => "now".to_owned(),
@@ -146,7 +147,7 @@ pub fn relative(at_ms: i64, now_ms: i64) -> String {
     }
 }
 
-/// RFC 3339 in UTC with milliseconds, for machines; `None` for the API's 0 = "not set".
+/// Formats a time as RFC 3339 in UTC with milliseconds. Returns `None` for 0, which means unset.
 pub fn rfc3339(at_ms: i64) -> Option<String> {
     let at = Timestamp::from_millisecond(at_ms)
         .ok()
@@ -154,8 +155,8 @@ pub fn rfc3339(at_ms: i64) -> Option<String> {
     Some(format!("{at:.3}"))
 }
 
-/// RFC 3339 in the zone given with whole seconds, for people; `-` for the API's 0 = "not set".
-pub fn local(at_ms: i64, zone: &TimeZone) -> String {
+/// Formats a time as RFC 3339 in `zone` with whole seconds. Returns `-` for 0, which means unset.
+pub fn format_local(at_ms: i64, zone: &TimeZone) -> String {
     match Timestamp::from_millisecond(at_ms) {
         Ok(at) if at_ms != 0 => {
             let at = at.to_zoned_datetime(zone.clone());
@@ -165,7 +166,7 @@ pub fn local(at_ms: i64, zone: &TimeZone) -> String {
     }
 }
 
-/// Milliseconds since 1970, now.
+/// Returns the current Unix time in milliseconds.
 pub fn now_ms() -> i64 {
     Timestamp::now().as_millisecond()
 }
@@ -175,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read() {
+    fn parses_durations() {
         for (text, millis) in [
             ("0", 0),
             ("0s", 0),
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused() {
+    fn rejects_invalid_durations() {
         for text in [
             "", "20", "s", "20 s", "-5s", "1.5h", "40s2m", "1s1s", "5x", "٣s",
         ] {
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn written_durations_read_back() {
+    fn formatted_durations_round_trip() {
         for millis in [
             0, 1, 999, 1_000, 1_500, 59_999, 60_000, 160_000, 3_600_000, 90_061_001,
         ] {
@@ -236,15 +237,15 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_shown_relative_and_local() {
-        assert_eq!(relative(1_000_000, 1_160_000), "2m40s ago");
-        assert_eq!(relative(10_800_000, 0), "in 3h");
-        assert_eq!(relative(5, 900), "now");
-        assert_eq!(relative(0, 446_400_000 + 59_000), "5d4h ago");
+    fn formats_relative_and_local_times() {
+        assert_eq!(format_relative(1_000_000, 1_160_000), "2m40s ago");
+        assert_eq!(format_relative(10_800_000, 0), "in 3h");
+        assert_eq!(format_relative(5, 900), "now");
+        assert_eq!(format_relative(0, 446_400_000 + 59_000), "5d4h ago");
         let zones = jiff::tz::TimeZoneDatabase::bundled();
         let zone = zones.get("America/Sao_Paulo").unwrap();
-        assert_eq!(local(1_767_225_600_000, &zone), "2025-12-31T21:00:00-03:00");
-        assert_eq!(local(0, &zone), "-");
+        assert_eq!(format_local(1_767_225_600_000, &zone), "2025-12-31T21:00:00-03:00");
+        assert_eq!(format_local(0, &zone), "-");
         assert_eq!(
             rfc3339(1_767_225_600_007).as_deref(),
             Some("2026-01-01T00:00:00.007Z")

@@ -20,7 +20,7 @@ use super::{Context, watch, new_request_id, stop_signal};
 use crate::client::NodeResponse;
 use crate::error::{CliError, ServerError};
 use crate::completers;
-use crate::output::{Clock, counted};
+use crate::output::{DisplayClock, pluralize};
 use crate::time::parse_duration;
 use crate::view::{Agent, Chat, OfferView};
 
@@ -336,7 +336,7 @@ async fn run_session(
                 ReplInput::Nothing => Vec::new(),
                 ReplInput::Send(action) => vec![*action],
                 ReplInput::Print(text) => {
-                    context.output.note(&text);
+                    context.output.print_note(&text);
                     Vec::new()
                 }
                 ReplInput::SignOff => return sign_off(context, send, stream).await,
@@ -395,7 +395,7 @@ async fn sign_off(
     if tokio::time::timeout(SIGN_OFF_TIMEOUT, answered).await != Ok(true) {
         context
             .output
-            .note("the sign-off was not confirmed; the session ends after its grace period");
+            .print_note("the sign-off was not confirmed; the session ends after its grace period");
     }
     print_session_event(context, &SessionEventView::SignedOff)?;
     Ok(SessionExit::SignedOff)
@@ -428,14 +428,14 @@ fn print_server_event(context: &Context, event: Event) -> Result<(), CliError> {
 }
 
 fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(), CliError> {
-    context.output.event(view, || {
-        let clock = Clock::system();
+    context.output.print_event(view, || {
+        let clock = DisplayClock::system();
         let text = match view {
             SessionEventView::Welcome {
                 session_epoch,
                 chats,
             } => {
-                let count = counted(chats.len(), "open chat");
+                let count = pluralize(chats.len(), "open chat");
                 let chats = chats
                     .iter()
                     .map(|c| format!("; {}, {}", c.brief(), c.about()));
@@ -457,7 +457,7 @@ fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(),
         };
         format!(
             "{}  {}",
-            clock.local(clock.now_ms),
+            clock.format_local(clock.now_ms),
             crate::output::printable(&text)
         )
     })

@@ -124,7 +124,7 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
     };
     let rows = fetch_agents(context, request).await?;
     let rows: Vec<_> = rows.into_iter().map(Agent::from).collect();
-    context.output.list(&rows)
+    context.output.print_list(&rows)
 }
 
 async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), CliError> {
@@ -134,7 +134,7 @@ async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), CliErr
         let open = async || watch_agents(context, &agent.region_id).await;
         return watch::stream_table(context, open, keep).await;
     }
-    context.output.one(&Agent::from(agent))
+    context.output.print_object(&Agent::from(agent))
 }
 
 /// Fetches one agent.

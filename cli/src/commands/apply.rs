@@ -56,7 +56,7 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
         if !command.dry_run && !command.yes {
             let plan = send_apply(context, &command, &file, None, true).await?;
             if plan.removed > 0 {
-                output.note(plan.diff(output.paint_err).trim_end());
+                output.print_note(plan.diff(output.paint_err).trim_end());
                 confirm::confirm(&format!("Remove {}?", plan.removed_words()), false)?;
             }
         }
@@ -67,7 +67,7 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
     if output.only_ids() {
         return Ok(());
     }
-    output.document(&changes, || changes.diff(output.paint))
+    output.print_document(&changes, || changes.diff(output.paint))
 }
 
 /// Merges the file into the current configuration and applies it. Retries after a concurrent

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::{Context, watch};
 use crate::args::WatchArgs;
 use crate::error::CliError;
-use crate::output::{Clock, Field, Tabular, counted};
+use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
 use crate::time::rfc3339;
 
 /// Page size of list requests. The API allows 1000.
@@ -75,23 +75,23 @@ pub(super) struct AuditRow {
 
 impl Tabular for AuditRow {
     const HEADER: &'static [&'static str] = &["", "when", "who", "what"];
-    const MORE: &'static [&'static str] = &["log index", "digest"];
+    const WIDE_HEADER: &'static [&'static str] = &["log index", "digest"];
 
     fn id(&self) -> String {
         self.number.to_string()
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         vec![
-            Field::from(self.number),
-            Field::from(clock.local(self.at_ms)),
-            Field::from(&self.actor),
-            Field::from(&self.what),
+            TableCell::from(self.number),
+            TableCell::from(clock.format_local(self.at_ms)),
+            TableCell::from(&self.actor),
+            TableCell::from(&self.what),
         ]
     }
 
-    fn more(&self, _: &Clock) -> Vec<Field> {
-        vec![Field::from(self.log_index), Field::from(&self.digest)]
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
+        vec![TableCell::from(self.log_index), TableCell::from(&self.digest)]
     }
 }
 
@@ -111,7 +111,7 @@ pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), CliErr
         AuditCommand::List(list) if list.watch.watch => {
             watch::poll_list(context, async || fetch_rows(context, list.from).await).await
         }
-        AuditCommand::List(list) => context.output.list(&fetch_rows(context, list.from).await?),
+        AuditCommand::List(list) => context.output.print_list(&fetch_rows(context, list.from).await?),
         AuditCommand::Verify(verify) => {
             let (records, last) = fetch_records(context, 1).await?;
             let end = verify_chain(&records, verify.known.as_ref()).map_err(CliError::Failed)?;
@@ -124,11 +124,11 @@ pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), CliErr
                 records: records.len() as u64,
                 last_digest: hex(&end),
             };
-            context.output.document(&verified, || match records.len() {
+            context.output.print_document(&verified, || match records.len() {
                 0 => "There are no records yet.\n".to_owned(),
                 count => format!(
                     "{}, none changed. Store this outside the cluster: {count}:{}\n",
-                    counted(count, "record"),
+                    pluralize(count, "record"),
                     verified.last_digest
                 ),
             })

@@ -15,7 +15,7 @@ use tonic::Streaming;
 
 use super::{Context, stop_signal};
 use crate::error::{CliError, ServerError};
-use crate::output::{Clock, Field, Tabular};
+use crate::output::{DisplayClock, TableCell, Tabular};
 use crate::time::rfc3339;
 use crate::view::millis_of;
 
@@ -93,12 +93,12 @@ impl Tabular for BackupRow {
         self.file.clone()
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         vec![
-            Field::from(&self.file),
-            Field::from(self.log_index.map_or("-".to_owned(), |i| i.to_string())),
-            Field::from(self.bytes),
-            Field::from(clock.relative(self.written_ms)),
+            TableCell::from(&self.file),
+            TableCell::from(self.log_index.map_or("-".to_owned(), |i| i.to_string())),
+            TableCell::from(self.bytes),
+            TableCell::from(clock.format_relative(self.written_ms)),
         ]
     }
 }
@@ -122,7 +122,7 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<(), CliErr
     match command {
         BackupCommand::Create(create) => {
             let written = create_backup(context, &create).await?;
-            context.output.document(&written, || format_backup(&written))
+            context.output.print_document(&written, || format_backup(&written))
         }
         BackupCommand::List(list) => {
             let store = Place::at(&list.place)?;
@@ -133,7 +133,7 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<(), CliErr
                 written_at: rfc3339(kept.written_ms),
                 written_ms: kept.written_ms,
             });
-            context.output.list(&kept.collect::<Vec<_>>())
+            context.output.print_list(&kept.collect::<Vec<_>>())
         }
     }
 }
@@ -184,7 +184,7 @@ async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<B
     let new = writer.is_some();
     if let Some(mut writer) = writer {
         let bar = "{bar:30} {bytes}/{total_bytes}, {eta} to go";
-        let bar = context.output.bar(head.bytes, bar);
+        let bar = context.output.progress_bar(head.bytes, bar);
         let filled = tokio::select! {
             filled = download_backup(&mut writer, &mut stream, &endpoint, &bar) => filled,
             stopped = stop_signal() => Err(stopped),
@@ -197,7 +197,7 @@ async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<B
                 if let Err(left) = writer.abandon().await {
                     context
                         .output
-                        .note(&format!("a partial upload may be left in the store: {left}"));
+                        .print_note(&format!("a partial upload may be left in the store: {left}"));
                 }
                 return Err(failure);
             }

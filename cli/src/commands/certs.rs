@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::args::RoleArg;
 use crate::error::CliError;
-use crate::output::{Clock, Field, Output, Tabular, Tone};
+use crate::output::{DisplayClock, TableCell, Output, Tabular, Tone};
 use crate::time::rfc3339;
 
 const AFTER_HELP: &str = "\
@@ -135,7 +135,7 @@ impl Tabular for CertificateRow {
         self.file.clone()
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         let tone = match self.until_ms < clock.now_ms {
             true => Tone::Bad,
             false => Tone::Plain,
@@ -145,12 +145,12 @@ impl Tabular for CertificateRow {
             names => names.join(" "),
         };
         vec![
-            Field::from(&self.file),
-            Field::from(&self.subject),
-            Field(clock.local(self.until_ms), tone),
-            Field(clock.relative(self.until_ms), tone),
-            Field::from(&self.signed_by),
-            Field::from(names),
+            TableCell::from(&self.file),
+            TableCell::from(&self.subject),
+            TableCell(clock.format_local(self.until_ms), tone),
+            TableCell(clock.format_relative(self.until_ms), tone),
+            TableCell::from(&self.signed_by),
+            TableCell::from(names),
         ]
     }
 }
@@ -220,7 +220,7 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
                 let facts = Pem::read(&file)?.facts()?.into_iter();
                 rows.extend(facts.map(|facts| CertificateRow::new(&name, facts)));
             }
-            output.list(&rows)
+            output.print_list(&rows)
         }
     }
 }
@@ -255,11 +255,11 @@ impl CertDirArgs {
             key: key.display().to_string(),
             valid_until: rfc3339(until_ms),
         };
-        output.document(&files, || {
-            let until = Clock::system().local(until_ms);
+        output.print_document(&files, || {
+            let until = DisplayClock::system().format_local(until_ms);
             format!("{} (until {until}), {}", files.certificate, files.key)
         })?;
-        output.note(&next(&files.certificate, &files.key));
+        output.print_note(&next(&files.certificate, &files.key));
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use super::{Context, new_request_id};
 use crate::args::ActorArgs;
 use crate::error::CliError;
 use crate::completers;
-use crate::output::Clock;
+use crate::output::DisplayClock;
 use crate::view::{Outlook, millis_of};
 
 /// Arguments of `meridian chats message`.
@@ -154,12 +154,12 @@ pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> 
         } = ignored;
         context
             .output
-            .note(&format!("ignored {field} '{value}': {reason}"));
+            .print_note(&format!("ignored {field} '{value}': {reason}"));
     }
     let outlook = Outlook::from(outlook);
     context
         .output
-        .document(&outlook, || outlook.sentence(&Clock::system()))
+        .print_document(&outlook, || outlook.sentence(&DisplayClock::system()))
 }
 
 /// Leaves a message.

@@ -10,7 +10,7 @@ use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::supervisor_client;
 use crate::error::CliError;
 use crate::completers;
-use crate::output::{Clock, Tabular as _};
+use crate::output::{DisplayClock, Tabular as _};
 use crate::view::{Chat, Explanation, millis_of};
 
 /// Subcommands of `meridian chats`.
@@ -213,7 +213,7 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::List(list) if list.watch.watch => {
             watch::poll_list(context, async || fetch_chats(context, &list).await).await
         }
-        ChatsCommand::List(list) => context.output.list(&fetch_chats(context, &list).await?),
+        ChatsCommand::List(list) => context.output.print_list(&fetch_chats(context, &list).await?),
         ChatsCommand::Show(show) if show.watch.watch => watch_chat(context, show.one.chat_id).await,
         ChatsCommand::Show(show) => show_chat(context, show.one).await,
         ChatsCommand::Explain(args) => explain_chat(context, args).await,
@@ -255,18 +255,18 @@ async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat
 pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(), CliError> {
     let chat = chat.unwrap_or_default();
     if context.output.only_ids() {
-        return context.output.text(&chat.chat_id);
+        return context.output.print_text(&chat.chat_id);
     }
     let view = Chat::from(chat);
     context
         .output
-        .document(&view, || view.sheet(&Clock::system(), context.output.paint))
+        .print_document(&view, || view.sheet(&DisplayClock::system(), context.output.paint))
 }
 
 /// Fetches and prints a chat after a visitor's request, whose own response has only visitor fields.
 pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(), CliError> {
     if context.output.only_ids() {
-        return context.output.text(chat_id);
+        return context.output.print_text(chat_id);
     }
     let request = api::GetChatRequest {
         consistency: api::Consistency::Linearizable.into(),
@@ -302,8 +302,8 @@ async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Cl
         supervisor_client(channel).explain_chat(request).await
     });
     let explanation = Explanation::new(call.await?.value, historical);
-    context.output.document(&explanation, || {
-        explanation.story(&Clock::system(), context.output.paint)
+    context.output.print_document(&explanation, || {
+        explanation.story(&DisplayClock::system(), context.output.paint)
     })
 }
 
@@ -311,9 +311,9 @@ async fn watch_chat(context: &Context, chat_id: String) -> Result<(), CliError> 
     let output = &context.output;
     let show = |chat: api::Chat| {
         let view = Chat::from(chat);
-        output.event(&view, || match output.quiet {
+        output.print_event(&view, || match output.quiet {
             true => view.id(),
-            false => view.line(&Clock::system()),
+            false => view.line(&DisplayClock::system()),
         })?;
         Ok(view.is_closed())
     };
@@ -388,7 +388,7 @@ async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliEr
     });
     let started = call.await?.value;
     for ignored in &started.ignored {
-        context.output.note(&format!(
+        context.output.print_note(&format!(
             "started without {} '{}': {}",
             ignored.field, ignored.value, ignored.reason
         ));
@@ -409,7 +409,7 @@ fn parse_lease(text: &str) -> Result<u32, String> {
 }
 
 fn print_next_steps(context: &Context, chat_id: &str) {
-    context.output.note(&format!(
+    context.output.print_note(&format!(
         "watch it: meridian chats watch {chat_id}\nexplain it: meridian chats explain {chat_id}"
     ));
 }
@@ -445,7 +445,7 @@ async fn rate_chat(
     });
     call.await?;
     let rated = serde_json::json!({ "chat_id": chat_id, "stars": stars });
-    context.output.document(&rated, || chat_id.clone())?;
+    context.output.print_document(&rated, || chat_id.clone())?;
     print_next_steps(context, &chat_id);
     Ok(())
 }

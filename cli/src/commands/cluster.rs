@@ -302,7 +302,7 @@ async fn show_status(context: &Context) -> Result<(), CliError> {
     let status = collect_status(context).await?;
     context
         .output
-        .document(&status, || status.page(&context.output))?;
+        .print_document(&status, || status.page(&context.output))?;
     match status.is_healthy() {
         true => Ok(()),
         false => Err(CliError::Failed(status.problems().join("; "))),
@@ -317,7 +317,7 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
     };
     let changed = match verb {
         MembersSubcommand::List(WatchArgs { watch: true }) => return watch::poll_list(context, list).await,
-        MembersSubcommand::List(_) => return context.output.list(&list().await?),
+        MembersSubcommand::List(_) => return context.output.print_list(&list().await?),
         MembersSubcommand::AddLearner { member } => {
             let request = api::AddLearnerRequest {
                 member: Some(member.into_proto(false)),
@@ -344,7 +344,7 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
         }
     };
     let members: Vec<_> = changed.into_iter().map(Member::from).collect();
-    context.output.list(&members)
+    context.output.print_list(&members)
 }
 
 async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), CliError> {
@@ -374,13 +374,13 @@ async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), 
     let endpoint = answer.endpoint;
     context
         .output
-        .note(&format!("{endpoint}: the cluster is formed; {led}"));
+        .print_note(&format!("{endpoint}: the cluster is formed; {led}"));
     let members = members.into_iter().map(|mut member| {
         member.leader = member.node_id == leader_id;
         Member::from(member)
     });
     let members: Vec<_> = members.collect();
-    context.output.list(&members)
+    context.output.print_list(&members)
 }
 
 async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), CliError> {
@@ -391,7 +391,7 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
             leader_id: moved.leader_id,
             gap_ms: moved.gap_ms,
         };
-        return output.document(&moved, || match output.quiet {
+        return output.print_document(&moved, || match output.quiet {
             true => moved.leader_id.to_string(),
             false => format!(
                 "node {} leads now; proposals waited {}ms at most",
@@ -421,7 +421,7 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
         Some(fetch_leadership(&context.cluster).await?)
     };
     let shown = Leadership::from(shown.unwrap_or_default());
-    output.document(&shown, || shown.page(output))?;
+    output.print_document(&shown, || shown.page(output))?;
     match shown.leader_id() {
         Some(_) => Ok(()),
         None => Err(CliError::Failed(
@@ -463,7 +463,7 @@ async fn trigger_snapshot(context: &Context) -> Result<(), CliError> {
         endpoint: answer.endpoint,
         log_index: answer.value.log_index,
     };
-    context.output.document(&snapshot, || {
+    context.output.print_document(&snapshot, || {
         format!(
             "{} wrote a snapshot up to log index {}",
             snapshot.endpoint, snapshot.log_index
@@ -478,7 +478,7 @@ async fn run_log_level(context: &Context, command: LogLevelCommand) -> Result<()
     };
     let for_ms = u32::try_from(command.lasts).unwrap_or(u32::MAX);
     let (logged, unreachable) = get_or_set_log_filters(context, filter.map(|filter| (filter, for_ms))).await?;
-    context.output.list(&logged)?;
+    context.output.print_list(&logged)?;
     match unreachable.first() {
         None => Ok(()),
         Some((endpoint, why)) => Err(CliError::Failed(format!(

@@ -39,5 +39,5 @@ pub fn run(output: &Output, command: &CompletionCommand) -> Result<(), CliError>
     };
     let mut script = Vec::new();
     shell.write_registration(COMPLETE_ENV_VAR, NAME, NAME, NAME, &mut script)?;
-    output.text(&String::from_utf8_lossy(&script))
+    output.print_text(&String::from_utf8_lossy(&script))
 }

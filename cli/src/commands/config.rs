@@ -93,8 +93,8 @@ pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), CliErr
                 Some(kind) => select_objects(whole, kind, show.id.as_deref())?,
                 None => whole,
             });
-            let text = crate::output::yaml(&document)?;
-            context.output.document(&document, || text)
+            let text = crate::output::encode_yaml(&document)?;
+            context.output.print_document(&document, || text)
         }
         ConfigCommand::History(args) if args.watch.watch => {
             let history = async || fetch_history(context, args.limit, args.read).await;
@@ -102,7 +102,7 @@ pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), CliErr
         }
         ConfigCommand::History(args) => {
             let versions = fetch_history(context, args.limit, args.read).await?;
-            context.output.list(&versions)
+            context.output.print_list(&versions)
         }
         ConfigCommand::Delete(args) => delete_objects(context, args).await,
     }
@@ -195,7 +195,7 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
     let output = &context.output;
     match output.only_ids() {
         true => Ok(()),
-        false => output.document(&changes, || changes.diff(output.paint)),
+        false => output.print_document(&changes, || changes.diff(output.paint)),
     }
 }
 

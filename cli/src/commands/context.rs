@@ -9,7 +9,7 @@ use super::confirm::confirm;
 use crate::args::{Cli, GlobalArgs};
 use crate::error::CliError;
 use crate::completers;
-use crate::output::{Clock, Field, Output, Tabular, Tone};
+use crate::output::{DisplayClock, TableCell, Output, Tabular, Tone};
 use crate::settings::{Contexts, Origin, SETTINGS, Saved, identify, settle};
 
 const AFTER_HELP: &str = "\
@@ -105,15 +105,15 @@ impl Tabular for Shown {
         self.name.clone()
     }
 
-    fn row(&self, _: &Clock) -> Vec<Field> {
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         vec![
-            Field::from(&self.name),
+            TableCell::from(&self.name),
             match self.current {
-                true => Field("yes".to_owned(), Tone::Good),
-                false => Field::from("-"),
+                true => TableCell("yes".to_owned(), Tone::Good),
+                false => TableCell::from("-"),
             },
-            Field::from(self.endpoints.join(", ")),
-            Field::from(self.shows),
+            TableCell::from(self.endpoints.join(", ")),
+            TableCell::from(self.shows),
         ]
     }
 }
@@ -134,11 +134,11 @@ impl Tabular for Setting {
         self.setting.to_owned()
     }
 
-    fn row(&self, _: &Clock) -> Vec<Field> {
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         vec![
-            Field::from(self.setting),
-            Field::from(self.value.as_deref().unwrap_or("-")),
-            Field::from(self.from.as_deref().unwrap_or("-")),
+            TableCell::from(self.setting),
+            TableCell::from(self.value.as_deref().unwrap_or("-")),
+            TableCell::from(self.from.as_deref().unwrap_or("-")),
         ]
     }
 }
@@ -154,7 +154,7 @@ pub fn run(output: &Output, global: GlobalArgs, command: ContextCommand) -> Resu
             let current = |name: &String| contexts.current.as_ref() == Some(name);
             let all = contexts.contexts.iter();
             let shown = all.map(|(name, saved)| Shown::new(name, saved, current(name)));
-            output.list(&shown.collect::<Vec<_>>())
+            output.print_list(&shown.collect::<Vec<_>>())
         }
         ContextCommand::Show => show(output, global, &contexts),
         ContextCommand::Add(add) => keep(output, &global, contexts, add),
@@ -192,13 +192,13 @@ fn take_up(contexts: &mut Contexts, name: &str) {
 
 /// Tells so, and what outranks it.
 fn in_use(output: &Output, global: &GlobalArgs, name: &str) {
-    output.note(&format!("{name} is in use"));
+    output.print_note(&format!("{name} is in use"));
     for (id, variable) in [
         ("context", "MERIDIAN_CONTEXT"),
         ("endpoints", "MERIDIAN_ENDPOINTS"),
     ] {
         if global.origins.of(id) == Origin::Environment {
-            output.note(&format!("{variable} is set, and outranks it"));
+            output.print_note(&format!("{variable} is set, and outranks it"));
         }
     }
 }
@@ -245,7 +245,7 @@ fn keep(output: &Output, global: &GlobalArgs, mut contexts: Contexts, add: Add) 
     contexts.write()?;
     match add.in_use {
         true => in_use(output, global, &name),
-        false => output.note(&format!("use it: meridian context use {name}")),
+        false => output.print_note(&format!("use it: meridian context use {name}")),
     }
     Ok(())
 }
@@ -255,9 +255,9 @@ fn show(output: &Output, mut global: GlobalArgs, contexts: &Contexts) -> Result<
     let asked = global.context.clone().or_else(|| contexts.current.clone());
     settle(&mut global)?;
     let asked = asked.filter(|name| !name.is_empty() && global.context.is_none());
-    output.list(&settings(&global))?;
+    output.print_list(&settings(&global))?;
     if let Some(name) = asked {
-        output.note(&format!(
+        output.print_note(&format!(
             "context {name} is left aside, since other nodes are named than its own; --context {name} has them asked as it says"
         ));
     }

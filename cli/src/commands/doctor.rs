@@ -14,7 +14,7 @@ use super::Context;
 use super::cluster::failure_reason;
 use crate::client::ClusterClient;
 use crate::error::CliError;
-use crate::output::{Clock, Field, Tabular, counted};
+use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
 use crate::time::{format_millis, now_ms};
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ impl Tabular for DoctorFinding {
     fn id(&self) -> String {
         self.about.clone()
     }
-    fn row(&self, _: &Clock) -> Vec<Field> {
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         let severity = format!("{:?}", self.severity).to_lowercase();
         vec![
             severity.into(),
@@ -84,20 +84,20 @@ struct NodeDiagnosis {
 /// Fails if there is a warning or a critical finding, or if no node responds.
 pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
     let DoctorReport { findings: found, node_count: asked } = diagnose_cluster(context).await?;
-    context.output.list(&found)?;
+    context.output.print_list(&found)?;
     let bad = found.iter().filter(|f| f.severity > Severity::Notice);
     match bad.count() {
         0 => {
-            context.output.note(&format!(
+            context.output.print_note(&format!(
                 "{} checked, {}, no problems",
-                counted(asked, "node"),
-                counted(found.len(), "notice")
+                pluralize(asked, "node"),
+                pluralize(found.len(), "notice")
             ));
             Ok(())
         }
         bad => Err(CliError::Failed(format!(
             "{} to fix",
-            counted(bad, "finding")
+            pluralize(bad, "finding")
         ))),
     }
 }

@@ -105,7 +105,7 @@ pub async fn run(context: &Context, command: DrillCommand) -> Result<(), CliErro
     let report = drill.run(command, affected).await?;
     context
         .output
-        .document(&report, || report.render(&context.output))?;
+        .print_document(&report, || report.render(&context.output))?;
     match report.failure_reason() {
         None => Ok(()),
         Some(why) => Err(CliError::Failed(why)),

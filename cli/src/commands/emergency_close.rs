@@ -10,7 +10,7 @@ use super::{Context, watch, new_request_id};
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::error::CliError;
 use crate::completers;
-use crate::output::{Clock, Field, Tabular};
+use crate::output::{DisplayClock, TableCell, Tabular};
 use crate::time::{parse_millis, rfc3339};
 
 /// The end of the year 9999, which means "until reopened".
@@ -121,16 +121,16 @@ impl Tabular for EmergencyCloseRow {
         format!("{}/{}", self.kind, self.id)
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         vec![
-            Field::from(self.kind),
-            Field::from(&self.id),
+            TableCell::from(self.kind),
+            TableCell::from(&self.id),
             match self.until_ms {
-                0 => Field::from("by hand"),
-                until => Field::from(clock.relative(until)),
+                0 => TableCell::from("by hand"),
+                until => TableCell::from(clock.format_relative(until)),
             },
-            Field::from(&self.why),
-            Field::from(&self.by),
+            TableCell::from(&self.why),
+            TableCell::from(&self.by),
         ]
     }
 }
@@ -145,10 +145,10 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
             if watch.watch {
                 return watch::poll_list(context, async || fetch_closes(context, read).await).await;
             }
-            return context.output.list(&fetch_closes(context, read).await?);
+            return context.output.print_list(&fetch_closes(context, read).await?);
         }
         EmergencyCloseCommand::Close(close) => {
-            let now = Clock::system().now_ms;
+            let now = DisplayClock::system().now_ms;
             let until = close.lasts.map(|ms| now.saturating_add_unsigned(ms));
             let request = api::CloseNowRequest {
                 request_id: new_request_id(),
@@ -172,9 +172,9 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
         }
     };
     if closed.is_empty() {
-        context.output.note("no emergency close is active");
+        context.output.print_note("no emergency close is active");
     }
-    context.output.list(&closed)
+    context.output.print_list(&closed)
 }
 
 fn to_rows(closed: Vec<api::Closed>) -> Vec<EmergencyCloseRow> {

@@ -84,12 +84,12 @@ impl HolidayArgs {
             let events: Vec<_> = events.map(|m| format!("{} {}", m.days(), m.name)).collect();
             if !events.is_empty() {
                 let events = printable(&truncate_list(&events).join(", "));
-                output.note(&format!("{path}: {about}: {events}"));
+                output.print_note(&format!("{path}: {about}: {events}"));
             }
         }
         let notes: Vec<_> = imported.notes.iter().map(ToString::to_string).collect();
         for note in truncate_list(&notes) {
-            output.note(&format!("{path}: {}", printable(&note)));
+            output.print_note(&format!("{path}: {}", printable(&note)));
         }
     }
 }

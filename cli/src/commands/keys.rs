@@ -11,7 +11,7 @@ use super::{Context, watch, new_request_id};
 use crate::args::{ActorArgs, RoleArg, WatchArgs};
 use crate::error::CliError;
 use crate::completers;
-use crate::output::{Clock, Field, Tabular, Tone};
+use crate::output::{DisplayClock, TableCell, Tabular, Tone};
 use crate::time::{parse_millis, rfc3339};
 
 const AFTER_HELP: &str = "\
@@ -116,19 +116,19 @@ impl Tabular for ApiKeyRow {
         self.name.clone()
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         let expires = match self.until_ms {
-            0 => Field::from("never"),
-            until if until <= clock.now_ms => Field(clock.relative(until), Tone::Bad),
-            until => Field::from(clock.relative(until)),
+            0 => TableCell::from("never"),
+            until if until <= clock.now_ms => TableCell(clock.format_relative(until), Tone::Bad),
+            until => TableCell::from(clock.format_relative(until)),
         };
         vec![
-            Field::from(&self.name),
-            Field::from(&self.role),
-            Field::from(self.acts_for.as_deref().unwrap_or("anybody")),
+            TableCell::from(&self.name),
+            TableCell::from(&self.role),
+            TableCell::from(self.acts_for.as_deref().unwrap_or("anybody")),
             expires,
-            Field::from(clock.relative(self.created_ms)),
-            Field::from(&self.created_by),
+            TableCell::from(clock.format_relative(self.created_ms)),
+            TableCell::from(&self.created_by),
         ]
     }
 }
@@ -150,7 +150,7 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
         KeysCommand::List(WatchArgs { watch: true }) => {
             watch::poll_list(context, async || fetch_keys(context).await).await
         }
-        KeysCommand::List(_) => context.output.list(&fetch_keys(context).await?),
+        KeysCommand::List(_) => context.output.print_list(&fetch_keys(context).await?),
         KeysCommand::Delete(delete) => {
             let question = format!("Delete API key '{}'?", delete.name);
             confirm(&question, delete.yes)?;
@@ -165,7 +165,7 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
             answer.await?;
             context
                 .output
-                .note("Deleted the key. Streams that already use it stay open.");
+                .print_note("Deleted the key. Streams that already use it stay open.");
             Ok(())
         }
         KeysCommand::RevokeTokens(revoke) => {
@@ -178,7 +178,7 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
                 AccessServiceClient::new(channel).revoke_tokens(request).await
             });
             answer.await?;
-            context.output.note("Revoked all visitor tokens.");
+            context.output.print_note("Revoked all visitor tokens.");
             Ok(())
         }
     }
@@ -203,7 +203,7 @@ pub(super) fn generate_secret() -> (String, Vec<u8>) {
 
 async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliError> {
     let (secret, secret_sha256) = generate_secret();
-    let now = Clock::system().now_ms;
+    let now = DisplayClock::system().now_ms;
     let until = create.expires.map(|ms| now.saturating_add_unsigned(ms));
     let request = api::CreateApiKeyRequest {
         request_id: new_request_id(),
@@ -227,9 +227,9 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliE
     };
     context
         .output
-        .document(&key, || format!("{}\n", key.token))?;
+        .print_document(&key, || format!("{}\n", key.token))?;
     context
         .output
-        .note("Save this key now. The cluster does not store it, so it cannot be shown again.");
+        .print_note("Save this key now. The cluster does not store it, so it cannot be shown again.");
     Ok(())
 }

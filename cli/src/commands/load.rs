@@ -17,7 +17,7 @@ use meridian_load::{LoadError, scenario};
 
 use super::{Context, stop_signal};
 use crate::error::CliError;
-use crate::output::{Field, Output, Paint, Tone, render_table};
+use crate::output::{TableCell, Output, Painter, Tone, render_table};
 
 /// Arguments of `meridian load`.
 #[derive(Clone, Debug, Args)]
@@ -69,7 +69,7 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
             let scenario = command.scenario(name)?;
             if command.print {
                 let text = toml(&scenario)?;
-                return output.text(text.trim_end());
+                return output.print_text(text.trim_end());
             }
             command.play(context, scenario).await?
         }
@@ -78,12 +78,12 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
         write(path, &page(&report)?)?;
     }
     if let Some(path) = &command.json {
-        write(path, &crate::output::json(&report, false)?)?;
+        write(path, &crate::output::encode_json(&report, false)?)?;
     }
     for doubt in report.doubts() {
-        output.note(&output.paint_err.warn(&format!("note: {doubt}")));
+        output.print_note(&output.paint_err.warn(&format!("note: {doubt}")));
     }
-    output.document(&report, || table(&report, output.paint))?;
+    output.print_document(&report, || table(&report, output.paint))?;
     report
         .failure()
         .map_or(Ok(()), |why| Err(CliError::Failed(why)))
@@ -105,7 +105,7 @@ impl LoadCommand {
     async fn play(&self, context: &Context, scenario: Scenario) -> Result<Report, CliError> {
         let plan = Plan::new(scenario)?;
         let (load, seats) = plan.offered_load();
-        context.output.note(&format!(
+        context.output.print_note(&format!(
             "{}: {} chats in {}, {load:.0} talked over at once on average; {} agents with {seats} seats, seed {}",
             plan.scenario.name,
             plan.count(),
@@ -177,7 +177,7 @@ struct Live(ProgressBar);
 
 impl Live {
     fn new(output: &Output, length_ms: u64) -> Self {
-        Self(output.bar(length_ms / 1_000, "{prefix} [{bar:30.yellow}] {msg}"))
+        Self(output.progress_bar(length_ms / 1_000, "{prefix} [{bar:30.yellow}] {msg}"))
     }
 
     fn show(&self, stage: &Stage, standing: &Standing) {
@@ -210,13 +210,13 @@ impl Live {
     }
 }
 
-fn table(report: &Report, paint: Paint) -> String {
+fn table(report: &Report, paint: Painter) -> String {
     let counts = &report.counts;
     let share = |part: u64, of: u64| match of {
         0 => part.to_string(),
         of => format!("{part} ({:.1} %)", part as f64 * 100.0 / of as f64),
     };
-    let figure = |name: &str, value: String| vec![Field::from(name), Field::from(value)];
+    let figure = |name: &str, value: String| vec![TableCell::from(name), TableCell::from(value)];
     let became = vec![
         figure("came", counts.came.to_string()),
         figure("taken in", share(counts.taken_in, counts.came)),
@@ -230,8 +230,8 @@ fn table(report: &Report, paint: Paint) -> String {
     ];
     let mut text = render_table(&["visitors", ""], became, paint);
     let why = counts.refused.iter();
-    let why: Vec<Vec<Field>> = why
-        .map(|(why, n)| vec![Field::from(why), Field::from(n)])
+    let why: Vec<Vec<TableCell>> = why
+        .map(|(why, n)| vec![TableCell::from(why), TableCell::from(n)])
         .collect();
     if !why.is_empty() {
         text.push_str(&format!(
@@ -245,8 +245,8 @@ fn table(report: &Report, paint: Paint) -> String {
         .collect();
     let rows = report.acts.iter().map(|(act, took)| {
         let name = format!("{}: {}", act.name(), told(*act));
-        let mut row = vec![Field::from(name), Field::from(took.all.0.len())];
-        row.extend(Rank::ALL.map(|(rank, _)| Field::from(format!("{:.1}", took.all.at_ms(rank)))));
+        let mut row = vec![TableCell::from(name), TableCell::from(took.all.0.len())];
+        row.extend(Rank::ALL.map(|(rank, _)| TableCell::from(format!("{:.1}", took.all.at_ms(rank)))));
         row
     });
     text.push_str(&format!(
@@ -261,8 +261,8 @@ fn table(report: &Report, paint: Paint) -> String {
             } else {
                 ("did not hold", Tone::Bad)
             };
-            let held = Field(word.to_owned(), tone);
-            vec![Field::from(&verdict.threshold), Field::from(measured), held]
+            let held = TableCell(word.to_owned(), tone);
+            vec![TableCell::from(&verdict.threshold), TableCell::from(measured), held]
         });
         let header = ["must hold", "measured", ""];
         text.push_str(&format!(

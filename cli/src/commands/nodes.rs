@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::{Context, keys, new_request_id};
 use crate::args::ActorArgs;
 use crate::error::CliError;
-use crate::output::counted;
+use crate::output::pluralize;
 use crate::time::{format_rough, now_ms, parse_millis};
 use crate::view::Member;
 
@@ -88,7 +88,7 @@ pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), C
     call.await?;
     if command.undo {
         let output = &context.output;
-        output.note(&format!("Revoked the invitation of node {node_id}."));
+        output.print_note(&format!("Revoked the invitation of node {node_id}."));
         return Ok(());
     }
     let invited = InviteOutput {
@@ -97,8 +97,8 @@ pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), C
     };
     context
         .output
-        .document(&invited, || format!("{}\n", invited.token))?;
-    context.output.note(&format!(
+        .print_document(&invited, || format!("{}\n", invited.token))?;
+    context.output.print_note(&format!(
         "Start node {node_id} within {} with this token as --join-token, and --join HOST:PORT of \
          any member. The token is shown only once.",
         format_rough(command.expires)
@@ -130,7 +130,7 @@ pub async fn drain_nodes(context: &Context, command: DrainArgs) -> Result<(), Cl
     let members = wait_drained(context, request, members).await?;
     let ids = format_node_ids(&members);
     print_members(context, members)?;
-    output.note(&format!(
+    output.print_note(&format!(
         "Node {ids} may be stopped. When it is back, end the drain with --undo."
     ));
     Ok(())
@@ -155,7 +155,7 @@ pub(super) async fn wait_drained(
         if agents == 0 && !leads {
             return Ok(members);
         }
-        let mut left = counted(agents as usize, "agent");
+        let mut left = pluralize(agents as usize, "agent");
         if leads {
             left += " and leadership";
         }
@@ -165,7 +165,7 @@ pub(super) async fn wait_drained(
             )));
         }
         if last_progress.as_ref() != Some(&left) {
-            context.output.note(&format!("node {ids}: {left} remaining"));
+            context.output.print_note(&format!("node {ids}: {left} remaining"));
             last_progress = Some(left);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -197,5 +197,5 @@ pub(super) async fn send_drain_request(
 
 fn print_members(context: &Context, members: Vec<api::Member>) -> Result<(), CliError> {
     let members: Vec<_> = members.into_iter().map(Member::from).collect();
-    context.output.list(&members)
+    context.output.print_list(&members)
 }

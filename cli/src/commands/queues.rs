@@ -70,7 +70,7 @@ pub async fn run(context: &Context, command: QueuesCommand) -> Result<(), CliErr
     }
     let rows = fetch_queues(context, list.read).await?;
     let rows: Vec<_> = rows.into_iter().map(Queue::from).collect();
-    context.output.list(&rows)
+    context.output.print_list(&rows)
 }
 
 async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), CliError> {
@@ -79,7 +79,7 @@ async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), CliErr
         let keep = |queue: &Queue| queue.id() == show.queue_id;
         return watch::stream_table(context, async || watch_queues(context).await, keep).await;
     }
-    context.output.one(&Queue::from(queue))
+    context.output.print_object(&Queue::from(queue))
 }
 
 /// Fetches one queue.

@@ -162,7 +162,7 @@ impl FirstNodeArgs {
             data: self.data,
             told,
         };
-        output.document(&result, || match output.quiet {
+        output.print_document(&result, || match output.quiet {
             true => result.node_id.to_string(),
             false => result.told.clone(),
         })

@@ -58,7 +58,7 @@ pub async fn run(context: &Context, command: SetTimeArgs) -> Result<(), CliError
         moved_ms: answer.now_ms - answer.before_ms,
         log_index: answer.log_index,
     };
-    context.output.document(&corrected, || {
+    context.output.print_document(&corrected, || {
         let moved = format_rough(corrected.moved_ms.unsigned_abs());
         let direction = if corrected.moved_ms < 0 {
             "back"

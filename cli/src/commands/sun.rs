@@ -116,7 +116,7 @@ fn look(
             let at = command.at.unwrap_or_else(Timestamp::now).as_millisecond();
             let schedules = coverage::resolve(configuration, at)?;
             let chart = chart::chart(configuration, &schedules, &queues, at)?;
-            output.document(&chart, || chart.text(output.paint))
+            output.print_document(&chart, || chart.text(output.paint))
         }
         SunCommand::Gaps(_) if queues.is_empty() => Err(CliError::Failed(
             "there is no queue to look at, so gaps cannot be found".to_owned(),

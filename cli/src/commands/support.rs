@@ -93,7 +93,7 @@ pub async fn run(
     for (name, part) in parts.found {
         let text = match scrub.clean(part) {
             Value::String(text) => text,
-            part => crate::output::json(&part, true)?,
+            part => crate::output::encode_json(&part, true)?,
         };
         files.push((name, text));
     }
@@ -110,7 +110,7 @@ pub async fn run(
     })?;
     context
         .output
-        .document(&written, || match context.output.quiet {
+        .print_document(&written, || match context.output.quiet {
             true => written.file.clone(),
             false => format!(
                 "{} has {} parts; look it through before you send it",
@@ -120,7 +120,7 @@ pub async fn run(
     if !written.missing.is_empty() {
         let missing = written.missing.join(", ");
         let note = format!("these could not be had, and say why: {missing}");
-        context.output.note(&note);
+        context.output.print_note(&note);
     }
     Ok(())
 }
@@ -135,7 +135,7 @@ struct Parts {
 impl Parts {
     fn new(output: &Output, steps: u64) -> Self {
         Self {
-            bar: output.bar(steps, "{bar:20} {pos}/{len} {msg}"),
+            bar: output.progress_bar(steps, "{bar:20} {pos}/{len} {msg}"),
             found: Vec::new(),
             missing: Vec::new(),
         }

@@ -28,7 +28,7 @@ use self::model::{Heard, Model};
 use self::screen::Screen;
 use super::{Context, stop_signal};
 use crate::error::CliError;
-use crate::output::{Clock, Format};
+use crate::output::{DisplayClock, Format};
 
 /// The screen is drawn anew so often, for times move on; after a key at once.
 const TICK: Duration = Duration::from_millis(500);
@@ -86,12 +86,12 @@ async fn watch(mut hear: mpsc::Receiver<Heard>, theme: Theme) -> Result<(), CliE
     loop {
         tokio::select! {
             Some(heard) = hear.recv() => {
-                model.hear(heard, Clock::system().now_ms);
+                model.hear(heard, DisplayClock::system().now_ms);
                 continue;
             }
             event = events.recv() => match event {
                 Some(Ok(Event::Key(key))) => {
-                    if !look.key(key, &model, &Clock::system()) {
+                    if !look.key(key, &model, &DisplayClock::system()) {
                         return Ok(());
                     }
                 }
@@ -101,7 +101,7 @@ async fn watch(mut hear: mpsc::Receiver<Heard>, theme: Theme) -> Result<(), CliE
             },
             _ = tick.tick() => {}
         }
-        let clock = Clock::system();
+        let clock = DisplayClock::system();
         screen.draw(|buf| draw::draw(buf, &model, &look, theme, &clock))?;
     }
 }
@@ -109,7 +109,7 @@ async fn watch(mut hear: mpsc::Receiver<Heard>, theme: Theme) -> Result<(), CliE
 async fn print(context: &Context, theme: Theme) -> Result<(), CliError> {
     let mut model = Model::default();
     let heard = feed::once(context).await?;
-    let clock = Clock::system();
+    let clock = DisplayClock::system();
     for heard in heard {
         model.hear(heard, clock.now_ms);
     }
@@ -122,7 +122,7 @@ async fn print(context: &Context, theme: Theme) -> Result<(), CliError> {
     let look = Look::printed();
     let mut buf = Buffer::empty(Rect::new(0, 0, width, height));
     draw::draw(&mut buf, &model, &look, theme, &clock);
-    context.output.text(&text(&buf))
+    context.output.print_text(&text(&buf))
 }
 
 /// What a buffer shows, without colours and without what is empty at the end.

@@ -161,7 +161,7 @@ pub async fn run(context: &Context, command: WaitCommand) -> Result<(), CliError
     match waited {
         Ok(ended) => {
             ended?;
-            context.output.note(&seen);
+            context.output.print_note(&seen);
             Ok(())
         }
         Err(_) => {

@@ -11,7 +11,7 @@ use tonic::{Code, Status, Streaming};
 use super::Context;
 use crate::client::NodeResponse;
 use crate::error::{CliError, ServerError};
-use crate::output::{Clock, Format, Output, Tabular, printable};
+use crate::output::{DisplayClock, Format, Output, Tabular, printable};
 
 /// Interval between checks for a pending redraw.
 const TICK: Duration = Duration::from_millis(250);
@@ -51,7 +51,7 @@ pub async fn reopen<T>(
     open: impl AsyncFn() -> Result<T, CliError>,
 ) -> Result<T, CliError> {
     let output = &context.output;
-    output.note(&format!(
+    output.print_note(&format!(
         "{endpoint}: the stream ended ({why}); opening it again until Ctrl-C"
     ));
     let mut pause = REOPEN_BACKOFF.0;
@@ -72,7 +72,7 @@ pub async fn reopen<T>(
 fn report_retry(output: &Output, failure: &CliError, last_error: &mut String) {
     let now = failure.to_string();
     if now != *last_error {
-        output.note(&format!("{now}; trying again"));
+        output.print_note(&format!("{now}; trying again"));
         *last_error = now;
     }
 }
@@ -178,7 +178,7 @@ where
                 _ = tick.tick(), if redraw => {
                     ticks += 1;
                     if dirty || ticks >= TICKS_MAX {
-                        output.text(&format!("{CLEAR}{}", output.table(rows.values())))?;
+                        output.print_text(&format!("{CLEAR}{}", output.format_table(rows.values())))?;
                         (dirty, ticks) = (false, 0);
                     }
                     continue;
@@ -188,14 +188,14 @@ where
                 StreamItem::Ended(why) => break why,
                 StreamItem::Message(message) => V::from(message),
             };
-            if redraw && (view.removed() || !keep(&view)) {
+            if redraw && (view.is_removed() || !keep(&view)) {
                 rows.remove(&view.id());
-            } else if !view.removed() && !keep(&view) {
+            } else if !view.is_removed() && !keep(&view) {
                 continue;
             } else if redraw {
                 rows.insert(view.id(), view);
             } else {
-                output.event(&view, || format_change(output, &view))?;
+                output.print_event(&view, || format_change(output, &view))?;
             }
             dirty = true;
         };
@@ -215,13 +215,13 @@ pub async fn poll_list<V: Tabular>(
     let mut previous: BTreeMap<String, Value> = BTreeMap::new();
     let show = |rows: Vec<V>| {
         if can_redraw(output) {
-            return output.text(&format!("{CLEAR}{}", output.table(&rows)));
+            return output.print_text(&format!("{CLEAR}{}", output.format_table(&rows)));
         }
         let mut gone = std::mem::take(&mut previous);
         for row in &rows {
             let now = to_json_value(row)?;
             if gone.remove(&row.id()).as_ref() != Some(&now) {
-                output.event(row, || format_change(output, row))?;
+                output.print_event(row, || format_change(output, row))?;
             }
             previous.insert(row.id(), now);
         }
@@ -229,7 +229,7 @@ pub async fn poll_list<V: Tabular>(
             if let Some(fields) = last.as_object_mut() {
                 fields.insert("removed".to_owned(), true.into());
             }
-            output.event(&last, || format_removal(output, &id))?;
+            output.print_event(&last, || format_removal(output, &id))?;
         }
         Ok(())
     };
@@ -249,11 +249,11 @@ pub async fn poll_document<T: Serialize>(
     let mut previous = Value::Null;
     let show = |thing: T| {
         if can_redraw(output) {
-            return output.text(&format!("{CLEAR}{}", page(&thing)));
+            return output.print_text(&format!("{CLEAR}{}", page(&thing)));
         }
         let now = to_json_value(&thing)?;
         if now != previous {
-            output.event(&thing, || page(&thing))?;
+            output.print_event(&thing, || page(&thing))?;
             previous = now;
         }
         Ok(())
@@ -299,19 +299,19 @@ fn format_change<V: Tabular>(output: &Output, view: &V) -> String {
     if output.quiet {
         return view.id();
     }
-    if view.removed() {
+    if view.is_removed() {
         return format_removal(output, &view.id());
     }
-    let clock = Clock::system();
+    let clock = DisplayClock::system();
     let cells = output.cells(view, &clock).into_iter();
     let cells: Vec<_> = cells.map(|f| printable(&f.0)).collect();
-    format!("{}  {}", clock.local(clock.now_ms), cells.join("  "))
+    format!("{}  {}", clock.format_local(clock.now_ms), cells.join("  "))
 }
 
 fn format_removal(output: &Output, id: &str) -> String {
     if output.quiet {
         return id.to_owned();
     }
-    let clock = Clock::system();
-    format!("{}  {id}  removed", clock.local(clock.now_ms))
+    let clock = DisplayClock::system();
+    format!("{}  {id}  removed", clock.format_local(clock.now_ms))
 }

@@ -75,7 +75,7 @@ pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<
         refusals: response.refusals.into_iter().map(refusal).collect(),
         log_index: response.log_index,
     };
-    context.output.document(&report, || report.render(&agent))
+    context.output.print_document(&report, || report.render(&agent))
 }
 
 impl WhatIfReport {
@@ -143,7 +143,7 @@ pub(super) async fn show_fairness(context: &Context, args: FairnessArgs) -> Resu
         ..Default::default()
     };
     let report = compute_fairness(agents::fetch_agents(context, request).await?);
-    context.output.document(&report, || report.render())
+    context.output.print_document(&report, || report.render())
 }
 
 fn compute_fairness(agents: Vec<api::AgentState>) -> FairnessReport {

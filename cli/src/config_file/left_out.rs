@@ -20,7 +20,7 @@ pub(super) fn complete(file: &mut Node, in_force: &Configuration) -> Result<(), 
     let Value::Map(sections) = &mut file.value else {
         return Ok(());
     };
-    let shown = crate::output::yaml(&World::from(named(sections, in_force)))?;
+    let shown = crate::output::encode_yaml(&World::from(named(sections, in_force)))?;
     let shown = tree::parse(&shown).map_err(|error| CliError::Failed(error.message))?;
     let Value::Map(shown) = shown.value else {
         return Ok(());

@@ -16,7 +16,7 @@ mod tree;
 use meridian_proto::livechat::v1::Configuration;
 
 use crate::error::{CliError, Violation};
-use crate::output::counted;
+use crate::output::pluralize;
 use reader::{Problem, Reader};
 use references::References;
 pub use references::{Dangling, Kind};
@@ -150,7 +150,7 @@ fn refuse(name: &str, mut problems: Vec<Problem>) -> CliError {
             description: p.description,
         })
         .collect();
-    let problems = counted(violations.len(), "problem");
+    let problems = pluralize(violations.len(), "problem");
     CliError::Invalid {
         summary: format!("{name} has {problems}; nothing was sent"),
         violations,

@@ -70,7 +70,7 @@ fn a_good_file_is_read_whole() {
 #[test]
 fn what_is_shown_reads_back_the_same() {
     let file = File::read("world.yaml", WORLD).unwrap();
-    let shown = crate::output::yaml(&World::from(file.configuration.clone())).unwrap();
+    let shown = crate::output::encode_yaml(&World::from(file.configuration.clone())).unwrap();
     let again = File::read("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
     assert_eq!(again.configuration, file.configuration, "{shown}");
     assert!(shown.contains("offer_timeout: 20s\n"), "{shown}");
@@ -93,7 +93,7 @@ fn a_policy_is_read_whole_and_shown_the_same() {
     assert_eq!(queue.steps[0].near, Some(0));
     assert_eq!(agent.queues, ["sales", "support"]);
     assert_eq!(agent.served.len(), 1, "only what is not usual");
-    let shown = crate::output::yaml(&World::from(file.configuration.clone())).unwrap();
+    let shown = crate::output::encode_yaml(&World::from(file.configuration.clone())).unwrap();
     let again = File::read("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
     assert_eq!(again.configuration, file.configuration, "{shown}");
 }

@@ -4,7 +4,7 @@ use indicatif::ProgressBar;
 use meridian_load::stage::Stage;
 
 use super::ledger::{Counts, Ledger, Standing};
-use crate::output::{Field, Output, Tone, render_table};
+use crate::output::{TableCell, Output, Tone, render_table};
 use crate::time::now_ms;
 
 /// Languages shown.
@@ -21,7 +21,7 @@ impl Live {
     /// Shows nothing when the output is to be quiet.
     pub fn new(output: &Output) -> Self {
         let minutes = DAY_MINUTES.unsigned_abs();
-        let bar = output.bar(minutes, "{prefix} [{bar:40.yellow}] {msg}");
+        let bar = output.progress_bar(minutes, "{prefix} [{bar:40.yellow}] {msg}");
         Self {
             bar,
             output: output.clone(),
@@ -31,7 +31,7 @@ impl Live {
     /// A line that stays.
     pub fn note(&self, text: &str) {
         if self.bar.is_hidden() {
-            self.output.note(&format!("  {text}"));
+            self.output.print_note(&format!("  {text}"));
         } else {
             self.bar.println(format!("  {text}"));
         }
@@ -69,7 +69,7 @@ impl Live {
 }
 
 /// Regions first, then the busiest languages, in the same columns.
-fn table(standing: &Standing, regions: &[String], paint: crate::output::Paint) -> String {
+fn table(standing: &Standing, regions: &[String], paint: crate::output::Painter) -> String {
     const HEADER: [&str; 6] = [
         "",
         "waiting",
@@ -84,18 +84,18 @@ fn table(standing: &Standing, regions: &[String], paint: crate::output::Paint) -
             _ => Tone::Warn,
         };
         vec![
-            Field::from(name),
-            Field(counts.waiting.to_string(), waiting),
-            Field::from(counts.talking),
-            Field::from(counts.answered),
-            Field::from(counts.abandoned),
-            Field::from(counts.deferred),
+            TableCell::from(name),
+            TableCell(counts.waiting.to_string(), waiting),
+            TableCell::from(counts.talking),
+            TableCell::from(counts.answered),
+            TableCell::from(counts.abandoned),
+            TableCell::from(counts.deferred),
         ]
     };
     let of = |region: &String| standing.regions.get(region).copied().unwrap_or_default();
-    let mut rows = vec![vec![Field::from("region")]];
+    let mut rows = vec![vec![TableCell::from("region")]];
     rows.extend(regions.iter().map(|r| row(&format!("  {r}"), of(r))));
-    rows.push(vec![Field::from("language")]);
+    rows.push(vec![TableCell::from("language")]);
     let busiest = standing.languages.iter().take(LANGUAGES);
     rows.extend(busiest.map(|(language, counts)| row(&format!("  {language}"), *counts)));
     render_table(&HEADER, rows, paint)
@@ -104,7 +104,7 @@ fn table(standing: &Standing, regions: &[String], paint: crate::output::Paint) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::{Paint, When};
+    use crate::output::{Painter, ColorMode};
 
     #[test]
     fn the_table_has_regions_and_languages_and_fits_80_columns() {
@@ -123,7 +123,7 @@ mod tests {
             languages: languages.collect(),
         };
         let regions = ["eu".to_owned(), "us".to_owned()];
-        let text = table(&standing, &regions, Paint::new(When::Never, false));
+        let text = table(&standing, &regions, Painter::new(ColorMode::Never, false));
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines.len(), 1 + 1 + 2 + 1 + LANGUAGES, "{text}");
         assert!(lines.iter().all(|l| l.chars().count() < 80), "{text}");

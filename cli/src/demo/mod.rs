@@ -22,7 +22,7 @@ use tempfile::TempDir;
 
 use crate::commands::stop_signal;
 use crate::error::CliError;
-use crate::output::{Clock, Format, Output, counted};
+use crate::output::{DisplayClock, Format, Output, pluralize};
 use crate::time::now_ms;
 use crate::view::Explanation;
 use day::Day;
@@ -47,7 +47,7 @@ pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> 
     }
     let setting = Setting::new(&command)?;
     for warning in &setting.warnings {
-        output.note(&output.paint_err.warn(&format!("warning: {warning}")));
+        output.print_note(&output.paint_err.warn(&format!("warning: {warning}")));
     }
     let ground = Ground::new(&command)?;
     let mut nodes = None;
@@ -101,7 +101,7 @@ impl Ground {
         if let Some(temporary) = self.temporary {
             let _ = temporary.keep();
         }
-        output.note(&format!(
+        output.print_note(&format!(
             "the nodes' data and logs are kept in {}",
             self.root.display()
         ));
@@ -116,7 +116,7 @@ async fn play(
     running: &mut Option<Nodes>,
 ) -> Result<(), CliError> {
     for line in setting.told(command) {
-        output.note(&line);
+        output.print_note(&line);
     }
     let seats: Vec<Seat> = setting.regions.iter().map(|r| Seat::new(r, r)).collect();
     let arguments = ["--cluster".to_owned(), "demo".to_owned()];
@@ -131,7 +131,7 @@ async fn play(
     let nodes = running.insert(laid_out.await.map_err(DemoError::from)?);
     nodes.start().await.map_err(DemoError::from)?;
     let endpoints: Vec<&str> = nodes.nodes.iter().map(|n| n.client.as_str()).collect();
-    output.note(&format!(
+    output.print_note(&format!(
         "three nodes run; their data and logs are in {}\nlook on with:  export MERIDIAN_ENDPOINTS={}\n",
         ground.root.display(),
         endpoints.join(",")
@@ -150,7 +150,7 @@ async fn play(
     let (report, evidence) = day.play(nodes, &live).await?;
     let printed = print(output, &report, &evidence, &setting.regions);
     if command.stay {
-        output.note("the cluster stays up until Ctrl-C");
+        output.print_note("the cluster stays up until Ctrl-C");
         tokio::signal::ctrl_c().await?;
     }
     match report.faults.len() {
@@ -158,7 +158,7 @@ async fn play(
         0 => printed,
         n => Err(CliError::Failed(format!(
             "the audit found {}",
-            counted(n, "fault")
+            pluralize(n, "fault")
         ))),
     }
 }
@@ -169,13 +169,13 @@ fn print(
     evidence: &Evidence,
     regions: &[String],
 ) -> Result<(), CliError> {
-    output.document(report, || chart::report(report, regions))?;
+    output.print_document(report, || chart::report(report, regions))?;
     let sample = eventful(evidence).filter(|_| output.format == Format::Table && !output.quiet);
     let Some(sample) = sample else {
         return Ok(());
     };
-    let story = Explanation::new(sample, false).story(&Clock::system(), output.paint);
-    output.text(&format!(
+    let story = Explanation::new(sample, false).story(&DisplayClock::system(), output.paint);
+    output.print_text(&format!(
         "\nWhy one chat went where it went, as `meridian chats explain` tells it\n{story}"
     ))
 }

@@ -4,7 +4,7 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::{change_sign, change_word};
-use crate::output::{Paint, counted, printable};
+use crate::output::{Painter, pluralize, printable};
 
 /// One object's change.
 #[derive(Clone, Debug, Serialize)]
@@ -62,11 +62,11 @@ impl Changes {
 
     /// What goes, for a question: `1 object`, `2 objects`.
     pub fn removed_words(&self) -> String {
-        counted(self.removed, "object")
+        pluralize(self.removed, "object")
     }
 
     /// A diff for people.
-    pub fn diff(&self, paint: Paint) -> String {
+    pub fn diff(&self, paint: Painter) -> String {
         let mut text = String::new();
         for change in &self.changes {
             let id = change
@@ -111,12 +111,12 @@ mod tests {
             ..Default::default()
         };
         let changes = Changes::new(true, response);
-        let paint = |when| Paint::new(when, false);
+        let paint = |when| Painter::new(when, false);
         assert_eq!(
-            changes.diff(paint(crate::output::When::Never)),
+            changes.diff(paint(crate::output::ColorMode::Never)),
             "~ workspace\n    name: A -> B\n+ agent ana\n- queue old\n1 added, 1 changed, 1 removed (dry run)\n"
         );
-        let coloured = changes.diff(paint(crate::output::When::Always));
+        let coloured = changes.diff(paint(crate::output::ColorMode::Always));
         assert!(
             coloured.contains("\u{1b}[32m+ agent ana\u{1b}[0m"),
             "{coloured}"

@@ -4,7 +4,7 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::{Wait, closed_word, given, phase_word, purpose_word, shown, watch_word};
-use crate::output::{Clock, Field, Paint, Tabular, Tone, counted, printable, render_table};
+use crate::output::{DisplayClock, TableCell, Painter, Tabular, Tone, pluralize, printable, render_table};
 use crate::time::rfc3339;
 
 /// A chat.
@@ -177,35 +177,35 @@ impl Tabular for Chat {
         "position",
         "due",
     ];
-    const MORE: &'static [&'static str] = &["channel", "kind", "owner", "via", "log index"];
+    const WIDE_HEADER: &'static [&'static str] = &["channel", "kind", "owner", "via", "log index"];
 
     fn id(&self) -> String {
         self.chat_id.clone()
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         let position = self.position.map(|p| p.to_string());
         vec![
-            Field::from(&self.chat_id),
-            Field::from(&self.queue_id),
-            Field(self.phase_shown(), self.tone()),
-            Field::from(self.languages.join(",")),
-            Field::from(self.priority),
-            Field::from(clock.relative(self.arrived_ms)),
-            Field::from(shown(self.agent_id.as_deref())),
-            Field::from(shown(position.as_deref())),
-            Field::from(clock.relative(self.due_ms)),
+            TableCell::from(&self.chat_id),
+            TableCell::from(&self.queue_id),
+            TableCell(self.phase_shown(), self.tone()),
+            TableCell::from(self.languages.join(",")),
+            TableCell::from(self.priority),
+            TableCell::from(clock.format_relative(self.arrived_ms)),
+            TableCell::from(shown(self.agent_id.as_deref())),
+            TableCell::from(shown(position.as_deref())),
+            TableCell::from(clock.format_relative(self.due_ms)),
         ]
     }
 
-    fn more(&self, _: &Clock) -> Vec<Field> {
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
         let more = &self.more;
         vec![
-            Field::from(more.channel.as_deref().unwrap_or("chat")),
-            Field::from(shown(more.kind.as_deref())),
-            Field::from(shown(more.owner_agent_id.as_deref())),
-            Field::from(shown(more.via_queue_id.as_deref())),
-            Field::from(self.log_index),
+            TableCell::from(more.channel.as_deref().unwrap_or("chat")),
+            TableCell::from(shown(more.kind.as_deref())),
+            TableCell::from(shown(more.owner_agent_id.as_deref())),
+            TableCell::from(shown(more.via_queue_id.as_deref())),
+            TableCell::from(self.log_index),
         ]
     }
 }
@@ -237,8 +237,8 @@ impl Chat {
     }
 
     /// Field by field, for one chat alone.
-    pub fn sheet(&self, clock: &Clock, paint: Paint) -> String {
-        let at = |ms: i64| format!("{}  ({})", clock.local(ms), clock.relative(ms));
+    pub fn sheet(&self, clock: &DisplayClock, paint: Painter) -> String {
+        let at = |ms: i64| format!("{}  ({})", clock.format_local(ms), clock.format_relative(ms));
         let mut lines = vec![
             ("chat", self.chat_id.clone()),
             ("queue", self.queue_id.clone()),
@@ -295,8 +295,8 @@ impl Chat {
     }
 
     /// One line for a stream of changes.
-    pub fn line(&self, clock: &Clock) -> String {
-        let mut text = format!("{}  {}", clock.local(clock.now_ms), self.phase_shown());
+    pub fn line(&self, clock: &DisplayClock) -> String {
+        let mut text = format!("{}  {}", clock.format_local(clock.now_ms), self.phase_shown());
         if let Some(position) = self.position {
             text.push_str(&format!(", position {position}"));
         }
@@ -306,8 +306,8 @@ impl Chat {
         if self.due_ms != 0 {
             text.push_str(&format!(
                 ", due {} ({})",
-                clock.local(self.due_ms),
-                clock.relative(self.due_ms)
+                clock.format_local(self.due_ms),
+                clock.format_relative(self.due_ms)
             ));
         }
         text
@@ -337,9 +337,9 @@ impl From<api::Offer> for OfferView {
 
 impl OfferView {
     /// One line for a stream of events.
-    pub fn line(&self, clock: &Clock) -> String {
+    pub fn line(&self, clock: &DisplayClock) -> String {
         let (id, about) = (&self.chat.chat_id, self.chat.about());
-        let until = clock.relative(self.until_ms);
+        let until = clock.format_relative(self.until_ms);
         format!("offer of {id}, answer {until}, {about}")
     }
 }
@@ -365,17 +365,17 @@ impl From<api::Candidate> for Weighed {
 }
 
 impl Weighed {
-    fn row(&self) -> Vec<Field> {
+    fn row(&self) -> Vec<TableCell> {
         let (word, tone) = if self.eligible {
             ("yes", Tone::Good)
         } else {
             ("no", Tone::Bad)
         };
         vec![
-            Field::from(&self.agent_id),
-            Field(word.to_owned(), tone),
-            Field::from(&self.rule),
-            Field::from(&self.reason),
+            TableCell::from(&self.agent_id),
+            TableCell(word.to_owned(), tone),
+            TableCell::from(&self.rule),
+            TableCell::from(&self.reason),
         ]
     }
 }
@@ -384,7 +384,7 @@ impl Weighed {
 const ROWS_MAX: usize = 12;
 
 /// The agents closest to taking the chat, and how many more each rule refused; `refused` counts all of them.
-fn candidates(list: &[Weighed], refused: &[(String, u32)], paint: Paint) -> String {
+fn candidates(list: &[Weighed], refused: &[(String, u32)], paint: Painter) -> String {
     let shown = &list[..list.len().min(ROWS_MAX)];
     let rows = shown.iter().map(Weighed::row).collect();
     let table = render_table(&["agent", "eligible", "rule", "reason"], rows, paint);
@@ -489,7 +489,7 @@ impl From<api::NextStep> for NextStep {
 
 impl NextStep {
     fn words(&self) -> String {
-        let agents = counted(self.agents as usize, "more agent");
+        let agents = pluralize(self.agents as usize, "more agent");
         let mut words = match (self.agents, self.agents_at_work) {
             (0, _) => "lets in nobody else".to_owned(),
             (_, 0) => format!("lets in {agents}, none at work"),
@@ -540,11 +540,11 @@ impl Explanation {
     }
 
     /// The story for people.
-    pub fn story(&self, clock: &Clock, paint: Paint) -> String {
+    pub fn story(&self, clock: &DisplayClock, paint: Painter) -> String {
         let mut text = self.chat.sheet(clock, paint);
         text.push_str(&format!("\n{}\n", paint.bold("What happened")));
         for event in &self.events {
-            let mut line = format!("{}  {}", clock.local(event.at_ms), event.what);
+            let mut line = format!("{}  {}", clock.format_local(event.at_ms), event.what);
             for part in [&event.agent_id, &event.detail].into_iter().flatten() {
                 line.push_str(&format!(", {}", printable(part)));
             }
@@ -560,7 +560,7 @@ impl Explanation {
         if let Some(waits) = &self.waits {
             text.push_str(&format!("\n{}\n", paint.bold("Why it waits")));
             text.push_str(&format!("    {}\n", printable(&waits.summary)));
-            let at = |at: i64| format!("{}  ({})", clock.local(at), clock.relative(at));
+            let at = |at: i64| format!("{}  ({})", clock.format_local(at), clock.format_relative(at));
             if let Some(next) = &waits.next_step {
                 let (at, words) = (at(next.at_ms), next.words());
                 text.push_str(&format!("    next step {at} {}\n", printable(&words)));
@@ -611,7 +611,7 @@ mod tests {
         assert_eq!(json["agent_id"], serde_json::Value::Null);
         assert_eq!(json["position"], 2);
         assert_eq!(json["phase"], "waiting");
-        let clock = Clock {
+        let clock = DisplayClock {
             now_ms: 1_000_000,
             zone: TimeZone::UTC,
         };
@@ -668,11 +668,11 @@ mod tests {
             at_ms: 1_000_000,
         };
         let story = Explanation::new(told, false);
-        let clock = Clock {
+        let clock = DisplayClock {
             now_ms: 1_000_000,
             zone: TimeZone::UTC,
         };
-        let paint = Paint::new(crate::output::When::Never, false);
+        let paint = Painter::new(crate::output::ColorMode::Never, false);
         assert_eq!(
             story.story(&clock, paint),
             "\
@@ -710,7 +710,7 @@ Who could take it now, closest first
         let near = (0..3).map(|i| candidate(i, "presence"));
         let far = (3..60).map(|i| candidate(i, "language"));
         let list: Vec<Weighed> = near.chain(far).map(Weighed::from).collect();
-        let paint = Paint::new(crate::output::When::Never, false);
+        let paint = Painter::new(crate::output::ColorMode::Never, false);
         let table = candidates(&list, &refused_by_rule(&list), paint);
         assert_eq!(table.lines().count(), 1 + ROWS_MAX + 1, "{table}");
         assert!(table.contains("a0 ") && table.contains("a2 "), "{table}");

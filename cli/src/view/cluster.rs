@@ -3,7 +3,7 @@
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use crate::output::{Clock, Field, Tabular, Tone, printable};
+use crate::output::{DisplayClock, TableCell, Tabular, Tone, printable};
 use crate::time::{format_rough, rfc3339};
 
 /// A member.
@@ -35,11 +35,11 @@ impl From<api::Member> for Member {
 }
 
 /// What a member is, in a table.
-pub(crate) fn role(leader: bool, voter: bool) -> Field {
+pub(crate) fn role(leader: bool, voter: bool) -> TableCell {
     match (leader, voter) {
-        (true, _) => Field("leader".to_owned(), Tone::Good),
-        (false, true) => Field::from("voter"),
-        (false, false) => Field("learner".to_owned(), Tone::Warn),
+        (true, _) => TableCell("leader".to_owned(), Tone::Good),
+        (false, true) => TableCell::from("voter"),
+        (false, false) => TableCell("learner".to_owned(), Tone::Warn),
     }
 }
 
@@ -57,18 +57,18 @@ impl Tabular for Member {
         self.node_id.to_string()
     }
 
-    fn row(&self, _: &Clock) -> Vec<Field> {
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         let role = match (role(self.leader, self.voter), &self.drained_by) {
-            (Field(role, _), Some(_)) => Field(format!("{role}, drained"), Tone::Warn),
+            (TableCell(role, _), Some(_)) => TableCell(format!("{role}, drained"), Tone::Warn),
             (role, None) => role,
         };
         vec![
-            Field::from(self.node_id),
-            Field::from(&self.region_id),
-            Field::from(&self.peer_address),
+            TableCell::from(self.node_id),
+            TableCell::from(&self.region_id),
+            TableCell::from(&self.peer_address),
             role,
-            Field::from(self.matched_index.map_or("-".to_owned(), |i| i.to_string())),
-            Field::from(self.agents.to_string()),
+            TableCell::from(self.matched_index.map_or("-".to_owned(), |i| i.to_string())),
+            TableCell::from(self.agents.to_string()),
         ]
     }
 }
@@ -195,22 +195,22 @@ impl Tabular for NodeStatus {
         self.endpoint.clone()
     }
 
-    fn row(&self, _: &Clock) -> Vec<Field> {
-        let number = |n: Option<u64>| Field::from(n.map_or("-".to_owned(), |n| n.to_string()));
-        let text = |t: &Option<String>| Field::from(super::shown(t.as_deref()));
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
+        let number = |n: Option<u64>| TableCell::from(n.map_or("-".to_owned(), |n| n.to_string()));
+        let text = |t: &Option<String>| TableCell::from(super::shown(t.as_deref()));
         let writes = match (self.writes_in_hand, self.writes_waiting) {
-            (Some(hand), Some(0)) => Field::from(hand.to_string()),
-            (Some(hand), Some(wait)) => Field(format!("{hand}, {wait} wait"), Tone::Warn),
-            _ => Field::from("-"),
+            (Some(hand), Some(0)) => TableCell::from(hand.to_string()),
+            (Some(hand), Some(wait)) => TableCell(format!("{hand}, {wait} wait"), Tone::Warn),
+            _ => TableCell::from("-"),
         };
         let role = match (self.reachable, self.leader_id) {
-            (false, _) => Field("unreachable".to_owned(), Tone::Bad),
-            (true, None) => Field("no leader".to_owned(), Tone::Bad),
-            (true, leader) if leader == self.node_id => Field("leader".to_owned(), Tone::Good),
-            (true, _) => Field::from("follower"),
+            (false, _) => TableCell("unreachable".to_owned(), Tone::Bad),
+            (true, None) => TableCell("no leader".to_owned(), Tone::Bad),
+            (true, leader) if leader == self.node_id => TableCell("leader".to_owned(), Tone::Good),
+            (true, _) => TableCell::from("follower"),
         };
         vec![
-            Field::from(&self.endpoint),
+            TableCell::from(&self.endpoint),
             number(self.node_id),
             role,
             number(self.term),
@@ -251,12 +251,12 @@ impl Tabular for Logged {
         self.endpoint.clone()
     }
 
-    fn row(&self, _: &Clock) -> Vec<Field> {
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         let lasts = self.for_ms.map(|ms| format_rough(ms.into()));
         vec![
-            Field::from(&self.endpoint),
-            Field::from(&self.filter),
-            Field::from(lasts.unwrap_or_else(|| "-".to_owned())),
+            TableCell::from(&self.endpoint),
+            TableCell::from(&self.filter),
+            TableCell::from(lasts.unwrap_or_else(|| "-".to_owned())),
         ]
     }
 }
@@ -398,10 +398,10 @@ impl Status {
         let mut text = format!(
             "cluster {}, leader: {leader}, a lost leader is replaced within {failover}\n\n{}\n",
             printable(&self.cluster_id),
-            output.table(&self.nodes),
+            output.format_table(&self.nodes),
         );
         if !self.members.is_empty() {
-            text.push_str(&format!("\n{}\n", output.table(&self.members)));
+            text.push_str(&format!("\n{}\n", output.format_table(&self.members)));
         }
         for invited in &self.invited {
             text.push_str(&format!("\n{}\n", invited.words()));

@@ -4,8 +4,8 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::cluster::role;
-use crate::output::{Clock, Field, Output, Tabular, printable};
-use crate::time::{format_millis, relative, rfc3339};
+use crate::output::{DisplayClock, TableCell, Output, Tabular, printable};
+use crate::time::{format_millis, format_relative, rfc3339};
 
 /// Who leads and why.
 #[derive(Clone, Debug, Serialize)]
@@ -80,16 +80,16 @@ impl Tabular for Candidate {
         self.node_id.to_string()
     }
 
-    fn row(&self, _: &Clock) -> Vec<Field> {
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         let role = role(self.leader, self.voter);
         let percent = self.writes_percent.map(|percent| format!("{percent}%"));
         let time = self.write_ms.map(|ms| format!("{ms}ms"));
         vec![
-            Field::from(self.node_id),
-            Field::from(&self.region_id),
+            TableCell::from(self.node_id),
+            TableCell::from(&self.region_id),
             role,
-            Field::from(percent.unwrap_or("-".to_owned())),
-            Field::from(time.unwrap_or("-".to_owned())),
+            TableCell::from(percent.unwrap_or("-".to_owned())),
+            TableCell::from(time.unwrap_or("-".to_owned())),
         ]
     }
 }
@@ -105,9 +105,9 @@ impl Leadership {
         if output.quiet {
             return self.leader_id.map_or("-".to_owned(), |id| id.to_string());
         }
-        let mut text = self.words(Clock::system().now_ms).join("\n");
+        let mut text = self.words(DisplayClock::system().now_ms).join("\n");
         if !self.members.is_empty() {
-            text.push_str(&format!("\n\n{}\n", output.table(&self.members)));
+            text.push_str(&format!("\n\n{}\n", output.format_table(&self.members)));
         }
         text
     }
@@ -129,7 +129,7 @@ impl Leadership {
                     "leadership is pinned to {} by {}, {}",
                     printable(&pin.region_id),
                     printable(&pin.by),
-                    relative(pin.at_ms, now_ms)
+                    format_relative(pin.at_ms, now_ms)
                 ));
                 if self.region_id.as_ref() != Some(&pin.region_id) {
                     words.push("it moves there once a voter there has caught up".to_owned());

@@ -4,7 +4,7 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::{chance_word, given};
-use crate::output::Clock;
+use crate::output::DisplayClock;
 use crate::time::{format_millis, rfc3339};
 
 /// How long a chat is expected to wait.
@@ -70,7 +70,7 @@ impl From<api::GetOutlookResponse> for Outlook {
 
 impl Outlook {
     /// For people.
-    pub fn sentence(&self, clock: &Clock) -> String {
+    pub fn sentence(&self, clock: &DisplayClock) -> String {
         let mut text = match self.chance.as_str() {
             "open" => "open: somebody could take it at once",
             "busy" => "busy: it would wait for somebody who is at work",
@@ -87,7 +87,7 @@ impl Outlook {
             text += &format!("; a wait of {}", wait.words());
         }
         if let Some(local) = &self.opens_local {
-            text += &format!("; from {local}, {}", clock.relative(self.opens_ms));
+            text += &format!("; from {local}, {}", clock.format_relative(self.opens_ms));
         }
         text
     }
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_wait_is_told_with_its_range_and_an_opening_in_the_visitors_time() {
-        let clock = Clock {
+        let clock = DisplayClock {
             now_ms: 0,
             zone: TimeZone::UTC,
         };

@@ -4,7 +4,7 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::{Wait, given, presence_word, shown};
-use crate::output::{Clock, Field, Tabular, Tone};
+use crate::output::{DisplayClock, TableCell, Tabular, Tone};
 use crate::time::{format_rough, rfc3339};
 
 /// An agent.
@@ -75,17 +75,17 @@ impl Tabular for Agent {
         "node",
         "shift change",
     ];
-    const MORE: &'static [&'static str] = &["team", "session", "extra", "break due"];
+    const WIDE_HEADER: &'static [&'static str] = &["team", "session", "extra", "break due"];
 
     fn id(&self) -> String {
         self.agent_id.clone()
     }
 
-    fn removed(&self) -> bool {
+    fn is_removed(&self) -> bool {
         self.removed
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         let tone = match self.presence.as_str() {
             "available" => Tone::Good,
             "not_responding" | "lost" => Tone::Bad,
@@ -94,30 +94,30 @@ impl Tabular for Agent {
         };
         let node = self.node_id.map_or("-".to_owned(), |n| n.to_string());
         vec![
-            Field::from(&self.agent_id),
-            Field::from(&self.name),
-            Field::from(&self.region_id),
+            TableCell::from(&self.agent_id),
+            TableCell::from(&self.name),
+            TableCell::from(&self.region_id),
             match self.break_due {
-                true => Field(format!("{}, break due", self.presence), Tone::Warn),
-                false => Field(self.presence.clone(), tone),
+                true => TableCell(format!("{}, break due", self.presence), Tone::Warn),
+                false => TableCell(self.presence.clone(), tone),
             },
-            Field::from(match (self.on_shift, self.overtime) {
+            TableCell::from(match (self.on_shift, self.overtime) {
                 (true, _) => "on",
                 (false, true) => "overtime",
                 (false, false) => "off",
             }),
-            Field::from(format!("{}/{}", self.load, self.capacity)),
-            Field::from(node),
-            Field::from(clock.relative(self.shift_edge_ms)),
+            TableCell::from(format!("{}/{}", self.load, self.capacity)),
+            TableCell::from(node),
+            TableCell::from(clock.format_relative(self.shift_edge_ms)),
         ]
     }
 
-    fn more(&self, _: &Clock) -> Vec<Field> {
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
         vec![
-            Field::from(shown(self.team.as_deref())),
-            Field::from(self.session_epoch),
-            Field::from(self.extra.unwrap_or(0)),
-            Field::from(shown(self.break_due_at.as_deref())),
+            TableCell::from(shown(self.team.as_deref())),
+            TableCell::from(self.session_epoch),
+            TableCell::from(self.extra.unwrap_or(0)),
+            TableCell::from(shown(self.break_due_at.as_deref())),
         ]
     }
 }
@@ -203,7 +203,7 @@ impl Tabular for Queue {
         "wait",
         "agents ready",
     ];
-    const MORE: &'static [&'static str] = &[
+    const WIDE_HEADER: &'static [&'static str] = &[
         "at work",
         "tracked",
         "accepted",
@@ -218,58 +218,58 @@ impl Tabular for Queue {
         self.queue_id.clone()
     }
 
-    fn removed(&self) -> bool {
+    fn is_removed(&self) -> bool {
         self.removed
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         let level = match (self.service_level, self.service_level_target) {
             (Some(level), target) => {
                 let below = target.is_some_and(|target| level < target);
                 let tone = if below { Tone::Bad } else { Tone::Plain };
-                Field(format!("{level}%"), tone)
+                TableCell(format!("{level}%"), tone)
             }
-            (None, _) => Field::from("-"),
+            (None, _) => TableCell::from("-"),
         };
         let wait = self.expected_wait.map(|w| w.brief());
         let state = match (self.open, self.next_opening_ms) {
-            _ if self.closed_until.is_some() => Field("closed at once".to_owned(), Tone::Bad),
-            (true, _) => Field("open".to_owned(), Tone::Good),
-            (false, 0) => Field("closed".to_owned(), Tone::Warn),
-            (false, at) => Field(format!("opens {}", clock.relative(at)), Tone::Warn),
+            _ if self.closed_until.is_some() => TableCell("closed at once".to_owned(), Tone::Bad),
+            (true, _) => TableCell("open".to_owned(), Tone::Good),
+            (false, 0) => TableCell("closed".to_owned(), Tone::Warn),
+            (false, at) => TableCell(format!("opens {}", clock.format_relative(at)), Tone::Warn),
         };
         let ready = match self.agents_ready {
             0 if self.waiting > 0 => Tone::Bad,
             _ => Tone::Plain,
         };
         vec![
-            Field::from(&self.queue_id),
+            TableCell::from(&self.queue_id),
             state,
-            Field::from(self.waiting),
-            Field::from(self.offered),
-            Field::from(self.active),
-            Field::from(self.deferred),
-            Field::from(clock.relative(self.oldest_arrival_ms)),
+            TableCell::from(self.waiting),
+            TableCell::from(self.offered),
+            TableCell::from(self.active),
+            TableCell::from(self.deferred),
+            TableCell::from(clock.format_relative(self.oldest_arrival_ms)),
             level,
-            Field::from(shown(wait.as_deref())),
-            Field(self.agents_ready.to_string(), ready),
+            TableCell::from(shown(wait.as_deref())),
+            TableCell(self.agents_ready.to_string(), ready),
         ]
     }
 
-    fn more(&self, _: &Clock) -> Vec<Field> {
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
         let mean = |ms: u32| match ms {
             0 => "-".to_owned(),
             ms => format_rough(ms.into()),
         };
         vec![
-            Field::from(self.agents_at_work),
-            Field::from(self.tracked),
-            Field::from(self.accepted),
-            Field::from(self.answered),
-            Field::from(self.abandoned),
-            Field::from(mean(self.wait_mean_ms)),
-            Field::from(mean(self.handle_mean_ms)),
-            Field::from(shown(self.closed_why.as_deref())),
+            TableCell::from(self.agents_at_work),
+            TableCell::from(self.tracked),
+            TableCell::from(self.accepted),
+            TableCell::from(self.answered),
+            TableCell::from(self.abandoned),
+            TableCell::from(mean(self.wait_mean_ms)),
+            TableCell::from(mean(self.handle_mean_ms)),
+            TableCell::from(shown(self.closed_why.as_deref())),
         ]
     }
 }
@@ -304,14 +304,14 @@ mod tests {
     use super::*;
     use jiff::tz::TimeZone;
 
-    fn clock() -> Clock {
-        Clock {
+    fn clock() -> DisplayClock {
+        DisplayClock {
             now_ms: 1_000_000,
             zone: TimeZone::UTC,
         }
     }
 
-    fn texts(fields: Vec<Field>) -> Vec<String> {
+    fn texts(fields: Vec<TableCell>) -> Vec<String> {
         fields.into_iter().map(|f| f.0).collect()
     }
 

@@ -4,7 +4,7 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::{change_sign, change_word, shown};
-use crate::output::{Clock, Field, Tabular};
+use crate::output::{DisplayClock, TableCell, Tabular};
 use crate::time::rfc3339;
 
 /// Who changed the configuration and when.
@@ -69,22 +69,22 @@ impl Version {
 
 impl Tabular for Version {
     const HEADER: &'static [&'static str] = &["version", "when", "who", "changes"];
-    const MORE: &'static [&'static str] = &["objects", "log index"];
+    const WIDE_HEADER: &'static [&'static str] = &["objects", "log index"];
 
     fn id(&self) -> String {
         self.version.to_string()
     }
 
-    fn row(&self, clock: &Clock) -> Vec<Field> {
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         vec![
             self.version.into(),
-            clock.local(self.at_ms).into(),
+            clock.format_local(self.at_ms).into(),
             shown(self.actor.as_deref()).into(),
             self.words().into(),
         ]
     }
 
-    fn more(&self, _: &Clock) -> Vec<Field> {
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
         vec![self.changed.into(), self.log_index.into()]
     }
 }

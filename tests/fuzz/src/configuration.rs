@@ -1,7 +1,7 @@
 //! What an organisation is made of: the file that people write, and the message that nodes take.
 
 use meridian_cli::error::CliError;
-use meridian_cli::output::yaml;
+use meridian_cli::output::encode_yaml;
 use meridian_cli::config_file::{File, World, calendar};
 use meridian_node::convert::api as convert;
 use meridian_node::services::plan::Plan;
@@ -39,7 +39,7 @@ pub fn config(data: &[u8]) {
         Err(other) => panic!("{other:?}"),
     };
     let _ = file.refuse_dangling(None);
-    let shown = yaml(&World::from(file.configuration.clone())).expect("it can be written");
+    let shown = encode_yaml(&World::from(file.configuration.clone())).expect("it can be written");
     // What goes without saying is not shown: nodes make the same of both.
     let made = |file: &File| convert::changes(&file.configuration, NOW);
     match File::read("shown.yaml", &shown) {

@@ -88,9 +88,9 @@ fn lengths(text: &str) {
     assert!(!time::format_rough(millis).is_empty());
     let at = i64::try_from(millis).unwrap_or(i64::MAX);
     for moment in [at, at.wrapping_neg(), i64::MIN] {
-        time::relative(moment, at);
-        time::relative(at, moment);
+        time::format_relative(moment, at);
+        time::format_relative(at, moment);
         time::rfc3339(moment);
-        time::local(moment, &jiff::tz::TimeZone::UTC);
+        time::format_local(moment, &jiff::tz::TimeZone::UTC);
     }
 }

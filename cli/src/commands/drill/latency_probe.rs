@@ -12,7 +12,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::commands::new_request_id;
-use crate::output::{Clock, Field, Output, Tabular, Tone};
+use crate::output::{DisplayClock, TableCell, Output, Tabular, Tone};
 use crate::time::format_millis;
 
 /// Interval between probes, whether or not earlier ones have finished. Pending probes use the
@@ -157,17 +157,17 @@ impl Tabular for DrillStepRow {
         self.step.clone()
     }
 
-    fn row(&self, _: &Clock) -> Vec<Field> {
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         let longest = match self.stopped {
-            true => Field("stopped".to_owned(), Tone::Warn),
-            false => Field::from(format_millis(self.stats.longest_ms)),
+            true => TableCell("stopped".to_owned(), Tone::Warn),
+            false => TableCell::from(format_millis(self.stats.longest_ms)),
         };
         vec![
-            Field::from(&self.step),
-            Field::from(format_millis(self.took_ms)),
-            Field::from(&self.endpoint),
-            Field::from(u64::from(self.stats.answered)),
-            Field::from(u64::from(self.stats.refused)),
+            TableCell::from(&self.step),
+            TableCell::from(format_millis(self.took_ms)),
+            TableCell::from(&self.endpoint),
+            TableCell::from(u64::from(self.stats.answered)),
+            TableCell::from(u64::from(self.stats.refused)),
             longest,
         ]
     }
@@ -196,7 +196,7 @@ pub struct DrillReport {
 impl DrillReport {
     /// Renders the report as text.
     pub fn render(&self, output: &Output) -> String {
-        let mut page = output.table(&self.steps);
+        let mut page = output.format_table(&self.steps);
         let count = |n: Option<usize>| n.map_or("?".to_owned(), |n| n.to_string());
         page.push_str(&format!(
             "\nagents signed on before: {}; reconnected: {}; missing: {}\n",

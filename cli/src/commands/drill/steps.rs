@@ -326,7 +326,7 @@ impl<'a> Drill<'a> {
     async fn record_step(&mut self, what: String, began: Instant) {
         let took_ms = began.elapsed().as_millis() as u64;
         tokio::time::sleep(SETTLE_TIME).await;
-        self.context.output.note(&what);
+        self.context.output.print_note(&what);
         for (node, probe) in self.nodes.iter().zip(&self.probes) {
             self.rows.push(DrillStepRow {
                 step: what.clone(),

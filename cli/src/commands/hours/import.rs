@@ -7,7 +7,7 @@ use meridian_proto::livechat::v1 as api;
 
 use super::{HolidayArgs, HoursWithNames, first_day, parse_osm};
 use crate::error::CliError;
-use crate::output::{Output, counted, printable};
+use crate::output::{Output, pluralize, printable};
 use crate::config_file::{File, World, calendar};
 
 /// Arguments of `meridian hours import`.
@@ -46,18 +46,18 @@ pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), CliErr
         schedules: vec![calendar::write(&command.id, &named.hours)],
         ..Default::default()
     });
-    let text = holiday_comments(&named) + &crate::output::yaml(&document)?;
+    let text = holiday_comments(&named) + &crate::output::encode_yaml(&document)?;
     // Validate the result as `apply` would.
     File::read("the schedule", &text)?;
     if let Some(path) = &command.holidays.path {
-        output.note(&format!(
+        output.print_note(&format!(
             "{path}, {} from {from} on: {} and {}",
-            counted(command.days as usize, "day"),
-            counted(holidays, "holiday"),
-            counted(named.hours.closures.len(), "closure"),
+            pluralize(command.days as usize, "day"),
+            pluralize(holidays, "holiday"),
+            pluralize(named.hours.closures.len(), "closure"),
         ));
     }
-    output.document(&document, || text)
+    output.print_document(&document, || text)
 }
 
 /// Returns the holiday names as YAML comments, since the configuration has no field for them.

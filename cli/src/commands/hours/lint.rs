@@ -10,7 +10,7 @@ use tonic::Code;
 
 use super::{HolidayArgs, add_holidays, first_day, osm_context, read_input};
 use crate::error::{CliError, ServerError, Violation};
-use crate::output::{Output, counted};
+use crate::output::{Output, pluralize};
 use crate::config_file::{File, calendar};
 
 /// Arguments of `meridian hours lint`.
@@ -56,10 +56,10 @@ pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError
     let report = LintReport { findings };
     let count = report.findings.len();
     if count == 0 && output.format == crate::output::Format::Table {
-        output.note(&format!("{subject}: no findings"));
+        output.print_note(&format!("{subject}: no findings"));
         return Ok(());
     }
-    output.document(&report, || {
+    output.print_document(&report, || {
         let lines = report.findings.iter().map(|v| format!("{v}\n"));
         lines.collect()
     })?;
@@ -67,7 +67,7 @@ pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError
         0 => Ok(()),
         n => Err(CliError::Failed(format!(
             "{subject}: {}",
-            counted(n, "finding")
+            pluralize(n, "finding")
         ))),
     }
 }
@@ -101,7 +101,7 @@ fn lint_file(path: &str, command: &LintCommand) -> Result<(String, Vec<Violation
         }
         findings.extend(lint_schedule(&at, schedule, command)?);
     }
-    let subject = format!("{name}: {}", counted(schedules.len(), "schedule"));
+    let subject = format!("{name}: {}", pluralize(schedules.len(), "schedule"));
     Ok((subject, add_positions(&file, findings)))
 }
 

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::{HolidayArgs, HoursWithNames, add_holidays, first_day, parse_osm, read_input, format_week};
 use crate::error::CliError;
-use crate::output::{Field, Output, counted, render_table};
+use crate::output::{TableCell, Output, pluralize, render_table};
 use crate::time::format_millis;
 use crate::config_file::{File, calendar};
 
@@ -107,7 +107,7 @@ pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliEr
         days: build_days(&named, &zone, &days)?,
         weeks: weekly_totals(&days),
     };
-    output.document(&preview, || render_preview(&preview, output))
+    output.print_document(&preview, || render_preview(&preview, output))
 }
 
 /// Loads the selected schedule from the configuration file.
@@ -251,15 +251,15 @@ fn render_preview(preview: &Preview, output: &Output) -> String {
             }
         };
         vec![
-            Field::from(row.date),
-            Field::from(&row.weekday),
-            Field::from(list(&local)),
-            Field::from(list(&utc)),
-            Field::from(match row.length_ms {
+            TableCell::from(row.date),
+            TableCell::from(&row.weekday),
+            TableCell::from(list(&local)),
+            TableCell::from(list(&utc)),
+            TableCell::from(match row.length_ms {
                 0 => "-".to_owned(),
                 length => format_length(length),
             }),
-            Field::from(notes.join("; ")),
+            TableCell::from(notes.join("; ")),
         ]
     });
     let header = ["date", "day", "local", "utc", "length", "notes"];
@@ -269,7 +269,7 @@ fn render_preview(preview: &Preview, output: &Output) -> String {
         preview.schedule, preview.zone, preview.zone_data, preview.week
     );
     for week in &preview.weeks {
-        let days = counted(week.days, "day");
+        let days = pluralize(week.days, "day");
         let (from, length) = (week.from, format_length(week.length_ms));
         text += &format!("total of the {days} from {from}: {length}\n");
     }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::coverage::{self, DAY_MS, Schedules};
 use super::{local, utc};
 use crate::error::CliError;
-use crate::output::{Paint, printable};
+use crate::output::{Painter, printable};
 
 /// Slots of a day, one column each.
 const SLOTS: i64 = 48;
@@ -123,7 +123,7 @@ pub(super) fn chart(
 
 impl Chart {
     /// The chart; without colour it says the same.
-    pub(super) fn text(&self, paint: Paint) -> String {
+    pub(super) fn text(&self, paint: Painter) -> String {
         let names = self.queues.iter().flat_map(|q| &q.languages);
         let names = names.map(|l| &l.language);
         let regions = self.regions.iter().map(|r| &r.region);
@@ -188,7 +188,7 @@ impl Chart {
     }
 }
 
-fn cell(agents: Option<u32>, paint: Paint) -> String {
+fn cell(agents: Option<u32>, paint: Painter) -> String {
     match agents {
         None => " ".to_owned(),
         Some(0) => paint.error("."),

@@ -9,7 +9,7 @@ use super::coverage::{self, DAY_MS, Language, Schedules};
 use super::weekly::{Repeated, combine};
 use super::{local, utc};
 use crate::error::CliError;
-use crate::output::{Field, Output, Tone, counted, render_table};
+use crate::output::{TableCell, Output, Tone, pluralize, render_table};
 
 /// All that was found.
 #[derive(Debug, Serialize)]
@@ -224,7 +224,7 @@ impl Report {
     /// # Errors
     /// When there are gaps, or the output is closed.
     pub(super) fn tell(&self, output: &Output) -> Result<(), CliError> {
-        output.document(self, || self.text(output))?;
+        output.print_document(self, || self.text(output))?;
         let gaps: usize = self.gaps.iter().map(|r| r.count).sum();
         let window = format!("from {} to {}", minute(self.from), minute(self.to));
         let (languages, queues): (Vec<_>, Vec<_>) =
@@ -235,7 +235,7 @@ impl Report {
             (gaps, "gap", window.as_str()),
         ];
         let found = found.into_iter().filter(|(count, ..)| *count > 0);
-        let found = found.map(|(count, noun, rest)| format!("{} {rest}", counted(count, noun)));
+        let found = found.map(|(count, noun, rest)| format!("{} {rest}", pluralize(count, noun)));
         match found.collect::<Vec<_>>().join(", ") {
             none if none.is_empty() => Ok(()),
             found => Err(CliError::Failed(found)),
@@ -289,14 +289,14 @@ impl Report {
 }
 
 impl Row {
-    fn fields(&self) -> Vec<Field> {
+    fn fields(&self) -> Vec<TableCell> {
         let next = match &self.next {
             None => "nobody".to_owned(),
             Some(next) => format!("{} ({})", next.agent, next.region),
         };
         let on_shift = match &self.only {
-            Some(agent) => Field(format!("only {agent}"), Tone::Warn),
-            None => Field("nobody".to_owned(), Tone::Bad),
+            Some(agent) => TableCell(format!("only {agent}"), Tone::Warn),
+            None => TableCell("nobody".to_owned(), Tone::Bad),
         };
         let date = |at| local(at, &self.zone).map_or_else(String::new, |at| at.date().to_string());
         let dates = match (date(self.from_utc), date(self.last_utc)) {
@@ -304,15 +304,15 @@ impl Row {
             (first, last) => format!("{first} to {last}"),
         };
         vec![
-            Field::from(&self.queue),
-            Field::from(&self.language),
-            Field::from(&self.days),
-            Field::from(&self.hours),
-            Field::from(&self.zone),
-            Field::from(self.count.to_string()),
-            Field::from(dates),
+            TableCell::from(&self.queue),
+            TableCell::from(&self.language),
+            TableCell::from(&self.days),
+            TableCell::from(&self.hours),
+            TableCell::from(&self.zone),
+            TableCell::from(self.count.to_string()),
+            TableCell::from(dates),
             on_shift,
-            Field::from(next),
+            TableCell::from(next),
         ]
     }
 }

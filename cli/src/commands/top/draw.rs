@@ -12,7 +12,7 @@ use super::lists::{List, Row, local_time, longest_wait_ms};
 use super::look::Look;
 use super::map::{self, Pin};
 use super::model::{Doing, Model, Region};
-use crate::output::{Clock, Field, Tone, counted, printable};
+use crate::output::{DisplayClock, TableCell, Tone, pluralize, printable};
 use crate::time::format_rough;
 
 /// Screens at least so wide have the regions beside the map, in so many columns.
@@ -60,7 +60,7 @@ impl Theme {
 }
 
 /// Draws the whole screen, of whatever size.
-pub fn draw(buf: &mut Buffer, model: &Model, look: &Look, theme: Theme, clock: &Clock) {
+pub fn draw(buf: &mut Buffer, model: &Model, look: &Look, theme: Theme, clock: &DisplayClock) {
     let drawing = Drawing {
         model,
         look,
@@ -74,7 +74,7 @@ struct Drawing<'a> {
     model: &'a Model,
     look: &'a Look,
     theme: Theme,
-    clock: &'a Clock,
+    clock: &'a DisplayClock,
 }
 
 /// Takes so many lines off the top.
@@ -136,7 +136,7 @@ impl Drawing<'_> {
         let newest = self.model.nodes.newest();
         let name = newest.map_or("meridian", |newest| newest.cluster_id.as_str());
         let mut line = Line::from(Span::styled(printable(name), Modifier::BOLD));
-        let Field(health, tone) = self.health();
+        let TableCell(health, tone) = self.health();
         line.push_span(Span::raw("  "));
         line.push_span(Span::styled(health, self.theme.tone(tone)));
         if let Some(leader) = self.leader() {
@@ -151,22 +151,22 @@ impl Drawing<'_> {
         age.right_aligned().render(area, buf);
     }
 
-    fn health(&self) -> Field {
+    fn health(&self) -> TableCell {
         let nodes = &self.model.nodes;
         let problems = self.model.problems().len();
         match nodes.leaderless_since() {
             _ if self.model.nodes_closed && problems == 0 => {
-                Field::from("health is for auditors to see")
+                TableCell::from("health is for auditors to see")
             }
-            _ if problems == 0 && !nodes.asked() => Field::from("asking"),
-            _ if nodes.asked() && !nodes.answer() => Field("NO NODE ANSWERS".to_owned(), Tone::Bad),
-            Some(0) if nodes.asked() => Field("NO LEADER".to_owned(), Tone::Bad),
+            _ if problems == 0 && !nodes.asked() => TableCell::from("asking"),
+            _ if nodes.asked() && !nodes.answer() => TableCell("NO NODE ANSWERS".to_owned(), Tone::Bad),
+            Some(0) if nodes.asked() => TableCell("NO LEADER".to_owned(), Tone::Bad),
             Some(at) if nodes.asked() => {
                 let since = format_rough(self.clock.now_ms.abs_diff(at));
-                Field(format!("NO LEADER for {since}"), Tone::Bad)
+                TableCell(format!("NO LEADER for {since}"), Tone::Bad)
             }
-            _ if problems > 0 => Field(counted(problems, "problem"), Tone::Bad),
-            _ => Field("healthy".to_owned(), Tone::Good),
+            _ if problems > 0 => TableCell(pluralize(problems, "problem"), Tone::Bad),
+            _ => TableCell("healthy".to_owned(), Tone::Good),
         }
     }
 
@@ -318,8 +318,8 @@ impl Drawing<'_> {
         let bold = Style::new().add_modifier(Modifier::BOLD);
         let header = list.header().iter().map(|name| name.to_uppercase());
         let ours = list == self.look.list && !self.look.printed;
-        let row = |(i, cells): (usize, Vec<Field>)| {
-            let cell = |Field(text, tone)| {
+        let row = |(i, cells): (usize, Vec<TableCell>)| {
+            let cell = |TableCell(text, tone)| {
                 Cell::from(Span::styled(printable(&text), self.theme.tone(tone)))
             };
             let row = TableRow::new(cells.into_iter().map(cell));
@@ -400,7 +400,7 @@ fn share(mut lines: u16, wanted: &[u16], favoured: Option<usize>) -> Vec<u16> {
 }
 
 /// How wide each column is, as far as they have room; the last of them may lose its end.
-fn widths(header: &[&str], rows: &[Vec<Field>], mut room: usize) -> Vec<u16> {
+fn widths(header: &[&str], rows: &[Vec<TableCell>], mut room: usize) -> Vec<u16> {
     let mut widths = Vec::new();
     for (column, name) in header.iter().enumerate() {
         let cells = rows.iter().filter_map(|row| row.get(column));

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::daylight::Sun;
 use super::model::{Counts, Doing, Model, Region, USUAL_TARGET_MS};
 use super::nodes::Node;
-use crate::output::{Clock, Field, Tabular as _, Tone, printable, yaml};
+use crate::output::{DisplayClock, TableCell, Tabular as _, Tone, printable, encode_yaml};
 use crate::time::format_rough;
 use crate::view::{Agent, Chat, NodeStatus, Queue, role};
 
@@ -122,7 +122,7 @@ pub fn rows<'a>(
     model: &'a Model,
     list: List,
     (order, filter): (Order, &str),
-    clock: &Clock,
+    clock: &DisplayClock,
 ) -> Vec<Row<'a>> {
     let mut rows: Vec<Row> = match list {
         List::Queues => {
@@ -141,7 +141,7 @@ pub fn rows<'a>(
     };
     if !filter.is_empty() {
         let filter = filter.to_lowercase();
-        let holds = |field: &Field| field.0.to_lowercase().contains(&filter);
+        let holds = |field: &TableCell| field.0.to_lowercase().contains(&filter);
         rows.retain(|row| row.cells(model, clock).iter().any(holds));
     }
     match order {
@@ -153,7 +153,7 @@ pub fn rows<'a>(
     rows
 }
 
-fn queue<'a>(model: &Model, queue: &'a api::QueueState, clock: &Clock) -> Row<'a> {
+fn queue<'a>(model: &Model, queue: &'a api::QueueState, clock: &DisplayClock) -> Row<'a> {
     let target = u64::from(model.target_ms(&queue.queue_id)).max(1);
     let low = queue
         .service_level
@@ -171,7 +171,7 @@ fn queue<'a>(model: &Model, queue: &'a api::QueueState, clock: &Clock) -> Row<'a
     }
 }
 
-fn chat<'a>(model: &Model, chat: &'a api::Chat, clock: &Clock) -> Row<'a> {
+fn chat<'a>(model: &Model, chat: &'a api::Chat, clock: &DisplayClock) -> Row<'a> {
     let waited = chat_waited_ms(chat, clock);
     let target = u64::from(model.target_ms(&chat.queue_id)).max(1);
     Row {
@@ -223,24 +223,24 @@ fn node(node: Node) -> Row<'static> {
 }
 
 /// How long the chat that has waited longest has done so; `None` when none waits.
-fn waited_ms(queue: &api::QueueState, clock: &Clock) -> Option<u64> {
+fn waited_ms(queue: &api::QueueState, clock: &DisplayClock) -> Option<u64> {
     let at = queue.oldest_arrival_ms;
     (at != 0).then(|| u64::try_from(clock.now_ms - at).unwrap_or(0))
 }
 
-fn chat_waited_ms(chat: &api::Chat, clock: &Clock) -> u64 {
+fn chat_waited_ms(chat: &api::Chat, clock: &DisplayClock) -> u64 {
     u64::try_from(clock.now_ms - chat.arrived_ms).unwrap_or(0)
 }
 
 /// The longest wait of all queues, in ms.
-pub fn longest_wait_ms(model: &Model, clock: &Clock) -> Option<u64> {
+pub fn longest_wait_ms(model: &Model, clock: &DisplayClock) -> Option<u64> {
     let waits = model.queues.values().filter_map(|q| waited_ms(q, clock));
     waits.max()
 }
 
 impl Row<'_> {
     /// One cell a column.
-    pub fn cells(&self, model: &Model, clock: &Clock) -> Vec<Field> {
+    pub fn cells(&self, model: &Model, clock: &DisplayClock) -> Vec<TableCell> {
         match &self.of {
             Of::Queue(queue) => queue_cells(model, queue, clock),
             Of::Chat(chat) => chat_cells(model, chat, clock),
@@ -254,8 +254,8 @@ impl Row<'_> {
         &self,
         model: &Model,
         (region, agents): (Option<&Region>, &Counts),
-        clock: &Clock,
-    ) -> Vec<Field> {
+        clock: &DisplayClock,
+    ) -> Vec<TableCell> {
         let count = |doing| agents.get(&doing).copied().unwrap_or_default();
         let (ready, waiting) = (count(Doing::Ready), self.most);
         let more = if model.more_wait { "+" } else { "" };
@@ -270,22 +270,22 @@ impl Row<'_> {
             _ => Tone::Plain,
         };
         vec![
-            Field::from(id),
-            Field::from(time.unwrap_or("-".to_owned())),
-            Field::from(format!("{waiting}{more}")),
-            Field(ready.to_string(), tone),
-            Field::from(count(Doing::Busy)),
-            Field::from(sun.unwrap_or("-")),
+            TableCell::from(id),
+            TableCell::from(time.unwrap_or("-".to_owned())),
+            TableCell::from(format!("{waiting}{more}")),
+            TableCell(ready.to_string(), tone),
+            TableCell::from(count(Doing::Busy)),
+            TableCell::from(sun.unwrap_or("-")),
         ]
     }
 
     /// Everything that is known of it, as the commands tell it with `-o yaml`.
-    pub fn details(&self, model: &Model, clock: &Clock) -> String {
+    pub fn details(&self, model: &Model, clock: &DisplayClock) -> String {
         let text = match &self.of {
-            Of::Queue(queue) => yaml(&Queue::from((*queue).clone())),
-            Of::Chat(chat) => yaml(&Chat::from((*chat).clone())),
-            Of::Agent(agent) => yaml(&Agent::from((*agent).clone())),
-            Of::Region(region, agents) => yaml(&Details {
+            Of::Queue(queue) => encode_yaml(&Queue::from((*queue).clone())),
+            Of::Chat(chat) => encode_yaml(&Chat::from((*chat).clone())),
+            Of::Agent(agent) => encode_yaml(&Agent::from((*agent).clone())),
+            Of::Region(region, agents) => encode_yaml(&Details {
                 region: &self.id,
                 zone: region.map_or("", |r| &r.zone),
                 local_time: region.and_then(|r| local_time(r, clock)),
@@ -297,10 +297,10 @@ impl Row<'_> {
                 let answer = node.endpoint.as_ref().and_then(|e| model.nodes.answered(e));
                 match answer {
                     Some((endpoint, Ok(said))) => {
-                        yaml(&NodeStatus::reached(endpoint.clone(), said))
+                        encode_yaml(&NodeStatus::reached(endpoint.clone(), said))
                     }
                     Some((endpoint, Err(why))) => {
-                        yaml(&NodeStatus::silent(endpoint.clone(), why.clone()))
+                        encode_yaml(&NodeStatus::silent(endpoint.clone(), why.clone()))
                     }
                     None => Ok(
                         "No endpoint of this node is known here: name it with --endpoint."
@@ -325,11 +325,11 @@ struct Details<'a> {
 }
 
 /// As `meridian queues` tells it, but for waits, which are held against what was promised.
-fn queue_cells(model: &Model, queue: &api::QueueState, clock: &Clock) -> Vec<Field> {
+fn queue_cells(model: &Model, queue: &api::QueueState, clock: &DisplayClock) -> Vec<TableCell> {
     let told = Queue::from(queue.clone()).row(clock);
     let cell = |name: &&str| {
         let place = Queue::HEADER.iter().position(|told| told == name);
-        let mut cell = place.map_or(Field::from("-"), |place| told[place].clone());
+        let mut cell = place.map_or(TableCell::from("-"), |place| told[place].clone());
         let promised = queue.service_level_target;
         match *name {
             "oldest" => oldest(model, queue, clock),
@@ -343,7 +343,7 @@ fn queue_cells(model: &Model, queue: &api::QueueState, clock: &Clock) -> Vec<Fie
     List::Queues.header().iter().map(cell).collect()
 }
 
-fn chat_cells(model: &Model, chat: &api::Chat, clock: &Clock) -> Vec<Field> {
+fn chat_cells(model: &Model, chat: &api::Chat, clock: &DisplayClock) -> Vec<TableCell> {
     let place = match chat.position {
         0 => "-".to_owned(),
         place => place.to_string(),
@@ -357,33 +357,33 @@ fn chat_cells(model: &Model, chat: &api::Chat, clock: &Clock) -> Vec<Field> {
         region => region,
     };
     vec![
-        Field::from(place),
-        Field::from(&chat.queue_id),
-        Field::from(chat.languages.join(",")),
+        TableCell::from(place),
+        TableCell::from(&chat.queue_id),
+        TableCell::from(chat.languages.join(",")),
         waited(model, &chat.queue_id, chat_waited_ms(chat, clock)),
-        Field::from(state),
-        Field::from(region),
-        Field::from(&chat.chat_id),
+        TableCell::from(state),
+        TableCell::from(region),
+        TableCell::from(&chat.chat_id),
     ]
 }
 
-fn oldest(model: &Model, queue: &api::QueueState, clock: &Clock) -> Field {
+fn oldest(model: &Model, queue: &api::QueueState, clock: &DisplayClock) -> TableCell {
     let longest = waited_ms(queue, clock);
-    longest.map_or(Field::from("-"), |ms| waited(model, &queue.queue_id, ms))
+    longest.map_or(TableCell::from("-"), |ms| waited(model, &queue.queue_id, ms))
 }
 
 /// A wait, held against the answer target of its queue.
-fn waited(model: &Model, queue: &str, waited: u64) -> Field {
+fn waited(model: &Model, queue: &str, waited: u64) -> TableCell {
     let target = u64::from(model.target_ms(queue));
     let wait = format_rough(waited);
     match waited {
-        _ if waited > target => Field(format!("{wait} late"), Tone::Bad),
-        _ if waited > USUAL_TARGET_MS.into() => Field(format!("{wait} long"), Tone::Warn),
-        _ => Field::from(wait),
+        _ if waited > target => TableCell(format!("{wait} late"), Tone::Bad),
+        _ if waited > USUAL_TARGET_MS.into() => TableCell(format!("{wait} long"), Tone::Warn),
+        _ => TableCell::from(wait),
     }
 }
 
-fn node_cells(node: &Node) -> Vec<Field> {
+fn node_cells(node: &Node) -> Vec<TableCell> {
     let behind = match (node.lacks, node.late_ms) {
         (None, _) => "-".to_owned(),
         (Some(0), _) => "0".to_owned(),
@@ -391,22 +391,22 @@ fn node_cells(node: &Node) -> Vec<Field> {
         (Some(lacks), Some(ms)) => format!("{lacks} entries, {}", format_rough(ms)),
     };
     vec![
-        Field::from(&node.name),
-        Field::from(printable(&node.region)),
+        TableCell::from(&node.name),
+        TableCell::from(printable(&node.region)),
         role(node.leader, node.voter),
-        Field::from(behind),
+        TableCell::from(behind),
         node.state.clone(),
     ]
 }
 
 /// What clocks on the wall of a region say.
-pub fn local_time(region: &Region, clock: &Clock) -> Option<String> {
+pub fn local_time(region: &Region, clock: &DisplayClock) -> Option<String> {
     let at = Timestamp::from_millisecond(clock.now_ms).ok()?;
     let there = at.to_zoned_datetime(region.clock.clone()?);
     Some(there.strftime("%a %H:%M").to_string())
 }
 
-fn daylight(region: &Region, clock: &Clock) -> Option<&'static str> {
+fn daylight(region: &Region, clock: &DisplayClock) -> Option<&'static str> {
     let up = Sun::at(clock.now_ms).is_up(region.place?);
     Some(if up { "day" } else { "night" })
 }

@@ -4,7 +4,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::lists::{List, Order, Row, rows};
 use super::model::Model;
-use crate::output::Clock;
+use crate::output::DisplayClock;
 
 /// What is chosen in one list.
 #[derive(Clone, Debug, Default)]
@@ -80,7 +80,7 @@ impl Look {
     }
 
     /// The rows of a list, and which of them is chosen: the first, unless another was.
-    pub fn rows<'a>(&self, model: &'a Model, list: List, clock: &Clock) -> (Vec<Row<'a>>, usize) {
+    pub fn rows<'a>(&self, model: &'a Model, list: List, clock: &DisplayClock) -> (Vec<Row<'a>>, usize) {
         let choice = self.choice(list);
         let rows = rows(model, list, (choice.order, &choice.filter), clock);
         let chosen = rows
@@ -90,7 +90,7 @@ impl Look {
     }
 
     /// What a page says.
-    pub fn text(&self, page: Page, model: &Model, clock: &Clock) -> String {
+    pub fn text(&self, page: Page, model: &Model, clock: &DisplayClock) -> String {
         match page {
             Page::Help => HELP.to_owned(),
             Page::Details => {
@@ -104,7 +104,7 @@ impl Look {
     }
 
     /// Does what a key asks for; `false` = whoever looked goes.
-    pub fn key(&mut self, key: KeyEvent, model: &Model, clock: &Clock) -> bool {
+    pub fn key(&mut self, key: KeyEvent, model: &Model, clock: &DisplayClock) -> bool {
         if key.modifiers.contains(KeyModifiers::CONTROL) {
             return key.code != KeyCode::Char('c');
         }
@@ -142,7 +142,7 @@ impl Look {
         };
     }
 
-    fn choose(&mut self, key: KeyCode, model: &Model, clock: &Clock) -> bool {
+    fn choose(&mut self, key: KeyCode, model: &Model, clock: &DisplayClock) -> bool {
         let lists = List::ALL.len();
         match key {
             KeyCode::Char('q') => return false,
@@ -169,7 +169,7 @@ impl Look {
     }
 
     /// Chooses a row so many further down, or up.
-    fn go(&mut self, by: isize, model: &Model, clock: &Clock) {
+    fn go(&mut self, by: isize, model: &Model, clock: &DisplayClock) {
         let (rows, chosen) = self.rows(model, self.list, clock);
         let last = rows.len().saturating_sub(1);
         let row = chosen.saturating_add_signed(by).min(last);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use meridian_proto::livechat::v1 as api;
 
-use crate::output::{Field, Tone, printable};
+use crate::output::{TableCell, Tone, printable};
 use crate::time::format_rough;
 use crate::view::{Answered, Status, newest};
 
@@ -64,7 +64,7 @@ pub struct Node {
     /// For how long it has lacked the first of them, in ms.
     pub late_ms: Option<u64>,
     /// Whether it takes agents, in words.
-    pub state: Field,
+    pub state: TableCell,
     /// By which it is asked.
     pub endpoint: Option<String>,
 }
@@ -233,22 +233,22 @@ impl Nodes {
             late_ms,
             state: match &endpoint {
                 Some(endpoint) => self.state(endpoint, now_ms),
-                None => Field::from("not asked"),
+                None => TableCell::from("not asked"),
             },
             endpoint,
         }
     }
 
-    fn state(&self, endpoint: &str, now_ms: i64) -> Field {
+    fn state(&self, endpoint: &str, now_ms: i64) -> TableCell {
         let answer = self.answered(endpoint).map(|(_, answer)| answer);
         match (answer, self.known.get(endpoint)) {
-            (Some(Ok(s)), _) if s.not_ready.is_empty() => Field("ready".to_owned(), Tone::Good),
-            (Some(Ok(s)), _) => Field(format!("not ready: {}", printable(&s.not_ready)), Tone::Bad),
+            (Some(Ok(s)), _) if s.not_ready.is_empty() => TableCell("ready".to_owned(), Tone::Good),
+            (Some(Ok(s)), _) => TableCell(format!("not ready: {}", printable(&s.not_ready)), Tone::Bad),
             (_, Some(known)) => {
                 let silent = format_rough(now_ms.abs_diff(known.answered_at));
-                Field(format!("silent for {silent}"), Tone::Bad)
+                TableCell(format!("silent for {silent}"), Tone::Bad)
             }
-            _ => Field("does not answer".to_owned(), Tone::Bad),
+            _ => TableCell("does not answer".to_owned(), Tone::Bad),
         }
     }
 

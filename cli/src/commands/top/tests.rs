@@ -14,7 +14,7 @@ use super::look::{Look, Page};
 use super::model::{Heard, Model, News, Part};
 use super::nodes::Said;
 use super::{speaks_unicode, text};
-use crate::output::Clock;
+use crate::output::DisplayClock;
 
 #[path = "../../../tests/support/golden.rs"]
 mod golden;
@@ -29,9 +29,9 @@ const ASCII: Theme = Theme {
 };
 const ENDPOINT: &str = "https://eu.example:7001";
 
-fn clock() -> Clock {
+fn clock() -> DisplayClock {
     let now = "2026-12-17T14:30:05Z".parse::<jiff::Timestamp>().unwrap();
-    Clock {
+    DisplayClock {
         now_ms: now.as_millisecond(),
         zone: jiff::tz::TimeZone::UTC,
     }
