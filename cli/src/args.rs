@@ -12,7 +12,7 @@ use crate::commands::{
 use crate::error::{CliError, exit};
 use crate::completers;
 use crate::output::{OutputMode, ColorMode};
-use crate::settings::Origins;
+use crate::settings::SettingSources;
 use crate::suggest::suggest;
 use crate::time::parse_timeout;
 use crate::credentials::CredentialArgs;
@@ -85,7 +85,7 @@ pub struct GlobalArgs {
     pub verbose: bool,
     /// The source of each setting.
     #[arg(skip)]
-    pub origins: Origins,
+    pub origins: SettingSources,
 }
 
 impl GlobalArgs {
@@ -104,7 +104,7 @@ impl Cli {
         let matches = build_command().try_get_matches();
         let matches = matches.unwrap_or_else(|error| suggest(error, &Self::command()).exit());
         let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-        cli.global.origins = Origins::new(&matches);
+        cli.global.origins = SettingSources::new(&matches);
         cli
     }
 }

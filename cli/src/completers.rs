@@ -12,7 +12,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use crate::args::{Cli, GlobalArgs};
 use crate::client::{ClusterClient, MESSAGE_BYTES_MAX, supervisor_client};
 use crate::error::CliError;
-use crate::settings::{Contexts, Origins, settle};
+use crate::settings::{ContextsFile, SettingSources, resolve_settings};
 use crate::view::{phase_word, presence_word};
 
 /// Environment variable that the completion script sets to request candidates.
@@ -32,8 +32,8 @@ pub fn complete() {
 /// Completes context names, without contacting a cluster.
 pub fn context_names() -> ArgValueCandidates {
     ArgValueCandidates::new(|| {
-        let contexts = Contexts::read().unwrap_or_default().contexts;
-        let named = |(name, saved): (String, crate::settings::Saved)| {
+        let contexts = ContextsFile::load().unwrap_or_default().contexts;
+        let named = |(name, saved): (String, crate::settings::ContextSettings)| {
             candidate_with_help(name, saved.endpoints.join(", "))
         };
         contexts.into_iter().map(named).collect()
@@ -196,8 +196,8 @@ fn parse_partial_args() -> Option<GlobalArgs> {
     let line = Cli::command().ignore_errors(true);
     let matches = line.try_get_matches_from(words).ok()?;
     let mut global = GlobalArgs::from_arg_matches(&matches).ok()?;
-    global.origins = Origins::new(&matches);
-    settle(&mut global).ok()?;
+    global.origins = SettingSources::new(&matches);
+    resolve_settings(&mut global).ok()?;
     global.timeout = COMPLETION_TIMEOUT;
     Some(global)
 }

@@ -29,7 +29,7 @@ pub fn main() -> ExitCode {
     let mut cli = args::Cli::parse_or_exit();
     let resolved = match cli.command.is_local() {
         true => Ok(()),
-        false => settings::settle(&mut cli.global),
+        false => settings::resolve_settings(&mut cli.global),
     };
     let global = &cli.global;
     let output = Output::new(global.output, global.color, global.quiet, global.verbose);

@@ -1,4 +1,5 @@
-//! Where settings come from: an option, the environment, a context or the default, and the file that keeps contexts.
+//! Resolves settings from options, the environment, a context and defaults. Manages the contexts
+//! file.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -13,7 +14,7 @@ use crate::error::{CliError, Violation};
 use crate::output::OutputMode;
 use crate::credentials::Token;
 
-/// Settings that a context may keep, as their options are known to clap, and the context itself.
+/// The clap ids of `--context` and of the settings that a context can store.
 pub const SETTINGS: [&str; 9] = [
     "context",
     "endpoints",
@@ -26,88 +27,89 @@ pub const SETTINGS: [&str; 9] = [
     "output",
 ];
 
-/// Where a setting comes from; the greater outranks the lesser.
+/// The source of a setting, in ascending order of precedence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
-    /// Nobody says anything else.
+pub enum SettingSource {
+    /// The built-in default.
     #[default]
     Default,
-    /// The context in force.
+    /// The effective context.
     Context,
-    /// A variable.
+    /// An environment variable.
     Environment,
-    /// An option.
+    /// A command-line option.
     CommandLine,
 }
 
-/// Where each of [`SETTINGS`] comes from.
+/// The source of each of [`SETTINGS`].
 #[derive(Clone, Debug, Default)]
-pub struct Origins(BTreeMap<&'static str, Origin>);
+pub struct SettingSources(BTreeMap<&'static str, SettingSource>);
 
-impl Origins {
-    /// As the command line was read.
+impl SettingSources {
+    /// Records the settings that came from options or the environment.
     pub fn new(matches: &ArgMatches) -> Self {
         let origin = |id: &&'static str| match matches.value_source(id)? {
-            ValueSource::CommandLine => Some((*id, Origin::CommandLine)),
-            ValueSource::EnvVariable => Some((*id, Origin::Environment)),
+            ValueSource::CommandLine => Some((*id, SettingSource::CommandLine)),
+            ValueSource::EnvVariable => Some((*id, SettingSource::Environment)),
             _ => None,
         };
         Self(SETTINGS.iter().filter_map(origin).collect())
     }
 
-    /// Where this setting comes from.
-    pub fn of(&self, id: &str) -> Origin {
+    /// Returns the source of a setting.
+    pub fn source_of(&self, id: &str) -> SettingSource {
         self.0.get(id).copied().unwrap_or_default()
     }
 
-    /// Takes what the context says, unless something outranks it.
-    fn take<T>(&mut self, id: &'static str, setting: &mut T, said: Option<T>) {
-        if let (Origin::Default, Some(said)) = (self.of(id), said) {
-            *setting = said;
-            self.0.insert(id, Origin::Context);
+    /// Applies the context's value, unless an option or the environment sets one.
+    fn apply_context_value<T>(&mut self, id: &'static str, setting: &mut T, value: Option<T>) {
+        if let (SettingSource::Default, Some(value)) = (self.source_of(id), value) {
+            *setting = value;
+            self.0.insert(id, SettingSource::Context);
         }
     }
 }
 
-/// What a context says; paths that are not absolute begin where the file is.
+/// The settings of one context. Relative paths start at the directory of the contexts file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Saved {
-    /// Nodes to ask.
+pub struct ContextSettings {
+    /// Node endpoints.
     pub endpoints: Vec<String>,
-    /// Authority of the nodes' certificates.
+    /// CA certificate for verifying nodes.
     pub ca: Option<PathBuf>,
-    /// Certificate to show.
+    /// Client certificate.
     pub cert: Option<PathBuf>,
-    /// Its private key.
+    /// Private key of the client certificate.
     pub key: Option<PathBuf>,
     /// Name the nodes' certificates must have.
     pub server_name: Option<String>,
-    /// Key or token to show.
+    /// API key or token.
     pub token: Option<Token>,
-    /// File with it.
+    /// File containing the API key or token.
     pub token_file: Option<PathBuf>,
-    /// How results are written.
+    /// Output format.
     pub output: Option<OutputMode>,
 }
 
-/// The file of contexts.
+/// The contexts file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Contexts {
-    /// The one in use.
+pub struct ContextsFile {
+    /// Name of the current context.
     pub current: Option<String>,
-    /// The one that was in use before it.
+    /// Name of the previous context.
     pub former: Option<String>,
-    /// All of them.
-    pub contexts: BTreeMap<String, Saved>,
+    /// All contexts, by name.
+    pub contexts: BTreeMap<String, ContextSettings>,
     #[serde(skip)]
     path: PathBuf,
 }
 
-impl Contexts {
-    /// Where they are kept: `$MERIDIAN_CONFIG`, or among the user's other configuration; empty where there is no home.
-    fn path() -> PathBuf {
+impl ContextsFile {
+    /// Returns `$MERIDIAN_CONFIG`, or the file in the user's configuration directory. The path is
+    /// empty without a home directory.
+    fn default_path() -> PathBuf {
         let set = |name: &str| {
             let value = std::env::var_os(name).filter(|value| !value.is_empty());
             value.map(PathBuf::from)
@@ -120,63 +122,64 @@ impl Contexts {
         set("MERIDIAN_CONFIG").or_else(usual).unwrap_or_default()
     }
 
-    /// Reads them; none where there is no file.
+    /// Loads the contexts file. A missing file counts as empty.
     ///
     /// # Errors
-    /// [`Failure::Invalid`] with line and column of what is wrong, [`Failure::Usage`] when the file cannot be read.
-    pub fn read() -> Result<Self, CliError> {
-        Self::read_at(Self::path())
+    /// Returns [`CliError::Invalid`] with line and column for invalid content, and
+    /// [`CliError::Usage`] for an unreadable file.
+    pub fn load() -> Result<Self, CliError> {
+        Self::load_from(Self::default_path())
     }
 
-    fn read_at(path: PathBuf) -> Result<Self, CliError> {
+    fn load_from(path: PathBuf) -> Result<Self, CliError> {
         let text = match std::fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
             Err(error) => {
                 let path = path.display();
                 return Err(CliError::Usage(format!(
-                    "cannot read {path}: {error}; MERIDIAN_CONFIG names another file"
+                    "cannot read {path}: {error}; set MERIDIAN_CONFIG to use another file"
                 )));
             }
         };
         let read: Result<Self, _> =
-            toml::from_str(&text).map_err(|error| refuse(&path, &text, &error));
+            toml::from_str(&text).map_err(|error| parse_error(&path, &text, &error));
         Ok(Self { path, ..read? })
     }
 
-    /// One of them.
+    /// Returns the context with this name.
     ///
     /// # Errors
-    /// [`Failure::NotFound`] with those there are.
-    pub fn get(&self, name: &str) -> Result<&Saved, CliError> {
+    /// Returns [`CliError::NotFound`], listing the existing contexts.
+    pub fn get(&self, name: &str) -> Result<&ContextSettings, CliError> {
         self.contexts.get(name).ok_or_else(|| {
             let names: Vec<_> = self.contexts.keys().map(String::as_str).collect();
-            let there = match names.is_empty() {
-                true => "there are none yet; make one with `meridian context add`".to_owned(),
+            let hint = match names.is_empty() {
+                true => "add one with `meridian context add`".to_owned(),
                 false => format!("there are {}", names.join(", ")),
             };
             let file = self.path.display();
-            CliError::NotFound(format!("no context '{name}' in {file}: {there}"))
+            CliError::NotFound(format!("no context '{name}' in {file}: {hint}"))
         })
     }
 
-    /// Puts the file in the place of the one there was, for its owner alone: it may hold tokens.
+    /// Replaces the file atomically. Only its owner can read it, because it may contain tokens.
     ///
     /// # Errors
-    /// [`Failure::Failed`]; the file is then as it was.
-    pub fn write(&self) -> Result<(), CliError> {
+    /// Returns [`CliError::Failed`] and leaves the file unchanged.
+    pub fn save(&self) -> Result<(), CliError> {
         let failed = |why: String| {
             let file = self.path.display();
             CliError::Failed(format!("cannot write {file}: {why}; nothing was changed"))
         };
         let text = toml::to_string_pretty(self).map_err(|error| failed(error.to_string()))?;
         let write = || {
-            // Where the file is a link, what it leads to is replaced.
+            // If the file is a symlink, replace its target.
             let path = self.path.canonicalize();
             let path = path.or_else(|_| std::path::absolute(&self.path))?;
             let folder = path.parent().unwrap_or(Path::new("/"));
             std::fs::create_dir_all(folder)?;
-            // Made for its owner alone.
+            // Temporary files have mode 0600.
             let mut file = tempfile::NamedTempFile::new_in(folder)?;
             file.write_all(text.as_bytes())?;
             file.as_file().sync_all()?;
@@ -186,35 +189,35 @@ impl Contexts {
         write().map_err(|error| failed(error.to_string()))
     }
 
-    /// The context that holds, if any: the one asked for, or the one in use. An empty name asks for none.
+    /// Returns the requested or current context, if it applies. An empty name selects none.
     ///
-    /// The one in use goes by the nodes it names. When others are named, its certificates and tokens are not shown to
-    /// them, unless the option asks for it by name.
+    /// A context applies to other endpoints than its own only with an explicit `--context`. This
+    /// keeps its credentials from being sent to unrelated nodes.
     ///
     /// # Errors
-    /// [`Failure::NotFound`].
-    fn in_force(&self, global: &GlobalArgs) -> Result<Option<(String, &Saved)>, CliError> {
+    /// Returns [`CliError::NotFound`] if the context does not exist.
+    fn effective_context(&self, global: &GlobalArgs) -> Result<Option<(String, &ContextSettings)>, CliError> {
         let name = global.context.clone().or_else(|| self.current.clone());
         let Some(name) = name.filter(|name| !name.is_empty()) else {
             return Ok(None);
         };
         let saved = self.get(&name)?;
-        let own: Vec<_> = saved.endpoints.iter().map(|url| host(url)).collect();
-        let asked = global.origins.of("context") == Origin::CommandLine;
-        let holds = asked
-            || global.origins.of("endpoints") == Origin::Default
-            || global.endpoints.iter().all(|url| own.contains(&host(url)));
-        Ok(holds.then_some((name, saved)))
+        let own: Vec<_> = saved.endpoints.iter().map(|url| strip_scheme(url)).collect();
+        let explicit = global.origins.source_of("context") == SettingSource::CommandLine;
+        let applies = explicit
+            || global.origins.source_of("endpoints") == SettingSource::Default
+            || global.endpoints.iter().all(|url| own.contains(&strip_scheme(url)));
+        Ok(applies.then_some((name, saved)))
     }
 }
 
-/// An endpoint without its scheme.
-fn host(url: &str) -> &str {
+/// Returns the endpoint without its scheme.
+fn strip_scheme(url: &str) -> &str {
     let url = url.trim().trim_end_matches('/');
     url.split_once("://").map_or(url, |(_, host)| host)
 }
 
-fn refuse(path: &Path, text: &str, error: &toml::de::Error) -> CliError {
+fn parse_error(path: &Path, text: &str, error: &toml::de::Error) -> CliError {
     let before = error.span().and_then(|span| text.get(..span.start));
     let line = before.map(|before| before.matches('\n').count() as u64 + 1);
     let column = before.map(|before| {
@@ -228,54 +231,54 @@ fn refuse(path: &Path, text: &str, error: &toml::de::Error) -> CliError {
             line,
             column,
             field: String::new(),
-            // Without the line itself, which may hold a token.
+            // Omit the source line, which may contain a token.
             description: error.message().to_owned(),
         }],
     }
 }
 
-/// Completes what options and the environment say by what the context in force does.
+/// Fills unset settings from the effective context and resolves the credential.
 ///
 /// # Errors
-/// When the file of contexts or a token's cannot be used, or two ways are given to tell who one is.
-pub fn settle(global: &mut GlobalArgs) -> Result<(), CliError> {
-    let contexts = Contexts::read()?;
-    let in_force = contexts.in_force(global)?;
-    let saved = in_force.as_ref().map(|(_, saved)| (*saved).clone());
-    global.context = in_force.map(|(name, _)| name);
+/// Fails if the contexts file or the token file is invalid, or if credentials conflict.
+pub fn resolve_settings(global: &mut GlobalArgs) -> Result<(), CliError> {
+    let contexts = ContextsFile::load()?;
+    let effective = contexts.effective_context(global)?;
+    let saved = effective.as_ref().map(|(_, saved)| (*saved).clone());
+    global.context = effective.map(|(name, _)| name);
     if let Some(saved) = saved {
         let folder = contexts.path.parent().unwrap_or(Path::new(""));
-        complete(global, saved, folder);
+        apply_context(global, saved, folder);
     }
-    identify(global)
+    resolve_credential(global)
 }
 
-fn complete(global: &mut GlobalArgs, saved: Saved, folder: &Path) {
+fn apply_context(global: &mut GlobalArgs, saved: ContextSettings, folder: &Path) {
     let at = |path: Option<PathBuf>| path.map(|path| Some(folder.join(path)));
     let (origins, trust) = (&mut global.origins, &mut global.trust);
     let endpoints = Some(saved.endpoints).filter(|urls| !urls.is_empty());
-    origins.take("endpoints", &mut global.endpoints, endpoints);
-    origins.take("ca", &mut trust.ca, at(saved.ca));
+    origins.apply_context_value("endpoints", &mut global.endpoints, endpoints);
+    origins.apply_context_value("ca", &mut trust.ca, at(saved.ca));
     let name = saved.server_name.map(Some);
-    origins.take("server_name", &mut trust.server_name, name);
-    origins.take("output", &mut global.output, saved.output);
-    let who = ["cert", "key", "token", "token_file"];
-    if who.iter().all(|id| origins.of(id) == Origin::Default) {
-        origins.take("cert", &mut trust.cert, at(saved.cert));
-        origins.take("key", &mut trust.key, at(saved.key));
-        origins.take("token", &mut trust.token, saved.token.map(Some));
-        origins.take("token_file", &mut trust.token_file, at(saved.token_file));
+    origins.apply_context_value("server_name", &mut trust.server_name, name);
+    origins.apply_context_value("output", &mut global.output, saved.output);
+    let credential_ids = ["cert", "key", "token", "token_file"];
+    if credential_ids.iter().all(|id| origins.source_of(id) == SettingSource::Default) {
+        origins.apply_context_value("cert", &mut trust.cert, at(saved.cert));
+        origins.apply_context_value("key", &mut trust.key, at(saved.key));
+        origins.apply_context_value("token", &mut trust.token, saved.token.map(Some));
+        origins.apply_context_value("token_file", &mut trust.token_file, at(saved.token_file));
     }
 }
 
-/// Leaves one way to tell who one is, the one that outranks the others, and reads the token's file.
+/// Keeps only the credential with the highest precedence, and reads the token file.
 ///
 /// # Errors
-/// [`Failure::Usage`] when two are said in the same place, or the file cannot be read.
-pub fn identify(global: &mut GlobalArgs) -> Result<(), CliError> {
+/// Returns [`CliError::Usage`] if one source sets two credentials, or the token file is unreadable.
+pub fn resolve_credential(global: &mut GlobalArgs) -> Result<(), CliError> {
     let (origins, trust) = (&global.origins, &mut global.trust);
-    let cert = origins.of("cert").max(origins.of("key"));
-    let (token, file) = (origins.of("token"), origins.of("token_file"));
+    let cert = origins.source_of("cert").max(origins.source_of("key"));
+    let (token, file) = (origins.source_of("token"), origins.source_of("token_file"));
     let best = cert.max(token).max(file);
     if cert < best {
         (trust.cert, trust.key) = (None, None);
@@ -286,14 +289,14 @@ pub fn identify(global: &mut GlobalArgs) -> Result<(), CliError> {
     if file < best {
         trust.token_file = None;
     }
-    let ways = [
+    let present = [
         trust.cert.is_some() || trust.key.is_some(),
         trust.token.is_some(),
         trust.token_file.is_some(),
     ];
-    if ways.iter().filter(|way| **way).count() > 1 {
+    if present.iter().filter(|way| **way).count() > 1 {
         return Err(CliError::Usage(
-            "--cert, --token and --token-file each tell who you are; give one of them".to_owned(),
+            "--cert, --token and --token-file are mutually exclusive; give one of them".to_owned(),
         ));
     }
     if let Some(file) = &trust.token_file {
@@ -323,96 +326,96 @@ endpoints = ["http://127.0.0.1:7001"]
 token = "mkey.lab.x"
 "#;
 
-    /// What holds when these options are given; the tests' environment says nothing.
-    fn settled(options: &[&str]) -> GlobalArgs {
+    /// Returns the effective settings for `options`. Assumes that the environment sets none.
+    fn resolve_with(options: &[&str]) -> GlobalArgs {
         let words = [&["meridian", "queues"], options].concat();
         let matches = Cli::command().try_get_matches_from(words).unwrap();
         let mut global = Cli::from_arg_matches(&matches).unwrap().global;
-        global.origins = Origins::new(&matches);
-        let contexts: Contexts = toml::from_str(FILE).unwrap();
-        let in_force = contexts.in_force(&global).unwrap();
+        global.origins = SettingSources::new(&matches);
+        let contexts: ContextsFile = toml::from_str(FILE).unwrap();
+        let in_force = contexts.effective_context(&global).unwrap();
         let in_force = in_force.map(|(name, saved)| (name, saved.clone()));
         if let Some((name, saved)) = in_force {
             global.context = Some(name);
-            complete(&mut global, saved, Path::new("/home/ana"));
+            apply_context(&mut global, saved, Path::new("/home/ana"));
         }
-        identify(&mut global).unwrap();
+        resolve_credential(&mut global).unwrap();
         global
     }
 
     #[test]
-    fn a_context_says_what_nothing_nearer_does() {
-        let usual = settled(&[]);
+    fn options_override_the_context() {
+        let usual = resolve_with(&[]);
         assert_eq!(usual.endpoints, ["https://eu:7001", "https://us:7001"]);
         assert_eq!(usual.trust.ca, Some("/home/ana/ca.pem".into()));
         assert_eq!(usual.trust.key, Some("/keys/ana.key".into()));
         assert_eq!(usual.output, OutputMode::Json);
-        assert_eq!(usual.origins.of("ca"), Origin::Context);
-        let nearer = settled(&["-o", "yaml", "--ca", "other.pem"]);
+        assert_eq!(usual.origins.source_of("ca"), SettingSource::Context);
+        let nearer = resolve_with(&["-o", "yaml", "--ca", "other.pem"]);
         assert_eq!(nearer.output, OutputMode::Yaml);
         assert_eq!(nearer.trust.ca, Some("other.pem".into()));
         assert_eq!(nearer.trust.cert, Some("/home/ana/ana.pem".into()));
-        let lab = settled(&["--context", "lab"]);
+        let lab = resolve_with(&["--context", "lab"]);
         assert_eq!(lab.endpoints, ["http://127.0.0.1:7001"]);
         assert!(lab.trust.token.is_some() && lab.trust.cert.is_none());
-        assert!(settled(&["--context", ""]).trust.ca.is_none());
+        assert!(resolve_with(&["--context", ""]).trust.ca.is_none());
     }
 
     #[test]
-    fn one_of_its_nodes_is_asked_as_the_context_says_and_no_other_learns_who_asks() {
-        let one = settled(&["--endpoint", "us:7001"]);
+    fn context_credentials_apply_only_to_its_endpoints() {
+        let one = resolve_with(&["--endpoint", "us:7001"]);
         assert_eq!(one.endpoints, ["us:7001"]);
         assert!(one.trust.cert.is_some());
-        let other = settled(&["--endpoint", "http://127.0.0.1:7001"]);
+        let other = resolve_with(&["--endpoint", "http://127.0.0.1:7001"]);
         assert!(other.context.is_none() && other.trust.cert.is_none());
         assert_eq!(other.output, OutputMode::Table);
-        let named = settled(&["--endpoint", "https://new:7001", "--context", "prod"]);
+        let named = resolve_with(&["--endpoint", "https://new:7001", "--context", "prod"]);
         assert!(named.trust.cert.is_some());
     }
 
     #[test]
-    fn who_one_is_is_told_in_one_way() {
-        let token = settled(&["--token", "mkey.site.x"]);
+    fn uses_only_one_credential() {
+        let token = resolve_with(&["--token", "mkey.site.x"]);
         assert!(token.trust.token.is_some() && token.trust.cert.is_none());
-        let mut both = settled(&["--token", "mkey.site.x"]);
+        let mut both = resolve_with(&["--token", "mkey.site.x"]);
         both.trust.token_file = Some("t".into());
-        both.origins.0.insert("token_file", Origin::CommandLine);
-        let told = identify(&mut both).unwrap_err().to_string();
-        assert!(told.contains("give one of them"), "{told}");
+        both.origins.0.insert("token_file", SettingSource::CommandLine);
+        let error = resolve_credential(&mut both).unwrap_err().to_string();
+        assert!(error.contains("give one of them"), "{error}");
     }
 
     #[test]
-    fn what_is_wrong_with_the_file_is_told_by_line_and_without_secrets() {
+    fn parse_errors_have_a_position_and_no_secrets() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config.toml");
         std::fs::write(&path, "[contexts.a]\ntokn = \"mkey.a.secret\"\n").unwrap();
-        let Err(CliError::Invalid { violations, .. }) = Contexts::read_at(path.clone()) else {
-            panic!("it was read");
+        let Err(CliError::Invalid { violations, .. }) = ContextsFile::load_from(path.clone()) else {
+            panic!("expected the file to be rejected");
         };
-        let told = violations[0].to_string();
-        assert!(told.contains("config.toml:2:1:"), "{told}");
+        let error = violations[0].to_string();
+        assert!(error.contains("config.toml:2:1:"), "{error}");
         assert!(
-            told.contains("tokn") && told.contains("token_file"),
-            "{told}"
+            error.contains("tokn") && error.contains("token_file"),
+            "{error}"
         );
-        assert!(!told.contains("secret"), "{told}");
+        assert!(!error.contains("secret"), "{error}");
     }
 
     #[test]
-    fn the_file_is_written_for_its_owner_and_read_back() {
+    fn saved_file_is_private_and_round_trips() {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new/config.toml");
-        let mut contexts: Contexts = toml::from_str(FILE).unwrap();
+        let mut contexts: ContextsFile = toml::from_str(FILE).unwrap();
         contexts.path = path.clone();
-        contexts.write().unwrap();
+        contexts.save().unwrap();
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        let read = Contexts::read_at(path).unwrap();
+        let read = ContextsFile::load_from(path).unwrap();
         assert_eq!(read.current.as_deref(), Some("prod"));
         let token = read.get("lab").unwrap().token.clone().unwrap();
         assert_eq!(String::from(token), "mkey.lab.x");
-        let told = read.get("lap").unwrap_err().to_string();
-        assert!(told.ends_with("there are lab, prod"), "{told}");
+        let error = read.get("lap").unwrap_err().to_string();
+        assert!(error.ends_with("there are lab, prod"), "{error}");
     }
 }

@@ -47,7 +47,7 @@ async fn a_context_is_kept_used_outranked_and_forgotten() {
     };
     let none = ask(&["context", "add", "one"]).await;
     assert_eq!(none.status.code(), Some(2));
-    assert!(err(&none).contains("--endpoint: a context has to say"));
+    assert!(err(&none).contains("--endpoint: a context needs an endpoint"));
 
     let (first, second) = (one.url(), two.url());
     let kept = ask(&["context", "add", "one", "--use", "--endpoint", &first]).await;

@@ -1,4 +1,4 @@
-//! `meridian context`: clusters that somebody works with.
+//! `meridian context`: manages saved endpoints and credentials.
 
 use std::path::PathBuf;
 
@@ -10,78 +10,80 @@ use crate::args::{Cli, GlobalArgs};
 use crate::error::CliError;
 use crate::completers;
 use crate::output::{DisplayClock, TableCell, Output, Tabular, Tone};
-use crate::settings::{Contexts, Origin, SETTINGS, Saved, identify, settle};
+use crate::settings::{ContextsFile, SettingSource, SETTINGS, ContextSettings, resolve_credential, resolve_settings};
 
 const AFTER_HELP: &str = "\
-  meridian context add prod --endpoint https://eu:7001,https://us:7001 --ca ca.pem --cert ana.pem --key ana.key
+Examples:
+  meridian context add prod --endpoint https://eu:7001 --ca ca.pem --cert ana.pem --key ana.key
   meridian context use prod
-  meridian cluster status                  # of prod
-  meridian --context lab cluster status    # once of another
-Certificates and tokens of the context in use are shown to its own nodes alone: with other endpoints, name the context too.";
+  meridian cluster status                  # uses prod
+  meridian --context lab cluster status    # uses lab for this command
 
-/// Clusters you work with: where each is, and as whom you ask.
+A context's credentials are sent only to its own endpoints, unless you pass --context.";
+
+/// Subcommands of `meridian context`.
 #[derive(Debug, Subcommand)]
 #[command(after_help = AFTER_HELP)]
 pub enum ContextCommand {
     /// List contexts by name
     List,
-    /// Show the settings that hold now, and where each comes from
+    /// Show the effective settings and their sources
     Show,
-    /// Keep what the options and the environment say as a context
-    Add(Add),
-    /// Use a context from now on; - is the one that was in use before
+    /// Save the settings from options and the environment as a context
+    Add(AddContextArgs),
+    /// Switch the current context
     Use {
-        /// Its name
+        /// Context name, or - for the previous context
         #[arg(add = completers::context_names())]
         name: String,
     },
-    /// Forget a context
+    /// Delete a context
     Remove {
-        /// Its name
+        /// Context name
         #[arg(add = completers::context_names())]
         name: String,
-        /// Do not ask
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },
 }
 
-/// A context to keep.
+/// Arguments of `meridian context add`.
 #[derive(Debug, Args)]
-pub struct Add {
-    /// Its name: letters, digits, '-', '_' and '.'
-    #[arg(value_parser = plain)]
+pub struct AddContextArgs {
+    /// Context name: letters, digits, '-', '_' and '.'
+    #[arg(value_parser = parse_context_name)]
     name: String,
-    /// Use it from now on
+    /// Make it the current context
     #[arg(long = "use")]
     in_use: bool,
-    /// Take the place of one of that name
+    /// Overwrite an existing context with this name
     #[arg(long)]
     replace: bool,
 }
 
-fn plain(name: &str) -> Result<String, String> {
+fn parse_context_name(name: &str) -> Result<String, String> {
     let fits = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     match name.starts_with(char::is_alphanumeric) && name.chars().all(fits) {
         true => Ok(name.to_owned()),
         false => {
-            Err("begin with a letter or digit, and go on with these, '-', '_' or '.'".to_owned())
+            Err("start with a letter or digit, and use only letters, digits, '-', '_' and '.'".to_owned())
         }
     }
 }
 
-/// A context as it is told.
+/// One context in the output.
 #[derive(Serialize)]
-struct Shown {
+struct ContextRow {
     name: String,
     current: bool,
     endpoints: Vec<String>,
-    /// How one tells who one is.
+    /// The kind of credential.
     shows: &'static str,
 }
 
-impl Shown {
-    fn new(name: &str, saved: &Saved, current: bool) -> Self {
+impl ContextRow {
+    fn new(name: &str, saved: &ContextSettings, current: bool) -> Self {
         let shows = if saved.cert.is_some() {
             "a certificate"
         } else if saved.token.is_some() || saved.token_file.is_some() {
@@ -98,8 +100,8 @@ impl Shown {
     }
 }
 
-impl Tabular for Shown {
-    const HEADER: &'static [&'static str] = &["context", "in use", "endpoints", "shows"];
+impl Tabular for ContextRow {
+    const HEADER: &'static [&'static str] = &["context", "in use", "endpoints", "credential"];
 
     fn id(&self) -> String {
         self.name.clone()
@@ -118,16 +120,16 @@ impl Tabular for Shown {
     }
 }
 
-/// A setting that holds.
+/// An effective setting.
 #[derive(Serialize)]
-pub(super) struct Setting {
+pub(super) struct SettingRow {
     pub(super) setting: &'static str,
     pub(super) value: Option<String>,
-    /// Where it comes from.
+    /// The source of the value.
     from: Option<String>,
 }
 
-impl Tabular for Setting {
+impl Tabular for SettingRow {
     const HEADER: &'static [&'static str] = &["setting", "value", "from"];
 
     fn id(&self) -> String {
@@ -143,82 +145,83 @@ impl Tabular for Setting {
     }
 }
 
-/// Runs it.
+/// Runs the command.
 ///
 /// # Errors
-/// When the file of contexts cannot be used, or there is no such context.
+/// Fails if the contexts file is invalid or the context does not exist.
 pub fn run(output: &Output, global: GlobalArgs, command: ContextCommand) -> Result<(), CliError> {
-    let mut contexts = Contexts::read()?;
+    let mut contexts = ContextsFile::load()?;
     match command {
         ContextCommand::List => {
             let current = |name: &String| contexts.current.as_ref() == Some(name);
             let all = contexts.contexts.iter();
-            let shown = all.map(|(name, saved)| Shown::new(name, saved, current(name)));
+            let shown = all.map(|(name, saved)| ContextRow::new(name, saved, current(name)));
             output.print_list(&shown.collect::<Vec<_>>())
         }
-        ContextCommand::Show => show(output, global, &contexts),
-        ContextCommand::Add(add) => keep(output, &global, contexts, add),
+        ContextCommand::Show => show_settings(output, global, &contexts),
+        ContextCommand::Add(add) => add_context(output, &global, contexts, add),
         ContextCommand::Use { name } => {
             let name = match name.as_str() {
                 "-" => contexts.former.clone().ok_or_else(|| {
-                    CliError::Usage("no other context was in use; name one".to_owned())
+                    CliError::Usage("there is no previous context; give a name".to_owned())
                 })?,
                 _ => name,
             };
             contexts.get(&name)?;
-            take_up(&mut contexts, &name);
-            contexts.write()?;
-            in_use(output, &global, &name);
+            switch_context(&mut contexts, &name);
+            contexts.save()?;
+            report_switch(output, &global, &name);
             Ok(())
         }
         ContextCommand::Remove { name, yes } => {
             contexts.get(&name)?;
-            confirm(&format!("Forget context '{name}'?"), yes)?;
+            confirm(&format!("Delete context '{name}'?"), yes)?;
             contexts.contexts.remove(&name);
             for place in [&mut contexts.current, &mut contexts.former] {
                 place.take_if(|there| *there == name);
             }
-            contexts.write()
+            contexts.save()
         }
     }
 }
 
-/// Has a context be the one in use.
-fn take_up(contexts: &mut Contexts, name: &str) {
+/// Makes a context current and records the previous one.
+fn switch_context(contexts: &mut ContextsFile, name: &str) {
     if contexts.current.as_deref() != Some(name) {
         contexts.former = contexts.current.replace(name.to_owned());
     }
 }
 
-/// Tells so, and what outranks it.
-fn in_use(output: &Output, global: &GlobalArgs, name: &str) {
-    output.print_note(&format!("{name} is in use"));
+/// Reports the new current context and any environment variables that override it.
+fn report_switch(output: &Output, global: &GlobalArgs, name: &str) {
+    output.print_note(&format!("switched to context {name}"));
     for (id, variable) in [
         ("context", "MERIDIAN_CONTEXT"),
         ("endpoints", "MERIDIAN_ENDPOINTS"),
     ] {
-        if global.origins.of(id) == Origin::Environment {
-            output.print_note(&format!("{variable} is set, and outranks it"));
+        if global.origins.source_of(id) == SettingSource::Environment {
+            output.print_note(&format!("{variable} is set and overrides the context"));
         }
     }
 }
 
-fn keep(output: &Output, global: &GlobalArgs, mut contexts: Contexts, add: Add) -> Result<(), CliError> {
+fn add_context(output: &Output, global: &GlobalArgs, mut contexts: ContextsFile, add: AddContextArgs) -> Result<(), CliError> {
     let name = add.name;
     if contexts.contexts.contains_key(&name) && !add.replace {
         return Err(CliError::Usage(format!(
-            "context '{name}' is there already; give --replace, or another name"
+            "context '{name}' already exists; give --replace, or another name"
         )));
     }
-    if global.origins.of("endpoints") == Origin::Default {
+    if global.origins.source_of("endpoints") == SettingSource::Default {
         return Err(CliError::Usage(
-            "--endpoint: a context has to say which nodes to ask; give https://HOST:PORT, several with commas"
+            "--endpoint: a context needs an endpoint; give one or more https://HOST:PORT, \
+             separated by commas"
                 .to_owned(),
         ));
     }
-    // What could not be used is told now and not at the first call.
+    // Validate now instead of at the first request.
     let mut checked = global.clone();
-    identify(&mut checked)?;
+    resolve_credential(&mut checked)?;
     checked.build_client()?;
     let absolute = |path: &Option<PathBuf>| {
         let path = path.as_deref().map(std::path::absolute);
@@ -226,58 +229,59 @@ fn keep(output: &Output, global: &GlobalArgs, mut contexts: Contexts, add: Add) 
     };
     let trust = &checked.trust;
     let token_file = absolute(&trust.token_file)?;
-    let output_given = global.origins.of("output") != Origin::Default;
-    let saved = Saved {
+    let output_given = global.origins.source_of("output") != SettingSource::Default;
+    let saved = ContextSettings {
         endpoints: checked.endpoints.clone(),
         ca: absolute(&trust.ca)?,
         cert: absolute(&trust.cert)?,
         key: absolute(&trust.key)?,
         server_name: trust.server_name.clone(),
-        // What a file holds stays there.
+        // Do not copy a token out of its file.
         token: trust.token.clone().filter(|_| token_file.is_none()),
         token_file,
         output: output_given.then_some(global.output),
     };
     contexts.contexts.insert(name.clone(), saved);
     if add.in_use {
-        take_up(&mut contexts, &name);
+        switch_context(&mut contexts, &name);
     }
-    contexts.write()?;
+    contexts.save()?;
     match add.in_use {
-        true => in_use(output, global, &name),
+        true => report_switch(output, global, &name),
         false => output.print_note(&format!("use it: meridian context use {name}")),
     }
     Ok(())
 }
 
-/// What holds, and why.
-fn show(output: &Output, mut global: GlobalArgs, contexts: &Contexts) -> Result<(), CliError> {
-    let asked = global.context.clone().or_else(|| contexts.current.clone());
-    settle(&mut global)?;
-    let asked = asked.filter(|name| !name.is_empty() && global.context.is_none());
-    output.print_list(&settings(&global))?;
-    if let Some(name) = asked {
+/// Prints the effective settings and their sources.
+fn show_settings(output: &Output, mut global: GlobalArgs, contexts: &ContextsFile) -> Result<(), CliError> {
+    let requested = global.context.clone().or_else(|| contexts.current.clone());
+    resolve_settings(&mut global)?;
+    let ignored = requested.filter(|name| !name.is_empty() && global.context.is_none());
+    output.print_list(&effective_settings(&global))?;
+    if let Some(name) = ignored {
         output.print_note(&format!(
-            "context {name} is left aside, since other nodes are named than its own; --context {name} has them asked as it says"
+            "context {name} is ignored because other endpoints are given; pass --context {name} \
+             to apply it"
         ));
     }
     Ok(())
 }
 
-/// Every setting of a context, as it holds.
-pub(super) fn settings(global: &GlobalArgs) -> Vec<Setting> {
+/// Returns the effective value and the source of each setting.
+pub(super) fn effective_settings(global: &GlobalArgs) -> Vec<SettingRow> {
     let setting = |id: &&'static str| {
-        let value = value(global, id);
-        Setting {
+        let value = setting_value(global, id);
+        SettingRow {
             setting: id,
-            from: value.as_ref().map(|_| from(global, id)),
+            from: value.as_ref().map(|_| describe_source(global, id)),
             value,
         }
     };
     SETTINGS.iter().map(setting).collect()
 }
 
-fn value(global: &GlobalArgs, id: &str) -> Option<String> {
+fn setting_value(global: &GlobalArgs, id: &str) -> Option<String> {
     let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
     let trust = &global.trust;
     match id {
@@ -296,16 +300,16 @@ fn value(global: &GlobalArgs, id: &str) -> Option<String> {
     }
 }
 
-fn from(global: &GlobalArgs, id: &str) -> String {
+fn describe_source(global: &GlobalArgs, id: &str) -> String {
     let command = Cli::command();
     let option = command.get_arguments().find(|arg| arg.get_id() == id);
     let long = option.and_then(|arg| arg.get_long()).unwrap_or(id);
     let variable = option.and_then(|arg| arg.get_env());
-    match (global.origins.of(id), &global.context) {
-        (Origin::CommandLine, _) => format!("--{long}"),
-        (Origin::Environment, _) => variable.unwrap_or_default().to_string_lossy().into_owned(),
-        (Origin::Default, Some(_)) if id == "context" => "`meridian context use`".to_owned(),
-        (Origin::Context, Some(context)) => format!("context {context}"),
-        (Origin::Default | Origin::Context, _) => "default".to_owned(),
+    match (global.origins.source_of(id), &global.context) {
+        (SettingSource::CommandLine, _) => format!("--{long}"),
+        (SettingSource::Environment, _) => variable.unwrap_or_default().to_string_lossy().into_owned(),
+        (SettingSource::Default, Some(_)) if id == "context" => "`meridian context use`".to_owned(),
+        (SettingSource::Context, Some(context)) => format!("context {context}"),
+        (SettingSource::Default | SettingSource::Context, _) => "default".to_owned(),
     }
 }

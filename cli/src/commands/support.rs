@@ -217,7 +217,7 @@ async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand
 
 /// This program, and what it was told; of files only that they are given, as their names may be people's.
 fn program(global: &GlobalArgs) -> Value {
-    let settings = contexts::settings(global).into_iter().map(|setting| {
+    let settings = contexts::effective_settings(global).into_iter().map(|setting| {
         let told = ["endpoints", "server_name", "output"].contains(&setting.setting);
         let value = match setting.value {
             Some(_) if !told => Some("given".to_owned()),
