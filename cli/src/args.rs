@@ -283,7 +283,7 @@ impl CliCommand {
             Self::Completion(_) | Self::Man(_) | Self::Context(_) => true,
             Self::Demo(_) | Self::Hours(_) | Self::Certs(_) => true,
             // With `--file`, the configuration does not come from a cluster.
-            Self::Sun(command) => command.file().is_some(),
+            Self::Sun(command) => command.config_path().is_some(),
             _ => false,
         }
     }

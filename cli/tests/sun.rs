@@ -53,7 +53,7 @@ async fn gaps_are_listed_with_who_comes_next_and_end_with_1() {
         "\
 QUEUE    LANGUAGE  DAYS  HOURS        ZONE  TIMES  DATES       ON SHIFT  NEXT
 support  en        Tue   18:00-19:00  UTC   1      2026-01-13  nobody    kai (ap)
-support: da: only whenever available, so no gap can be told: ida
+support: da: gaps unknown, as no speaker has a schedule: ida
 support: en: not counted, as they have no schedule: noa
 "
     );

@@ -1,4 +1,4 @@
-//! `meridian sun`: who covers which language when, of a cluster's configuration or of a file's.
+//! `meridian sun`: shows language coverage over time, for a cluster or a configuration file.
 
 mod chart;
 mod coverage;
@@ -19,22 +19,24 @@ use crate::error::CliError;
 use crate::output::Output;
 use crate::config_file::File;
 
-/// Most days looked at; schedules are resolved a little further, to say who comes after the last gap.
+/// Maximum number of days to check. Schedules are resolved further, to find the shift after the
+/// last gap.
 const DAYS_MAX: u32 = 366;
 
-/// Follow the sun: of the cluster's configuration, or of a file before it is applied.
+/// Subcommands of `meridian sun`.
 #[derive(Debug, Subcommand)]
 pub enum SunCommand {
-    /// Draw a day: agents on shift by language, regions at work, and the sun order
+    /// Chart one day: agents on shift by language, working regions, and the sun order
     Show(ShowCommand),
-    /// List times at which an open queue has nobody on shift for a language; ends with 1 if there are any
+    /// List times when an open queue has no agent on shift for a language; exits with 1 if there
+    /// are any
     Gaps(GapsCommand),
 }
 
-/// What both look at.
+/// Options shared by both subcommands.
 #[derive(Debug, Args)]
-pub struct What {
-    /// A world file in place of the cluster's configuration; - reads standard input
+pub struct CoverageArgs {
+    /// Use this configuration file instead of the cluster; - reads standard input
     #[arg(long, value_name = "PATH")]
     file: Option<String>,
     /// Only this queue
@@ -44,94 +46,94 @@ pub struct What {
     read: ConsistencyArgs,
 }
 
-/// Draw a day.
+/// Arguments of `meridian sun show`.
 #[derive(Debug, Args)]
 pub struct ShowCommand {
     #[command(flatten)]
-    what: What,
-    /// The instant, such as 2026-11-25T14:30Z, or a date for its 00:00 UTC; now without it
-    #[arg(long, value_name = "INSTANT|DATE", value_parser = instant)]
+    what: CoverageArgs,
+    /// Time to show, such as 2026-11-25T14:30Z, or a date (00:00 UTC); defaults to now
+    #[arg(long, value_name = "INSTANT|DATE", value_parser = parse_instant)]
     at: Option<Timestamp>,
 }
 
-/// List gaps.
+/// Arguments of `meridian sun gaps`.
 #[derive(Debug, Args)]
 pub struct GapsCommand {
     #[command(flatten)]
-    what: What,
-    /// The first instant, such as 2026-11-25T14:30Z, or a date for its 00:00 UTC; now without it
-    #[arg(long, value_name = "INSTANT|DATE", value_parser = instant)]
+    what: CoverageArgs,
+    /// Start time, such as 2026-11-25T14:30Z, or a date (00:00 UTC); defaults to now
+    #[arg(long, value_name = "INSTANT|DATE", value_parser = parse_instant)]
     from: Option<Timestamp>,
-    /// How many days, 1 to 366
+    /// Number of days, 1 to 366
     #[arg(long, value_name = "N", default_value_t = 30)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(DAYS_MAX)))]
     days: u32,
-    /// Also tell when one agent is on shift alone; that does not change the exit code
+    /// Also list times with only one agent on shift; they do not affect the exit code
     #[arg(long)]
     thin: bool,
 }
 
 impl SunCommand {
-    fn what(&self) -> &What {
+    fn coverage_args(&self) -> &CoverageArgs {
         match self {
             Self::Show(command) => &command.what,
             Self::Gaps(command) => &command.what,
         }
     }
 
-    /// The file to look at, which needs no cluster.
-    pub fn file(&self) -> Option<&str> {
-        self.what().file.as_deref()
+    /// Returns the `--file` path. If it is set, no cluster is needed.
+    pub fn config_path(&self) -> Option<&str> {
+        self.coverage_args().file.as_deref()
     }
 }
 
-/// Runs it on the cluster's configuration.
+/// Runs the command on the cluster's configuration.
 ///
 /// # Errors
-/// When the cluster cannot be asked, or there are gaps.
+/// Fails if the request fails or there are gaps.
 pub async fn run(context: &Context, command: &SunCommand) -> Result<(), CliError> {
-    let configuration = config::fetch_config(context, command.what().read).await?;
-    look(&context.output, command, &configuration)
+    let configuration = config::fetch_config(context, command.coverage_args().read).await?;
+    report_coverage(&context.output, command, &configuration)
 }
 
-/// Runs it on the file's configuration.
+/// Runs the command on a configuration file.
 ///
 /// # Errors
-/// When the file cannot be read or is wrong, or there are gaps.
+/// Fails if the file is invalid or there are gaps.
 pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), CliError> {
-    let (name, text) = hours::read_input(command.file().unwrap_or("-"))?;
+    let (name, text) = hours::read_input(command.config_path().unwrap_or("-"))?;
     let file = File::read(&name, &text)?;
     file.refuse_dangling(None)?;
-    look(output, command, &file.configuration)
+    report_coverage(output, command, &file.configuration)
 }
 
-fn look(
+fn report_coverage(
     output: &Output,
     command: &SunCommand,
     configuration: &api::Configuration,
 ) -> Result<(), CliError> {
-    let queues = queues(configuration, command.what().queue.as_deref())?;
+    let queues = select_queues(configuration, command.coverage_args().queue.as_deref())?;
     match command {
         SunCommand::Show(command) => {
             let at = command.at.unwrap_or_else(Timestamp::now).as_millisecond();
-            let schedules = coverage::resolve(configuration, at)?;
-            let chart = chart::chart(configuration, &schedules, &queues, at)?;
-            output.print_document(&chart, || chart.text(output.paint))
+            let schedules = coverage::resolve_schedules(configuration, at)?;
+            let chart = chart::build_chart(configuration, &schedules, &queues, at)?;
+            output.print_document(&chart, || chart.render(output.paint))
         }
         SunCommand::Gaps(_) if queues.is_empty() => Err(CliError::Failed(
-            "there is no queue to look at, so gaps cannot be found".to_owned(),
+            "the configuration has no queues to check".to_owned(),
         )),
         SunCommand::Gaps(command) => {
             let from = command.from.unwrap_or_else(Timestamp::now).as_millisecond();
-            let schedules = coverage::resolve(configuration, from)?;
+            let schedules = coverage::resolve_schedules(configuration, from)?;
             let window = (from, command.days);
-            let report = gaps::report(configuration, &schedules, &queues, window, command.thin)?;
-            report.tell(output)
+            let report = gaps::find_gaps(configuration, &schedules, &queues, window, command.thin)?;
+            report.print_report(output)
         }
     }
 }
 
-fn queues<'a>(
+fn select_queues<'a>(
     configuration: &'a api::Configuration,
     id: Option<&str>,
 ) -> Result<Vec<&'a api::Queue>, CliError> {
@@ -148,8 +150,8 @@ fn queues<'a>(
     Ok(found)
 }
 
-/// An instant or a date of the command line, in the years the routing core knows.
-fn instant(text: &str) -> Result<Timestamp, String> {
+/// Parses a timestamp or a date, within the years that the routing core supports.
+fn parse_instant(text: &str) -> Result<Timestamp, String> {
     let date = || {
         let midnight = hours::parse_date(text).ok()?.at(0, 0, 0, 0);
         TimeZone::UTC.to_timestamp(midnight).ok()
@@ -160,12 +162,12 @@ fn instant(text: &str) -> Result<Timestamp, String> {
     at.ok_or_else(|| "write it like 2026-12-25 or 2026-12-25T14:30Z, from 1970 to 9000".to_owned())
 }
 
-fn utc(at: Millis) -> Result<Timestamp, CliError> {
-    Timestamp::from_millisecond(at).map_err(|e| CliError::Failed(format!("a time: {e}")))
+fn to_timestamp(at: Millis) -> Result<Timestamp, CliError> {
+    Timestamp::from_millisecond(at).map_err(|e| CliError::Failed(format!("invalid time: {e}")))
 }
 
-/// A time in a region's zone; none where the cluster knows a zone that this program does not.
-fn local(at: Timestamp, zone: &str) -> Option<ZonedDateTime> {
+/// Converts a time to `zone`. Returns `None` if this binary's zone data lacks the zone.
+fn to_local_time(at: Timestamp, zone: &str) -> Option<ZonedDateTime> {
     let zone = meridian_calendar::zone(zone).ok()?;
     Some(at.to_zoned_datetime(zone))
 }

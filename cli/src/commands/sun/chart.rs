@@ -1,4 +1,4 @@
-//! A day of coverage as numbers and as a chart of 80 columns.
+//! Computes one day of coverage and renders it as an 80-column chart.
 
 use jiff::Timestamp;
 use jiff::civil::Date;
@@ -8,19 +8,19 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::coverage::{self, DAY_MS, Schedules};
-use super::{local, utc};
+use super::{to_local_time, to_timestamp};
 use crate::error::CliError;
 use crate::output::{Painter, printable};
 
 /// Slots of a day, one column each.
 const SLOTS: i64 = 48;
 const SLOT_MS: Millis = DAY_MS / SLOTS;
-/// Widest name before the columns, so that all of it fits 80.
+/// Maximum label width, so that a line fits in 80 columns.
 const NAME_MAX: usize = 24;
 
-/// A day.
+/// The coverage of one day.
 #[derive(Debug, Serialize)]
-pub(super) struct Chart {
+pub(super) struct CoverageChart {
     date: Date,
     zone: &'static str,
     slot_minutes: i64,
@@ -38,34 +38,34 @@ struct QueueRows {
 #[derive(Debug, Serialize)]
 struct LanguageRow {
     language: String,
-    /// Fewest on shift in each slot; none while the queue is closed.
+    /// Minimum number of agents on shift in each slot; `None` while the queue is closed.
     agents: Vec<Option<u32>>,
-    /// Agents without schedule, who count in no slot.
+    /// Agents without a schedule. They are not counted in any slot.
     whenever_available: Vec<String>,
 }
 
-/// Regions stand in sun order.
+/// One region's working hours. Rows are in sun order.
 #[derive(Debug, Serialize)]
 struct RegionRow {
     region: String,
     zone: String,
     at_work: bool,
-    /// When the working day ends; of a region not at work, when it begins.
+    /// End of the working day, or its next start if the region is not working.
     #[serde(skip_serializing_if = "Option::is_none")]
     until: Option<Timestamp>,
     working: Vec<bool>,
 }
 
-/// Computes the UTC day that holds `at`.
+/// Computes the chart for the UTC day that contains `at`.
 ///
 /// # Errors
-/// When the configuration cannot be used.
-pub(super) fn chart(
+/// Fails if the configuration is invalid.
+pub(super) fn build_chart(
     configuration: &api::Configuration,
     schedules: &Schedules,
     queues: &[&api::Queue],
     at: Millis,
-) -> Result<Chart, CliError> {
+) -> Result<CoverageChart, CliError> {
     let start = at - at.rem_euclid(DAY_MS);
     let day = Span {
         start,
@@ -73,13 +73,13 @@ pub(super) fn chart(
     };
     let mut rows = Vec::new();
     for queue in queues {
-        let cover = coverage::cover(configuration, schedules, queue)?;
-        let row = |language: &coverage::Language| {
+        let cover = coverage::queue_coverage(configuration, schedules, queue)?;
+        let row = |language: &coverage::LanguageCoverage| {
             let slots = language.slots(cover.open, day, SLOTS).into_iter();
             LanguageRow {
                 language: language.label.clone(),
                 agents: slots.map(|s| s.open.then_some(s.agents)).collect(),
-                whenever_available: language.whenever.iter().map(|a| (*a).to_owned()).collect(),
+                whenever_available: language.unscheduled.iter().map(|a| (*a).to_owned()).collect(),
             }
         };
         rows.push(QueueRows {
@@ -106,24 +106,24 @@ pub(super) fn chart(
                 region: id,
                 zone: region.zone.clone(),
                 at_work: span.is_some(),
-                until: until.map(utc).transpose()?,
+                until: until.map(to_timestamp).transpose()?,
                 working: (0..SLOTS).map(working).collect(),
             });
         }
     }
-    Ok(Chart {
-        date: utc(start)?.to_zoned_datetime(TimeZone::UTC).date(),
+    Ok(CoverageChart {
+        date: to_timestamp(start)?.to_zoned_datetime(TimeZone::UTC).date(),
         zone: "UTC",
         slot_minutes: SLOT_MS / 60_000,
-        at: utc(at)?,
+        at: to_timestamp(at)?,
         queues: rows,
         regions,
     })
 }
 
-impl Chart {
-    /// The chart; without colour it says the same.
-    pub(super) fn text(&self, paint: Painter) -> String {
+impl CoverageChart {
+    /// Renders the chart. Colour carries no extra information.
+    pub(super) fn render(&self, paint: Painter) -> String {
         let names = self.queues.iter().flat_map(|q| &q.languages);
         let names = names.map(|l| &l.language);
         let regions = self.regions.iter().map(|r| &r.region);
@@ -140,7 +140,7 @@ impl Chart {
             name(""),
             hours.trim_end()
         );
-        // The mark's time stands on the side that has room for it.
+        // Put the time on the side of the marker that has room.
         let clock = self.at.strftime("%H:%M");
         let column = (self.at.as_millisecond().rem_euclid(DAY_MS) / SLOT_MS) as usize;
         text += &name("");
@@ -151,7 +151,7 @@ impl Chart {
         for queue in &self.queues {
             text += &format!("{}\n", paint.bold(&format!("queue {}", queue.queue)));
             for row in &queue.languages {
-                let cells = row.agents.iter().map(|agents| cell(*agents, paint));
+                let cells = row.agents.iter().map(|agents| format_slot(*agents, paint));
                 let line = name(&row.language) + &cells.collect::<String>();
                 text += &format!("{}\n", line.trim_end());
             }
@@ -173,7 +173,7 @@ impl Chart {
         text += &format!("sun order at {}\n", self.at.strftime("%Y-%m-%d %H:%M UTC"));
         for (place, row) in self.regions.iter().enumerate() {
             let shown = row.until.map(|at| {
-                let there = local(at, &row.zone).map(|at| at.strftime("%H:%M %Z").to_string());
+                let there = to_local_time(at, &row.zone).map(|at| at.strftime("%H:%M %Z").to_string());
                 let at = at.strftime("%Y-%m-%d %H:%M UTC");
                 there.map_or(format!("{at}"), |there| format!("{at} ({there})"))
             });
@@ -188,7 +188,7 @@ impl Chart {
     }
 }
 
-fn cell(agents: Option<u32>, paint: Painter) -> String {
+fn format_slot(agents: Option<u32>, paint: Painter) -> String {
     match agents {
         None => " ".to_owned(),
         Some(0) => paint.error("."),

@@ -1,4 +1,4 @@
-//! Who covers a queue's languages when, as the schedules say; no clock and no cluster.
+//! Computes the language coverage of queues from schedules, without a clock or a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::config_file::calendar;
 
 /// One day.
 pub(super) const DAY_MS: Millis = 24 * 3_600_000;
-/// Resolved before what is asked for, as nodes do it: a night or working day may have begun earlier.
+/// Days resolved before the window, as nodes do, because a shift may have started earlier.
 const BEFORE_DAYS: u32 = 7;
 
 /// Schedules by id, resolved to spans.
@@ -25,7 +25,7 @@ pub(super) type Schedules = BTreeMap<String, Schedule>;
 ///
 /// # Errors
 /// When a schedule cannot be resolved; the message names it.
-pub(super) fn resolve(
+pub(super) fn resolve_schedules(
     configuration: &api::Configuration,
     from: Millis,
 ) -> Result<Schedules, CliError> {
@@ -64,11 +64,11 @@ pub(super) fn resolve(
         .collect()
 }
 
-/// Regions in sun order at an instant, the best first. The routing core itself is asked, so that the answer is the
-/// one it routes by.
+/// Returns the regions in sun order at `at`, best first. Uses the routing core, so the order
+/// matches real routing.
 ///
 /// # Errors
-/// When the core refuses a region or its schedule.
+/// Fails if the core rejects a region or its schedule.
 pub(super) fn sun_order(
     configuration: &api::Configuration,
     schedules: &Schedules,
@@ -77,8 +77,8 @@ pub(super) fn sun_order(
     let used: BTreeSet<&String> = configuration.regions.iter().map(|r| &r.schedule).collect();
     let mut changes = Vec::new();
     for id in used {
-        let mut schedule = known(schedules, id)?.clone();
-        // What passed long ago decides nothing, and the core bounds how much it takes.
+        let mut schedule = find_schedule(schedules, id)?.clone();
+        // Drop old spans: they do not affect the order, and the core limits their number.
         schedule.spans.retain(|s| s.end > at - DAY_MS);
         changes.push(ConfigChange::PutSchedule(schedule));
     }
@@ -106,75 +106,75 @@ pub(super) fn sun_order(
     Ok(order.into_iter().map(|(id, _)| id.into()).collect())
 }
 
-fn known<'a>(schedules: &'a Schedules, id: &str) -> Result<&'a Schedule, CliError> {
+fn find_schedule<'a>(schedules: &'a Schedules, id: &str) -> Result<&'a Schedule, CliError> {
     // The cluster may have removed it between two pages.
     schedules.get(id).ok_or_else(|| {
         CliError::Failed(format!(
-            "schedule '{id}' is used but not there; define it or ask again"
+            "schedule '{id}' is used but not defined; define it or retry"
         ))
     })
 }
 
 /// A queue's opening hours and languages.
-pub(super) struct Cover<'a> {
-    /// Opening hours; none = always open.
+pub(super) struct QueueCoverage<'a> {
+    /// Opening hours; `None` if the queue is always open.
     pub(super) open: Option<&'a Schedule>,
     /// True if an agent serves the queue.
     pub(super) staffed: bool,
     /// Languages that the queue promises or its agents speak, by label.
-    pub(super) languages: Vec<Language<'a>>,
+    pub(super) languages: Vec<LanguageCoverage<'a>>,
 }
 
-/// Who of a queue's agents serves a language at the queue's first step.
-pub(super) struct Language<'a> {
-    /// Its tag, `pt` for every kind of Portuguese.
+/// The agents who serve one language at a queue's first relaxation step.
+pub(super) struct LanguageCoverage<'a> {
+    /// The language tag, such as `pt` for all varieties of Portuguese.
     pub(super) label: String,
     /// True if the queue promises this language. A queue that lists no languages promises none.
     pub(super) promised: bool,
     /// Agents by their schedule.
     shifts: BTreeMap<&'a str, (&'a Schedule, Vec<&'a api::Agent>)>,
-    /// Agents without schedule: nothing is certain of them.
-    pub(super) whenever: Vec<&'a str>,
+    /// Agents without a schedule, whose hours are unknown.
+    pub(super) unscheduled: Vec<&'a str>,
 }
 
-/// A stretch in which nothing changes.
-pub(super) struct Stretch {
-    /// When.
+/// An interval with constant coverage.
+pub(super) struct CoverageInterval {
+    /// The interval.
     pub(super) span: Span,
-    /// How many agents are on shift.
+    /// Number of agents on shift.
     pub(super) agents: u32,
-    /// Whether the queue is open.
+    /// True if the queue is open.
     pub(super) open: bool,
 }
 
-/// A stretch in which an open queue has nobody on shift for a language, or one agent.
-pub(super) struct Gap<'a> {
-    /// When.
+/// An interval in which an open queue has at most one agent on shift for a language.
+pub(super) struct CoverageGap<'a> {
+    /// The interval.
     pub(super) span: Span,
-    /// The one agent, if there is one.
+    /// The only agent on shift, if any.
     pub(super) only: Option<&'a str>,
-    /// Who begins next, and when.
+    /// The start of the next shift, and its agent.
     pub(super) next: Option<(Millis, &'a api::Agent)>,
 }
 
-/// The fewest agents on shift in a slot of time, while the queue is open if it is at all.
+/// The minimum coverage in a time slot. If the queue is open for part of it, only that part counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Slot {
-    /// How many.
+pub(super) struct CoverageSlot {
+    /// Minimum number of agents on shift.
     pub(super) agents: u32,
-    /// Whether the queue is open in any of it.
+    /// True if the queue is open at any time in the slot.
     pub(super) open: bool,
 }
 
-/// Finds the languages of a queue and who serves them.
+/// Finds a queue's languages and the agents who serve them.
 ///
 /// # Errors
-/// When a language tag or a schedule's id cannot be used; the message names the agent.
-pub(super) fn cover<'a>(
+/// Fails if a language tag is invalid or a schedule is missing.
+pub(super) fn queue_coverage<'a>(
     configuration: &'a api::Configuration,
     schedules: &'a Schedules,
     queue: &api::Queue,
-) -> Result<Cover<'a>, CliError> {
+) -> Result<QueueCoverage<'a>, CliError> {
     let step = queue.steps.first();
     let level = step.map_or(api::LanguageLevel::Fluent as i32, |s| s.language_level);
     let regions = step.map_or(&[][..], |s| &s.regions);
@@ -183,7 +183,7 @@ pub(super) fn cover<'a>(
     for tag in &queue.languages {
         let bad =
             |e: LanguageError| CliError::Failed(format!("queue '{}': languages: {e}", queue.id));
-        promised.insert(label(&spoken(tag).map_err(bad)?));
+        promised.insert(language_label(&spoken(tag).map_err(bad)?));
     }
     let mut labels = promised.clone();
     let all = configuration.agents.iter();
@@ -194,7 +194,7 @@ pub(super) fn cover<'a>(
             let bad =
                 |e: LanguageError| CliError::Failed(format!("agent '{}': languages: {e}", agent.id));
             let variety = spoken(&language.language).map_err(bad)?;
-            labels.insert(label(&variety));
+            labels.insert(language_label(&variety));
             if language.level >= level {
                 good.push(variety);
             }
@@ -206,39 +206,39 @@ pub(super) fn cover<'a>(
     let language = |label: String| {
         let wanted = wanted(&label).map_err(|e| CliError::Failed(format!("language: {e}")))?;
         let near = |v: &Variety| distance(&wanted, v).is_some_and(|apart| apart <= NEAR);
-        let (mut shifts, mut whenever) = (BTreeMap::new(), Vec::new());
+        let (mut shifts, mut unscheduled) = (BTreeMap::new(), Vec::new());
         for (agent, _) in speakers.iter().filter(|(_, good)| good.iter().any(near)) {
             if agent.schedule.is_empty() {
-                whenever.push(agent.id.as_str());
+                unscheduled.push(agent.id.as_str());
                 continue;
             }
-            let schedule = known(schedules, &agent.schedule)?;
+            let schedule = find_schedule(schedules, &agent.schedule)?;
             let shift = shifts.entry(agent.schedule.as_str());
             let (_, agents) = shift.or_insert((schedule, Vec::new()));
             agents.push(*agent);
         }
-        Ok(Language {
+        Ok(LanguageCoverage {
             promised: promised.contains(&label),
             label,
             shifts,
-            whenever,
+            unscheduled,
         })
     };
     let open = match queue.schedule.as_str() {
         "" => None,
-        id => Some(known(schedules, id)?),
+        id => Some(find_schedule(schedules, id)?),
     };
     let languages = labels.into_iter().map(language);
     let languages = languages.collect::<Result<_, CliError>>()?;
-    Ok(Cover {
+    Ok(QueueCoverage {
         open,
         staffed: agents.count() > 0,
         languages,
     })
 }
 
-/// The shortest tag of a language in one script: `pt`, but `zh-Hant`.
-fn label(variety: &Variety) -> String {
+/// Returns the shortest tag that identifies the language and script: `pt`, but `zh-Hant`.
+fn language_label(variety: &Variety) -> String {
     let language = variety.key.split('-').next().unwrap_or_default();
     match spoken(language) {
         Ok(likely) if likely.key == variety.key => language.to_owned(),
@@ -246,14 +246,14 @@ fn label(variety: &Variety) -> String {
     }
 }
 
-impl<'a> Language<'a> {
-    /// Whether anybody with a schedule serves it.
-    pub(super) fn planned(&self) -> bool {
+impl<'a> LanguageCoverage<'a> {
+    /// True if an agent with a schedule serves the language.
+    pub(super) fn has_scheduled_agents(&self) -> bool {
         !self.shifts.is_empty()
     }
 
-    /// What is there from one change to the next.
-    pub(super) fn stretches(&self, open: Option<&Schedule>, window: Span) -> Vec<Stretch> {
+    /// Splits the window into intervals of constant coverage.
+    pub(super) fn intervals(&self, open: Option<&Schedule>, window: Span) -> Vec<CoverageInterval> {
         let mut changes = BTreeMap::from([(window.start, 0_i64), (window.end, 0)]);
         let mut change = |schedule: &Schedule, by: i64| {
             let from = schedule.spans.partition_point(|s| s.end <= window.start);
@@ -274,7 +274,7 @@ impl<'a> Language<'a> {
         let mut stretches = Vec::with_capacity(ends.len());
         for ((start, by), end) in changes.into_iter().zip(ends) {
             agents += by;
-            stretches.push(Stretch {
+            stretches.push(CoverageInterval {
                 span: Span { start, end },
                 agents: u32::try_from(agents).unwrap_or_default(),
                 open: open.is_none_or(|s| s.contains(start)),
@@ -283,10 +283,11 @@ impl<'a> Language<'a> {
         stretches
     }
 
-    /// Stretches of the window in which the queue is open and nobody is on shift; with `thin` one agent, too.
-    pub(super) fn gaps(&self, open: Option<&Schedule>, window: Span, thin: bool) -> Vec<Gap<'a>> {
-        let mut gaps: Vec<Gap> = Vec::new();
-        for stretch in self.stretches(open, window) {
+    /// Returns the intervals in which the queue is open without an agent. `thin` adds those with
+    /// one agent.
+    pub(super) fn gaps(&self, open: Option<&Schedule>, window: Span, thin: bool) -> Vec<CoverageGap<'a>> {
+        let mut gaps: Vec<CoverageGap> = Vec::new();
+        for stretch in self.intervals(open, window) {
             if !stretch.open || stretch.agents > u32::from(thin) {
                 continue;
             }
@@ -294,20 +295,20 @@ impl<'a> Language<'a> {
             let only = self.on_shift(start);
             match gaps.last_mut() {
                 Some(last) if last.span.end == start && last.only == only => last.span.end = end,
-                _ => gaps.push(Gap {
+                _ => gaps.push(CoverageGap {
                     span: stretch.span,
                     only,
-                    next: self.next(start, only),
+                    next: self.next_shift(start, only),
                 }),
             }
         }
         gaps
     }
 
-    /// The fewest on shift in each of `count` slots of the window, which they share.
-    pub(super) fn slots(&self, open: Option<&Schedule>, window: Span, count: i64) -> Vec<Slot> {
+    /// Divides the window into `count` slots and returns the minimum coverage of each.
+    pub(super) fn slots(&self, open: Option<&Schedule>, window: Span, count: i64) -> Vec<CoverageSlot> {
         let length = (window.end - window.start) / count;
-        let stretches = self.stretches(open, window);
+        let stretches = self.intervals(open, window);
         let slot = |n| {
             let start = window.start + n * length;
             let within = stretches
@@ -315,10 +316,10 @@ impl<'a> Language<'a> {
                 .filter(|s| s.span.start < start + length && s.span.end > start);
             let fewest = |open| {
                 let agents = within.clone().filter(|s| s.open == open).map(|s| s.agents);
-                agents.min().map(|agents| Slot { agents, open })
+                agents.min().map(|agents| CoverageSlot { agents, open })
             };
-            // The stretches cover the window.
-            fewest(true).or_else(|| fewest(false)).unwrap_or(Slot {
+            // The intervals cover the window, so the fallback is never used.
+            fewest(true).or_else(|| fewest(false)).unwrap_or(CoverageSlot {
                 agents: 0,
                 open: false,
             })
@@ -326,15 +327,15 @@ impl<'a> Language<'a> {
         (0..count).map(slot).collect()
     }
 
-    /// The first agent on shift.
+    /// Returns the lowest id among the agents on shift at `at`.
     fn on_shift(&self, at: Millis) -> Option<&'a str> {
         let shifts = self.shifts.values().filter(|(s, _)| s.contains(at));
         let agents = shifts.flat_map(|(_, agents)| agents);
         agents.map(|a| a.id.as_str()).min()
     }
 
-    /// Who but `only` begins a shift first after `at`.
-    fn next(&self, at: Millis, only: Option<&str>) -> Option<(Millis, &'a api::Agent)> {
+    /// Returns the first shift start after `at` and its agent, ignoring the agent `only`.
+    fn next_shift(&self, at: Millis, only: Option<&str>) -> Option<(Millis, &'a api::Agent)> {
         let starts = self.shifts.values().filter_map(|(schedule, agents)| {
             let others = agents.iter().filter(|a| Some(a.id.as_str()) != only);
             Some((schedule.next_start(at)?, *others.min_by_key(|a| &a.id)?))

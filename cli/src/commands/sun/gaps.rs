@@ -1,34 +1,34 @@
-//! Gaps of coverage, told to people and programs.
+//! Builds and prints the report of coverage gaps.
 
 use jiff::Timestamp;
 use meridian_calendar::{Millis, Span, zone_data};
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::coverage::{self, DAY_MS, Language, Schedules};
-use super::weekly::{Repeated, combine};
-use super::{local, utc};
+use super::coverage::{self, DAY_MS, LanguageCoverage, Schedules};
+use super::weekly::{RecurringGap, group_gaps};
+use super::{to_local_time, to_timestamp};
 use crate::error::CliError;
 use crate::output::{TableCell, Output, Tone, pluralize, render_table};
 
-/// All that was found.
+/// The output of `meridian sun gaps`.
 #[derive(Debug, Serialize)]
-pub(super) struct Report {
+pub(super) struct GapReport {
     from: Timestamp,
     to: Timestamp,
     zone_data: &'static str,
     /// Queues without agents, and promised languages that no agent speaks.
-    unserved: Vec<Unserved>,
-    /// Nobody is on shift.
-    gaps: Vec<Row>,
-    /// One agent is on shift alone.
-    thin: Vec<Row>,
-    /// What no schedule says anything about.
-    uncertain: Vec<Uncertain>,
+    unserved: Vec<MissingCoverage>,
+    /// Intervals with no agent on shift.
+    gaps: Vec<GapRow>,
+    /// Intervals with only one agent on shift.
+    thin: Vec<GapRow>,
+    /// Languages whose coverage the schedules do not fully determine.
+    uncertain: Vec<UncertainCoverage>,
 }
 
 #[derive(Debug, Serialize)]
-struct Unserved {
+struct MissingCoverage {
     queue: String,
     /// Absent if the queue has no agents at all.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,74 +37,74 @@ struct Unserved {
 
 /// A gap with all its repetitions.
 #[derive(Debug, Serialize)]
-struct Row {
+struct GapRow {
     queue: String,
     language: String,
-    /// Weekdays on which it begins, and its hours, on the clock of `zone`.
+    /// Weekdays on which the gap starts. Days and hours are local to `zone`.
     days: String,
     hours: String,
     zone: String,
     /// Number of times that the gap occurs.
     count: usize,
-    /// The first of them.
+    /// Start of the first occurrence.
     from_utc: Timestamp,
     to_utc: Timestamp,
     length_ms: Millis,
-    /// When the last of them begins.
+    /// Start of the last occurrence.
     last_utc: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
     only: Option<String>,
-    /// The agent who comes next after the first; absent when nobody does within a year.
+    /// The next shift after the first occurrence; `None` if there is none within a year.
     #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<Next>,
+    next: Option<NextShift>,
 }
 
 #[derive(Debug, Serialize)]
-struct Next {
+struct NextShift {
     agent: String,
     region: String,
     zone: String,
     at_utc: Timestamp,
-    /// The gap and the arrival on the clock of that region; absent where its zone is not known here.
+    /// The gap and the shift start in the region's time; `None` if its zone is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
-    local: Option<Local>,
+    local: Option<GapLocalTimes>,
 }
 
 #[derive(Debug, Serialize)]
-struct Local {
+struct GapLocalTimes {
     from: String,
     to: String,
     at: String,
 }
 
 #[derive(Debug, Serialize)]
-struct Uncertain {
+struct UncertainCoverage {
     queue: String,
     language: String,
     /// Agents without schedule who serve the language whenever they are available.
     whenever_available: Vec<String>,
-    /// Whether others have schedules.
+    /// True if an agent with a schedule also serves the language.
     planned: bool,
 }
 
-/// Looks at the queues for some days from an instant on.
+/// Finds the gaps of `queues` in the `days` days after `from`.
 ///
 /// # Errors
-/// When the configuration cannot be used.
-pub(super) fn report(
+/// Fails if the configuration is invalid.
+pub(super) fn find_gaps(
     configuration: &api::Configuration,
     schedules: &Schedules,
     queues: &[&api::Queue],
     (from, days): (Millis, u32),
     thin: bool,
-) -> Result<Report, CliError> {
+) -> Result<GapReport, CliError> {
     let window = Span {
         start: from,
         end: from + Millis::from(days) * DAY_MS,
     };
-    let mut report = Report {
-        from: utc(window.start)?,
-        to: utc(window.end)?,
+    let mut report = GapReport {
+        from: to_timestamp(window.start)?,
+        to: to_timestamp(window.end)?,
         zone_data: zone_data(),
         unserved: Vec::new(),
         gaps: Vec::new(),
@@ -112,8 +112,8 @@ pub(super) fn report(
         uncertain: Vec::new(),
     };
     for queue in queues {
-        let cover = coverage::cover(configuration, schedules, queue)?;
-        let unserved = |language| Unserved {
+        let cover = coverage::queue_coverage(configuration, schedules, queue)?;
+        let unserved = |language| MissingCoverage {
             queue: queue.id.clone(),
             language,
         };
@@ -121,29 +121,29 @@ pub(super) fn report(
             report.unserved.push(unserved(None));
             continue;
         }
-        let zones = zones(configuration, queue);
-        // A queue that lists its languages is judged by these alone.
-        let judged = |l: &&Language| l.promised || queue.languages.is_empty();
+        let zones = display_zones(configuration, queue);
+        // If a queue lists its languages, check only those.
+        let judged = |l: &&LanguageCoverage| l.promised || queue.languages.is_empty();
         for language in cover.languages.iter().filter(judged) {
-            if language.promised && !language.planned() && language.whenever.is_empty() {
+            if language.promised && !language.has_scheduled_agents() && language.unscheduled.is_empty() {
                 let label = language.label.clone();
                 report.unserved.push(unserved(Some(label)));
                 continue;
             }
-            if !language.planned() || !language.whenever.is_empty() {
-                report.uncertain.push(Uncertain {
+            if !language.has_scheduled_agents() || !language.unscheduled.is_empty() {
+                report.uncertain.push(UncertainCoverage {
                     queue: queue.id.clone(),
                     language: language.label.clone(),
-                    whenever_available: language.whenever.iter().map(|a| (*a).into()).collect(),
-                    planned: language.planned(),
+                    whenever_available: language.unscheduled.iter().map(|a| (*a).into()).collect(),
+                    planned: language.has_scheduled_agents(),
                 });
             }
-            if !language.planned() {
+            if !language.has_scheduled_agents() {
                 continue;
             }
             let gaps = language.gaps(cover.open, window, thin);
-            for repeated in combine(&gaps, &zones) {
-                let row = row(configuration, &queue.id, language, repeated)?;
+            for repeated in group_gaps(&gaps, &zones) {
+                let row = build_gap_row(configuration, &queue.id, language, repeated)?;
                 match row.only {
                     Some(_) => report.thin.push(row),
                     None => report.gaps.push(row),
@@ -157,8 +157,8 @@ pub(super) fn report(
     Ok(report)
 }
 
-/// Zones in which gaps may be told: UTC, then that of the queue's hours, then those of the regions.
-fn zones(configuration: &api::Configuration, queue: &api::Queue) -> Vec<String> {
+/// Returns candidate display zones: UTC, the zone of the queue's schedule, then the regions' zones.
+fn display_zones(configuration: &api::Configuration, queue: &api::Queue) -> Vec<String> {
     let mut schedules = configuration.schedules.iter();
     let own = schedules.find(|s| s.id == queue.schedule);
     let regions = configuration.regions.iter().map(|r| &r.zone);
@@ -171,30 +171,30 @@ fn zones(configuration: &api::Configuration, queue: &api::Queue) -> Vec<String> 
     zones
 }
 
-fn row(
+fn build_gap_row(
     configuration: &api::Configuration,
     queue: &str,
-    language: &Language,
-    repeated: Repeated,
-) -> Result<Row, CliError> {
+    language: &LanguageCoverage,
+    repeated: RecurringGap,
+) -> Result<GapRow, CliError> {
     let (first, last) = (repeated.gaps[0], repeated.gaps[repeated.gaps.len() - 1]);
-    let (from_utc, to_utc) = (utc(first.span.start)?, utc(first.span.end)?);
+    let (from_utc, to_utc) = (to_timestamp(first.span.start)?, to_timestamp(first.span.end)?);
     let next = |(at, agent): (Millis, &api::Agent)| {
-        let at_utc = utc(at)?;
+        let at_utc = to_timestamp(at)?;
         let region = configuration.regions.iter().find(|r| r.id == agent.region);
         let zone = region.map(|r| r.zone.clone()).unwrap_or_default();
         let clock = |at| {
-            let at = local(at, &zone)?;
+            let at = to_local_time(at, &zone)?;
             Some(at.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
         };
         let there = || {
-            Some(Local {
+            Some(GapLocalTimes {
                 from: clock(from_utc)?,
                 to: clock(to_utc)?,
                 at: clock(at_utc)?,
             })
         };
-        Ok::<_, CliError>(Next {
+        Ok::<_, CliError>(NextShift {
             agent: agent.id.clone(),
             region: agent.region.clone(),
             at_utc,
@@ -202,7 +202,7 @@ fn row(
             zone,
         })
     };
-    Ok(Row {
+    Ok(GapRow {
         queue: queue.to_owned(),
         language: language.label.clone(),
         days: repeated.days,
@@ -212,21 +212,21 @@ fn row(
         from_utc,
         to_utc,
         length_ms: first.span.end - first.span.start,
-        last_utc: utc(last.span.start)?,
+        last_utc: to_timestamp(last.span.start)?,
         only: first.only.map(str::to_owned),
         next: first.next.map(next).transpose()?,
     })
 }
 
-impl Report {
-    /// Writes it.
+impl GapReport {
+    /// Prints the report.
     ///
     /// # Errors
-    /// When there are gaps, or the output is closed.
-    pub(super) fn tell(&self, output: &Output) -> Result<(), CliError> {
-        output.print_document(self, || self.text(output))?;
+    /// Fails if there are gaps or the output is closed.
+    pub(super) fn print_report(&self, output: &Output) -> Result<(), CliError> {
+        output.print_document(self, || self.render(output))?;
         let gaps: usize = self.gaps.iter().map(|r| r.count).sum();
-        let window = format!("from {} to {}", minute(self.from), minute(self.to));
+        let window = format!("from {} to {}", format_minute(self.from), format_minute(self.to));
         let (languages, queues): (Vec<_>, Vec<_>) =
             self.unserved.iter().partition(|u| u.language.is_some());
         let found = [
@@ -242,7 +242,7 @@ impl Report {
         }
     }
 
-    fn text(&self, output: &Output) -> String {
+    fn render(&self, output: &Output) -> String {
         let mut text = String::new();
         let mut rows: Vec<_> = self.gaps.iter().chain(&self.thin).collect();
         rows.sort_by_key(|r| r.from_utc);
@@ -250,13 +250,13 @@ impl Report {
             "queue", "language", "days", "hours", "zone", "times", "dates", "on shift", "next",
         ];
         if !rows.is_empty() {
-            let rows = rows.into_iter().map(Row::fields).collect();
+            let rows = rows.into_iter().map(GapRow::fields).collect();
             text += &render_table(&header, rows, output.paint);
             text += "\n";
         } else if self.unserved.is_empty() {
             text += "no gaps\n";
         }
-        for Unserved { queue, language } in &self.unserved {
+        for MissingCoverage { queue, language } in &self.unserved {
             text += &match language {
                 Some(language) => format!(
                     "{queue}: {language}: promised, but no agent speaks it as the queue's first step demands\n"
@@ -264,7 +264,7 @@ impl Report {
                 None => format!("{queue}: no agent serves this queue\n"),
             };
         }
-        for Uncertain {
+        for UncertainCoverage {
             queue,
             language,
             whenever_available,
@@ -274,13 +274,14 @@ impl Report {
             let agents = whenever_available.join(", ");
             text += &match (whenever_available.is_empty(), planned) {
                 (true, _) => format!(
-                    "{queue}: {language}: nobody serves it at the queue's first step; its speakers' level or region falls short\n"
+                    "{queue}: {language}: no speaker has the level and region that the queue's \
+                     first step requires\n"
                 ),
                 (false, true) => format!(
                     "{queue}: {language}: not counted, as they have no schedule: {agents}\n"
                 ),
                 (false, false) => format!(
-                    "{queue}: {language}: only whenever available, so no gap can be told: {agents}\n"
+                    "{queue}: {language}: gaps unknown, as no speaker has a schedule: {agents}\n"
                 ),
             };
         }
@@ -288,7 +289,7 @@ impl Report {
     }
 }
 
-impl Row {
+impl GapRow {
     fn fields(&self) -> Vec<TableCell> {
         let next = match &self.next {
             None => "nobody".to_owned(),
@@ -298,7 +299,7 @@ impl Row {
             Some(agent) => TableCell(format!("only {agent}"), Tone::Warn),
             None => TableCell("nobody".to_owned(), Tone::Bad),
         };
-        let date = |at| local(at, &self.zone).map_or_else(String::new, |at| at.date().to_string());
+        let date = |at| to_local_time(at, &self.zone).map_or_else(String::new, |at| at.date().to_string());
         let dates = match (date(self.from_utc), date(self.last_utc)) {
             (first, last) if first == last => first,
             (first, last) => format!("{first} to {last}"),
@@ -317,6 +318,6 @@ impl Row {
     }
 }
 
-fn minute(at: Timestamp) -> String {
+fn format_minute(at: Timestamp) -> String {
     at.strftime("%Y-%m-%d %H:%M").to_string()
 }

@@ -2,10 +2,10 @@ use jiff::Timestamp;
 use meridian_calendar::{Millis, Span};
 use meridian_proto::livechat::v1 as api;
 
-use super::coverage::{self, DAY_MS, Slot};
+use super::coverage::{self, DAY_MS, CoverageSlot};
 use crate::config_file::File;
 
-/// New York's night ends where London's morning begins, but for the weeks between their clock changes.
+/// New York's night shift ends when London's day starts, except between their DST changes.
 const ATLANTIC: &str = r#"
 regions:
   - {id: eu, zone: Europe/London, schedule: london}
@@ -31,7 +31,7 @@ agents:
   - {id: rui, name: Rui, region: us, schedule: new-york, languages: [{language: pt-BR, level: fluent}], queues: [support], capacity: 1}
 "#;
 
-fn world(text: &str) -> api::Configuration {
+fn parse_config(text: &str) -> api::Configuration {
     File::read("world.yaml", text).unwrap().configuration
 }
 
@@ -39,24 +39,24 @@ fn ms(text: &str) -> Millis {
     text.parse::<Timestamp>().unwrap().as_millisecond()
 }
 
-fn text(at: Millis) -> String {
+fn format_time(at: Millis) -> String {
     Timestamp::from_millisecond(at)
         .unwrap()
         .strftime("%m-%d %H:%M")
         .to_string()
 }
 
-/// `FROM-TO ONLY NEXT@WHEN` of each gap of the first queue.
+/// Formats each gap of the first queue as `FROM-TO ONLY NEXT@WHEN`.
 fn gaps(
-    world: &api::Configuration,
+    config: &api::Configuration,
     language: &str,
     from: &str,
     days: i64,
     thin: bool,
 ) -> Vec<String> {
     let start = ms(from);
-    let schedules = coverage::resolve(world, start).unwrap();
-    let cover = coverage::cover(world, &schedules, &world.queues[0]).unwrap();
+    let schedules = coverage::resolve_schedules(config, start).unwrap();
+    let cover = coverage::queue_coverage(config, &schedules, &config.queues[0]).unwrap();
     let of = cover.languages.iter().find(|l| l.label == language);
     let window = Span {
         start,
@@ -67,8 +67,8 @@ fn gaps(
         let only = gap.only.unwrap_or("nobody");
         let next = gap
             .next
-            .map(|(at, agent)| format!("{}@{}", agent.id, text(at)));
-        let (from, to) = (text(gap.span.start), text(gap.span.end));
+            .map(|(at, agent)| format!("{}@{}", agent.id, format_time(at)));
+        let (from, to) = (format_time(gap.span.start), format_time(gap.span.end));
         format!("{from}-{to} {only} {}", next.unwrap_or_default())
     })
     .collect()
@@ -76,12 +76,12 @@ fn gaps(
 
 #[test]
 fn an_hour_is_uncovered_only_between_the_clock_changes() {
-    let world = world(ATLANTIC);
-    let spring = gaps(&world, "en", "2026-02-20T00:00Z", 60, false);
+    let config = parse_config(ATLANTIC);
+    let spring = gaps(&config, "en", "2026-02-20T00:00Z", 60, false);
     assert_eq!(spring.len(), 21, "{spring:?}");
     assert_eq!(spring[0], "03-08 08:00-03-08 09:00 nobody lee@03-08 09:00");
     assert_eq!(spring[20], "03-28 08:00-03-28 09:00 nobody lee@03-28 09:00");
-    let autumn = gaps(&world, "en", "2026-10-01T00:00Z", 60, false);
+    let autumn = gaps(&config, "en", "2026-10-01T00:00Z", 60, false);
     assert_eq!(autumn.len(), 7, "{autumn:?}");
     assert_eq!(autumn[0], "10-25 08:00-10-25 09:00 nobody lee@10-25 09:00");
     assert_eq!(autumn[6], "10-31 08:00-10-31 09:00 nobody lee@10-31 09:00");
@@ -89,9 +89,9 @@ fn an_hour_is_uncovered_only_between_the_clock_changes() {
 
 #[test]
 fn a_holiday_leaves_a_gap_that_ends_when_the_queue_closes() {
-    let world = world(ATLANTIC);
+    let config = parse_config(ATLANTIC);
     assert_eq!(
-        gaps(&world, "en", "2026-12-20T00:00Z", 10, false),
+        gaps(&config, "en", "2026-12-20T00:00Z", 10, false),
         ["12-25 09:00-12-25 10:00 nobody max@12-26 03:00"]
     );
 }
@@ -102,11 +102,12 @@ fn exceptions_count_and_a_window_cuts_an_overnight_shift() {
         "    week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: \"22:00\"",
         "    exceptions: [{date: \"2026-01-13\", hours: [{from: \"23:30\", to: \"02:00\"}]}]\n    week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: \"22:00\"",
     );
-    let mut world = world(&closed);
-    world.queues[0].schedule.clear();
-    // The night of the 12th lasts into the window; that of the 13th is short, and London ends at five.
+    let mut config = parse_config(&closed);
+    config.queues[0].schedule.clear();
+    // The shift of the 12th extends into the window. The shift of the 13th is shorter, and London
+    // closes at 17:00.
     assert_eq!(
-        gaps(&world, "en", "2026-01-13T08:00Z", 1, false),
+        gaps(&config, "en", "2026-01-13T08:00Z", 1, false),
         [
             "01-13 17:00-01-14 04:30 nobody max@01-14 04:30",
             "01-14 07:00-01-14 08:00 nobody lee@01-14 09:00",
@@ -116,9 +117,9 @@ fn exceptions_count_and_a_window_cuts_an_overnight_shift() {
 
 #[test]
 fn one_agent_alone_is_thin_and_never_a_gap() {
-    let world = world(ATLANTIC);
+    let config = parse_config(ATLANTIC);
     assert_eq!(
-        gaps(&world, "en", "2026-01-13T00:00Z", 1, true),
+        gaps(&config, "en", "2026-01-13T00:00Z", 1, true),
         [
             "01-13 07:00-01-13 09:00 max lee@01-13 09:00",
             "01-13 09:00-01-13 10:00 lee max@01-14 03:00",
@@ -128,35 +129,35 @@ fn one_agent_alone_is_thin_and_never_a_gap() {
 
 #[test]
 fn languages_are_grouped_and_must_be_spoken_well_enough() {
-    let mut world = world(ATLANTIC);
+    let mut config = parse_config(ATLANTIC);
     let at = ms("2026-01-13T00:00Z");
-    let schedules = coverage::resolve(&world, at).unwrap();
-    let languages = |world: &api::Configuration| -> Vec<String> {
-        let cover = coverage::cover(world, &schedules, &world.queues[0]).unwrap();
-        let told = cover.languages.iter().map(|l| {
-            let whenever = l.whenever.join(",");
-            format!("{} {} {whenever}", l.label, l.planned())
+    let schedules = coverage::resolve_schedules(&config, at).unwrap();
+    let languages = |config: &api::Configuration| -> Vec<String> {
+        let cover = coverage::queue_coverage(config, &schedules, &config.queues[0]).unwrap();
+        let lines = cover.languages.iter().map(|l| {
+            let whenever = l.unscheduled.join(",");
+            format!("{} {} {whenever}", l.label, l.has_scheduled_agents())
         });
-        told.collect()
+        lines.collect()
     };
-    // en-GB, en-US and en are one, as are pt-PT and pt-BR; working is no fluent.
+    // Regional varieties count as one language. The level `working` is below the required `fluent`.
     assert_eq!(
-        languages(&world),
+        languages(&config),
         ["en true noa", "he false noa", "pt true ", "zh-Hant false "]
     );
-    world.queues[0].steps = vec![api::RelaxationStep {
+    config.queues[0].steps = vec![api::RelaxationStep {
         language_level: api::LanguageLevel::Working as i32,
         regions: vec!["eu".to_owned()],
         ..Default::default()
     }];
     assert_eq!(
-        languages(&world),
+        languages(&config),
         ["en true ", "he false ", "pt true ", "zh-Hant true "]
     );
 }
 
 #[test]
-fn gaps_that_repeat_are_one_line_in_the_zone_that_explains_them() {
+fn groups_recurring_gaps_in_the_best_zone() {
     let lunch = ATLANTIC
         .replace(
             "from: \"09:00\", to: \"17:00\"}]",
@@ -166,10 +167,10 @@ fn gaps_that_repeat_are_one_line_in_the_zone_that_explains_them() {
             "zone: UTC\n    week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: \"07:00\", to: \"10:00\"}]",
             "zone: Europe/London\n    week: [{days: [mon, tue, wed, thu, fri], from: \"09:00\", to: \"17:00\"}]",
         );
-    let world = world(&lunch);
+    let config = parse_config(&lunch);
     let start = ms("2026-01-01T00:00Z");
-    let schedules = coverage::resolve(&world, start).unwrap();
-    let cover = coverage::cover(&world, &schedules, &world.queues[0]).unwrap();
+    let schedules = coverage::resolve_schedules(&config, start).unwrap();
+    let cover = coverage::queue_coverage(&config, &schedules, &config.queues[0]).unwrap();
     let window = Span {
         start,
         end: start + 365 * DAY_MS,
@@ -177,8 +178,8 @@ fn gaps_that_repeat_are_one_line_in_the_zone_that_explains_them() {
     let gaps = cover.languages[0].gaps(cover.open, window, false);
     let lines = |zones: &[&str]| -> Vec<String> {
         let zones: Vec<_> = zones.iter().map(|z| (*z).to_owned()).collect();
-        let lines = super::weekly::combine(&gaps, &zones).into_iter();
-        let line = |l: super::weekly::Repeated| {
+        let lines = super::weekly::group_gaps(&gaps, &zones).into_iter();
+        let line = |l: super::weekly::RecurringGap| {
             let times = l.gaps.len();
             format!("{} {} {} {times}", l.days, l.hours, l.zone)
         };
@@ -196,26 +197,26 @@ fn gaps_that_repeat_are_one_line_in_the_zone_that_explains_them() {
 }
 
 #[test]
-fn a_slot_shows_the_fewest_while_open() {
-    let world = world(ATLANTIC);
+fn slot_has_the_minimum_while_open() {
+    let config = parse_config(ATLANTIC);
     let start = ms("2026-03-10T06:00Z");
-    let schedules = coverage::resolve(&world, start).unwrap();
-    let cover = coverage::cover(&world, &schedules, &world.queues[0]).unwrap();
+    let schedules = coverage::resolve_schedules(&config, start).unwrap();
+    let cover = coverage::queue_coverage(&config, &schedules, &config.queues[0]).unwrap();
     let window = Span {
         start,
         end: start + DAY_MS / 4,
     };
     let slots = cover.languages[0].slots(cover.open, window, 3);
-    let slot = |agents, open| Slot { agents, open };
+    let slot = |agents, open| CoverageSlot { agents, open };
     assert_eq!(slots, [slot(1, true), slot(0, true), slot(1, false)]);
 }
 
 #[test]
-fn the_sun_order_is_the_cores() {
-    let world = world(ATLANTIC);
+fn sun_order_matches_the_routing_core() {
+    let config = parse_config(ATLANTIC);
     let order = |at: &str| {
-        let schedules = coverage::resolve(&world, ms(at)).unwrap();
-        coverage::sun_order(&world, &schedules, ms(at)).unwrap()
+        let schedules = coverage::resolve_schedules(&config, ms(at)).unwrap();
+        coverage::sun_order(&config, &schedules, ms(at)).unwrap()
     };
     assert_eq!(order("2026-01-13T10:00Z"), ["eu", "us"]);
     assert_eq!(order("2026-01-13T04:00Z"), ["us", "eu"]);
@@ -223,12 +224,12 @@ fn the_sun_order_is_the_cores() {
 }
 
 #[test]
-fn instants_and_dates_are_read() {
+fn parses_instants_and_dates() {
     for text in ["2026-12-25", "2026-12-25T00:00Z", "2026-12-25T01:00+01:00"] {
-        let at = super::instant(text).unwrap();
+        let at = super::parse_instant(text).unwrap();
         assert_eq!(at.to_string(), "2026-12-25T00:00:00Z", "{text}");
     }
     for text in ["1969-12-31", "noon", "2026-12-25T00:00", "9001-01-01"] {
-        assert!(super::instant(text).is_err(), "{text}");
+        assert!(super::parse_instant(text).is_err(), "{text}");
     }
 }

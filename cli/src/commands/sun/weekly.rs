@@ -7,12 +7,12 @@ use jiff::civil::{DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use meridian_calendar::{Millis, Span};
 
-use super::coverage::Gap;
+use super::coverage::CoverageGap;
 
 /// Gaps with the same hours on the same weekdays.
-pub(super) struct Repeated<'a, 'b> {
-    /// At least one, in order.
-    pub(super) gaps: Vec<&'b Gap<'a>>,
+pub(super) struct RecurringGap<'a, 'b> {
+    /// The occurrences in order; never empty.
+    pub(super) gaps: Vec<&'b CoverageGap<'a>>,
     /// Weekdays on which they begin, such as `Mon-Fri`.
     pub(super) days: String,
     /// Local time, such as `12:00-13:00`.
@@ -21,35 +21,36 @@ pub(super) struct Repeated<'a, 'b> {
     pub(super) zone: String,
 }
 
-/// Combines gaps that repeat. Of the zones it takes the one that needs the fewest lines, and the earlier of equals: a
-/// lunch break in Berlin is one line in Berlin's time, but two in UTC.
-pub(super) fn combine<'a, 'b>(gaps: &'b [Gap<'a>], zones: &[String]) -> Vec<Repeated<'a, 'b>> {
+/// Groups recurring gaps, in the first zone that yields the fewest groups.
+///
+/// For example, a lunch break in Berlin is one group in Berlin time, but two in UTC.
+pub(super) fn group_gaps<'a, 'b>(gaps: &'b [CoverageGap<'a>], zones: &[String]) -> Vec<RecurringGap<'a, 'b>> {
     let combined = zones.iter().filter_map(|name| {
         let zone = meridian_calendar::zone(name).ok()?;
-        Some(combine_in(gaps, name, &zone))
+        Some(group_gaps_in_zone(gaps, name, &zone))
     });
     combined.min_by_key(Vec::len).unwrap_or_default()
 }
 
-fn combine_in<'a, 'b>(gaps: &'b [Gap<'a>], name: &str, zone: &TimeZone) -> Vec<Repeated<'a, 'b>> {
-    type Days<'a, 'b> = BTreeMap<i8, Vec<&'b Gap<'a>>>;
-    let mut alike: BTreeMap<(Option<&str>, String), Days> = BTreeMap::new();
+fn group_gaps_in_zone<'a, 'b>(gaps: &'b [CoverageGap<'a>], name: &str, zone: &TimeZone) -> Vec<RecurringGap<'a, 'b>> {
+    type GapsByWeekday<'a, 'b> = BTreeMap<i8, Vec<&'b CoverageGap<'a>>>;
+    let mut groups: BTreeMap<(Option<&str>, String), GapsByWeekday> = BTreeMap::new();
     for gap in gaps {
-        let (day, hours) = on_the_clock(gap.span, zone);
-        let days = alike.entry((gap.only, hours)).or_default();
+        let (day, hours) = local_day_and_hours(gap.span, zone);
+        let days = groups.entry((gap.only, hours)).or_default();
         let day = day.to_monday_zero_offset();
         days.entry(day).or_default().push(gap);
     }
     let mut lines = Vec::new();
-    for ((_, hours), days) in alike {
+    for ((_, hours), days) in groups {
         let most = days.values().map(Vec::len).max().unwrap_or_default();
         // A gap on one Saturday of the year does not belong with those of every working day.
-        let (usual, rare): (Days, Days) = days.into_iter().partition(|(_, g)| g.len() * 2 >= most);
+        let (usual, rare): (GapsByWeekday, GapsByWeekday) = days.into_iter().partition(|(_, g)| g.len() * 2 >= most);
         for days in [usual, rare].into_iter().filter(|days| !days.is_empty()) {
-            let names = weekdays(&days.keys().copied().collect::<Vec<_>>());
+            let names = format_weekdays(&days.keys().copied().collect::<Vec<_>>());
             let mut gaps: Vec<_> = days.into_values().flatten().collect();
             gaps.sort_by_key(|g| g.span.start);
-            lines.push(Repeated {
+            lines.push(RecurringGap {
                 gaps,
                 days: names,
                 hours: hours.clone(),
@@ -60,8 +61,8 @@ fn combine_in<'a, 'b>(gaps: &'b [Gap<'a>], name: &str, zone: &TimeZone) -> Vec<R
     lines
 }
 
-/// The weekday on which a span begins, and its hours.
-fn on_the_clock(span: Span, zone: &TimeZone) -> (Weekday, String) {
+/// Returns the local weekday on which a span starts, and its local hours.
+fn local_day_and_hours(span: Span, zone: &TimeZone) -> (Weekday, String) {
     let local = |at: Millis| {
         let at = jiff::Timestamp::from_millisecond(at).unwrap_or_default();
         zone.to_datetime(at)
@@ -70,19 +71,19 @@ fn on_the_clock(span: Span, zone: &TimeZone) -> (Weekday, String) {
     let after = |days: i64| from.saturating_add(days.days());
     let end = match to {
         _ if to.time() == Time::midnight() && to <= after(1) => "24:00".to_owned(),
-        _ if to <= after(1) => clock(to),
+        _ if to <= after(1) => format_time_of_day(to),
         _ if to < after(7) => to.strftime("%a %H:%M").to_string(),
         _ => to.strftime("%Y-%m-%d %H:%M").to_string(),
     };
-    (from.weekday(), format!("{}-{end}", clock(from)))
+    (from.weekday(), format!("{}-{end}", format_time_of_day(from)))
 }
 
-fn clock(at: DateTime) -> String {
+fn format_time_of_day(at: DateTime) -> String {
     at.strftime("%H:%M").to_string()
 }
 
-/// `Mon-Fri, Sun` of weekdays in order, Monday being 0.
-fn weekdays(days: &[i8]) -> String {
+/// Formats sorted weekdays like `Mon-Fri, Sun`. Monday is 0.
+fn format_weekdays(days: &[i8]) -> String {
     const NAMES: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
     let name = |day: i8| NAMES[day.rem_euclid(7) as usize];
     let runs = days.chunk_by(|a, b| a + 1 == *b).map(|run| {
