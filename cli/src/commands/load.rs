@@ -1,4 +1,4 @@
-//! `meridian load`: simulated regional traffic on a cluster, and what people felt.
+//! `meridian load`: runs simulated regional traffic against a cluster and reports latencies.
 
 use std::path::{Path, PathBuf};
 
@@ -22,75 +22,75 @@ use crate::output::{TableCell, Output, Painter, Tone, render_table};
 /// Arguments of `meridian load`.
 #[derive(Clone, Debug, Args)]
 pub struct LoadCommand {
-    /// What is played: a file, or one of the scenarios that come along: day, outage, quick, sale, steady
+    /// Scenario file, or a built-in scenario: day, outage, quick, sale, steady
     #[arg(long, value_name = "FILE|NAME", required_unless_present = "add")]
     scenario: Option<String>,
-    /// Put the reports of the shares of one run together, as JSON files; nothing is played
+    /// Merge the JSON reports of a distributed run, instead of running a scenario
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with = "scenario")]
     add: Vec<PathBuf>,
-    /// Print the scenario, to begin one's own with; nothing is played
+    /// Print the scenario as a template, instead of running it
     #[arg(long)]
     print: bool,
-    /// Other people than the scenario's seed brings
+    /// Override the scenario's random seed
     #[arg(long)]
     seed: Option<u64>,
-    /// Another number of chats than the scenario's
+    /// Override the scenario's number of chats
     #[arg(long)]
     chats: Option<u64>,
-    /// Play one part of it, as other processes play the others; needs --start-at
+    /// Run one share of a distributed run, such as 1/3; requires --start-at
     #[arg(long, value_name = "NUMBER/OF", requires = "start_at")]
     share: Option<Share>,
-    /// Begin at this moment, such as 2026-11-24T12:00:00Z
+    /// Start time, such as 2026-11-24T12:00:00Z
     #[arg(long, value_name = "TIME")]
     start_at: Option<Timestamp>,
     /// Connections to each node
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     connections: u16,
-    /// Write the report as a page
+    /// Write an HTML report
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Write the report as JSON, to be added to others
+    /// Write a JSON report, which --add can merge
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Add the scenario's queues and agents to a cluster that is configured for something else
+    /// Add the scenario's queues and agents even if the cluster has another configuration
     #[arg(long)]
     on_configured: bool,
 }
 
-/// Plays a scenario, or puts reports together.
+/// Runs a scenario or merges reports.
 ///
 /// # Errors
-/// An option or the scenario is wrong, the cluster cannot be reached, a threshold did not hold, or a signal ended it.
+/// Fails on invalid input, an unreachable cluster, a missed threshold or a stop signal.
 pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError> {
     let output = &context.output;
     let report = match &command.scenario {
-        None => together(&command.add)?,
+        None => merge_reports(&command.add)?,
         Some(name) => {
-            let scenario = command.scenario(name)?;
+            let scenario = command.load_scenario(name)?;
             if command.print {
-                let text = toml(&scenario)?;
+                let text = scenario_to_toml(&scenario)?;
                 return output.print_text(text.trim_end());
             }
-            command.play(context, scenario).await?
+            command.execute_scenario(context, scenario).await?
         }
     };
     if let Some(path) = &command.html {
-        write(path, &page(&report)?)?;
+        write_report(path, &page(&report)?)?;
     }
     if let Some(path) = &command.json {
-        write(path, &crate::output::encode_json(&report, false)?)?;
+        write_report(path, &crate::output::encode_json(&report, false)?)?;
     }
-    for doubt in report.doubts() {
-        output.print_note(&output.paint_err.warn(&format!("note: {doubt}")));
+    for warning in report.doubts() {
+        output.print_note(&output.paint_err.warn(&format!("note: {warning}")));
     }
-    output.print_document(&report, || table(&report, output.paint))?;
+    output.print_document(&report, || render_summary(&report, output.paint))?;
     report
         .failure()
         .map_or(Ok(()), |why| Err(CliError::Failed(why)))
 }
 
 impl LoadCommand {
-    fn scenario(&self, name: &str) -> Result<Scenario, LoadError> {
+    fn load_scenario(&self, name: &str) -> Result<Scenario, LoadError> {
         let path = Path::new(name);
         let mut scenario = match scenario::shipped(name) {
             Some(text) if !path.exists() => Scenario::parse(text)?,
@@ -102,11 +102,12 @@ impl LoadCommand {
         Ok(scenario)
     }
 
-    async fn play(&self, context: &Context, scenario: Scenario) -> Result<Report, CliError> {
+    async fn execute_scenario(&self, context: &Context, scenario: Scenario) -> Result<Report, CliError> {
         let plan = Plan::new(scenario)?;
         let (load, seats) = plan.offered_load();
         context.output.print_note(&format!(
-            "{}: {} chats in {}, {load:.0} talked over at once on average; {} agents with {seats} seats, seed {}",
+            "{}: {} chats in {}, {load:.0} concurrent on average; {} agents with capacity for \
+             {seats}, seed {}",
             plan.scenario.name,
             plan.count(),
             plan.scenario.time.takes,
@@ -118,15 +119,15 @@ impl LoadCommand {
             start_at_ms: self.start_at.map(Timestamp::as_millisecond),
             on_configured: self.on_configured,
         };
-        let ways = context
+        let pools = context
             .cluster
             .ensure_no_token()?
             .channel_pools(self.connections.into());
-        let way = |(endpoint, channels)| Way { endpoint, channels };
-        let ways = ways.into_iter().map(way).collect();
-        let live = Live::new(&context.output, plan.scenario.time.takes.ms);
-        let played = play(&plan, ways, &options, |stage, standing| {
-            live.show(stage, standing)
+        let to_target = |(endpoint, channels)| Way { endpoint, channels };
+        let targets = pools.into_iter().map(to_target).collect();
+        let live = LoadProgressBar::new(&context.output, plan.scenario.time.takes.ms);
+        let played = play(&plan, targets, &options, |stage, standing| {
+            live.update_progress(stage, standing)
         });
         let ended = tokio::select! {
             played = played => played.map_err(CliError::from),
@@ -137,7 +138,7 @@ impl LoadCommand {
     }
 }
 
-fn together(paths: &[PathBuf]) -> Result<Report, LoadError> {
+fn merge_reports(paths: &[PathBuf]) -> Result<Report, LoadError> {
     let (first, others) = paths.split_first().ok_or_else(|| LoadError::Field {
         field: "--add".to_owned(),
         rule: "names no report".to_owned(),
@@ -150,14 +151,14 @@ fn together(paths: &[PathBuf]) -> Result<Report, LoadError> {
     Ok(report)
 }
 
-fn write(path: &Path, text: &str) -> Result<(), LoadError> {
+fn write_report(path: &Path, text: &str) -> Result<(), LoadError> {
     std::fs::write(path, text).map_err(|error| LoadError::File {
         path: path.to_owned(),
         error,
     })
 }
 
-fn toml(scenario: &Scenario) -> Result<String, LoadError> {
+fn scenario_to_toml(scenario: &Scenario) -> Result<String, LoadError> {
     toml::to_string(scenario).map_err(|error| LoadError::Scenario(error.to_string()))
 }
 
@@ -172,21 +173,21 @@ impl From<LoadError> for CliError {
     }
 }
 
-/// A line on stderr while it goes; nothing where there is no terminal.
-struct Live(ProgressBar);
+/// A progress line on stderr, hidden without a terminal.
+struct LoadProgressBar(ProgressBar);
 
-impl Live {
+impl LoadProgressBar {
     fn new(output: &Output, length_ms: u64) -> Self {
         Self(output.progress_bar(length_ms / 1_000, "{prefix} [{bar:30.yellow}] {msg}"))
     }
 
-    fn show(&self, stage: &Stage, standing: &Standing) {
+    fn update_progress(&self, stage: &Stage, standing: &Standing) {
         let real = Timestamp::now().as_millisecond();
-        let world = Timestamp::from_millisecond(stage.world(real)).unwrap_or_default();
+        let simulated = Timestamp::from_millisecond(stage.world(real)).unwrap_or_default();
         let text = if real < stage.ends() {
-            world.strftime("%a %H:%M UTC").to_string()
+            simulated.strftime("%a %H:%M UTC").to_string()
         } else {
-            "going home   ".to_owned()
+            "finishing    ".to_owned()
         };
         self.0.set_prefix(text);
         self.0
@@ -194,7 +195,8 @@ impl Live {
         let (counts, second) = (&standing.counts, &standing.second);
         let ms = |us: u64| us as f64 / 1_000.0;
         self.0.set_message(format!(
-            "{} came, {} taken in (p50 {:.0} ms, p99 {:.0} ms), {} turned away, {} answered, {} left\n{} a second, {} waiting, {} talking, {} agents",
+            "{} arrived, {} admitted (p50 {:.0} ms, p99 {:.0} ms), {} rejected, {} answered, {} \
+             abandoned\n{} operations/s, {} waiting, {} active, {} agents",
             counts.came,
             counts.taken_in,
             ms(standing.start_us.0),
@@ -210,25 +212,25 @@ impl Live {
     }
 }
 
-fn table(report: &Report, paint: Painter) -> String {
+fn render_summary(report: &Report, paint: Painter) -> String {
     let counts = &report.counts;
     let share = |part: u64, of: u64| match of {
         0 => part.to_string(),
         of => format!("{part} ({:.1} %)", part as f64 * 100.0 / of as f64),
     };
     let figure = |name: &str, value: String| vec![TableCell::from(name), TableCell::from(value)];
-    let became = vec![
-        figure("came", counts.came.to_string()),
-        figure("taken in", share(counts.taken_in, counts.came)),
-        figure("turned away", share(counts.turned_away(), counts.came)),
-        figure("no answer in time", share(counts.unknown, counts.came)),
+    let outcomes = vec![
+        figure("arrived", counts.came.to_string()),
+        figure("admitted", share(counts.taken_in, counts.came)),
+        figure("rejected", share(counts.turned_away(), counts.came)),
+        figure("timed out", share(counts.unknown, counts.came)),
         figure("answered", share(counts.answered, counts.taken_in)),
         figure("answered on time", share(counts.on_time, counts.answered)),
-        figure("left before", share(counts.abandoned, counts.taken_in)),
-        figure("put off", share(counts.put_off, counts.taken_in)),
+        figure("abandoned", share(counts.abandoned, counts.taken_in)),
+        figure("deferred", share(counts.put_off, counts.taken_in)),
         figure("sessions broken", counts.sessions_broken.to_string()),
     ];
-    let mut text = render_table(&["visitors", ""], became, paint);
+    let mut text = render_table(&["visitors", ""], outcomes, paint);
     let why = counts.refused.iter();
     let why: Vec<Vec<TableCell>> = why
         .map(|(why, n)| vec![TableCell::from(why), TableCell::from(n)])
@@ -236,7 +238,7 @@ fn table(report: &Report, paint: Painter) -> String {
     if !why.is_empty() {
         text.push_str(&format!(
             "\n\n{}",
-            render_table(&["turned away", ""], why, paint)
+            render_table(&["rejected", ""], why, paint)
         ));
     }
     let header: Vec<&str> = ["ms", "times"]
@@ -264,7 +266,7 @@ fn table(report: &Report, paint: Painter) -> String {
             let held = TableCell(word.to_owned(), tone);
             vec![TableCell::from(&verdict.threshold), TableCell::from(measured), held]
         });
-        let header = ["must hold", "measured", ""];
+        let header = ["threshold", "measured", ""];
         text.push_str(&format!(
             "\n\n{}",
             render_table(&header, rows.collect(), paint)

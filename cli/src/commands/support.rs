@@ -1,4 +1,4 @@
-//! `meridian support-bundle`: what helps others to help, in one file and without personal data.
+//! `meridian support-bundle`: collects diagnostics into one archive, without personal data.
 
 mod scrub;
 
@@ -23,39 +23,42 @@ use crate::output::Output;
 use crate::credentials::CredentialArgs;
 use crate::view::{Agent, Leadership, Queue};
 use crate::config_file::World;
-use scrub::Scrub;
+use scrub::Scrubber;
 
-/// Records of the audit, and versions of the configuration, that are told.
-const LATEST: u32 = 200;
+/// Number of recent audit records and configuration versions to include.
+const HISTORY_LIMIT: u32 = 200;
 
 const README: &str = "\
-What a Meridian cluster looked like, for whoever is asked for help. `meridian support-bundle` made it.
+Diagnostics of a Meridian cluster, collected by `meridian support-bundle`.
 
-People are told apart by names made up for this file alone, such as person-3fa9c1d2e4: agents, operators, keys of programs. There
-are no chats in it, no texts that anybody wrote, no tokens, and no addresses but those of nodes. Names of queues, regions,
-schedules, skills and languages are as they are. Look it through before you send it.
+Agents, operators and API keys appear under pseudonyms that are unique to this bundle, such as
+person-3fa9c1d2e4. The bundle has no chats, free text or tokens, and only the addresses of nodes.
+Names of queues, regions, schedules, skills and languages are unchanged. Review it before sending.
 
-A part that could not be had says why, under `error`.
+If a part could not be collected, its file gives the reason under `error`.
 ";
 
 const AFTER_HELP: &str = "\
-In it are versions, what every endpoint says of the cluster, the doctor's findings, configuration, queues, agents, leadership, levels
-of logs, the end of the audit, and the settings of this command line. Name every node with --endpoint.
-People get made-up names, the same throughout a file and others in the next. Chats, texts, tokens, and addresses that are not nodes' stay out.";
+Pass every node with --endpoint.
 
-/// Gather what helps others to help into one file, without personal data.
+Included: versions, node status, doctor findings, configuration, queues, agents, leadership,
+log levels, recent audit records and CLI settings. People appear under per-bundle pseudonyms.
+Excluded: chats, free text, tokens, and all addresses except those of nodes.";
+
+/// Arguments of `meridian support-bundle`.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct SupportCommand {
-    /// The file; without it meridian-support-TIME.tar.gz here
+    /// Output file; defaults to ./meridian-support-TIME.tar.gz
     #[arg(value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// Where a node shows its metrics, such as https://10.0.0.1:9101/metrics, or http:// without TLS; repeat it for each
-    #[arg(long, value_name = "URL", value_parser = page)]
+    /// Metrics URL of a node, such as https://10.0.0.1:9101/metrics (http:// without TLS);
+    /// repeatable
+    #[arg(long, value_name = "URL", value_parser = parse_metrics_url)]
     metrics: Vec<Uri>,
 }
 
-fn page(url: &str) -> Result<Uri, &'static str> {
+fn parse_metrics_url(url: &str) -> Result<Uri, &'static str> {
     let names = |page: &Uri| {
         let speaks = matches!(page.scheme_str(), Some("http" | "https"));
         speaks && page.port().is_some()
@@ -65,17 +68,17 @@ fn page(url: &str) -> Result<Uri, &'static str> {
 }
 
 #[derive(Serialize)]
-struct Written {
+struct BundleOutput {
     file: String,
     parts: usize,
-    /// Parts that could not be had.
+    /// Parts that could not be collected.
     missing: Vec<String>,
 }
 
-/// Runs it.
+/// Writes the bundle.
 ///
 /// # Errors
-/// When the file cannot be written. What cannot be asked is told in the file.
+/// Fails if the file cannot be written. Failed requests are recorded in the bundle instead.
 pub async fn run(
     context: &Context,
     global: &GlobalArgs,
@@ -85,24 +88,24 @@ pub async fn run(
     let name = format!("meridian-support-{}", at.strftime("%Y%m%dT%H%M%SZ"));
     let file = command.file.clone();
     let file = file.unwrap_or_else(|| format!("{name}.tar.gz").into());
-    let mut parts = Parts::new(&context.output, 10 + command.metrics.len() as u64);
-    gather(context, global, &command, &mut parts).await;
+    let mut parts = BundleParts::new(&context.output, 10 + command.metrics.len() as u64);
+    collect_parts(context, global, &command, &mut parts).await;
     let missing = parts.missing;
-    let scrub = Scrub::new(parts.found.iter().map(|(_, part)| part));
+    let scrub = Scrubber::new(parts.found.iter().map(|(_, part)| part));
     let mut files = vec![("README.txt".to_owned(), README.to_owned())];
     for (name, part) in parts.found {
-        let text = match scrub.clean(part) {
+        let text = match scrub.scrub_value(part) {
             Value::String(text) => text,
             part => crate::output::encode_json(&part, true)?,
         };
         files.push((name, text));
     }
-    let written = Written {
+    let written = BundleOutput {
         file: file.display().to_string(),
         parts: files.len() - 1,
         missing,
     };
-    pack(&file, &name, at.as_second(), &files).map_err(|error| {
+    write_archive(&file, &name, at.as_second(), &files).map_err(|error| {
         CliError::Failed(format!(
             "cannot write {}: {error}; name another file",
             written.file
@@ -113,26 +116,26 @@ pub async fn run(
         .print_document(&written, || match context.output.quiet {
             true => written.file.clone(),
             false => format!(
-                "{} has {} parts; look it through before you send it",
+                "{} has {} parts; review it before sending",
                 written.file, written.parts
             ),
         })?;
     if !written.missing.is_empty() {
         let missing = written.missing.join(", ");
-        let note = format!("these could not be had, and say why: {missing}");
+        let note = format!("could not collect these parts (each file has the error): {missing}");
         context.output.print_note(&note);
     }
     Ok(())
 }
 
-/// What was found, by the names of files.
-struct Parts {
+/// The collected parts, by file name.
+struct BundleParts {
     bar: indicatif::ProgressBar,
     found: Vec<(String, Value)>,
     missing: Vec<String>,
 }
 
-impl Parts {
+impl BundleParts {
     fn new(output: &Output, steps: u64) -> Self {
         Self {
             bar: output.progress_bar(steps, "{bar:20} {pos}/{len} {msg}"),
@@ -141,8 +144,8 @@ impl Parts {
         }
     }
 
-    /// Adds a part, or why there is none.
-    async fn add<T: Serialize>(
+    /// Adds a part, or the error that prevented collecting it.
+    async fn collect_part<T: Serialize>(
         &mut self,
         name: impl Into<String>,
         part: impl Future<Output = Result<T, CliError>>,
@@ -161,17 +164,17 @@ impl Parts {
     }
 }
 
-async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand, parts: &mut Parts) {
+async fn collect_parts(context: &Context, global: &GlobalArgs, command: &SupportCommand, parts: &mut BundleParts) {
     let cluster = &context.cluster;
     let read = ConsistencyArgs::default();
     parts
-        .add("program.json", async { Ok(program(global)) })
+        .collect_part("program.json", async { Ok(describe_cli(global)) })
         .await;
-    parts.add("status.json", cluster::collect_status(context)).await;
+    parts.collect_part("status.json", cluster::collect_status(context)).await;
     let findings = async {
         let mut found = doctor::diagnose_cluster(context).await?.findings;
         for finding in &mut found {
-            // Why somebody closed something follows who did.
+            // Remove the free-text reason, which follows the actor's name.
             if finding.what.starts_with("it was closed at once by ")
                 && let Some((done, _)) = finding.what.split_once(": ")
             {
@@ -180,47 +183,48 @@ async fn gather(context: &Context, global: &GlobalArgs, command: &SupportCommand
         }
         Ok(found)
     };
-    parts.add("doctor.json", findings).await;
+    parts.collect_part("doctor.json", findings).await;
     let configuration = async { Ok(World::from(config::fetch_config(context, read).await?)) };
-    parts.add("configuration.json", configuration).await;
-    let history = config::fetch_history(context, LATEST, read);
-    parts.add("configuration-history.json", history).await;
+    parts.collect_part("configuration.json", configuration).await;
+    let history = config::fetch_history(context, HISTORY_LIMIT, read);
+    parts.collect_part("configuration-history.json", history).await;
     let queues = async {
         let queues = queues::fetch_queues(context, read).await?.into_iter();
         Ok(queues.map(Queue::from).collect::<Vec<_>>())
     };
-    parts.add("queues.json", queues).await;
+    parts.collect_part("queues.json", queues).await;
     let agents = async {
         let agents = agents::fetch_agents(context, Default::default()).await?.into_iter();
         Ok(agents.map(Agent::from).collect::<Vec<_>>())
     };
-    parts.add("agents.json", agents).await;
+    parts.collect_part("agents.json", agents).await;
     let leadership = async { Ok(Leadership::from(cluster::fetch_leadership(cluster).await?)) };
-    parts.add("leadership.json", leadership).await;
+    parts.collect_part("leadership.json", leadership).await;
     let logged = async { Ok(cluster::get_or_set_log_filters(context, None).await?.0) };
-    parts.add("logs.json", logged).await;
+    parts.collect_part("logs.json", logged).await;
     parts
-        .add("audit.json", audit::fetch_latest_redacted(context, LATEST.into()))
+        .collect_part("audit.json", audit::fetch_latest_redacted(context, HISTORY_LIMIT.into()))
         .await;
     for (number, page) in command.metrics.iter().enumerate() {
         let name = format!("metrics-{}.txt", number + 1);
         let metrics = async {
-            let page = fetch(page, &global.trust);
-            let asked = tokio::time::timeout(cluster.timeout(), page).await;
-            let late = || CliError::Failed("it does not answer".to_owned());
-            asked.map_err(|_| late())?
+            let page = fetch_metrics(page, &global.trust);
+            let response = tokio::time::timeout(cluster.timeout(), page).await;
+            let late = || CliError::Failed("timed out".to_owned());
+            response.map_err(|_| late())?
         };
-        parts.add(name, metrics).await;
+        parts.collect_part(name, metrics).await;
     }
     parts.bar.finish_and_clear();
 }
 
-/// This program, and what it was told; of files only that they are given, as their names may be people's.
-fn program(global: &GlobalArgs) -> Value {
+/// Returns the CLI's version and settings. Paths appear only as "given", since they may contain
+/// personal names.
+fn describe_cli(global: &GlobalArgs) -> Value {
     let settings = contexts::effective_settings(global).into_iter().map(|setting| {
-        let told = ["endpoints", "server_name", "output"].contains(&setting.setting);
+        let public = ["endpoints", "server_name", "output"].contains(&setting.setting);
         let value = match setting.value {
-            Some(_) if !told => Some("given".to_owned()),
+            Some(_) if !public => Some("given".to_owned()),
             value => value,
         };
         (setting.setting.to_owned(), value.into())
@@ -234,15 +238,15 @@ fn program(global: &GlobalArgs) -> Value {
     })
 }
 
-/// A page as text.
-async fn fetch(page: &Uri, trust: &CredentialArgs) -> Result<String, CliError> {
+/// Fetches a metrics page as text.
+async fn fetch_metrics(page: &Uri, trust: &CredentialArgs) -> Result<String, CliError> {
     let answer = match page.scheme_str() {
         Some("https") => {
             let stream = trust.build_connector("http/1.1")?.call(page.clone()).await;
             let stream = stream.map_err(|why| CliError::Failed(why.to_string()))?;
-            ask(stream.into_inner(), page).await?
+            http_get(stream.into_inner(), page).await?
         }
-        _ => ask(TcpStream::connect(host(page)).await?, page).await?,
+        _ => http_get(TcpStream::connect(host_and_port(page)).await?, page).await?,
     };
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
     match head.split(' ').nth(1) {
@@ -254,12 +258,12 @@ async fn fetch(page: &Uri, trust: &CredentialArgs) -> Result<String, CliError> {
     }
 }
 
-fn host(page: &Uri) -> &str {
+fn host_and_port(page: &Uri) -> &str {
     page.authority().map_or("", |host| host.as_str())
 }
 
-/// What is answered, with its head. HTTP/1.0, so that it comes in one piece.
-async fn ask(
+/// Sends a GET request and returns the raw response. HTTP/1.0 avoids chunked encoding.
+async fn http_get(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     page: &Uri,
 ) -> std::io::Result<String> {
@@ -267,18 +271,18 @@ async fn ask(
         "/" => "/metrics",
         path => path,
     };
-    let ask = format!("GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", host(page));
-    stream.write_all(ask.as_bytes()).await?;
+    let request = format!("GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", host_and_port(page));
+    stream.write_all(request.as_bytes()).await?;
     let mut answer = Vec::new();
     match stream.read_to_end(&mut answer).await {
-        // Whoever hangs up without TLS's last word has said something all the same.
+        // Keep the response if the server closes without a TLS `close_notify`.
         Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(error),
         _ => Ok(String::from_utf8_lossy(&answer).into_owned()),
     }
 }
 
-/// Writes the archive, whole or not at all, for its owner alone; never over another file.
-fn pack(file: &Path, folder: &str, at: i64, files: &[(String, String)]) -> std::io::Result<()> {
+/// Writes the archive atomically, readable only by its owner. Never overwrites a file.
+fn write_archive(file: &Path, folder: &str, at: i64, files: &[(String, String)]) -> std::io::Result<()> {
     let file = std::path::absolute(file)?;
     let place = file.parent().unwrap_or(Path::new("/"));
     let written = tempfile::NamedTempFile::new_in(place)?;
@@ -301,12 +305,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_of_metrics_are_read() {
+    fn parses_metrics_urls() {
         for good in ["http://h:9101", "https://h:9101/m/x"] {
-            assert_eq!(host(&page(good).unwrap()), "h:9101");
+            assert_eq!(host_and_port(&parse_metrics_url(good).unwrap()), "h:9101");
         }
         for wrong in ["h:9101", "ftp://h:9101", "https://h/metrics", ""] {
-            assert!(page(wrong).unwrap_err().contains("9101"), "{wrong}");
+            assert!(parse_metrics_url(wrong).unwrap_err().contains("9101"), "{wrong}");
         }
     }
 }

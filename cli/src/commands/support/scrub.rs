@@ -1,4 +1,4 @@
-//! Takes out of what was gathered who people are and what they wrote.
+//! Removes personal data and secrets from a support bundle.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -7,110 +7,110 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde_json::{Map, Value};
 use sha2::Sha256;
 
-/// Fields that name people, or programs that are often called after them.
-const PEOPLE: [&str; 4] = ["agent_id", "name", "actor", "by"];
-/// Fields with what people wrote.
-const WRITTEN: [&str; 3] = ["reason", "closed_why", "decline_reasons"];
+/// Fields with names of people, or of API keys, which are often named after people.
+const NAME_FIELDS: [&str; 4] = ["agent_id", "name", "actor", "by"];
+/// Fields with free text.
+const FREE_TEXT_FIELDS: [&str; 3] = ["reason", "closed_why", "decline_reasons"];
 /// Fields with the addresses of nodes.
-const NODES: [&str; 4] = ["endpoint", "endpoints", "peer_address", "server_name"];
-/// What stands before the name of somebody in the audit.
-const BEFORE: [&str; 3] = ["agent '", "API key '", "for '"];
-/// What stands before the name of somebody who did something.
-const ROLES: [&str; 5] = ["operator:", "supervisor:", "auditor:", "agent:", "visitor:"];
-/// How tokens begin.
-const TOKENS: [&str; 2] = ["mkey.", "mchat."];
+const NODE_ADDRESS_FIELDS: [&str; 4] = ["endpoint", "endpoints", "peer_address", "server_name"];
+/// Prefixes of quoted names in audit records.
+const NAME_PREFIXES: [&str; 3] = ["agent '", "API key '", "for '"];
+/// Role prefixes of actor names.
+const ROLE_PREFIXES: [&str; 5] = ["operator:", "supervisor:", "auditor:", "agent:", "visitor:"];
+/// Prefixes of tokens.
+const TOKEN_PREFIXES: [&str; 2] = ["mkey.", "mchat."];
 
-/// Whom and what to look for, and what to put in its place.
-pub struct Scrub {
+/// Replaces names with pseudonyms, and redacts free text, tokens and addresses.
+pub struct Scrubber {
     secret: [u8; 32],
     /// Names by their first word, the longest first.
-    names: BTreeMap<String, BTreeSet<Longest>>,
+    names: BTreeMap<String, BTreeSet<LongestFirst>>,
     nodes: BTreeSet<String>,
 }
 
-/// A text that sorts before shorter ones.
+/// A string that sorts before shorter strings.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Longest(std::cmp::Reverse<usize>, String);
+struct LongestFirst(std::cmp::Reverse<usize>, String);
 
-impl Scrub {
-    /// Learns from everything there is who is named in it.
+impl Scrubber {
+    /// Collects the personal names and node addresses in all parts.
     pub fn new<'a>(parts: impl Iterator<Item = &'a Value>) -> Self {
         let mut scrub = Self {
-            // Of this file alone: nobody can tell later whether a name is in it by trying names.
+            // A random key per bundle prevents dictionary attacks on the pseudonyms.
             secret: rand::random(),
             names: BTreeMap::new(),
             nodes: BTreeSet::new(),
         };
-        parts.for_each(|part| scrub.learn("", part));
+        parts.for_each(|part| scrub.collect_names("", part));
         scrub
     }
 
-    fn learn(&mut self, field: &str, value: &Value) {
+    fn collect_names(&mut self, field: &str, value: &Value) {
         match value {
-            Value::String(text) if PEOPLE.contains(&field) => self.person(text),
-            Value::String(text) if NODES.contains(&field) => {
-                let nodes = text.split(", ").map(|node| host(node).to_owned());
+            Value::String(text) if NAME_FIELDS.contains(&field) => self.add_name(text),
+            Value::String(text) if NODE_ADDRESS_FIELDS.contains(&field) => {
+                let nodes = text.split(", ").map(|node| extract_host(node).to_owned());
                 self.nodes.extend(nodes);
             }
-            // What the doctor found something wrong with.
+            // The subject of a doctor finding.
             Value::String(text) if field == "about" => {
-                self.person(text.strip_prefix("agent ").unwrap_or_default());
+                self.add_name(text.strip_prefix("agent ").unwrap_or_default());
             }
-            Value::String(text) => self.learn_from(text),
-            Value::Array(values) => values.iter().for_each(|value| self.learn(field, value)),
+            Value::String(text) => self.collect_quoted_names(text),
+            Value::Array(values) => values.iter().for_each(|value| self.collect_names(field, value)),
             Value::Object(fields) => {
                 let id = fields.get("id").and_then(Value::as_str);
-                self.person(id.filter(|_| is_agent(field, fields)).unwrap_or_default());
+                self.add_name(id.filter(|_| is_agent(field, fields)).unwrap_or_default());
                 let fields = fields.iter();
-                fields.for_each(|(name, value)| self.learn(name, value));
+                fields.for_each(|(name, value)| self.collect_names(name, value));
             }
             _ => {}
         }
     }
 
-    /// Whoever a sentence names: somebody who was removed is named nowhere else.
-    fn learn_from(&mut self, text: &str) {
-        for before in BEFORE {
+    /// Collects names quoted in text. A deleted agent appears nowhere else.
+    fn collect_quoted_names(&mut self, text: &str) {
+        for before in NAME_PREFIXES {
             for (at, _) in text.match_indices(before) {
                 let rest = &text[at + before.len()..];
-                self.person(rest.split('\'').next().unwrap_or_default());
+                self.add_name(rest.split('\'').next().unwrap_or_default());
             }
         }
     }
 
-    /// One person, such as `ana` or `operator:ana`.
-    fn person(&mut self, name: &str) {
+    /// Registers a name such as `ana` or `operator:ana`.
+    fn add_name(&mut self, name: &str) {
         let (_, name) = role_and_name(name);
-        let first = word(name);
-        // Somebody called 12 is found where people are named, but not in every date.
+        let first = first_word(name);
+        // A name such as "12" is replaced only in name fields, or it would match in dates.
         let number = name.len() < 3 && name.bytes().all(|b| b.is_ascii_digit());
         if !number {
-            let longest = Longest(std::cmp::Reverse(name.len()), name.to_owned());
+            let longest = LongestFirst(std::cmp::Reverse(name.len()), name.to_owned());
             let first = first.to_owned();
             self.names.entry(first).or_default().insert(longest);
         }
     }
 
-    /// The same without people, what they wrote, tokens, and addresses that are not nodes'.
-    pub fn clean(&self, value: Value) -> Value {
-        self.clean_field("", value)
+    /// Returns the value without names, free text, tokens and non-node addresses.
+    pub fn scrub_value(&self, value: Value) -> Value {
+        self.scrub_field("", value)
     }
 
-    fn clean_field(&self, field: &str, value: Value) -> Value {
+    fn scrub_field(&self, field: &str, value: Value) -> Value {
         match value {
-            Value::String(text) if PEOPLE.contains(&field) => self.someone(&text).into(),
-            Value::String(text) => self.text(&text).into(),
+            Value::String(text) if NAME_FIELDS.contains(&field) => self.scrub_name(&text).into(),
+            Value::String(text) => self.scrub_text(&text).into(),
             Value::Array(values) => {
                 let values = values.into_iter();
-                values.map(|value| self.clean_field(field, value)).collect()
+                values.map(|value| self.scrub_field(field, value)).collect()
             }
             Value::Object(mut fields) => {
                 let agent = is_agent(field, &fields);
-                fields.retain(|name, _| !WRITTEN.contains(&name.as_str()));
+                fields.retain(|name, _| !FREE_TEXT_FIELDS.contains(&name.as_str()));
                 let clean = fields.into_iter().map(|(name, value)| {
                     let value = match value {
-                        Value::String(id) if agent && name == "id" => self.someone(&id).into(),
-                        value => self.clean_field(&name, value),
+                        Value::String(id) if agent && name == "id" => self.scrub_name(&id).into(),
+                        value => self.scrub_field(&name, value),
                     };
                     (name, value)
                 });
@@ -120,53 +120,53 @@ impl Scrub {
         }
     }
 
-    /// Somebody, such as `operator:ana`, under another name.
-    fn someone(&self, text: &str) -> String {
+    /// Replaces the name in `ana` or `operator:ana` with its pseudonym.
+    fn scrub_name(&self, text: &str) -> String {
         match role_and_name(text) {
             (_, "") => text.to_owned(),
             (role, name) => format!("{role}{}", self.pseudonym(name)),
         }
     }
 
-    fn text(&self, text: &str) -> String {
+    fn scrub_text(&self, text: &str) -> String {
         let ends = |c: char| c.is_whitespace() || "'\"`,;()[]{}<>=".contains(c);
         let mut clean = String::with_capacity(text.len());
         for piece in text.split_inclusive(ends) {
             let end = piece.strip_suffix(ends).map_or(piece.len(), str::len);
             let (piece, end) = piece.split_at(end);
-            clean.push_str(self.hidden(piece).unwrap_or(piece));
+            clean.push_str(self.placeholder_for(piece).unwrap_or(piece));
             clean.push_str(end);
         }
-        self.without_people(&clean)
+        self.replace_names(&clean)
     }
 
-    /// What to put in the place of a token or an address.
-    fn hidden(&self, piece: &str) -> Option<&'static str> {
-        if TOKENS.iter().any(|begin| piece.contains(begin)) {
+    /// Returns a placeholder if `piece` is a token, a home path or a non-node address.
+    fn placeholder_for(&self, piece: &str) -> Option<&'static str> {
+        if TOKEN_PREFIXES.iter().any(|begin| piece.contains(begin)) {
             return Some("(token)");
         }
         if piece.contains("/home/") || piece.contains("/Users/") {
             return Some("(path)");
         }
         let (before, after) = piece.rsplit_once('@').unwrap_or(("", piece));
-        let host = host(after);
+        let host = extract_host(after);
         let address = !before.is_empty() || host.parse::<IpAddr>().is_ok();
         (address && !self.nodes.contains(host)).then_some("(address)")
     }
 
-    fn without_people(&self, text: &str) -> String {
+    fn replace_names(&self, text: &str) -> String {
         let mut clean = String::with_capacity(text.len());
         let mut rest = text;
         while let Some(begin) = rest.find(char::is_alphanumeric) {
             let (before, there) = rest.split_at(begin);
             clean.push_str(before);
-            let first = word(there);
+            let first = first_word(there);
             let ends = |name: &str| !there[name.len()..].starts_with(char::is_alphanumeric);
             let mut known = self.names.get(first).into_iter().flatten();
             let known =
-                known.find(|Longest(_, name)| there.starts_with(name.as_str()) && ends(name));
+                known.find(|LongestFirst(_, name)| there.starts_with(name.as_str()) && ends(name));
             rest = match known {
-                Some(Longest(_, name)) => {
+                Some(LongestFirst(_, name)) => {
                     clean.push_str(&self.pseudonym(name));
                     &there[name.len()..]
                 }
@@ -191,27 +191,27 @@ impl Scrub {
     }
 }
 
-/// Whether an object is an agent, as the configuration or its changes tell of one.
+/// True if the object is an agent in the configuration or in its history.
 fn is_agent(field: &str, fields: &Map<String, Value>) -> bool {
     field == "agents" || fields.get("kind").is_some_and(|kind| kind == "agent")
 }
 
-/// `operator:` and `ana`; the name begins with a letter or a digit.
+/// Splits `operator:ana` into role prefix and name. Strips leading punctuation from the name.
 fn role_and_name(text: &str) -> (&str, &str) {
-    let role = ROLES.iter().find(|role| text.starts_with(*role));
+    let role = ROLE_PREFIXES.iter().find(|role| text.starts_with(*role));
     let (role, name) = text.split_at(role.map_or(0, |role| role.len()));
     let name = name.trim_start_matches(|c: char| !c.is_alphanumeric());
     (role, name.trim_end())
 }
 
-/// The letters and digits a text begins with.
-fn word(text: &str) -> &str {
+/// Returns the leading alphanumeric characters.
+fn first_word(text: &str) -> &str {
     let end = text.find(|c: char| !c.is_alphanumeric());
     &text[..end.unwrap_or(text.len())]
 }
 
-/// The host of an endpoint, a URL or an address.
-fn host(text: &str) -> &str {
+/// Returns the host of an endpoint, a URL or an address.
+fn extract_host(text: &str) -> &str {
     let text = text.split_once("://").map_or(text, |(_, rest)| rest);
     let text = text.split('/').next().unwrap_or(text);
     let text = text.trim_end_matches([':', '.']);
@@ -228,7 +228,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn people_texts_tokens_and_strange_addresses_go_and_the_rest_stays() {
+    fn scrubs_personal_data_and_keeps_the_rest() {
         let gathered = json!({
             "agents": [{ "id": "ana", "name": "Ana Maria", "queues": ["support"] }],
             "found": [
@@ -243,8 +243,8 @@ mod tests {
             "closures": [{ "reason": "Ana is ill" }],
             "seen": "10.9.8.7:5555 showed mkey.site.0123 to fd00::1 and 1=eu@10.0.0.1:7101, /home/ana/x",
         });
-        let scrub = Scrub::new(std::iter::once(&gathered));
-        let clean = scrub.clean(gathered.clone()).to_string();
+        let scrub = Scrubber::new(std::iter::once(&gathered));
+        let clean = scrub.scrub_value(gathered.clone()).to_string();
         for gone in [
             "ana\"", "Ana", "ana-2", "ben", "gone", "girl", "carl", "dora", "corp", "ill",
             "10.9.8.7", "0123", "/home",
@@ -263,7 +263,7 @@ mod tests {
         ] {
             assert!(clean.contains(stays), "{stays}: {clean}");
         }
-        let other = Scrub::new(std::iter::once(&gathered));
+        let other = Scrubber::new(std::iter::once(&gathered));
         assert_ne!(other.pseudonym("ana"), ana);
     }
 }
