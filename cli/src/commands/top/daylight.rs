@@ -1,12 +1,13 @@
-//! Where on Earth it is day.
+//! Computes where on Earth it is daytime.
 
-/// The sun's centre stands so far below the horizon when its edge rises or sets: its radius and what air bends, in degrees.
-const EDGE: f64 = -0.833;
+/// Altitude of the sun's centre at sunrise and sunset, in degrees. Accounts for its radius and for
+/// refraction.
+const SUNRISE_ALTITUDE: f64 = -0.833;
 /// Noon of 1 January 2000 in UTC milliseconds, from which the formula counts days.
 const EPOCH_MS: f64 = 946_728_000_000.0;
 const DAY_MS: f64 = 86_400_000.0;
 
-/// The point of the Earth over which the sun stands.
+/// The subsolar point, where the sun is directly overhead.
 #[derive(Clone, Copy, Debug)]
 pub struct Sun {
     /// In degrees north; the sun's declination.
@@ -16,11 +17,12 @@ pub struct Sun {
 }
 
 impl Sun {
-    /// Where it stands at a time in UTC milliseconds.
+    /// Returns the sun's position at a Unix time in milliseconds.
     ///
-    /// By the approximate solar coordinates of the U.S. Naval Observatory (<https://aa.usno.navy.mil/faq/sun_approx>), which
-    /// are right to a minute of arc within two centuries of 2000: a few seconds of a sunrise.
-    pub fn at(ms: i64) -> Self {
+    /// Uses the U.S. Naval Observatory's approximation (<https://aa.usno.navy.mil/faq/sun_approx>).
+    /// Within two centuries of 2000 it is accurate to one arcminute, or a few seconds of sunrise
+    /// time.
+    pub fn position_at(ms: i64) -> Self {
         let days = (ms as f64 - EPOCH_MS) / DAY_MS;
         let anomaly = (357.529 + 0.985_600_28 * days).to_radians();
         let mean_longitude = 280.459 + 0.985_647_36 * days;
@@ -28,7 +30,7 @@ impl Sun {
         let longitude = (mean_longitude + equation).to_radians();
         let obliquity = (23.439 - 0.000_000_36 * days).to_radians();
         let right_ascension = (obliquity.cos() * longitude.sin()).atan2(longitude.cos());
-        // Clocks go by the mean sun, which the true one is ahead of or behind.
+        // The equation of time: the offset of the true sun from the mean sun.
         let ahead = mean_longitude - right_ascension.to_degrees();
         let turned = (ms as f64 / DAY_MS).rem_euclid(1.0) * 360.0;
         Self {
@@ -37,12 +39,12 @@ impl Sun {
         }
     }
 
-    /// Whether it is up at a place, given in degrees north and east.
+    /// True if the sun is up at the given degrees north and east.
     pub fn is_up(self, (latitude, longitude): (f64, f64)) -> bool {
         let (here, there) = (latitude.to_radians(), self.latitude.to_radians());
         let apart = (longitude - self.longitude).to_radians();
         let height = here.sin() * there.sin() + here.cos() * there.cos() * apart.cos();
-        height > EDGE.to_radians().sin()
+        height > SUNRISE_ALTITUDE.to_radians().sin()
     }
 }
 
@@ -55,34 +57,34 @@ mod tests {
     }
 
     #[test]
-    fn the_sun_crosses_the_equator_and_turns_when_almanacs_say() {
+    fn declination_matches_equinoxes_and_solstices() {
         for (time, latitude) in [
             ("2026-03-20T14:46Z", 0.0),
             ("2026-06-21T08:24Z", 23.44),
             ("2026-09-23T00:05Z", 0.0),
             ("2026-12-21T20:50Z", -23.44),
         ] {
-            let sun = Sun::at(ms(time));
+            let sun = Sun::position_at(ms(time));
             assert!((sun.latitude - latitude).abs() < 0.02, "{time}: {sun:?}");
         }
     }
 
     #[test]
-    fn sundials_are_ahead_of_clocks_in_november_and_behind_in_february() {
+    fn longitude_follows_the_equation_of_time() {
         // 16 minutes and 26 seconds, and 14 minutes and 12 seconds; a degree is four minutes.
         for (time, longitude) in [("2026-11-03T12:00Z", -4.11), ("2026-02-11T12:00Z", 3.55)] {
-            let sun = Sun::at(ms(time));
+            let sun = Sun::position_at(ms(time));
             assert!((sun.longitude - longitude).abs() < 0.02, "{time}: {sun:?}");
         }
     }
 
     #[test]
-    fn it_rises_in_london_and_not_at_all_in_tromso_at_midwinter() {
+    fn computes_sunrise_and_polar_night() {
         let (london, tromso) = ((51.5, -0.13), (69.65, 18.96));
-        // At 04:43 by the clocks of London.
-        assert!(!Sun::at(ms("2026-06-21T03:41Z")).is_up(london));
-        assert!(Sun::at(ms("2026-06-21T03:45Z")).is_up(london));
-        assert!(!Sun::at(ms("2026-12-21T11:00Z")).is_up(tromso));
-        assert!(Sun::at(ms("2026-06-21T23:00Z")).is_up(tromso));
+        // Sunrise is at 04:43 London time.
+        assert!(!Sun::position_at(ms("2026-06-21T03:41Z")).is_up(london));
+        assert!(Sun::position_at(ms("2026-06-21T03:45Z")).is_up(london));
+        assert!(!Sun::position_at(ms("2026-12-21T11:00Z")).is_up(tromso));
+        assert!(Sun::position_at(ms("2026-06-21T23:00Z")).is_up(tromso));
     }
 }

@@ -1,4 +1,4 @@
-//! What the screen shows, drawn from what is known and chosen and nothing else.
+//! Draws a frame from the model and the UI state, without any I/O.
 
 use jiff::Timestamp;
 use ratatui::buffer::Buffer;
@@ -8,39 +8,39 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Cell, Clear, Paragraph, Row as TableRow, Table, Widget as _, Wrap};
 
 use super::daylight::Sun;
-use super::lists::{List, Row, local_time, longest_wait_ms};
-use super::look::Look;
-use super::map::{self, Pin};
-use super::model::{Doing, Model, Region};
+use super::tables::{TableKind, DashboardRow, local_time, longest_wait_ms};
+use super::ui_state::UiState;
+use super::map::{self, RegionMarker};
+use super::model::{AgentActivity, DashboardModel, DashboardRegion};
 use crate::output::{DisplayClock, TableCell, Tone, pluralize, printable};
 use crate::time::format_rough;
 
-/// Screens at least so wide have the regions beside the map, in so many columns.
+/// From this width on, the region table is beside the map, in `SIDE_WIDTH` columns.
 const WIDE: u16 = 110;
-const BESIDE: u16 = 50;
-/// Lines that lists must have before there is a map.
+const SIDE_WIDTH: u16 = 50;
+/// Lines that must remain for the tables if the map is shown.
 const LISTS_MIN: u16 = 16;
-/// Widest id in a list.
+/// Maximum width of the id column.
 const ID_MAX: usize = 24;
-/// Between two columns.
+/// Space between columns.
 const GAP: usize = 2;
-/// Problems that are told at the top, of a low screen and of a high one.
+/// Maximum number of problem lines, on a short and on a tall screen.
 const PROBLEMS_MAX: [usize; 2] = [2, 5];
 
 const KEYS: &str =
-    "arrows choose  Tab next list  Enter details  s order  / filter  ? help  q leave";
+    "arrows select  Tab next list  Enter details  s sort  / filter  ? help  q quit";
 
-/// What the terminal can show.
+/// The terminal's capabilities.
 #[derive(Clone, Copy, Debug)]
 pub struct Theme {
-    /// Colours. Words say all they do.
+    /// True if colour is enabled. Colour carries no extra information.
     pub colour: bool,
-    /// More than ASCII.
+    /// True if the terminal supports Unicode.
     pub unicode: bool,
 }
 
 impl Theme {
-    fn tone(self, tone: Tone) -> Style {
+    fn style_for(self, tone: Tone) -> Style {
         match (tone, self.colour) {
             (Tone::Good, true) => Style::new().fg(Color::Green),
             (Tone::Warn, true) => Style::new().fg(Color::Yellow),
@@ -50,8 +50,8 @@ impl Theme {
         }
     }
 
-    /// Colours of the night and of coasts.
-    pub fn map(self) -> (Color, Color) {
+    /// Returns the colours of night and of coastlines.
+    pub fn map_colours(self) -> (Color, Color) {
         match self.colour {
             true => (Color::Blue, Color::Green),
             false => (Color::Reset, Color::Reset),
@@ -59,26 +59,26 @@ impl Theme {
     }
 }
 
-/// Draws the whole screen, of whatever size.
-pub fn draw(buf: &mut Buffer, model: &Model, look: &Look, theme: Theme, clock: &DisplayClock) {
-    let drawing = Drawing {
+/// Draws a whole frame, at any size.
+pub fn draw_frame(buf: &mut Buffer, model: &DashboardModel, ui: &UiState, theme: Theme, clock: &DisplayClock) {
+    let drawing = FrameRenderer {
         model,
-        look,
+        ui,
         theme,
         clock,
     };
-    drawing.all(buf);
+    drawing.draw_all(buf);
 }
 
-struct Drawing<'a> {
-    model: &'a Model,
-    look: &'a Look,
+struct FrameRenderer<'a> {
+    model: &'a DashboardModel,
+    ui: &'a UiState,
     theme: Theme,
     clock: &'a DisplayClock,
 }
 
-/// Takes so many lines off the top.
-fn cut(area: &mut Rect, height: u16) -> Rect {
+/// Splits `height` lines off the top of `area` and returns them.
+fn split_top(area: &mut Rect, height: u16) -> Rect {
     let height = height.min(area.height);
     let top = Rect { height, ..*area };
     area.y += height;
@@ -86,13 +86,13 @@ fn cut(area: &mut Rect, height: u16) -> Rect {
     top
 }
 
-impl Drawing<'_> {
-    fn all(&self, buf: &mut Buffer) {
+impl FrameRenderer<'_> {
+    fn draw_all(&self, buf: &mut Buffer) {
         let mut area = buf.area;
-        let stale = self.model.as_of(self.clock.now_ms);
-        self.headline(cut(&mut area, 1), buf, stale);
-        self.problems(&mut area, buf);
-        if !self.look.printed && area.height > 0 {
+        let stale = self.model.stale_since(self.clock.now_ms);
+        self.draw_headline(split_top(&mut area, 1), buf, stale);
+        self.draw_problems(&mut area, buf);
+        if !self.ui.printed && area.height > 0 {
             let last = area.height - 1;
             let keys = Rect {
                 y: area.y + last,
@@ -100,26 +100,26 @@ impl Drawing<'_> {
                 ..area
             };
             area.height = last;
-            self.keys().render(keys, buf);
+            self.key_hints().render(keys, buf);
         }
-        if let Some((page, line)) = self.look.page {
-            let text = self.look.text(page, self.model, self.clock);
+        if let Some((page, line)) = self.ui.page {
+            let text = self.ui.overlay_text(page, self.model, self.clock);
             Clear.render(area, buf);
             let page = Paragraph::new(text).wrap(Wrap { trim: false });
             return page.scroll((line, 0)).render(area, buf);
         }
         let body = area;
-        self.totals(cut(&mut area, 2), buf);
-        cut(&mut area, 1);
-        let lists = self.map(&mut area, buf);
-        self.lists(area, buf, lists);
+        self.draw_totals(split_top(&mut area, 2), buf);
+        split_top(&mut area, 1);
+        let lists = self.draw_map(&mut area, buf);
+        self.draw_tables(area, buf, lists);
         if stale.is_some() {
             buf.set_style(body, Modifier::DIM);
         }
     }
 
-    /// Which cluster, whether it is well, who leads, the time, and how old all below is.
-    fn headline(&self, area: Rect, buf: &mut Buffer, stale: Option<i64>) {
+    /// Draws the cluster name, health, leader, time and age of the data.
+    fn draw_headline(&self, area: Rect, buf: &mut Buffer, stale: Option<i64>) {
         let now_ms = self.clock.now_ms;
         let time = Timestamp::from_millisecond(now_ms);
         let time = time.map_or(String::new(), |at| at.strftime("%F %T UTC").to_string());
@@ -128,18 +128,18 @@ impl Drawing<'_> {
                 format!(", {} old", format_rough(now_ms.abs_diff(at))),
                 Tone::Bad,
             ),
-            None if self.look.printed => (String::new(), Tone::Plain),
+            None if self.ui.printed => (String::new(), Tone::Plain),
             None => (", live".to_owned(), Tone::Plain),
         };
-        let age = Line::styled(time + &age, self.theme.tone(tone));
+        let age = Line::styled(time + &age, self.theme.style_for(tone));
 
         let newest = self.model.nodes.newest();
         let name = newest.map_or("meridian", |newest| newest.cluster_id.as_str());
         let mut line = Line::from(Span::styled(printable(name), Modifier::BOLD));
         let TableCell(health, tone) = self.health();
         line.push_span(Span::raw("  "));
-        line.push_span(Span::styled(health, self.theme.tone(tone)));
-        if let Some(leader) = self.leader() {
+        line.push_span(Span::styled(health, self.theme.style_for(tone)));
+        if let Some(leader) = self.leader_label() {
             line.push_span(Span::raw(format!("  {leader}")));
         }
         let taken = u16::try_from(age.width()).unwrap_or(u16::MAX);
@@ -155,13 +155,13 @@ impl Drawing<'_> {
         let nodes = &self.model.nodes;
         let problems = self.model.problems().len();
         match nodes.leaderless_since() {
-            _ if self.model.nodes_closed && problems == 0 => {
-                TableCell::from("health is for auditors to see")
+            _ if self.model.nodes_denied && problems == 0 => {
+                TableCell::from("health requires the auditor role")
             }
-            _ if problems == 0 && !nodes.asked() => TableCell::from("asking"),
-            _ if nodes.asked() && !nodes.answer() => TableCell("NO NODE ANSWERS".to_owned(), Tone::Bad),
-            Some(0) if nodes.asked() => TableCell("NO LEADER".to_owned(), Tone::Bad),
-            Some(at) if nodes.asked() => {
+            _ if problems == 0 && !nodes.has_polled() => TableCell::from("loading"),
+            _ if nodes.has_polled() && !nodes.any_reachable() => TableCell("NO NODE ANSWERS".to_owned(), Tone::Bad),
+            Some(0) if nodes.has_polled() => TableCell("NO LEADER".to_owned(), Tone::Bad),
+            Some(at) if nodes.has_polled() => {
                 let since = format_rough(self.clock.now_ms.abs_diff(at));
                 TableCell(format!("NO LEADER for {since}"), Tone::Bad)
             }
@@ -170,7 +170,7 @@ impl Drawing<'_> {
         }
     }
 
-    fn leader(&self) -> Option<String> {
+    fn leader_label(&self) -> Option<String> {
         let nodes = &self.model.nodes;
         let newest = nodes
             .newest()
@@ -183,24 +183,24 @@ impl Drawing<'_> {
         Some(format!("node {id} in {region} leads"))
     }
 
-    fn problems(&self, area: &mut Rect, buf: &mut Buffer) {
+    fn draw_problems(&self, area: &mut Rect, buf: &mut Buffer) {
         let mut problems = self.model.problems();
         let most = PROBLEMS_MAX[usize::from(area.height >= 30)];
         if problems.len() > most {
             let more = problems.len() + 1 - most;
             problems.truncate(most - 1);
             problems.push(format!(
-                "and {more} more: `meridian cluster status` has them all"
+                "and {more} more: see `meridian cluster status`"
             ));
         }
         for problem in problems {
             let text = format!("! {}", printable(&problem));
-            Line::styled(text, self.theme.tone(Tone::Bad)).render(cut(area, 1), buf);
+            Line::styled(text, self.theme.style_for(Tone::Bad)).render(split_top(area, 1), buf);
         }
     }
 
-    /// Chats and agents of the whole cluster.
-    fn totals(&self, mut area: Rect, buf: &mut Buffer) {
+    /// Draws the cluster-wide chat and agent counts.
+    fn draw_totals(&self, mut area: Rect, buf: &mut Buffer) {
         let queues = self.model.queues.values();
         let (waiting, active) = queues.fold((0_u64, 0_u64), |(waiting, active), queue| {
             (
@@ -212,20 +212,20 @@ impl Drawing<'_> {
         let longest = longest.map(|ms| format!(", the longest for {}", format_rough(ms)));
         let longest = longest.unwrap_or_default();
         let chats = format!("chats   {waiting} wait{longest}; {active} with agents");
-        Line::raw(chats).render(cut(&mut area, 1), buf);
+        Line::raw(chats).render(split_top(&mut area, 1), buf);
 
         let mut agents = Line::raw("agents  ");
-        for (doing, count) in self.model.agents_by_state(None) {
+        for (activity, count) in self.model.agents_by_state(None) {
             if agents.spans.len() > 1 {
                 agents.push_span(Span::raw(", "));
             }
-            let tone = match doing {
-                Doing::Lost | Doing::NotResponding | Doing::Missing => Tone::Bad,
-                Doing::Ready => Tone::Good,
+            let tone = match activity {
+                AgentActivity::Lost | AgentActivity::NotResponding | AgentActivity::Missing => Tone::Bad,
+                AgentActivity::Ready => Tone::Good,
                 _ => Tone::Plain,
             };
-            let text = format!("{count} {}", doing.word());
-            agents.push_span(Span::styled(text, self.theme.tone(tone)));
+            let text = format!("{count} {}", activity.label());
+            agents.push_span(Span::styled(text, self.theme.style_for(tone)));
         }
         if agents.spans.len() == 1 {
             agents.push_span(Span::raw("none"));
@@ -233,44 +233,45 @@ impl Drawing<'_> {
         agents.render(area, buf);
     }
 
-    /// Draws the map where there is room, with the regions at its side if that is wide enough; which lists are left.
-    fn map(&self, area: &mut Rect, buf: &mut Buffer) -> Vec<List> {
+    /// Draws the map if it fits, with the region table beside it on wide screens. Returns the
+    /// remaining tables.
+    fn draw_map(&self, area: &mut Rect, buf: &mut Buffer) -> Vec<TableKind> {
         let wide = area.width >= WIDE;
-        let width = area.width - if wide { BESIDE } else { 0 };
+        let width = area.width - if wide { SIDE_WIDTH } else { 0 };
         let height = map::height(width);
-        let all = List::ALL.to_vec();
-        if width < WIDE - BESIDE || area.height < height.saturating_add(LISTS_MIN) {
+        let all = TableKind::ALL.to_vec();
+        if width < WIDE - SIDE_WIDTH || area.height < height.saturating_add(LISTS_MIN) {
             return all;
         }
-        let top = cut(area, height);
-        cut(area, 1);
-        map::draw(
+        let top = split_top(area, height);
+        split_top(area, 1);
+        map::draw_world_map(
             buf,
             Rect { width, ..top },
-            Sun::at(self.clock.now_ms),
-            &self.pins(),
+            Sun::position_at(self.clock.now_ms),
+            &self.region_markers(),
             self.theme,
         );
         if !wide {
             return all;
         }
         let gap = GAP as u16;
-        let side = Rect::new(top.x + width + gap, top.y, BESIDE - gap, height);
-        self.lists(side, buf, vec![List::Regions]);
+        let side = Rect::new(top.x + width + gap, top.y, SIDE_WIDTH - gap, height);
+        self.draw_tables(side, buf, vec![TableKind::Regions]);
         all.into_iter()
-            .filter(|list| *list != List::Regions)
+            .filter(|list| *list != TableKind::Regions)
             .collect()
     }
 
-    fn pins(&self) -> Vec<Pin> {
+    fn region_markers(&self) -> Vec<RegionMarker> {
         let regions = self.model.regions.iter();
-        let pin = |(id, region): (&String, &Region)| {
+        let pin = |(id, region): (&String, &DashboardRegion)| {
             let agents = self.model.agents_by_state(Some(id));
             let count = |doing| agents.get(&doing).copied().unwrap_or_default();
-            let (ready, busy) = (count(Doing::Ready), count(Doing::Busy));
+            let (ready, busy) = (count(AgentActivity::Ready), count(AgentActivity::Busy));
             let waiting = self.model.waiting.get(id).copied().unwrap_or_default();
             let time = local_time(region, self.clock).unwrap_or_default();
-            Some(Pin {
+            Some(RegionMarker {
                 place: region.place?,
                 lines: [
                     format!("{} {time}", printable(id)),
@@ -281,28 +282,28 @@ impl Drawing<'_> {
         regions.filter_map(pin).collect()
     }
 
-    fn lists(&self, mut area: Rect, buf: &mut Buffer, lists: Vec<List>) {
-        let rows = |list: &List| self.look.rows(self.model, *list, self.clock);
+    fn draw_tables(&self, mut area: Rect, buf: &mut Buffer, lists: Vec<TableKind>) {
+        let rows = |list: &TableKind| self.ui.rows(self.model, *list, self.clock);
         let rows: Vec<_> = lists.iter().map(rows).collect();
-        // A heading, and a line that says that there is nothing.
-        let lines = |(rows, _): &(Vec<Row>, usize)| u16::try_from(rows.len().max(1) + 1);
+        // Even an empty table needs a header and a placeholder line.
+        let lines = |(rows, _): &(Vec<DashboardRow>, usize)| u16::try_from(rows.len().max(1) + 1);
         let wanted: Vec<u16> = rows.iter().map(|r| lines(r).unwrap_or(u16::MAX)).collect();
-        let favoured = lists.iter().position(|list| *list == self.look.list);
-        // Lines between lists are the first to go.
+        let favoured = lists.iter().position(|list| *list == self.ui.list);
+        // Omit the blank lines between tables if space is short.
         let sum = wanted
             .iter()
             .fold(0, |sum: u16, lines| sum.saturating_add(*lines));
         let apart = u16::from(usize::from(area.height) >= usize::from(sum) + lists.len() - 1);
-        let given = share(area.height, &wanted, favoured);
+        let given = allocate_lines(area.height, &wanted, favoured);
         for ((list, (rows, chosen)), height) in lists.into_iter().zip(rows).zip(given) {
-            self.list(cut(&mut area, height), buf, list, (&rows, chosen));
-            cut(&mut area, apart);
+            self.draw_table(split_top(&mut area, height), buf, list, (&rows, chosen));
+            split_top(&mut area, apart);
         }
     }
 
-    fn list(&self, area: Rect, buf: &mut Buffer, list: List, (rows, chosen): (&[Row], usize)) {
+    fn draw_table(&self, area: Rect, buf: &mut Buffer, list: TableKind, (rows, chosen): (&[DashboardRow], usize)) {
         let lines = usize::from(area.height).saturating_sub(1);
-        // The chosen one is always among them.
+        // Scroll so that the selected row is visible.
         let first = (chosen + 1).saturating_sub(lines);
         let shown = rows.iter().skip(first).take(lines);
         let shown: Vec<_> = shown.map(|row| row.cells(self.model, self.clock)).collect();
@@ -311,19 +312,19 @@ impl Drawing<'_> {
             false => String::new(),
         };
         let room = usize::from(area.width);
-        // Whoever does not see all of a list must be told so, whatever column that costs.
-        let kept = if seen.is_empty() { 0 } else { seen.len() + GAP };
-        let widths = widths(list.header(), &shown, room.saturating_sub(kept));
+        // Always reserve space for the truncation note, even at the cost of a column.
+        let reserved = if seen.is_empty() { 0 } else { seen.len() + GAP };
+        let widths = column_widths(list.header(), &shown, room.saturating_sub(reserved));
 
         let bold = Style::new().add_modifier(Modifier::BOLD);
         let header = list.header().iter().map(|name| name.to_uppercase());
-        let ours = list == self.look.list && !self.look.printed;
+        let focused = list == self.ui.list && !self.ui.printed;
         let row = |(i, cells): (usize, Vec<TableCell>)| {
             let cell = |TableCell(text, tone)| {
-                Cell::from(Span::styled(printable(&text), self.theme.tone(tone)))
+                Cell::from(Span::styled(printable(&text), self.theme.style_for(tone)))
             };
             let row = TableRow::new(cells.into_iter().map(cell));
-            match ours && first + i == chosen {
+            match focused && first + i == chosen {
                 true => row.style(Modifier::REVERSED),
                 false => row,
             }
@@ -338,8 +339,8 @@ impl Drawing<'_> {
         table.render(area, buf);
 
         let mut rest = area;
-        let heading = cut(&mut rest, 1);
-        let note = self.note(list, &seen);
+        let heading = split_top(&mut rest, 1);
+        let note = self.table_caption(list, &seen);
         let note = if used + note.len() <= room {
             note
         } else {
@@ -347,14 +348,14 @@ impl Drawing<'_> {
         };
         Line::raw(note).right_aligned().render(heading, buf);
         if rows.is_empty() {
-            Line::raw(self.nothing(list)).render(rest, buf);
+            Line::raw(self.empty_placeholder(list)).render(rest, buf);
         }
     }
 
-    /// How a list is ordered and filtered, and how much of it is seen.
-    fn note(&self, list: List, seen: &str) -> String {
-        let choice = self.look.choice(list);
-        let mut note = choice.order.words(list).to_owned();
+    /// Describes a table's sort order, filter and visible row count.
+    fn table_caption(&self, list: TableKind, seen: &str) -> String {
+        let choice = self.ui.selection(list);
+        let mut note = choice.order.label(list).to_owned();
         if !choice.filter.is_empty() {
             note += &format!(", with '{}'", choice.filter);
         }
@@ -364,20 +365,20 @@ impl Drawing<'_> {
         note
     }
 
-    fn nothing(&self, list: List) -> &'static str {
+    fn empty_placeholder(&self, list: TableKind) -> &'static str {
         match list {
-            _ if !self.look.choice(list).filter.is_empty() => "none has that text",
-            List::Nodes if self.model.nodes_closed => "only auditors and operators may ask nodes",
-            _ if self.model.knows_nothing() => "asking",
+            _ if !self.ui.selection(list).filter.is_empty() => "no matches",
+            TableKind::Nodes if self.model.nodes_denied => "requires the auditor or operator role",
+            _ if self.model.is_loading() => "loading",
             _ => "none",
         }
     }
 
-    fn keys(&self) -> Line<'_> {
-        let filter = &self.look.choice(self.look.list).filter;
-        match (self.look.typing, self.look.page) {
+    fn key_hints(&self) -> Line<'_> {
+        let filter = &self.ui.selection(self.ui.list).filter;
+        match (self.ui.typing, self.ui.page) {
             (true, _) => Line::raw(format!(
-                "only rows with: {filter}_   Enter keeps it, Esc shows all"
+                "filter: {filter}_   Enter applies, Esc clears"
             )),
             (_, Some(_)) => Line::raw("arrows scroll  Esc back"),
             _ => Line::raw(KEYS),
@@ -385,8 +386,9 @@ impl Drawing<'_> {
     }
 }
 
-/// Shares lines out among lists: one to each in turn, two to the one that is favoured, until each has what it wants.
-fn share(mut lines: u16, wanted: &[u16], favoured: Option<usize>) -> Vec<u16> {
+/// Allocates lines to tables round-robin, up to what each wants. The favoured table gets two per
+/// round.
+fn allocate_lines(mut lines: u16, wanted: &[u16], favoured: Option<usize>) -> Vec<u16> {
     let mut given = vec![0_u16; wanted.len()];
     while lines > 0 && given != wanted {
         for (i, (given, wanted)) in given.iter_mut().zip(wanted).enumerate() {
@@ -399,8 +401,8 @@ fn share(mut lines: u16, wanted: &[u16], favoured: Option<usize>) -> Vec<u16> {
     given
 }
 
-/// How wide each column is, as far as they have room; the last of them may lose its end.
-fn widths(header: &[&str], rows: &[Vec<TableCell>], mut room: usize) -> Vec<u16> {
+/// Returns the widths of the columns that fit. The last one may be truncated.
+fn column_widths(header: &[&str], rows: &[Vec<TableCell>], mut room: usize) -> Vec<u16> {
     let mut widths = Vec::new();
     for (column, name) in header.iter().enumerate() {
         let cells = rows.iter().filter_map(|row| row.get(column));

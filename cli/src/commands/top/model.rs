@@ -1,167 +1,168 @@
-//! What is known of the cluster: fed by what arrives, asked by what is drawn. Knows neither network nor terminal.
+//! The dashboard's model of the cluster. It has no network or terminal I/O.
 
 use std::collections::BTreeMap;
 
 use jiff::tz::TimeZone;
 use meridian_proto::livechat::v1 as api;
 
-use super::nodes::{Nodes, Said};
-use super::places::place;
+use super::nodes::{NodeTracker, NodePoll};
+use super::coordinates::zone_coordinates;
 
-/// What a queue promises for the first answer where its configuration is not known yet: what it does unless told otherwise.
-pub const USUAL_TARGET_MS: u32 = 46_000;
-/// What is no older is taken for what is, in ms: a round in which one node is silent ends after five seconds.
+/// The default answer target, used until a queue's configuration is loaded.
+pub const DEFAULT_TARGET_MS: u32 = 46_000;
+/// Maximum age of data that counts as live, in ms. A poll with an unresponsive node takes five
+/// seconds.
 const FRESH_MS: i64 = 7_000;
 
-/// Something that is asked for on its own, and may fail on its own.
+/// A data source that is fetched, and can fail, independently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
-    /// Agents, by a stream.
+pub enum DataSource {
+    /// The stream of agents.
     Agents,
-    /// Queues, by a stream.
+    /// The stream of queues.
     Queues,
-    /// Where the chats that wait come from.
+    /// The list of waiting chats.
     Waiting,
-    /// Regions and what queues promise.
-    Plan,
+    /// The configuration, for regions and answer targets.
+    Config,
 }
 
-/// What a stream tells of.
+/// An update from a watch stream.
 #[derive(Clone, Debug)]
-pub enum News<T> {
-    /// All there are, and the endpoint that tells of them.
-    All(String, Vec<T>),
-    /// One that changed, or was removed.
+pub enum StreamUpdate<T> {
+    /// The stream's endpoint and all current items.
+    Snapshot(String, Vec<T>),
+    /// An item that changed or was removed.
     Changed(T),
 }
 
-/// What arrives.
+/// A message from the poller.
 #[derive(Clone, Debug)]
-pub enum Heard {
-    /// Of agents.
-    Agents(News<api::AgentState>),
-    /// Of queues.
-    Queues(News<api::QueueState>),
-    /// Chats that wait or are on offer, and whether there are more.
+pub enum ModelUpdate {
+    /// An update of agents.
+    Agents(StreamUpdate<api::AgentState>),
+    /// An update of queues.
+    Queues(StreamUpdate<api::QueueState>),
+    /// Waiting and offered chats, and true if the list is truncated.
     Waiting(Vec<api::Chat>, bool),
-    /// The configuration, when it is new.
-    Plan(Option<Box<api::Configuration>>),
-    /// What all endpoints answered.
-    Nodes(Vec<Said>),
-    /// Whoever looks may not ask nodes how they stand.
-    NodesClosed,
-    /// A part that could not be had, and why.
-    Failed(Part, String),
+    /// The configuration, or `None` if it is unchanged.
+    Config(Option<Box<api::Configuration>>),
+    /// The status of every endpoint.
+    Nodes(Vec<NodePoll>),
+    /// The user is not allowed to read node status.
+    NodesDenied,
+    /// A data source failed with this error.
+    Failed(DataSource, String),
 }
 
 /// An object with an id.
-trait Known {
+trait WatchItem {
     fn id(&self) -> &str;
-    fn removed(&self) -> bool;
+    fn is_removed(&self) -> bool;
 }
 
-impl Known for api::AgentState {
+impl WatchItem for api::AgentState {
     fn id(&self) -> &str {
         &self.agent_id
     }
-    fn removed(&self) -> bool {
+    fn is_removed(&self) -> bool {
         self.removed
     }
 }
 
-impl Known for api::QueueState {
+impl WatchItem for api::QueueState {
     fn id(&self) -> &str {
         &self.queue_id
     }
-    fn removed(&self) -> bool {
+    fn is_removed(&self) -> bool {
         self.removed
     }
 }
 
 /// A region of the organisation.
 #[derive(Clone, Debug, Default)]
-pub struct Region {
-    /// Its zone's name; empty where none is known.
+pub struct DashboardRegion {
+    /// Name of the time zone; empty if unknown.
     pub zone: String,
-    /// The zone itself, where this program knows it.
+    /// The time zone, if this binary's zone data has it.
     pub clock: Option<TimeZone>,
-    /// Degrees north and east, where its zone is that of a place.
+    /// Degrees north and east, if the zone has a location.
     pub place: Option<(f64, f64)>,
 }
 
-/// What is known of the cluster.
+/// The last known state of the cluster.
 #[derive(Debug, Default)]
-pub struct Model {
-    /// By id.
+pub struct DashboardModel {
+    /// Agents by id.
     pub agents: BTreeMap<String, api::AgentState>,
-    /// By id.
+    /// Queues by id.
     pub queues: BTreeMap<String, api::QueueState>,
-    /// Those of the configuration, by id.
-    pub regions: BTreeMap<String, Region>,
+    /// Configured regions by id.
+    pub regions: BTreeMap<String, DashboardRegion>,
     /// The nodes.
-    pub nodes: Nodes,
-    /// Whether whoever looks may not ask them.
-    pub nodes_closed: bool,
-    /// Chats that wait or are on offer, by queue and place in line.
+    pub nodes: NodeTracker,
+    /// True if the user is not allowed to read node status.
+    pub nodes_denied: bool,
+    /// Waiting and offered chats, sorted by queue and position.
     pub chats: Vec<api::Chat>,
-    /// Chats that wait, by region of their visitors; of those of whom none is known by an empty one.
+    /// Number of waiting chats per visitor region. The empty key counts unknown regions.
     pub waiting: BTreeMap<String, u32>,
-    /// Whether more chats wait than are listed.
-    pub more_wait: bool,
+    /// True if the list of chats is truncated.
+    pub chats_truncated: bool,
     /// Answer targets of queues, in ms.
     targets: BTreeMap<String, u32>,
-    /// The endpoint that tells of a part.
-    told_by: BTreeMap<Part, String>,
-    /// Parts that cannot be had, since when and why.
-    lost: BTreeMap<Part, (i64, String)>,
+    /// The endpoint that serves each stream.
+    stream_endpoints: BTreeMap<DataSource, String>,
+    /// Failing sources, with the time of the first failure and the latest error.
+    failures: BTreeMap<DataSource, (i64, String)>,
 }
 
-impl Model {
-    /// Takes in what arrived.
-    pub fn hear(&mut self, heard: Heard, now_ms: i64) {
-        let part = match heard {
-            Heard::Agents(news) => {
-                self.tell(Part::Agents, &news);
-                keep(&mut self.agents, news);
-                Part::Agents
+impl DashboardModel {
+    /// Applies an update from the poller.
+    pub fn apply_update(&mut self, update: ModelUpdate, now_ms: i64) {
+        let part = match update {
+            ModelUpdate::Agents(news) => {
+                self.record_endpoint(DataSource::Agents, &news);
+                apply_stream_update(&mut self.agents, news);
+                DataSource::Agents
             }
-            Heard::Queues(news) => {
-                self.tell(Part::Queues, &news);
-                keep(&mut self.queues, news);
-                Part::Queues
+            ModelUpdate::Queues(news) => {
+                self.record_endpoint(DataSource::Queues, &news);
+                apply_stream_update(&mut self.queues, news);
+                DataSource::Queues
             }
-            Heard::Waiting(chats, more) => {
-                self.list_chats(chats);
-                self.more_wait = more;
-                Part::Waiting
+            ModelUpdate::Waiting(chats, more) => {
+                self.set_chats(chats);
+                self.chats_truncated = more;
+                DataSource::Waiting
             }
-            Heard::Plan(plan) => {
+            ModelUpdate::Config(plan) => {
                 if let Some(plan) = plan {
-                    self.plan(*plan);
+                    self.set_config(*plan);
                 }
-                Part::Plan
+                DataSource::Config
             }
-            Heard::Nodes(said) => return self.nodes.hear(said, now_ms),
-            Heard::NodesClosed => {
-                self.nodes_closed = true;
+            ModelUpdate::Nodes(polls) => return self.nodes.record_poll(polls, now_ms),
+            ModelUpdate::NodesDenied => {
+                self.nodes_denied = true;
                 return;
             }
-            Heard::Failed(part, why) => {
-                let since = self.lost.get(&part).map_or(now_ms, |(since, _)| *since);
-                self.lost.insert(part, (since, why));
+            ModelUpdate::Failed(part, why) => {
+                let since = self.failures.get(&part).map_or(now_ms, |(since, _)| *since);
+                self.failures.insert(part, (since, why));
                 return;
             }
         };
-        self.lost.remove(&part);
+        self.failures.remove(&part);
     }
 
-    fn tell<T>(&mut self, part: Part, news: &News<T>) {
-        if let News::All(endpoint, _) = news {
-            self.told_by.insert(part, endpoint.clone());
+    fn record_endpoint<T>(&mut self, part: DataSource, news: &StreamUpdate<T>) {
+        if let StreamUpdate::Snapshot(endpoint, _) = news {
+            self.stream_endpoints.insert(part, endpoint.clone());
         }
     }
 
-    fn list_chats(&mut self, mut chats: Vec<api::Chat>) {
+    fn set_chats(&mut self, mut chats: Vec<api::Chat>) {
         chats.sort_by(|a, b| {
             let key = |c: &api::Chat| (c.position, c.arrived_ms);
             a.queue_id.cmp(&b.queue_id).then(key(a).cmp(&key(b)))
@@ -174,45 +175,45 @@ impl Model {
         self.chats = chats;
     }
 
-    fn plan(&mut self, plan: api::Configuration) {
+    fn set_config(&mut self, config: api::Configuration) {
         let region = |region: api::Region| {
-            let known = Region {
+            let known = DashboardRegion {
                 clock: meridian_calendar::zone(&region.zone).ok(),
-                place: place(&region.zone),
+                place: zone_coordinates(&region.zone),
                 zone: region.zone,
             };
             (region.id, known)
         };
-        self.regions = plan.regions.into_iter().map(region).collect();
-        let queues = plan.queues.into_iter();
+        self.regions = config.regions.into_iter().map(region).collect();
+        let queues = config.queues.into_iter();
         self.targets = queues.map(|q| (q.id, q.answer_target_ms)).collect();
     }
 
-    /// Within which time a queue's chats are to be answered, in ms.
+    /// Returns a queue's answer target in ms.
     pub fn target_ms(&self, queue: &str) -> u32 {
-        self.targets.get(queue).copied().unwrap_or(USUAL_TARGET_MS)
+        self.targets.get(queue).copied().unwrap_or(DEFAULT_TARGET_MS)
     }
 
-    /// Up to when what is shown of queues and agents is known to be true; `None` while that is now.
-    pub fn as_of(&self, now_ms: i64) -> Option<i64> {
-        let known = |part| match (self.lost.get(&part), self.told_by.get(&part)) {
+    /// Returns the time when queues and agents were last current; `None` if they are live.
+    pub fn stale_since(&self, now_ms: i64) -> Option<i64> {
+        let known = |part| match (self.failures.get(&part), self.stream_endpoints.get(&part)) {
             (Some((since, _)), _) => Some(*since),
             (None, Some(endpoint)) => self.nodes.current_at(endpoint),
             (None, None) => None,
         };
-        let oldest = [Part::Agents, Part::Queues]
+        let oldest = [DataSource::Agents, DataSource::Queues]
             .into_iter()
             .filter_map(known)
             .min();
-        // What was lost a moment ago is likely back the next.
+        // Ignore brief interruptions.
         oldest.filter(|at| now_ms - at > FRESH_MS)
     }
 
-    /// What is wrong, the worst first; empty = nothing.
+    /// Returns the current problems, most severe first.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = self.nodes.problems().to_vec();
-        for (_, why) in self.lost.values() {
-            // One cause often keeps several parts away.
+        for (_, why) in self.failures.values() {
+            // Several sources often fail with the same error.
             if !problems.contains(why) {
                 problems.push(why.clone());
             }
@@ -220,59 +221,59 @@ impl Model {
         problems
     }
 
-    /// Whether nothing has arrived yet.
-    pub fn knows_nothing(&self) -> bool {
-        self.told_by.is_empty() && self.lost.is_empty() && !self.nodes.asked()
+    /// True until the first stream, node status or error arrives.
+    pub fn is_loading(&self) -> bool {
+        self.stream_endpoints.is_empty() && self.failures.is_empty() && !self.nodes.has_polled()
     }
 
-    /// Agents by what they do, of one region or of all.
-    pub fn agents_by_state(&self, region: Option<&str>) -> Counts {
-        let mut counts = Counts::new();
+    /// Counts agents by activity, in one region or in all.
+    pub fn agents_by_state(&self, region: Option<&str>) -> ActivityCounts {
+        let mut counts = ActivityCounts::new();
         let of = |agent: &&api::AgentState| region.is_none_or(|id| agent.region_id == id);
         for agent in self.agents.values().filter(of) {
-            *counts.entry(Doing::of(agent)).or_default() += 1;
+            *counts.entry(AgentActivity::from_agent(agent)).or_default() += 1;
         }
         counts
     }
 }
 
-fn keep<T: Known>(all: &mut BTreeMap<String, T>, news: News<T>) {
+fn apply_stream_update<T: WatchItem>(all: &mut BTreeMap<String, T>, news: StreamUpdate<T>) {
     match news {
-        News::All(_, items) => {
+        StreamUpdate::Snapshot(_, items) => {
             let items = items.into_iter().map(|item| (item.id().to_owned(), item));
             *all = items.collect();
         }
-        News::Changed(item) if item.removed() => drop(all.remove(item.id())),
-        News::Changed(item) => drop(all.insert(item.id().to_owned(), item)),
+        StreamUpdate::Changed(item) if item.is_removed() => drop(all.remove(item.id())),
+        StreamUpdate::Changed(item) => drop(all.insert(item.id().to_owned(), item)),
     }
 }
 
-/// What an agent does; first whoever may need somebody.
+/// An agent's activity. Variants that need attention sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doing {
-    /// The session is lost and its grace runs.
+pub enum AgentActivity {
+    /// Disconnected, but still within the grace period.
     Lost,
     /// Connected, but ignored several offers.
     NotResponding,
     /// Not signed on, though their shift has begun.
     Missing,
-    /// Available, with room for a chat.
+    /// Available, with free capacity.
     Ready,
-    /// Available, without room.
+    /// Available, but at capacity.
     Busy,
-    /// Finishes what they have.
+    /// Finishing open chats and taking no new ones.
     Draining,
     /// On a break.
     Break,
-    /// Available, but not at work.
+    /// Available, but off shift.
     OffShift,
     /// Not signed on.
     Offline,
 }
 
-impl Doing {
-    /// Of an agent.
-    pub fn of(agent: &api::AgentState) -> Self {
+impl AgentActivity {
+    /// Classifies an agent.
+    pub fn from_agent(agent: &api::AgentState) -> Self {
         match agent.presence() {
             api::Presence::Lost => Self::Lost,
             api::Presence::NotResponding => Self::NotResponding,
@@ -281,14 +282,14 @@ impl Doing {
             api::Presence::Available if !agent.on_shift && !agent.overtime => Self::OffShift,
             api::Presence::Available if agent.load < agent.capacity => Self::Ready,
             api::Presence::Available => Self::Busy,
-            // Without a schedule an agent is always on shift, and no change of it is ahead.
+            // An agent without a schedule is always on shift and has no shift edge.
             api::Presence::Offline if agent.on_shift && agent.shift_edge_ms != 0 => Self::Missing,
             api::Presence::Offline | api::Presence::Unspecified => Self::Offline,
         }
     }
 
-    /// For people, after a number of agents.
-    pub fn word(self) -> &'static str {
+    /// Returns the label shown after a count of agents.
+    pub fn label(self) -> &'static str {
         match self {
             Self::Lost => "lost",
             Self::NotResponding => "not responding",
@@ -303,5 +304,5 @@ impl Doing {
     }
 }
 
-/// Agents by what they do.
-pub type Counts = BTreeMap<Doing, u32>;
+/// Number of agents per activity.
+pub type ActivityCounts = BTreeMap<AgentActivity, u32>;

@@ -1,4 +1,4 @@
-//! What nodes say of themselves, and how far each is behind the leader.
+//! Tracks the status and replication lag of each node.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,79 +8,79 @@ use crate::output::{TableCell, Tone, printable};
 use crate::time::format_rough;
 use crate::view::{Answered, Status, newest};
 
-/// Rounds of which the length of the leader's log is kept: with one in two seconds, ten minutes.
+/// Number of polls for which the log length is kept: ten minutes at one poll per two seconds.
 const ROUNDS: usize = 300;
 
-/// What one endpoint answered in a round, or why it said nothing.
+/// The result of polling one endpoint.
 #[derive(Clone, Debug)]
-pub struct Said {
-    /// As the user wrote it.
+pub struct NodePoll {
+    /// The endpoint's URL.
     pub endpoint: String,
-    /// What it answered.
+    /// The status, or the error message.
     pub status: Result<api::ClusterStatusResponse, String>,
-    /// Since when it has had no leader, in ms; 0 = it has one.
+    /// Time that the node has been without a leader, in ms; 0 if it has one.
     pub stale_ms: u64,
 }
 
-/// Who is behind an endpoint.
+/// The last successful poll of an endpoint.
 #[derive(Clone, Copy, Debug)]
-struct Known {
+struct EndpointHistory {
     node_id: u64,
-    /// Up to when what it showed was true.
+    /// Time at which the node's state was last current.
     current_at: i64,
-    /// When it answered last.
+    /// Time of the last response.
     answered_at: i64,
 }
 
-/// What is known of the nodes.
+/// The status and recent history of all nodes.
 #[derive(Debug, Default)]
-pub struct Nodes {
-    /// The last round.
+pub struct NodeTracker {
+    /// Results of the last poll.
     answers: Vec<Answered>,
-    /// What is wrong, as `cluster status` says it.
+    /// Problems, as `meridian cluster status` reports them.
     problems: Vec<String>,
-    /// What was said last by the node that knew most; it stays when all fall silent.
+    /// The last status of the most up-to-date node. It is kept while no node responds.
     newest: Option<api::ClusterStatusResponse>,
-    known: BTreeMap<String, Known>,
-    /// When a leader was known last; 0 = never.
-    led_at: i64,
-    /// How long the log was, and when.
-    grown: VecDeque<(i64, u64)>,
+    known: BTreeMap<String, EndpointHistory>,
+    /// Time at which a leader was last seen; 0 if never.
+    leader_seen_at: i64,
+    /// Samples of time and last log index.
+    log_samples: VecDeque<(i64, u64)>,
 }
 
-/// A node as it is listed.
+/// One node in the table.
 #[derive(Clone, Debug)]
-pub struct Node {
-    /// Its number, or the endpoint of one that never told it.
+pub struct DashboardNode {
+    /// The node id, or the endpoint if the id is unknown.
     pub name: String,
-    /// Where it stands.
+    /// The node's region.
     pub region: String,
-    /// Whether it leads.
+    /// True if the node is the leader.
     pub leader: bool,
-    /// Whether it votes.
+    /// True if the node is a voter.
     pub voter: bool,
-    /// How many entries of the log it lacks.
-    pub lacks: Option<u64>,
-    /// For how long it has lacked the first of them, in ms.
-    pub late_ms: Option<u64>,
-    /// Whether it takes agents, in words.
+    /// Replication lag in log entries.
+    pub lag_entries: Option<u64>,
+    /// Age of the first missing entry, in ms.
+    pub lag_ms: Option<u64>,
+    /// The node's readiness, as a table cell.
     pub state: TableCell,
-    /// By which it is asked.
+    /// The node's endpoint, if known.
     pub endpoint: Option<String>,
 }
 
-impl Nodes {
-    /// Takes in what all endpoints answered at about the same time.
-    pub fn hear(&mut self, said: Vec<Said>, now_ms: i64) {
-        for Said {
+impl NodeTracker {
+    /// Records the results of one poll of all endpoints.
+    pub fn record_poll(&mut self, polls: Vec<NodePoll>, now_ms: i64) {
+        for NodePoll {
             endpoint,
             status,
             stale_ms,
-        } in &said
+        } in &polls
         {
             if let Ok(status) = status {
                 let stale_ms = i64::try_from(*stale_ms).unwrap_or(i64::MAX);
-                let known = Known {
+                let known = EndpointHistory {
                     node_id: status.node_id,
                     current_at: now_ms.saturating_sub(stale_ms),
                     answered_at: now_ms,
@@ -88,27 +88,27 @@ impl Nodes {
                 self.known.insert(endpoint.clone(), known);
             }
         }
-        let answers = said.into_iter().map(|said| (said.endpoint, said.status));
+        let answers = polls.into_iter().map(|said| (said.endpoint, said.status));
         self.answers = answers.collect();
         let status = Status::new(self.answers.clone());
         self.problems = match &status {
             Some(status) => status.problems().to_vec(),
-            None => self.silence(),
+            None => self.endpoint_errors(),
         };
         if let Some(newest) = newest(&self.answers) {
             if newest.leader_id != 0 {
-                self.led_at = now_ms;
+                self.leader_seen_at = now_ms;
             }
             self.newest = Some(newest.clone());
         }
-        if let Some(end) = self.end() {
-            self.grown.push_back((now_ms, end));
-            let old = self.grown.len().saturating_sub(ROUNDS);
-            self.grown.drain(..old);
+        if let Some(end) = self.last_log_index() {
+            self.log_samples.push_back((now_ms, end));
+            let old = self.log_samples.len().saturating_sub(ROUNDS);
+            self.log_samples.drain(..old);
         }
     }
 
-    fn silence(&self) -> Vec<String> {
+    fn endpoint_errors(&self) -> Vec<String> {
         let why = |(endpoint, answer): &Answered| {
             let why = answer.as_ref().err()?;
             Some(format!("{endpoint}: {why}"))
@@ -116,79 +116,80 @@ impl Nodes {
         self.answers.iter().filter_map(why).collect()
     }
 
-    fn heard(&self) -> impl Iterator<Item = &api::ClusterStatusResponse> {
+    fn responses(&self) -> impl Iterator<Item = &api::ClusterStatusResponse> {
         self.answers
             .iter()
             .filter_map(|(_, answer)| answer.as_ref().ok())
     }
 
-    /// What the leader itself answered, which alone knows what others hold.
-    fn leader(&self) -> Option<&api::ClusterStatusResponse> {
+    /// Returns the leader's own status. Only the leader knows the followers' matched indexes.
+    fn leader_status(&self) -> Option<&api::ClusterStatusResponse> {
         let own = self
-            .heard()
+            .responses()
             .filter(|s| s.leader_id == s.node_id && s.node_id != 0);
         own.max_by_key(|s| s.term)
     }
 
-    /// The newest entry of the log that anybody who answered knows.
-    fn end(&self) -> Option<u64> {
-        match self.leader() {
+    /// Returns the leader's last log index, or else the highest reported commit index.
+    fn last_log_index(&self) -> Option<u64> {
+        match self.leader_status() {
             Some(leader) => Some(leader.last_log_index),
-            None => self.heard().map(|s| s.committed_index).max(),
+            None => self.responses().map(|s| s.committed_index).max(),
         }
     }
 
-    /// Whether a round has come.
-    pub fn asked(&self) -> bool {
+    /// True after the first poll.
+    pub fn has_polled(&self) -> bool {
         !self.answers.is_empty()
     }
 
-    /// What is wrong; empty = nothing.
+    /// Returns the problems found by the last poll.
     pub fn problems(&self) -> &[String] {
         &self.problems
     }
 
-    /// The cluster as the node said last that knew most.
+    /// Returns the last status of the most up-to-date node.
     pub fn newest(&self) -> Option<&api::ClusterStatusResponse> {
         self.newest.as_ref()
     }
 
-    /// Whether anybody answered in the last round.
-    pub fn answer(&self) -> bool {
-        self.heard().next().is_some()
+    /// True if any node responded to the last poll.
+    pub fn any_reachable(&self) -> bool {
+        self.responses().next().is_some()
     }
 
-    /// Since when no leader has been known, in UTC milliseconds; `None` while one is, and 0 when none ever was.
+    /// Returns the Unix time in ms when a leader was last seen, or 0 if never. Returns `None` while
+    /// there is a leader.
     pub fn leaderless_since(&self) -> Option<i64> {
         let led = newest(&self.answers).is_some_and(|s| s.leader_id != 0);
-        (!led).then_some(self.led_at)
+        (!led).then_some(self.leader_seen_at)
     }
 
-    /// Up to when what an endpoint showed is known to be true; `None` where it was never asked.
+    /// Returns the time when an endpoint's state was last current; `None` if it never responded.
     pub fn current_at(&self, endpoint: &str) -> Option<i64> {
         self.known.get(endpoint).map(|known| known.current_at)
     }
 
-    /// What the node behind an endpoint answered last.
-    pub fn answered(&self, endpoint: &str) -> Option<&Answered> {
+    /// Returns an endpoint's result from the last poll.
+    pub fn last_result(&self, endpoint: &str) -> Option<&Answered> {
         self.answers.iter().find(|(asked, _)| asked == endpoint)
     }
 
-    /// Every member, by number, then endpoints of which nobody knows who is behind them.
-    pub fn list(&self, now_ms: i64) -> Vec<Node> {
+    /// Returns all members by id, then the endpoints that match no member.
+    pub fn list_nodes(&self, now_ms: i64) -> Vec<DashboardNode> {
         let members = self.newest.iter().flat_map(|s| &s.members);
-        let mut nodes: Vec<Node> = members.map(|m| self.member(m, now_ms)).collect();
+        let mut nodes: Vec<DashboardNode> = members.map(|m| self.describe_member(m, now_ms)).collect();
         for (endpoint, _) in &self.answers {
             if nodes.iter().all(|n| n.endpoint.as_ref() != Some(endpoint)) {
                 let known = self.known.get(endpoint);
-                nodes.push(Node {
+                nodes.push(DashboardNode {
                     name: known.map_or(endpoint.clone(), |known| known.node_id.to_string()),
                     region: "-".to_owned(),
                     leader: false,
                     voter: false,
-                    lacks: None,
-                    late_ms: None,
-                    state: self.state(endpoint, now_ms),
+                    lag_entries: None,
+                    lag_ms: None,
+                    state: self.readiness_cell(endpoint, now_ms),
                     endpoint: Some(endpoint.clone()),
                 });
             }
@@ -196,51 +197,51 @@ impl Nodes {
         nodes
     }
 
-    fn member(&self, member: &api::Member, now_ms: i64) -> Node {
+    fn describe_member(&self, member: &api::Member, now_ms: i64) -> DashboardNode {
         let id = member.node_id;
         let mut known = self.known.iter();
         let endpoint = known.find(|(_, k)| k.node_id == id).map(|(e, _)| e.clone());
         let leads = self.newest.as_ref().is_some_and(|s| s.leader_id == id);
-        let holds = match self.leader() {
+        let holds = match self.leader_status() {
             Some(leader) => leader
                 .members
                 .iter()
                 .find(|m| m.node_id == id)
                 .map(|m| m.matched_index),
             None => self
-                .heard()
+                .responses()
                 .find(|s| s.node_id == id)
                 .map(|s| s.applied_index),
         };
-        // Whoever leads lacks nothing; 0 is what nobody knows.
+        // The leader has no lag. Index 0 means unknown.
         let holds = holds.filter(|index| *index > 0);
-        let lacks = match (leads, self.end(), holds) {
+        let lag_entries = match (leads, self.last_log_index(), holds) {
             (true, Some(_), _) => Some(0),
             (false, Some(end), Some(holds)) => Some(end.saturating_sub(holds)),
             _ => None,
         };
-        let late_ms = match (lacks, holds) {
+        let lag_ms = match (lag_entries, holds) {
             (Some(0), _) => Some(0),
             (Some(_), Some(holds)) => self.written_at(holds + 1).map(|at| now_ms.abs_diff(at)),
             _ => None,
         };
-        Node {
+        DashboardNode {
             name: id.to_string(),
             region: member.region_id.clone(),
             leader: leads,
             voter: member.voter,
-            lacks,
-            late_ms,
+            lag_entries,
+            lag_ms,
             state: match &endpoint {
-                Some(endpoint) => self.state(endpoint, now_ms),
-                None => TableCell::from("not asked"),
+                Some(endpoint) => self.readiness_cell(endpoint, now_ms),
+                None => TableCell::from("not polled"),
             },
             endpoint,
         }
     }
 
-    fn state(&self, endpoint: &str, now_ms: i64) -> TableCell {
-        let answer = self.answered(endpoint).map(|(_, answer)| answer);
+    fn readiness_cell(&self, endpoint: &str, now_ms: i64) -> TableCell {
+        let answer = self.last_result(endpoint).map(|(_, answer)| answer);
         match (answer, self.known.get(endpoint)) {
             (Some(Ok(s)), _) if s.not_ready.is_empty() => TableCell("ready".to_owned(), Tone::Good),
             (Some(Ok(s)), _) => TableCell(format!("not ready: {}", printable(&s.not_ready)), Tone::Bad),
@@ -252,10 +253,10 @@ impl Nodes {
         }
     }
 
-    /// About when an entry was written, as if the log had grown evenly between two rounds; `None` for one that was there
-    /// before the first that is kept.
+    /// Estimates when an entry was written by interpolating between polls. Returns `None` if it
+    /// predates the samples.
     fn written_at(&self, index: u64) -> Option<i64> {
-        let before = self.grown.iter().zip(self.grown.iter().skip(1));
+        let before = self.log_samples.iter().zip(self.log_samples.iter().skip(1));
         let mut grown = before.filter(|((_, from), (_, to))| from < to);
         let ((from_ms, from), (to_ms, to)) =
             grown.find(|((_, from), (_, to))| (from + 1..=*to).contains(&index))?;
@@ -268,8 +269,9 @@ impl Nodes {
 mod tests {
     use super::*;
 
-    /// Node 1 leads with a log of this length, of which node 2 holds so much; node 3 is asked by nobody.
-    fn round(end: u64, held: u64) -> Vec<Said> {
+    /// Returns a poll in which leader 1 has `end` entries and node 2 has `held`. Node 3 is not
+    /// polled.
+    fn round(end: u64, held: u64) -> Vec<NodePoll> {
         let member = |node_id, matched_index| api::Member {
             node_id,
             matched_index,
@@ -289,7 +291,7 @@ mod tests {
             },
             ..Default::default()
         };
-        let said = |node_id| Said {
+        let said = |node_id| NodePoll {
             endpoint: format!("n{node_id}"),
             status: Ok(status(node_id)),
             stale_ms: 0,
@@ -297,41 +299,42 @@ mod tests {
         vec![said(1), said(2)]
     }
 
-    fn lag(nodes: &Nodes, now_ms: i64) -> Vec<(Option<u64>, Option<u64>)> {
-        let nodes = nodes.list(now_ms);
-        nodes.iter().map(|n| (n.lacks, n.late_ms)).collect()
+    fn lag(nodes: &NodeTracker, now_ms: i64) -> Vec<(Option<u64>, Option<u64>)> {
+        let nodes = nodes.list_nodes(now_ms);
+        nodes.iter().map(|n| (n.lag_entries, n.lag_ms)).collect()
     }
 
     #[test]
-    fn lag_is_told_in_entries_and_in_time() {
-        let mut nodes = Nodes::default();
-        nodes.hear(round(100, 90), 10_000);
-        // When those ten were written nobody knows.
+    fn reports_lag_in_entries_and_time() {
+        let mut nodes = NodeTracker::default();
+        nodes.record_poll(round(100, 90), 10_000);
+        // The ten missing entries predate the first sample.
         assert_eq!(lag(&nodes, 10_000)[1], (Some(10), None));
-        nodes.hear(round(1_100, 1_099), 12_000);
+        nodes.record_poll(round(1_100, 1_099), 12_000);
         let none = (Some(0), Some(0));
         assert_eq!(lag(&nodes, 12_000), [none, (Some(1), Some(0)), none]);
-        nodes.hear(round(1_100, 600), 14_000);
-        // The first that it lacks is the 501st of a thousand within two seconds, three seconds ago.
+        nodes.record_poll(round(1_100, 600), 14_000);
+        // The first missing entry is the 501st of 1000 written in two seconds, so it is three
+        // seconds old.
         assert_eq!(lag(&nodes, 14_000)[1], (Some(500), Some(2_998)));
     }
 
     #[test]
-    fn a_node_that_falls_silent_is_told_with_its_time_and_the_rest_stays() {
-        let mut nodes = Nodes::default();
-        assert!(!nodes.asked() && nodes.list(0).is_empty());
-        nodes.hear(round(9, 9), 10_000);
+    fn keeps_last_known_state_of_unreachable_nodes() {
+        let mut nodes = NodeTracker::default();
+        assert!(!nodes.has_polled() && nodes.list_nodes(0).is_empty());
+        nodes.record_poll(round(9, 9), 10_000);
         assert_eq!(nodes.problems(), [""; 0]);
         assert_eq!(nodes.leaderless_since(), None);
         let mut said = round(9, 9);
         for said in &mut said {
             said.status = Err("refused".to_owned());
         }
-        nodes.hear(said, 22_000);
+        nodes.record_poll(said, 22_000);
         assert_eq!(nodes.problems(), ["n1: refused", "n2: refused"]);
         assert_eq!(nodes.leaderless_since(), Some(10_000));
         assert_eq!(nodes.current_at("n1"), Some(10_000));
-        let states: Vec<String> = nodes.list(22_000).into_iter().map(|n| n.state.0).collect();
-        assert_eq!(states, ["silent for 12s", "silent for 12s", "not asked"]);
+        let states: Vec<String> = nodes.list_nodes(22_000).into_iter().map(|n| n.state.0).collect();
+        assert_eq!(states, ["silent for 12s", "silent for 12s", "not polled"]);
     }
 }

@@ -1,4 +1,4 @@
-//! The terminal while the whole of it is ours.
+//! Full-screen terminal setup and input.
 
 use std::io;
 
@@ -9,33 +9,33 @@ use tokio::sync::mpsc;
 
 use crate::error::CliError;
 
-/// The screen; given back when it is dropped, and before a panic is told of.
+/// A full-screen terminal. It is restored on drop, and before a panic message is printed.
 pub struct Screen {
     terminal: ratatui::DefaultTerminal,
 }
 
 impl Screen {
-    /// Takes it.
+    /// Enters raw mode and the alternate screen.
     ///
     /// # Errors
-    /// When the terminal cannot be had.
-    pub fn open(colour: bool) -> Result<Self, CliError> {
-        // What the command line says outranks the environment, which the library would ask.
+    /// Fails if the terminal cannot be initialized.
+    pub fn enter(colour: bool) -> Result<Self, CliError> {
+        // `--color` overrides `NO_COLOR`, which crossterm would otherwise follow.
         force_color_output(colour);
         match ratatui::try_init() {
             Ok(terminal) => Ok(Self { terminal }),
             Err(error) => {
-                give_back();
+                restore_terminal();
                 Err(error.into())
             }
         }
     }
 
-    /// Draws all of it; what stays the same is not sent again.
+    /// Draws a frame, sending only the cells that changed.
     ///
     /// # Errors
-    /// When the terminal is gone.
-    pub fn draw(&mut self, draw: impl FnOnce(&mut Buffer)) -> Result<(), CliError> {
+    /// Fails if the terminal is closed.
+    pub fn draw_with(&mut self, draw: impl FnOnce(&mut Buffer)) -> Result<(), CliError> {
         self.terminal.draw(|frame| draw(frame.buffer_mut()))?;
         Ok(())
     }
@@ -43,30 +43,30 @@ impl Screen {
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        // The library's hook has done so before it told of the panic, which must not be wiped away.
+        // The panic hook has already restored the terminal. Doing it again would erase the message.
         if !std::thread::panicking() {
-            give_back();
+            restore_terminal();
         }
     }
 }
 
-fn give_back() {
-    // Where the terminal is gone there is nothing to give back.
+fn restore_terminal() {
+    // A closed terminal needs no restoring.
     let _ = ratatui::try_restore();
 }
 
-/// Keys, and sizes as they change. The last is the error that ends them.
-pub fn events() -> mpsc::Receiver<io::Result<Event>> {
-    let (tell, hear) = mpsc::channel(16);
-    // A thread of its own: reading cannot be given up, and must not keep the program from ending.
+/// Returns a channel of key and resize events. It ends after the first error.
+pub fn spawn_event_reader() -> mpsc::Receiver<io::Result<Event>> {
+    let (sender, receiver) = mpsc::channel(16);
+    // Use a detached thread: the read cannot be cancelled and must not block process exit.
     std::thread::spawn(move || {
         loop {
             let event = event::read();
             let failed = event.is_err();
-            if tell.blocking_send(event).is_err() || failed {
+            if sender.blocking_send(event).is_err() || failed {
                 return;
             }
         }
     });
-    hear
+    receiver
 }

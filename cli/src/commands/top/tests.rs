@@ -1,4 +1,4 @@
-//! Whole frames, as they are kept in `testdata/top`: `REWRITE=1` writes them anew.
+//! Compares whole frames with the golden files in `testdata/top`. `REWRITE=1` updates them.
 
 use std::path::Path;
 
@@ -8,12 +8,12 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent};
 use ratatui::layout::Rect;
 use ratatui::style::Color;
 
-use super::draw::{Theme, draw};
-use super::lists::List;
-use super::look::{Look, Page};
-use super::model::{Heard, Model, News, Part};
-use super::nodes::Said;
-use super::{speaks_unicode, text};
+use super::draw::{Theme, draw_frame};
+use super::tables::TableKind;
+use super::ui_state::{UiState, Overlay};
+use super::model::{ModelUpdate, DashboardModel, StreamUpdate, DataSource};
+use super::nodes::NodePoll;
+use super::{supports_unicode, buffer_to_text};
 use crate::output::DisplayClock;
 
 #[path = "../../../tests/support/golden.rs"]
@@ -29,7 +29,7 @@ const ASCII: Theme = Theme {
 };
 const ENDPOINT: &str = "https://eu.example:7001";
 
-fn clock() -> DisplayClock {
+fn fixed_clock() -> DisplayClock {
     let now = "2026-12-17T14:30:05Z".parse::<jiff::Timestamp>().unwrap();
     DisplayClock {
         now_ms: now.as_millisecond(),
@@ -37,7 +37,7 @@ fn clock() -> DisplayClock {
     }
 }
 
-fn agent(id: &str, region: &str, presence: api::Presence, load: u32) -> api::AgentState {
+fn sample_agent(id: &str, region: &str, presence: api::Presence, load: u32) -> api::AgentState {
     api::AgentState {
         agent_id: id.to_owned(),
         name: id[..1].to_uppercase() + &id[1..],
@@ -47,31 +47,31 @@ fn agent(id: &str, region: &str, presence: api::Presence, load: u32) -> api::Age
         load,
         capacity: 3,
         node_id: 1,
-        shift_edge_ms: clock().now_ms + 5_400_000,
+        shift_edge_ms: fixed_clock().now_ms + 5_400_000,
         ..Default::default()
     }
 }
 
-fn agents() -> Vec<api::AgentState> {
+fn sample_agents() -> Vec<api::AgentState> {
     use api::Presence::*;
     vec![
-        agent("ana", "eu", Available, 1),
-        agent("bruno", "eu", Available, 3),
-        agent("chloe", "eu", Lost, 2),
-        agent("dana", "us", Available, 0),
-        agent("eli", "us", NotResponding, 0),
-        agent("fern", "us", Break, 1),
-        agent("goro", "ap", Offline, 0),
-        agent("hana", "ap", Offline, 0),
+        sample_agent("ana", "eu", Available, 1),
+        sample_agent("bruno", "eu", Available, 3),
+        sample_agent("chloe", "eu", Lost, 2),
+        sample_agent("dana", "us", Available, 0),
+        sample_agent("eli", "us", NotResponding, 0),
+        sample_agent("fern", "us", Break, 1),
+        sample_agent("goro", "ap", Offline, 0),
+        sample_agent("hana", "ap", Offline, 0),
         api::AgentState {
             on_shift: true,
-            ..agent("ivo", "eu", Offline, 0)
+            ..sample_agent("ivo", "eu", Offline, 0)
         },
     ]
 }
 
-fn queues() -> Vec<api::QueueState> {
-    let now_ms = clock().now_ms;
+fn sample_queues() -> Vec<api::QueueState> {
+    let now_ms = fixed_clock().now_ms;
     let queue = |id: &str, waiting, waited_ms, service_level| api::QueueState {
         queue_id: id.to_owned(),
         open: true,
@@ -101,7 +101,7 @@ fn queues() -> Vec<api::QueueState> {
     ]
 }
 
-fn plan() -> api::Configuration {
+fn sample_config() -> api::Configuration {
     let region = |id: &str, zone: &str| api::Region {
         id: id.to_owned(),
         zone: zone.to_owned(),
@@ -123,8 +123,8 @@ fn plan() -> api::Configuration {
     }
 }
 
-/// What three nodes answer whose log is so long, led by this one.
-fn nodes(leader_id: u64, log: u64, stale_ms: u64) -> Heard {
+/// Returns a poll of three nodes with the given leader and log length.
+fn nodes_update(leader_id: u64, log: u64, stale_ms: u64) -> ModelUpdate {
     let regions = ["eu", "us", "ap"];
     let member = |node_id: u64| api::Member {
         node_id,
@@ -134,7 +134,7 @@ fn nodes(leader_id: u64, log: u64, stale_ms: u64) -> Heard {
         matched_index: if node_id == 2 { log - 3 } else { log },
         ..Default::default()
     };
-    let said = |node_id: u64| Said {
+    let said = |node_id: u64| NodePoll {
         endpoint: format!("https://{}.example:7001", regions[node_id as usize - 1]),
         status: Ok(api::ClusterStatusResponse {
             cluster_id: "helpdesk".to_owned(),
@@ -152,23 +152,23 @@ fn nodes(leader_id: u64, log: u64, stale_ms: u64) -> Heard {
         }),
         stale_ms,
     };
-    Heard::Nodes([1, 2, 3].map(said).into())
+    ModelUpdate::Nodes([1, 2, 3].map(said).into())
 }
 
-/// A cluster in the afternoon of Europe, as it was heard of at this time.
-fn model_of(now_ms: i64) -> Model {
-    let mut model = Model::default();
-    model.hear(nodes(1, 48_113, 0), now_ms - 2_000);
-    model.hear(nodes(1, 48_213, 0), now_ms);
-    model.hear(Heard::Plan(Some(Box::new(plan()))), now_ms);
+/// Returns a model of a European afternoon, last updated at `now_ms`.
+fn model_of(now_ms: i64) -> DashboardModel {
+    let mut model = DashboardModel::default();
+    model.apply_update(nodes_update(1, 48_113, 0), now_ms - 2_000);
+    model.apply_update(nodes_update(1, 48_213, 0), now_ms);
+    model.apply_update(ModelUpdate::Config(Some(Box::new(sample_config()))), now_ms);
     let from = || ENDPOINT.to_owned();
-    model.hear(Heard::Agents(News::All(from(), agents())), now_ms);
-    model.hear(Heard::Queues(News::All(from(), queues())), now_ms);
-    model.hear(Heard::Waiting(chats(), false), now_ms);
+    model.apply_update(ModelUpdate::Agents(StreamUpdate::Snapshot(from(), sample_agents())), now_ms);
+    model.apply_update(ModelUpdate::Queues(StreamUpdate::Snapshot(from(), sample_queues())), now_ms);
+    model.apply_update(ModelUpdate::Waiting(sample_chats(), false), now_ms);
     model
 }
 
-fn chats() -> Vec<api::Chat> {
+fn sample_chats() -> Vec<api::Chat> {
     let chat = |queue: &str, position: u32, region: &str, waited_ms| api::Chat {
         chat_id: format!("{queue}-{position}"),
         queue_id: queue.to_owned(),
@@ -176,7 +176,7 @@ fn chats() -> Vec<api::Chat> {
         languages: vec!["de".to_owned()],
         region_id: region.to_owned(),
         position,
-        arrived_ms: clock().now_ms - waited_ms,
+        arrived_ms: fixed_clock().now_ms - waited_ms,
         ..Default::default()
     };
     let support = (1..=9).map(|place| {
@@ -197,65 +197,65 @@ fn chats() -> Vec<api::Chat> {
     support.chain(others).collect()
 }
 
-fn model() -> Model {
-    model_of(clock().now_ms)
+fn model() -> DashboardModel {
+    model_of(fixed_clock().now_ms)
 }
 
-fn buffer(model: &Model, look: &Look, (width, height): (u16, u16), theme: Theme) -> Buffer {
+fn buffer(model: &DashboardModel, look: &UiState, (width, height): (u16, u16), theme: Theme) -> Buffer {
     let mut buf = Buffer::empty(Rect::new(0, 0, width, height));
-    draw(&mut buf, model, look, theme, &clock());
+    draw_frame(&mut buf, model, look, theme, &fixed_clock());
     buf
 }
 
-fn frame(model: &Model, size: (u16, u16), theme: Theme) -> String {
-    text(&buffer(model, &Look::default(), size, theme))
+fn frame(model: &DashboardModel, size: (u16, u16), theme: Theme) -> String {
+    buffer_to_text(&buffer(model, &UiState::default(), size, theme))
 }
 
-/// Holds a frame against the one that is kept, or keeps it.
-fn kept(name: &str, frame: &str) {
+/// Compares a frame with its golden file, or rewrites the file.
+fn assert_golden_frame(name: &str, frame: &str) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/top");
     golden::hold(&Path::new(folder).join(format!("{name}.txt")), frame);
 }
 
 #[test]
-fn a_small_screen_has_all_that_matters() {
-    kept("80x24", &frame(&model(), (80, 24), PLAIN));
+fn draws_a_small_screen() {
+    assert_golden_frame("80x24", &frame(&model(), (80, 24), PLAIN));
 }
 
 #[test]
-fn a_large_screen_has_the_map_and_so_has_the_documentation() {
+fn draws_the_map_and_matches_the_docs() {
     let frame = frame(&model(), (120, 40), PLAIN);
-    kept("120x40", &frame);
+    assert_golden_frame("120x40", &frame);
     let block = format!("```\n{frame}```\n");
     meridian_cluster::hold_page("observability.md", "top", &block);
 }
 
 #[test]
-fn a_terminal_of_ascii_gets_nothing_else() {
+fn draws_only_ascii_without_unicode() {
     let frame = frame(&model(), (120, 40), ASCII);
     assert!(frame.is_ascii(), "{frame}");
-    kept("120x40-ascii", &frame);
+    assert_golden_frame("120x40-ascii", &frame);
 }
 
 #[test]
-fn without_a_leader_it_goes_on_and_tells_how_old_it_is() {
-    let mut model = model_of(clock().now_ms - 12_000);
-    model.hear(nodes(0, 48_213, 12_000), clock().now_ms);
+fn shows_data_age_without_a_leader() {
+    let mut model = model_of(fixed_clock().now_ms - 12_000);
+    model.apply_update(nodes_update(0, 48_213, 12_000), fixed_clock().now_ms);
     let frame = frame(&model, (80, 24), PLAIN);
     assert!(
         frame.contains("NO LEADER") && frame.contains("12s old"),
         "{frame}"
     );
     assert!(frame.contains("support-vip"), "{frame}");
-    kept("no-leader", &frame);
+    assert_golden_frame("no-leader", &frame);
 }
 
 #[test]
-fn what_falls_silent_is_told_once_with_its_reason() {
+fn reports_a_shared_error_once() {
     let mut model = model();
-    for part in [Part::Agents, Part::Queues] {
+    for part in [DataSource::Agents, DataSource::Queues] {
         let why = "cannot reach the cluster: no endpoint answered".to_owned();
-        model.hear(Heard::Failed(part, why), clock().now_ms - 30_000);
+        model.apply_update(ModelUpdate::Failed(part, why), fixed_clock().now_ms - 30_000);
     }
     let frame = frame(&model, (80, 24), PLAIN);
     assert_eq!(
@@ -267,39 +267,39 @@ fn what_falls_silent_is_told_once_with_its_reason() {
         frame.contains("1 problem") && frame.contains("30s old"),
         "{frame}"
     );
-    // It is as it was once it is heard of again.
-    model.hear(
-        Heard::Agents(News::All(String::new(), agents())),
-        clock().now_ms,
+    // The problem clears once the streams recover.
+    model.apply_update(
+        ModelUpdate::Agents(StreamUpdate::Snapshot(String::new(), sample_agents())),
+        fixed_clock().now_ms,
     );
-    model.hear(
-        Heard::Queues(News::All(String::new(), queues())),
-        clock().now_ms,
+    model.apply_update(
+        ModelUpdate::Queues(StreamUpdate::Snapshot(String::new(), sample_queues())),
+        fixed_clock().now_ms,
     );
     assert!(self::frame(&model, (80, 24), PLAIN).contains("healthy"));
 }
 
 #[test]
-fn an_empty_cluster_is_no_fault() {
-    let (mut model, now_ms) = (Model::default(), clock().now_ms);
-    assert!(frame(&model, (80, 24), PLAIN).contains("asking"));
-    model.hear(nodes(1, 5, 0), now_ms);
-    model.hear(Heard::Plan(Some(Box::default())), now_ms);
-    model.hear(Heard::Agents(News::All(String::new(), Vec::new())), now_ms);
-    model.hear(Heard::Queues(News::All(String::new(), Vec::new())), now_ms);
-    kept("empty", &frame(&model, (80, 24), PLAIN));
+fn draws_an_empty_cluster() {
+    let (mut model, now_ms) = (DashboardModel::default(), fixed_clock().now_ms);
+    assert!(frame(&model, (80, 24), PLAIN).contains("loading"));
+    model.apply_update(nodes_update(1, 5, 0), now_ms);
+    model.apply_update(ModelUpdate::Config(Some(Box::default())), now_ms);
+    model.apply_update(ModelUpdate::Agents(StreamUpdate::Snapshot(String::new(), Vec::new())), now_ms);
+    model.apply_update(ModelUpdate::Queues(StreamUpdate::Snapshot(String::new(), Vec::new())), now_ms);
+    assert_golden_frame("empty", &frame(&model, (80, 24), PLAIN));
 }
 
 #[test]
-fn colours_add_nothing_that_words_do_not_say() {
+fn colour_does_not_change_the_text() {
     let model = model();
     let colour = Theme {
         colour: true,
         ..PLAIN
     };
     let [plain, coloured] =
-        [PLAIN, colour].map(|theme| buffer(&model, &Look::default(), (120, 40), theme));
-    assert_eq!(text(&plain), text(&coloured));
+        [PLAIN, colour].map(|theme| buffer(&model, &UiState::default(), (120, 40), theme));
+    assert_eq!(buffer_to_text(&plain), buffer_to_text(&coloured));
     let is_plain = |buf: &Buffer| {
         let mut cells = buf.content.iter();
         cells.all(|cell| (cell.fg, cell.bg) == (Color::Reset, Color::Reset))
@@ -308,7 +308,7 @@ fn colours_add_nothing_that_words_do_not_say() {
 }
 
 #[test]
-fn it_can_be_drawn_at_any_size() {
+fn draws_at_any_size() {
     let model = model();
     for width in [0, 1, 2, 9, 40, 59, 60, 61, 79, 80, 109, 110, 111, 250] {
         for height in 0..60 {
@@ -318,38 +318,38 @@ fn it_can_be_drawn_at_any_size() {
 }
 
 #[test]
-fn keys_choose_order_filter_and_open() {
-    let (model, clock) = (model(), clock());
-    let mut look = Look::default();
-    let press = |look: &mut Look, keys: &[KeyCode]| {
+fn keys_select_sort_filter_and_open() {
+    let (model, clock) = (model(), fixed_clock());
+    let mut look = UiState::default();
+    let press = |look: &mut UiState, keys: &[KeyCode]| {
         keys.iter()
-            .all(|key| look.key(KeyEvent::from(*key), &model, &clock))
+            .all(|key| look.handle_key(KeyEvent::from(*key), &model, &clock))
     };
-    let ids = |look: &Look, list| -> Vec<String> {
+    let ids = |look: &UiState, list| -> Vec<String> {
         let (rows, _) = look.rows(&model, list, &clock);
         rows.into_iter().map(|row| row.id).collect()
     };
-    // By need: the one most over its target first, and what waits for nobody last.
-    let queues = ids(&look, List::Queues);
+    // The queue furthest past its target comes first, and the empty queue last.
+    let queues = ids(&look, TableKind::Queues);
     assert_eq!(queues, ["support", "support-vip", "sales", "billing"]);
-    assert_eq!(ids(&look, List::Agents)[..2], ["chloe", "eli"]);
-    // Agents who are missing from their shift come before those who are free to sleep.
-    let agents = ids(&look, List::Agents);
+    assert_eq!(ids(&look, TableKind::Agents)[..2], ["chloe", "eli"]);
+    // Agents missing from their shift come before agents who are off shift.
+    let agents = ids(&look, TableKind::Agents);
     assert_eq!(
         (agents[2].as_str(), &agents[7..]),
         ("ivo", &["goro".into(), "hana".into()][..])
     );
-    let chats = ids(&look, List::Chats);
+    let chats = ids(&look, TableKind::Chats);
     assert_eq!((chats.len(), chats[0].as_str()), (13, "support-1"));
 
-    // What is chosen stays so when the order changes.
+    // The selection survives a change of order.
     press(&mut look, &[KeyCode::Down, KeyCode::Char('s')]);
-    let (rows, chosen) = look.rows(&model, List::Queues, &clock);
+    let (rows, chosen) = look.rows(&model, TableKind::Queues, &clock);
     assert_eq!((rows[chosen].id.as_str(), chosen), ("support-vip", 3));
 
     press(&mut look, &[KeyCode::Enter]);
     let (page, _) = look.page.unwrap();
-    let details = look.text(page, &model, &clock);
+    let details = look.overlay_text(page, &model, &clock);
     assert!(details.contains("queue_id: support-vip"), "{details}");
     assert!(
         press(&mut look, &[KeyCode::Char('q')]),
@@ -366,27 +366,27 @@ fn keys_choose_order_filter_and_open() {
         KeyCode::Char('s'),
     ];
     press(&mut look, &typed);
-    assert_eq!(ids(&look, List::Agents), ["eli", "dana", "fern"]);
+    assert_eq!(ids(&look, TableKind::Agents), ["eli", "dana", "fern"]);
     press(&mut look, &[KeyCode::Esc]);
-    assert_eq!(ids(&look, List::Agents).len(), 9);
+    assert_eq!(ids(&look, TableKind::Agents).len(), 9);
     assert!(!press(&mut look, &[KeyCode::Char('q')]));
 }
 
 #[test]
 fn the_help_fits_a_small_screen() {
-    let mut look = Look::default();
-    look.key(KeyEvent::from(KeyCode::Char('?')), &model(), &clock());
-    let frame = text(&buffer(&model(), &look, (80, 24), PLAIN));
-    let help = look.text(Page::Help, &model(), &clock());
+    let mut look = UiState::default();
+    look.handle_key(KeyEvent::from(KeyCode::Char('?')), &model(), &fixed_clock());
+    let frame = buffer_to_text(&buffer(&model(), &look, (80, 24), PLAIN));
+    let help = look.overlay_text(Overlay::Help, &model(), &fixed_clock());
     for line in help.lines() {
         assert!(frame.contains(line), "'{line}' is cut: {frame}");
     }
 }
 
 #[test]
-fn the_locale_tells_whether_more_than_ascii_is_shown() {
+fn detects_unicode_from_the_locale() {
     let speaks = |given: &'static [(&str, &str)]| {
-        speaks_unicode(|name| {
+        supports_unicode(|name| {
             let found = given.iter().find(|(known, _)| *known == name);
             found.map(|(_, value)| (*value).to_owned())
         })

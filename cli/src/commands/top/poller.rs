@@ -1,4 +1,4 @@
-//! Asks the cluster, once or for ever, and tells what it says.
+//! Polls and watches the cluster, and sends updates to the model.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -10,111 +10,112 @@ use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 use tonic::{Code, Streaming};
 
-use super::model::{Heard, News, Part};
-use super::nodes::Said;
+use super::model::{ModelUpdate, StreamUpdate, DataSource};
+use super::nodes::NodePoll;
 use crate::args::ConsistencyArgs;
 use crate::client::{NodeResponse, supervisor_client};
 use crate::commands::{Context, agents, cluster, config, queues};
 use crate::error::{CliError, ServerError};
 
-/// Between two rounds of asking every node.
-const NODES_EVERY: Duration = Duration::from_secs(2);
-/// A node that takes longer is silent: the others must not wait for it.
-const NODE_MAX: Duration = Duration::from_secs(3);
-/// Between two looks at the chats that wait.
-const WAITING_EVERY: Duration = Duration::from_secs(5);
-/// Chats of one phase that are listed; the API gives no more at once.
+/// Interval between polls of node status.
+const NODES_INTERVAL: Duration = Duration::from_secs(2);
+/// Timeout for one node's status, so that it does not delay the others for long.
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval between polls of waiting chats.
+const WAITING_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of chats listed per phase; the API's largest page size.
 const WAITING_MAX: u32 = 1_000;
-/// Between two looks at whether the configuration has changed.
-const PLAN_EVERY: Duration = Duration::from_secs(10);
-/// Before a stream that broke is opened again.
+/// Interval between checks for a new configuration version.
+const CONFIG_INTERVAL: Duration = Duration::from_secs(10);
+/// Delay before reopening a broken stream.
 const REOPEN_AFTER: Duration = Duration::from_secs(1);
 
-/// Everything as it is now.
+/// Fetches all data once.
 ///
 /// # Errors
-/// When the cluster cannot be asked or refuses.
-pub async fn once(context: &Context) -> Result<Vec<Heard>, CliError> {
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn poll_once(context: &Context) -> Result<Vec<ModelUpdate>, CliError> {
     let version = Cell::new(None);
     let (agents, queues, waiting, plan, nodes) = tokio::try_join!(
         all_agents(context),
         queues::fetch_queues(context, ConsistencyArgs::default()),
-        waiting(context),
-        plan(context, &version),
-        async { Ok(nodes(context).await) },
+        fetch_waiting_chats(context),
+        fetch_config_if_changed(context, &version),
+        async { Ok(poll_nodes(context).await) },
     )?;
-    let agents = Heard::Agents(News::All(String::new(), agents));
-    let queues = Heard::Queues(News::All(String::new(), queues));
+    let agents = ModelUpdate::Agents(StreamUpdate::Snapshot(String::new(), agents));
+    let queues = ModelUpdate::Queues(StreamUpdate::Snapshot(String::new(), queues));
     Ok(vec![nodes, plan, agents, queues, waiting])
 }
 
-/// Tells what changes until nobody listens. What cannot be had is asked for again and again.
-pub async fn forever(context: &Context, tell: &Sender<Heard>) {
+/// Sends updates until the receiver is dropped. Retries failed requests indefinitely.
+pub async fn poll_forever(context: &Context, updates: &Sender<ModelUpdate>) {
     let version = Cell::new(None);
-    let (fits, fit) = watch::channel(BTreeSet::new());
+    let (healthy_tx, healthy) = watch::channel(BTreeSet::new());
     let nodes = async {
         loop {
-            let heard = nodes(context).await;
-            let closed = matches!(heard, Heard::NodesClosed);
-            if let Heard::Nodes(said) = &heard {
-                fits.send_replace(fit_of(said));
+            let update = poll_nodes(context).await;
+            let denied = matches!(update, ModelUpdate::NodesDenied);
+            if let ModelUpdate::Nodes(polls) = &update {
+                healthy_tx.send_replace(healthy_endpoints(polls));
             }
-            if tell.send(heard).await.is_err() || closed {
+            if updates.send(update).await.is_err() || denied {
                 return;
             }
-            tokio::time::sleep(NODES_EVERY).await;
+            tokio::time::sleep(NODES_INTERVAL).await;
         }
     };
-    let ask_waiting = async || waiting(context).await;
-    let ask_plan = async || plan(context, &version).await;
+    let poll_waiting = async || fetch_waiting_chats(context).await;
+    let poll_config = async || fetch_config_if_changed(context, &version).await;
     tokio::join!(
         nodes,
-        follow(
-            (context, &fit),
-            (tell, Part::Agents, Heard::Agents),
+        forward_stream(
+            (context, &healthy),
+            (updates, DataSource::Agents, ModelUpdate::Agents),
             async |context: &Context| agents::watch_agents(context, "").await,
             async |context: &Context| all_agents(context).await,
         ),
-        follow(
-            (context, &fit),
-            (tell, Part::Queues, Heard::Queues),
+        forward_stream(
+            (context, &healthy),
+            (updates, DataSource::Queues, ModelUpdate::Queues),
             async |context: &Context| queues::watch_queues(context).await,
             async |context: &Context| queues::fetch_queues(context, ConsistencyArgs::default()).await,
         ),
-        again(tell, (Part::Waiting, WAITING_EVERY), ask_waiting),
-        again(tell, (Part::Plan, PLAN_EVERY), ask_plan),
+        poll_periodically(updates, (DataSource::Waiting, WAITING_INTERVAL), poll_waiting),
+        poll_periodically(updates, (DataSource::Config, CONFIG_INTERVAL), poll_config),
     );
 }
 
-/// The endpoints whose nodes know how things stand.
-fn fit_of(said: &[Said]) -> BTreeSet<String> {
-    let fit = said.iter().filter(|said| {
+/// Returns the endpoints that are ready and have a leader.
+fn healthy_endpoints(polls: &[NodePoll]) -> BTreeSet<String> {
+    let fit = polls.iter().filter(|said| {
         let status = said.status.as_ref();
         said.stale_ms == 0 && status.is_ok_and(|s| s.leader_id != 0 && s.not_ready.is_empty())
     });
     fit.map(|said| said.endpoint.clone()).collect()
 }
 
-async fn again(
-    tell: &Sender<Heard>,
-    (part, every): (Part, Duration),
-    ask: impl AsyncFn() -> Result<Heard, CliError>,
+async fn poll_periodically(
+    updates: &Sender<ModelUpdate>,
+    (part, every): (DataSource, Duration),
+    fetch: impl AsyncFn() -> Result<ModelUpdate, CliError>,
 ) {
     loop {
-        let heard = ask().await;
-        let heard = heard.unwrap_or_else(|failure| Heard::Failed(part, failure.to_string()));
-        if tell.send(heard).await.is_err() {
+        let result = fetch().await;
+        let update = result.unwrap_or_else(|failure| ModelUpdate::Failed(part, failure.to_string()));
+        if updates.send(update).await.is_err() {
             return;
         }
         tokio::time::sleep(every).await;
     }
 }
 
-/// Tells of all there are, then of each one that changes. Where the stream breaks, or its node falls silent or loses the
-/// cluster while another is fit, it is opened again at the next.
-async fn follow<T>(
+/// Sends a snapshot, then each change.
+///
+/// Reopens the stream if it breaks, or if its node becomes unhealthy while another is healthy.
+async fn forward_stream<T>(
     (context, fit): (&Context, &watch::Receiver<BTreeSet<String>>),
-    (tell, part, heard): (&Sender<Heard>, Part, impl Fn(News<T>) -> Heard),
+    (updates, part, to_update): (&Sender<ModelUpdate>, DataSource, impl Fn(StreamUpdate<T>) -> ModelUpdate),
     open: impl AsyncFn(&Context) -> Result<NodeResponse<Streaming<T>>, CliError>,
     all: impl AsyncFn(&Context) -> Result<Vec<T>, CliError>,
 ) {
@@ -129,22 +130,23 @@ async fn follow<T>(
             endpoint,
             ..
         } = open(&context).await?;
-        // The stream begins with all there are too, but does not say where they end; what went since the last one would stay.
-        let mut news = News::All(endpoint.clone(), all(&context).await?);
+        // The stream does not mark the end of its initial items. A separate list is needed to drop
+        // removed ones.
+        let mut news = StreamUpdate::Snapshot(endpoint.clone(), all(&context).await?);
         loop {
-            if tell.send(heard(news)).await.is_err() {
+            if updates.send(to_update(news)).await.is_err() {
                 return Ok::<(), CliError>(());
             }
             let unfit = fit.wait_for(|fit| !fit.is_empty() && !fit.contains(&endpoint));
             let next = tokio::select! {
                 next = stream.message() => next,
                 _ = unfit => {
-                    let why = format!("{endpoint} has lost the cluster; another node is asked");
+                    let why = format!("{endpoint} is unhealthy; switching to another node");
                     return Err(CliError::Failed(why));
                 }
             };
             news = match next {
-                Ok(Some(item)) => News::Changed(item),
+                Ok(Some(item)) => StreamUpdate::Changed(item),
                 Ok(None) => return Err(CliError::Failed(format!("{endpoint} closed the stream"))),
                 Err(status) => {
                     let error = ServerError::new(&status, &endpoint);
@@ -154,8 +156,8 @@ async fn follow<T>(
         }
     };
     while let Err(failure) = listen().await {
-        if tell
-            .send(Heard::Failed(part, failure.to_string()))
+        if updates
+            .send(ModelUpdate::Failed(part, failure.to_string()))
             .await
             .is_err()
         {
@@ -169,8 +171,8 @@ async fn all_agents(context: &Context) -> Result<Vec<api::AgentState>, CliError>
     agents::fetch_agents(context, api::ListAgentsRequest::default()).await
 }
 
-/// Chats that wait, and those that are on offer.
-async fn waiting(context: &Context) -> Result<Heard, CliError> {
+/// Fetches waiting and offered chats.
+async fn fetch_waiting_chats(context: &Context) -> Result<ModelUpdate, CliError> {
     let list = async |phase: api::ChatPhase| {
         let request = api::ListChatsRequest {
             page_size: WAITING_MAX,
@@ -186,11 +188,11 @@ async fn waiting(context: &Context) -> Result<Heard, CliError> {
         tokio::try_join!(list(api::ChatPhase::Waiting), list(api::ChatPhase::Offered))?;
     let more = [&waiting, &offered].map(|page| !page.next_page_token.is_empty());
     let chats = waiting.chats.into_iter().chain(offered.chats);
-    Ok(Heard::Waiting(chats.collect(), more.contains(&true)))
+    Ok(ModelUpdate::Waiting(chats.collect(), more.contains(&true)))
 }
 
-/// The configuration, unless it is of the version known, which it then is.
-async fn plan(context: &Context, known: &Cell<Option<u64>>) -> Result<Heard, CliError> {
+/// Fetches the configuration if its version differs from `known`, and updates `known`.
+async fn fetch_config_if_changed(context: &Context, known: &Cell<Option<u64>>) -> Result<ModelUpdate, CliError> {
     let request = api::GetConfigurationRequest {
         page_size: 1,
         ..Default::default()
@@ -202,15 +204,15 @@ async fn plan(context: &Context, known: &Cell<Option<u64>>) -> Result<Heard, Cli
     });
     let version = call.await?.value.version;
     if known.get() == Some(version) {
-        return Ok(Heard::Plan(None));
+        return Ok(ModelUpdate::Config(None));
     }
     let plan = config::fetch_config(context, ConsistencyArgs::default()).await?;
     known.set(Some(version));
-    Ok(Heard::Plan(Some(Box::new(plan))))
+    Ok(ModelUpdate::Config(Some(Box::new(plan))))
 }
 
-async fn nodes(context: &Context) -> Heard {
-    let answers = cluster::fetch_all_statuses(&context.cluster.with_max_timeout(NODE_MAX)).await;
+async fn poll_nodes(context: &Context) -> ModelUpdate {
+    let answers = cluster::fetch_all_statuses(&context.cluster.with_max_timeout(NODE_TIMEOUT)).await;
     let closed = |failure: &CliError| match failure {
         CliError::Server(error) => error.code == Code::PermissionDenied,
         _ => false,
@@ -219,12 +221,12 @@ async fn nodes(context: &Context) -> Heard {
         .iter()
         .any(|(_, answer)| answer.as_ref().is_err_and(closed))
     {
-        return Heard::NodesClosed;
+        return ModelUpdate::NodesDenied;
     }
-    let said = |(endpoint, answer): (_, Result<NodeResponse<_>, CliError>)| Said {
+    let to_poll = |(endpoint, answer): (_, Result<NodeResponse<_>, CliError>)| NodePoll {
         endpoint,
         stale_ms: answer.as_ref().map_or(0, |a| a.stale_ms.unwrap_or(0)),
         status: answer.map(|a| a.value).map_err(|f| cluster::failure_reason(&f)),
     };
-    Heard::Nodes(answers.into_iter().map(said).collect())
+    ModelUpdate::Nodes(answers.into_iter().map(to_poll).collect())
 }

@@ -1,11 +1,11 @@
-//! Where regions lie: by their time zones.
+//! Locates regions by their time zones.
 
-/// IANA's table of zones with the place of each one's largest city, of the zone data 2026f; in the public domain.
+/// IANA's table of zones and their principal cities' coordinates (tzdata 2026f, public domain).
 const ZONES: &str = include_str!("zone.tab");
 
-/// Degrees north and east of the place that an IANA zone is named after; none for a zone that is no place, such as `UTC`, and
-/// for former names.
-pub fn place(zone: &str) -> Option<(f64, f64)> {
+/// Returns the degrees north and east of a zone's city. Returns `None` for obsolete names and zones
+/// such as `UTC`.
+pub fn zone_coordinates(zone: &str) -> Option<(f64, f64)> {
     let lines = ZONES.lines().filter(|line| !line.starts_with('#'));
     let mut rows = lines.map(|line| line.split('\t').skip(1));
     let coordinates = rows.find_map(|mut row| {
@@ -14,11 +14,12 @@ pub fn place(zone: &str) -> Option<(f64, f64)> {
     })?;
     let east = coordinates.get(1..)?.find(['+', '-'])? + 1;
     let (north, east) = coordinates.split_at(east);
-    Some((degrees(north, 2)?, degrees(east, 3)?))
+    Some((parse_degrees(north, 2)?, parse_degrees(east, 3)?))
 }
 
-/// Degrees of a text such as `+5130` or `-0000731`: so many digits of whole degrees, then minutes, then perhaps seconds.
-fn degrees(text: &str, whole: usize) -> Option<f64> {
+/// Parses an ISO 6709 angle such as `+5130` or `-0000731`: `whole` digits of degrees, minutes,
+/// optional seconds.
+fn parse_degrees(text: &str, whole: usize) -> Option<f64> {
     let (sign, digits) = text.split_at_checked(1)?;
     let (whole, rest) = digits.split_at_checked(whole)?;
     let (minutes, seconds) = rest.split_at_checked(2)?;
@@ -33,9 +34,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zones_lie_where_their_cities_do() {
+    fn locates_zones_at_their_cities() {
         let near = |zone, (north, east): (f64, f64)| {
-            let (n, e) = place(zone).unwrap();
+            let (n, e) = zone_coordinates(zone).unwrap();
             assert!(
                 (n - north).abs() < 0.1 && (e - east).abs() < 0.1,
                 "{zone}: {n} {e}"
@@ -44,17 +45,17 @@ mod tests {
         near("Europe/London", (51.51, -0.13));
         near("America/Sao_Paulo", (-23.53, -46.62));
         near("Australia/Sydney", (-33.87, 151.22));
-        assert_eq!(place("Etc/UTC"), None);
-        assert_eq!(place(""), None);
+        assert_eq!(zone_coordinates("Etc/UTC"), None);
+        assert_eq!(zone_coordinates(""), None);
     }
 
     #[test]
-    fn every_line_of_the_table_is_read() {
+    fn parses_every_zone_in_the_table() {
         let lines = ZONES.lines().filter(|line| !line.starts_with('#'));
         let zones: Vec<&str> = lines.filter_map(|line| line.split('\t').nth(2)).collect();
         assert!(zones.len() > 400, "{}", zones.len());
         for zone in zones {
-            let (north, east) = place(zone).unwrap_or_else(|| panic!("{zone} has no place"));
+            let (north, east) = zone_coordinates(zone).unwrap_or_else(|| panic!("{zone} has no place"));
             assert!(north.abs() <= 90.0 && east.abs() <= 180.0, "{zone}");
             assert!(meridian_calendar::zone(zone).is_ok(), "{zone} is no zone");
         }
