@@ -7,18 +7,19 @@ use prost::Message as _;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = Path::new("proto");
     let mut files = Vec::new();
-    collect(root, &mut files)?;
+    collect_proto_files(root, &mut files)?;
     files.sort();
     for file in &files {
         println!("cargo:rerun-if-changed={}", file.display());
     }
     let descriptors = protox::compile(&files, [root])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    // What clients may ask for by reflection: nothing that nodes only say to each other or to their disks.
+    // Reflection exposes only the public API.
     let mut public = descriptors.clone();
     public.file.retain(|f| f.package() == "livechat.v1");
     std::fs::write(out.join("livechat.fds"), public.encode_to_vec())?;
-    // Data of a build with other durable messages is refused. Comments do not count.
+    // Nodes reject data written with a different durable schema. Comments do not affect the
+    // fingerprint.
     let mut durable = descriptors.clone();
     durable.file.retain(|f| f.package() == "meridian.log.v1");
     durable
@@ -32,18 +33,18 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .codec_path("crate::codec::Prost")
         // Shared by the log, the followers and the state machine.
         .bytes(".meridian.log.v1.Entry.command")
-        // A chat is by far the largest part, and the most common one.
+        // A chat is by far the largest entity, and the most common one.
         .boxed(".meridian.log.v1.Entity.entity.chat")
         .compile_fds(descriptors)?;
     Ok(())
 }
 
-fn collect(dir: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
+fn collect_proto_files(dir: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
     println!("cargo:rerun-if-changed={}", dir.display());
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
-            collect(&path, files)?;
+            collect_proto_files(&path, files)?;
         } else if path.extension().is_some_and(|e| e == "proto") {
             files.push(path);
         }

@@ -1,4 +1,4 @@
-//! How messages become bytes and back: prost's encoding, with buffers of the size that most messages have.
+//! A prost codec with buffers sized for typical messages.
 
 use std::marker::PhantomData;
 
@@ -6,11 +6,11 @@ use prost::Message;
 use tonic::codec::{BufferSettings, Codec};
 use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 
-/// A call and a stream hold one such buffer each way for as long as they last, and most messages are smaller: tonic's own
-/// of 8 KiB are most of what a stream holds on which nothing happens. A buffer grows by itself.
+/// Initial buffer size; buffers grow on demand. Each call holds one buffer per direction, so
+/// tonic's default of 8 KiB would dominate the memory of an idle stream.
 const BUFFER_BYTES: usize = 1 << 10;
-/// Messages that are ready travel together up to about so many bytes, as tonic has it.
-const TOGETHER_BYTES: usize = 32 << 10;
+/// Approximate maximum size of a batch of ready messages. Equal to tonic's default.
+const YIELD_THRESHOLD_BYTES: usize = 32 << 10;
 
 /// The codec of all calls.
 #[derive(Debug, Clone)]
@@ -33,14 +33,14 @@ where
     type Decoder = ProstDecoder<U>;
 
     fn encoder(&mut self) -> Self::Encoder {
-        ProstCodec::<T, U>::raw_encoder(buffers())
+        ProstCodec::<T, U>::raw_encoder(buffer_settings())
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstCodec::<T, U>::raw_decoder(buffers())
+        ProstCodec::<T, U>::raw_decoder(buffer_settings())
     }
 }
 
-fn buffers() -> BufferSettings {
-    BufferSettings::new(BUFFER_BYTES, TOGETHER_BYTES)
+fn buffer_settings() -> BufferSettings {
+    BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES)
 }

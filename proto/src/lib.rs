@@ -1,8 +1,8 @@
-//! Meridian's messages, generated from the `.proto` files beside this crate.
+//! Meridian's messages, generated from this crate's `.proto` files.
 //!
-//! [`livechat::v1`] is the public API; fields are only ever added.
-#![allow(missing_docs)] // The documentation of generated items is the comments in the protos.
-#![allow(clippy::large_enum_variant)] // Their shape is the protos', too; a header comes once a stream.
+//! [`livechat::v1`] is the public API.
+#![allow(missing_docs)] // Generated items take their docs from the protos.
+#![allow(clippy::large_enum_variant)] // The protos define the layout; headers are rare.
 
 mod codec;
 
@@ -14,9 +14,9 @@ pub mod livechat {
     }
 }
 
-/// Messages between nodes and on disk; not for clients.
+/// Messages in the Raft log and on disk; not for clients.
 pub mod log {
-    /// Fingerprint of these messages. Data directories, snapshots and backups bear it.
+    /// Fingerprint of these messages, stored in data directories, snapshots and backups.
     pub const SCHEMA: u32 = include!(concat!(env!("OUT_DIR"), "/schema.rs"));
 
     /// Version 1: durable, never renumbered.
@@ -25,7 +25,7 @@ pub mod log {
     }
 }
 
-/// What nodes say to each other.
+/// The protocol between nodes.
 pub mod peer {
     /// Version 1.
     pub mod v1 {
