@@ -63,7 +63,7 @@ mod tests {
     fn methods_are_found_by_their_paths_and_say_what_they_do() {
         let found = method("/livechat.v1.VisitorService/WatchChat").expect("a method");
         assert_eq!(path(&found), "/livechat.v1.VisitorService/WatchChat");
-        assert!(comment(&found.parent_file(), found.path()).starts_with("Sends the chat as it is"));
+        assert!(comment(&found.parent_file(), found.path()).starts_with("Streams the chat's current state"));
         for wrong in [
             "",
             "/",
