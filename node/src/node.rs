@@ -22,8 +22,8 @@ use tonic_health::server::HealthReporter;
 use tower::ServiceBuilder;
 use tower::util::{MapRequestLayer, MapResponseLayer};
 
-use crate::access::Access;
-use crate::access::sign_on::SignOn;
+use crate::access::AccessLayer;
+use crate::access::oidc::OidcProvider;
 use crate::collector;
 use crate::delivery::Delivery;
 use crate::dial::Dial;
@@ -195,7 +195,7 @@ impl Node {
         );
         let asks = tls.is_some() || settings.access.check_access;
         let web = Web::new(&settings.web, (!asks).then(|| network.clone()));
-        let sign_on = SignOn::open(&settings.access.sign_on, network.clone(), asks);
+        let sign_on = OidcProvider::open(&settings.access.sign_on, network.clone(), asks);
         let sign_on = sign_on.map_err(NodeError::SignOn)?;
         let dial = Arc::new(Dial::new(settings.dial_map(), network, tls.clone()));
         let ask = Ask::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
@@ -226,9 +226,9 @@ impl Node {
             }
         });
         if let Some(sign_on) = &sign_on {
-            tasks.spawn(sign_on.clone().follow());
+            tasks.spawn(sign_on.clone().run_key_refresh());
         }
-        let access = Access::new(driver.clone(), &settings.access, sign_on, asks);
+        let access = AccessLayer::new(driver.clone(), &settings.access, sign_on, asks);
         let by = (Door::Clients, tls.clone());
         let proxies = Proxies::new(&settings.trusted_proxies);
         let guests = doors::guests(clients, settings.connections_max, proxies, by);
@@ -463,7 +463,7 @@ async fn serve_clients(
     driver: Arc<Driver>,
     (admins, visitors): (admin::Admins, visitor::Visitors),
     (guests, answers): (BoxStream<'static, Guest>, Room),
-    (web, guard, access): (Web, Guard, Access),
+    (web, guard, access): (Web, Guard, AccessLayer),
 ) {
     let (health, health_service) = tonic_health::server::health_reporter();
     let reflection = match &*REFLECTION {

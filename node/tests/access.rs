@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use curl::curl;
-use meridian_node::access::Role;
-use meridian_node::access::methods::{Rule, Rules};
+use meridian_node::access::AccessRole;
+use meridian_node::access::methods::{AccessRule, AccessRules};
 use meridian_node::driver::Origin;
 use meridian_node::env::Environment;
 use meridian_node::node::{Node, NodeError};
@@ -64,10 +64,10 @@ impl World {
             node: open,
             _dir: dir,
         };
-        for role in Role::ALL {
-            world.put_key(role.word(), role, "").await;
+        for role in AccessRole::ALL {
+            world.put_key(role.as_str(), role, "").await;
         }
-        world.put_key("of-anna", Role::Agent, "anna").await;
+        world.put_key("of-anna", AccessRole::Agent, "anna").await;
         let dir = world._dir;
         world.node.stop().await;
         let node = start(&settings(&[&["--check-access"], more].concat())).await;
@@ -89,11 +89,11 @@ impl World {
         }
     }
 
-    async fn put_key(&self, id: &str, role: Role, acts_for: &str) {
+    async fn put_key(&self, id: &str, role: AccessRole, acts_for: &str) {
         let driver = self.node.driver();
         let key = Kept {
             id: id.to_owned(),
-            role: role.word().to_owned(),
+            role: role.as_str().to_owned(),
             acts_for: acts_for.to_owned(),
             secret: Sha256::digest("secret").into(),
             until: TIME_MAX,
@@ -245,12 +245,12 @@ async fn every_method_answers_the_roles_that_it_is_for_and_nobody_else() {
         let service = file.service.iter();
         service.map(|service| (format!("{}.{}", file.package(), service.name()), service))
     });
-    let rules = Rules::default();
+    let rules = AccessRules::default();
     let mut asked = BTreeMap::new();
     for (name, service) in services {
         for method in &service.method {
             let path = format!("/{name}/{}", method.name());
-            let Some(Rule::Roles(roles)) = rules.of(&path) else {
+            let Some(AccessRule::Roles(roles)) = rules.find_rule(&path) else {
                 panic!("{path} is open to anybody");
             };
             assert_eq!(
@@ -258,12 +258,12 @@ async fn every_method_answers_the_roles_that_it_is_for_and_nobody_else() {
                 Code::Unauthenticated,
                 "{path}"
             );
-            for role in Role::ALL {
-                let may = role == Role::Operator || roles.contains(&role);
-                let code = world.code(&path, Some(role.word())).await;
+            for role in AccessRole::ALL {
+                let may = role == AccessRole::Operator || roles.contains(&role);
+                let code = world.code(&path, Some(role.as_str())).await;
                 let refused = matches!(code, Code::PermissionDenied | Code::Unauthenticated);
-                assert_eq!(!refused, may, "{path} by {}: {code:?}", role.word());
-                *asked.entry((role.word(), may)).or_insert(0) += 1;
+                assert_eq!(!refused, may, "{path} by {}: {code:?}", role.as_str());
+                *asked.entry((role.as_str(), may)).or_insert(0) += 1;
             }
         }
     }

@@ -167,6 +167,6 @@ async fn whoever_signs_on_at_their_company_works_here_without_another_credential
     .await;
     assert_eq!(work(&node, &anna).await, Code::Unauthenticated);
     let log = node.log();
-    assert!(log.contains("a call was refused"), "{log}");
+    assert!(log.contains("call rejected"), "{log}");
     assert!(!log.contains("eyJ"), "there is a token in it: {log}");
 }

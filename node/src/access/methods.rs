@@ -1,127 +1,127 @@
-//! What each role may do: the one table that is asked for every call. docs/security.md shows it.
+//! The table of roles that may call each method. docs/security.md shows it.
 
 use std::collections::HashMap;
 
-use super::Role::{self, *};
+use super::AccessRole::{self, *};
 
-/// Who may call the methods of a service. Operators may call every one.
-type Methods = &'static [(&'static str, &'static [Role])];
+/// The methods of a service, each with its allowed roles. Operators may call every method.
+type Methods = &'static [(&'static str, &'static [AccessRole])];
 
-const READS: &[Role] = &[Supervisor, Auditor];
-const SUPERVISES: &[Role] = &[Supervisor];
-const AUDITS: &[Role] = &[Auditor];
-const VISITS: &[Role] = &[Visitor];
-const WORKS: &[Role] = &[Agent, Supervisor];
-const JOINS: &[Role] = &[Node];
-const OPERATES: &[Role] = &[];
+const READERS: &[AccessRole] = &[Supervisor, Auditor];
+const SUPERVISORS: &[AccessRole] = &[Supervisor];
+const AUDITORS: &[AccessRole] = &[Auditor];
+const VISITORS: &[AccessRole] = &[Visitor];
+const AGENTS: &[AccessRole] = &[Agent, Supervisor];
+const INVITED_NODES: &[AccessRole] = &[Node];
+const OPERATORS_ONLY: &[AccessRole] = &[];
 
 const SERVICES: &[(&str, Methods)] = &[
     (
         "livechat.v1.VisitorService",
         &[
-            ("GetOutlook", VISITS),
-            ("StartChat", VISITS),
-            ("WatchChat", VISITS),
-            ("LeaveMessage", VISITS),
-            ("LeaveChat", VISITS),
-            ("RateChat", VISITS),
-            ("IssueToken", VISITS),
+            ("GetOutlook", VISITORS),
+            ("StartChat", VISITORS),
+            ("WatchChat", VISITORS),
+            ("LeaveMessage", VISITORS),
+            ("LeaveChat", VISITORS),
+            ("RateChat", VISITORS),
+            ("IssueToken", VISITORS),
         ],
     ),
-    // Team leads take chats, too; nobody works as another.
+    // Team leads take chats too, but only under their own name.
     (
         "livechat.v1.AgentService",
-        &[("Work", WORKS), ("Attend", WORKS), ("Act", WORKS)],
+        &[("Work", AGENTS), ("Attend", AGENTS), ("Act", AGENTS)],
     ),
     (
         "livechat.v1.SupervisorService",
         &[
-            ("ListAgents", READS),
-            ("GetAgent", READS),
-            ("ListQueues", READS),
-            ("ListChats", READS),
-            ("GetChat", READS),
-            ("WatchChat", READS),
-            ("ExplainChat", READS),
-            ("WatchAgents", READS),
-            ("WatchQueues", READS),
-            ("WhatIf", READS),
-            ("SuperviseChat", SUPERVISES),
-            ("MoveChat", SUPERVISES),
-            ("CloseTracked", SUPERVISES),
+            ("ListAgents", READERS),
+            ("GetAgent", READERS),
+            ("ListQueues", READERS),
+            ("ListChats", READERS),
+            ("GetChat", READERS),
+            ("WatchChat", READERS),
+            ("ExplainChat", READERS),
+            ("WatchAgents", READERS),
+            ("WatchQueues", READERS),
+            ("WhatIf", READERS),
+            ("SuperviseChat", SUPERVISORS),
+            ("MoveChat", SUPERVISORS),
+            ("CloseTracked", SUPERVISORS),
         ],
     ),
     (
         "livechat.v1.AdminService",
         &[
-            ("GetConfiguration", READS),
-            ("ListConfigurationVersions", READS),
-            ("ListClosed", READS),
-            ("CloseNow", SUPERVISES),
-            ("ClusterStatus", AUDITS),
-            ("GetLeadership", AUDITS),
-            ("GetLogFilter", AUDITS),
-            ("Examine", AUDITS),
-            ("Apply", OPERATES),
-            ("InitializeCluster", OPERATES),
-            ("InviteNode", OPERATES),
-            ("Join", JOINS),
-            ("DrainNodes", OPERATES),
-            ("AddLearner", OPERATES),
-            ("Promote", OPERATES),
-            ("RemoveMember", OPERATES),
-            ("TransferLeader", OPERATES),
-            ("PinLeader", OPERATES),
-            ("SetTime", OPERATES),
-            ("Snapshot", OPERATES),
-            ("Backup", OPERATES),
-            ("SetLogFilter", OPERATES),
+            ("GetConfiguration", READERS),
+            ("ListConfigurationVersions", READERS),
+            ("ListClosed", READERS),
+            ("CloseNow", SUPERVISORS),
+            ("ClusterStatus", AUDITORS),
+            ("GetLeadership", AUDITORS),
+            ("GetLogFilter", AUDITORS),
+            ("Examine", AUDITORS),
+            ("Apply", OPERATORS_ONLY),
+            ("InitializeCluster", OPERATORS_ONLY),
+            ("InviteNode", OPERATORS_ONLY),
+            ("Join", INVITED_NODES),
+            ("DrainNodes", OPERATORS_ONLY),
+            ("AddLearner", OPERATORS_ONLY),
+            ("Promote", OPERATORS_ONLY),
+            ("RemoveMember", OPERATORS_ONLY),
+            ("TransferLeader", OPERATORS_ONLY),
+            ("PinLeader", OPERATORS_ONLY),
+            ("SetTime", OPERATORS_ONLY),
+            ("Snapshot", OPERATORS_ONLY),
+            ("Backup", OPERATORS_ONLY),
+            ("SetLogFilter", OPERATORS_ONLY),
         ],
     ),
     (
         "livechat.v1.AccessService",
         &[
-            ("ListApiKeys", AUDITS),
-            ("ListAuditRecords", AUDITS),
-            ("CreateApiKey", OPERATES),
-            ("DeleteApiKey", OPERATES),
-            ("RevokeTokens", OPERATES),
+            ("ListApiKeys", AUDITORS),
+            ("ListAuditRecords", AUDITORS),
+            ("CreateApiKey", OPERATORS_ONLY),
+            ("DeleteApiKey", OPERATORS_ONLY),
+            ("RevokeTokens", OPERATORS_ONLY),
         ],
     ),
 ];
 
-/// A service that tells nothing of anybody: whether the node serves.
-const OPEN: &str = "grpc.health.v1.Health";
-/// Services that tell what the API looks like. That is no secret, but strangers might ask without end and read none of the
-/// long answers.
+/// The health service needs no authentication: it only reports whether the node is serving.
+const HEALTH: &str = "grpc.health.v1.Health";
+/// The reflection services. The schema is no secret, but anonymous clients could request the large
+/// responses repeatedly and never read them.
 const REFLECTION: [&str; 2] = [
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
 ];
-/// Who may ask those.
-const DESCRIBED_TO: &[Role] = &[Agent, Auditor, Supervisor];
-/// What a visitor may do whom nobody vouches for, where the node is told to let such in.
+/// Roles that may use reflection.
+const REFLECTION_ROLES: &[AccessRole] = &[Agent, Auditor, Supervisor];
+/// Methods that anonymous visitors may call, if the node allows such visitors.
 const PUBLIC: [&str; 2] = [
     "/livechat.v1.VisitorService/GetOutlook",
     "/livechat.v1.VisitorService/StartChat",
 ];
 
-/// Who may call a method.
+/// The access rule of a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rule {
-    /// Anybody, known or not.
+pub enum AccessRule {
+    /// No authentication is required.
     Open,
-    /// These and operators.
-    Roles(&'static [Role]),
+    /// Only these roles and operators are allowed.
+    Roles(&'static [AccessRole]),
 }
 
-/// The table by path, as calls name methods.
-pub struct Rules(HashMap<String, &'static [Role]>);
+/// Allowed roles by request path.
+pub struct AccessRules(HashMap<String, &'static [AccessRole]>);
 
-impl Default for Rules {
+impl Default for AccessRules {
     fn default() -> Self {
         let all = SERVICES.iter().flat_map(|(service, methods)| {
-            let path = move |(method, roles): &(&str, &'static [Role])| {
+            let path = move |(method, roles): &(&str, &'static [AccessRole])| {
                 (format!("/{service}/{method}"), *roles)
             };
             methods.iter().map(path)
@@ -130,21 +130,21 @@ impl Default for Rules {
     }
 }
 
-impl Rules {
-    /// Who may call this; `None` for what is no method, which nobody may.
-    pub fn of(&self, path: &str) -> Option<Rule> {
+impl AccessRules {
+    /// Returns the rule for a path, or `None` if there is no such method.
+    pub fn find_rule(&self, path: &str) -> Option<AccessRule> {
         let service = path.strip_prefix('/')?.split('/').next()?;
-        if service == OPEN {
-            return Some(Rule::Open);
+        if service == HEALTH {
+            return Some(AccessRule::Open);
         }
         if REFLECTION.contains(&service) {
-            return Some(Rule::Roles(DESCRIBED_TO));
+            return Some(AccessRule::Roles(REFLECTION_ROLES));
         }
-        self.0.get(path).copied().map(Rule::Roles)
+        self.0.get(path).copied().map(AccessRule::Roles)
     }
 }
 
-/// Whether a visitor of whom nothing is known may call this.
+/// Returns true if an anonymous visitor may call this method.
 pub fn is_public(path: &str) -> bool {
     PUBLIC.contains(&path)
 }
@@ -155,8 +155,8 @@ mod tests {
     use prost::Message as _;
     use prost_types::FileDescriptorSet;
 
-    /// Every method that a node serves to clients, by path.
-    fn served() -> Vec<String> {
+    /// Returns the path of every method that a node serves to clients.
+    fn served_methods() -> Vec<String> {
         let sets = [
             meridian_proto::FILE_DESCRIPTOR_SET,
             tonic_health::pb::FILE_DESCRIPTOR_SET,
@@ -178,23 +178,23 @@ mod tests {
 
     #[test]
     fn every_method_has_a_rule_and_every_rule_a_method() {
-        let (rules, served) = (Rules::default(), served());
+        let (rules, served) = (AccessRules::default(), served_methods());
         assert!(served.len() > 40, "{served:?}");
         for path in &served {
-            assert!(rules.of(path).is_some(), "who may call {path}?");
+            assert!(rules.find_rule(path).is_some(), "{path} has no access rule");
         }
         for path in rules.0.keys() {
             assert!(served.contains(path), "there is no {path}");
         }
         assert!(PUBLIC.iter().all(|path| rules.0.contains_key(*path)));
-        assert_eq!(rules.of("/livechat.v1.AdminService/Nothing"), None);
-        assert_eq!(rules.of(""), None);
+        assert_eq!(rules.find_rule("/livechat.v1.AdminService/Nothing"), None);
+        assert_eq!(rules.find_rule(""), None);
     }
 
-    /// The table in docs/security.md; `REWRITE=1` writes it anew.
+    /// Checks the table in docs/security.md. `REWRITE=1` regenerates it.
     #[test]
     fn the_table_is_documented() {
-        let words: Vec<_> = Role::ALL.iter().map(|role| role.word()).collect();
+        let words: Vec<_> = AccessRole::ALL.iter().map(|role| role.as_str()).collect();
         let mut table = format!(
             "| method | {} |\n|---|{}\n",
             words.join(" | "),
@@ -203,8 +203,8 @@ mod tests {
         for (service, methods) in SERVICES {
             let service = service.rsplit('.').next().unwrap_or_default();
             for (method, roles) in *methods {
-                let may = |role: &Role| *role == Operator || roles.contains(role);
-                let marks = Role::ALL.iter().map(|r| if may(r) { "yes" } else { "" });
+                let may = |role: &AccessRole| *role == Operator || roles.contains(role);
+                let marks = AccessRole::ALL.iter().map(|r| if may(r) { "yes" } else { "" });
                 let marks: Vec<_> = marks.collect();
                 table += &format!("| {service}.{method} | {} |\n", marks.join(" | "));
             }

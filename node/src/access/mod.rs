@@ -1,11 +1,13 @@
-//! Who calls, and what they may. Every call is asked for in one place, before any service hears of it ([`methods`]); for
-//! whom somebody may speak, the services ask of [`Who`].
+//! Authentication and authorization.
 //!
-//! Refusals come before anything is looked up, so they tell nothing about what there is.
+//! One layer checks every call against the table in [`methods`], before any service sees it.
+//! Services check the scope of the [`Principal`].
+//!
+//! Calls are rejected before any lookup, so an error does not reveal which objects exist.
 
 pub mod methods;
 pub mod settings;
-pub mod sign_on;
+pub mod oidc;
 pub mod tokens;
 
 use std::future::{Future, ready};
@@ -25,42 +27,42 @@ use tonic::body::Body;
 use tonic::codegen::http::{Request, Response, header};
 use tower::{Layer, Service};
 
-use self::methods::{Rule, Rules, is_public};
+use self::methods::{AccessRule, AccessRules, is_public};
 use self::settings::AccessSettings;
-use self::sign_on::{Refusal, SignOn};
-use self::tokens::Shown;
+use self::oidc::{OidcError, OidcProvider};
+use self::tokens::Credential;
 use crate::driver::Driver;
 use crate::gate::Source;
 use crate::metrics;
 use crate::secure::Complaints;
 use crate::services::{not_allowed, not_known, not_yet, overloaded, starting};
 
-/// So many times as many calls as a person a program may make through which many people work.
-const PEOPLE: u32 = 100;
-/// What takes a place in a queue.
+/// Multiplies the rate limit for operators and for gateways, which serve many people.
+const GATEWAY_RATE_FACTOR: u32 = 100;
+/// The method that takes a place in a queue.
 const START_CHAT: &str = "/livechat.v1.VisitorService/StartChat";
-/// Callers whose pace is kept at hand before those that have paused are forgotten.
-const PACES_MAX: usize = 10_000;
+/// Number of callers in a rate limiter above which idle ones are evicted.
+const RATE_LIMIT_KEYS_MAX: usize = 10_000;
 
-/// What somebody may do, the least first.
+/// The role of a principal, ordered from least to most privileged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Role {
-    /// Was invited to the cluster, and comes in.
+pub enum AccessRole {
+    /// An invited node that is joining the cluster.
     Node,
-    /// Seeks help.
+    /// Starts and watches chats.
     Visitor,
     /// Answers chats.
     Agent,
-    /// Reads what is configured and done, and changes nothing.
+    /// Has read-only access to the configuration, the activity and the audit log.
     Auditor,
-    /// Looks after agents and queues.
+    /// Manages agents and queues.
     Supervisor,
     /// May do everything.
     Operator,
 }
 
-impl Role {
-    /// All that people and programs have.
+impl AccessRole {
+    /// All roles except [`AccessRole::Node`].
     pub const ALL: [Self; 5] = [
         Self::Visitor,
         Self::Agent,
@@ -69,8 +71,8 @@ impl Role {
         Self::Operator,
     ];
 
-    /// As certificates, keys and tokens name it.
-    pub fn word(self) -> &'static str {
+    /// Returns the name used in certificates, API keys and tokens.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Node => "node",
             Self::Visitor => "visitor",
@@ -81,342 +83,343 @@ impl Role {
         }
     }
 
-    /// The role of that name, of those that people and programs have.
-    pub fn named(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|role| role.word() == word)
+    /// Parses the name of one of the roles in [`AccessRole::ALL`].
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|role| role.as_str() == name)
     }
 
-    /// Whether people of the company have it, who may sign on there.
-    fn is_of_company(self) -> bool {
+    /// Returns true for staff roles, which an OIDC token may grant.
+    fn is_staff(self) -> bool {
         !matches!(self, Self::Node | Self::Visitor)
     }
 }
 
-/// For whom somebody speaks.
+/// The identities that a principal may act for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ActsFor {
-    /// For whomever they name: many people work through them.
-    Anybody,
-    /// For the one of that name.
+pub enum Scope {
+    /// Any identity that the request names. Used by gateways.
+    Any,
+    /// Only the named identity.
     One(String),
-    /// For the visitor of that chat.
+    /// Only the visitor of this chat.
     Chat(ChatId),
-    /// For a visitor of whom nothing is known.
-    Stranger,
+    /// An anonymous visitor.
+    Anonymous,
 }
 
-/// Who calls.
+/// The caller of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Who {
-    /// What they may do.
-    pub role: Role,
-    /// What they are called in logs and the audit; empty where nobody asked.
+pub struct Principal {
+    /// Decides which methods are allowed.
+    pub role: AccessRole,
+    /// Name for logs and the audit log. Empty if the caller is not authenticated.
     pub name: String,
-    /// For whom.
-    pub acts_for: ActsFor,
+    /// The identities that the caller may act for.
+    pub scope: Scope,
 }
 
-impl Default for Who {
-    /// Anybody, where nobody is asked who they are.
+impl Default for Principal {
+    /// Returns the unrestricted principal that is used when authentication is off.
     fn default() -> Self {
         Self {
-            role: Role::Operator,
+            role: AccessRole::Operator,
             name: String::new(),
-            acts_for: ActsFor::Anybody,
+            scope: Scope::Any,
         }
     }
 }
 
-impl Who {
-    /// Under which name it is recorded what they do, where they call themselves `given`: whoever is known keeps their own.
-    pub fn signs(&self, given: String) -> String {
-        match &self.acts_for {
-            ActsFor::One(name) => name.clone(),
+impl Principal {
+    /// Returns the name for the audit log. Ignores `given` if the principal is bound to one
+    /// identity.
+    pub fn audit_name(&self, given: String) -> String {
+        match &self.scope {
+            Scope::One(name) => name.clone(),
             _ if given.is_empty() => self.name.clone(),
             _ => given,
         }
     }
 
-    /// Whether they may speak for an agent.
+    /// Checks that the principal may act as this agent.
     ///
     /// # Errors
     /// NOT_ALLOWED.
-    pub fn may_be_agent(&self, id: &str) -> Result<(), Status> {
-        match &self.acts_for {
-            ActsFor::One(name) if self.role != Role::Operator && name != id => Err(not_allowed(
+    pub fn check_agent(&self, id: &str) -> Result<(), Status> {
+        match &self.scope {
+            Scope::One(name) if self.role != AccessRole::Operator && name != id => Err(not_allowed(
                 format!("you are '{name}', and cannot work as another agent"),
             )),
             _ => Ok(()),
         }
     }
 
-    /// Whether they may bring this node in.
+    /// Checks that the principal may join this node to the cluster.
     ///
     /// # Errors
     /// NOT_ALLOWED.
-    pub fn may_be_node(&self, id: NodeId) -> Result<(), Status> {
-        match &self.acts_for {
-            ActsFor::One(name) if self.role == Role::Node && *name != id.to_string() => Err(
-                not_allowed(format!("node {name} was invited, and not node {id}")),
+    pub fn check_node(&self, id: NodeId) -> Result<(), Status> {
+        match &self.scope {
+            Scope::One(name) if self.role == AccessRole::Node && *name != id.to_string() => Err(
+                not_allowed(format!("the invitation is for node {name}, not node {id}")),
             ),
             _ => Ok(()),
         }
     }
 
-    /// Whoever shows this; `None` for a key whose role only newer nodes know.
-    fn shows(shown: Shown) -> Option<Self> {
-        let key = match shown {
-            Shown::Key(key) => key,
-            Shown::Chat(chat) => {
+    /// Returns the principal of a credential, or `None` for a key whose role only newer nodes know.
+    fn from_credential(credential: Credential) -> Option<Self> {
+        let key = match credential {
+            Credential::Key(key) => key,
+            Credential::Chat(chat) => {
                 return Some(Self {
-                    role: Role::Visitor,
+                    role: AccessRole::Visitor,
                     name: chat.to_string(),
-                    acts_for: ActsFor::Chat(chat),
+                    scope: Scope::Chat(chat),
                 });
             }
-            Shown::Node(id) => {
+            Credential::Node(id) => {
                 let name = id.to_string();
                 return Some(Self {
-                    role: Role::Node,
-                    acts_for: ActsFor::One(name.clone()),
+                    role: AccessRole::Node,
+                    scope: Scope::One(name.clone()),
                     name,
                 });
             }
         };
-        let role = Role::named(&key.role)?;
-        let acts_for = match (role, key.acts_for.as_str()) {
-            (Role::Operator | Role::Auditor, "") => ActsFor::One(key.id.clone()),
-            (_, "") => ActsFor::Anybody,
-            (_, one) => ActsFor::One(one.to_owned()),
+        let role = AccessRole::from_name(&key.role)?;
+        let scope = match (role, key.acts_for.as_str()) {
+            (AccessRole::Operator | AccessRole::Auditor, "") => Scope::One(key.id.clone()),
+            (_, "") => Scope::Any,
+            (_, one) => Scope::One(one.to_owned()),
         };
         Some(Self {
             role,
             name: key.id,
-            acts_for,
+            scope,
         })
     }
 
-    /// Whoever shows this certificate; `None` for one that names no role.
-    fn of(identity: &Identity) -> Option<Self> {
-        let role = Role::named(identity.role.as_deref()?)?;
+    /// Returns the principal of a certificate, or `None` if it names no role.
+    fn from_certificate(identity: &Identity) -> Option<Self> {
+        let role = AccessRole::from_name(identity.role.as_deref()?)?;
         let name = identity.name.clone();
-        let acts_for = match role {
-            // A certificate is no thing of a visitor's: it is of the server that speaks for them.
-            Role::Visitor => ActsFor::Anybody,
-            _ => ActsFor::One(name.clone()),
+        let scope = match role {
+            // A visitor certificate belongs to a web server that acts for many visitors.
+            AccessRole::Visitor => Scope::Any,
+            _ => Scope::One(name.clone()),
         };
         Some(Self {
             role,
             name,
-            acts_for,
+            scope,
         })
     }
 }
 
-type Paces = RateLimiter<String, HashMapStateStore<String>, MonotonicClock>;
+type KeyedRateLimiter = RateLimiter<String, HashMapStateStore<String>, MonotonicClock>;
 
-/// One more call of somebody; told so, if that is too many.
-fn keeps(paces: &Paces, who: &String, too_many: &str) -> Result<(), Status> {
-    let kept = paces.check_key(who);
-    if paces.len() > PACES_MAX {
-        paces.retain_recent();
+/// Counts a call for `key`. Rejects it with the message `too_many` if the limit is exceeded.
+fn check_rate(limiter: &KeyedRateLimiter, key: &String, too_many: &str) -> Result<(), Status> {
+    let allowed = limiter.check_key(key);
+    if limiter.len() > RATE_LIMIT_KEYS_MAX {
+        limiter.retain_recent();
     }
-    kept.map_err(|_| {
+    allowed.map_err(|_| {
         metrics::observe_refused("call", "pace");
         overloaded(too_many)
     })
 }
 
-/// Asks every call who makes it.
+/// A layer that authenticates, authorizes and rate-limits every call.
 #[derive(Clone)]
-pub struct Access(Arc<Inner>);
+pub struct AccessLayer(Arc<AccessControl>);
 
-struct Inner {
+struct AccessControl {
     driver: Arc<Driver>,
-    rules: Rules,
-    checks: bool,
-    public: bool,
-    /// The company's own, whose tokens are believed as well.
-    sign_on: Option<Arc<SignOn>>,
-    /// Of people, and of operators and programs through which many work.
-    paces: [Paces; 2],
-    /// In which strangers start chats, by address.
-    strangers: Paces,
-    complaints: Complaints,
+    rules: AccessRules,
+    require_auth: bool,
+    allow_anonymous: bool,
+    /// The OIDC provider, if one is configured.
+    oidc: Option<Arc<OidcProvider>>,
+    /// Rate limits for individuals (0), and for operators and gateways (1).
+    call_limits: [KeyedRateLimiter; 2],
+    /// Limits the chats that anonymous visitors start, per address.
+    anonymous_chat_limit: KeyedRateLimiter,
+    log_throttle: Complaints,
 }
 
-impl Access {
-    /// For the calls of a node, which are asked for if it `checks`.
+impl AccessLayer {
+    /// Creates the layer. It authenticates callers only if `require_auth` is set.
     pub fn new(
         driver: Arc<Driver>,
         settings: &AccessSettings,
-        sign_on: Option<Arc<SignOn>>,
-        checks: bool,
+        oidc: Option<Arc<OidcProvider>>,
+        require_auth: bool,
     ) -> Self {
-        let pace = |quota: fn(NonZeroU32) -> Quota, calls: u32| {
+        let limiter = |quota: fn(NonZeroU32) -> Quota, calls: u32| {
             let calls = NonZeroU32::new(calls).unwrap_or(NonZeroU32::MIN);
-            Paces::hashmap_with_clock(quota(calls), MonotonicClock)
+            KeyedRateLimiter::hashmap_with_clock(quota(calls), MonotonicClock)
         };
         let calls = settings.calls_per_second;
-        let many = calls.saturating_mul(PEOPLE);
-        Self(Arc::new(Inner {
+        let many = calls.saturating_mul(GATEWAY_RATE_FACTOR);
+        Self(Arc::new(AccessControl {
             driver,
-            rules: Rules::default(),
-            checks,
-            public: settings.public_visitors,
-            sign_on,
-            paces: [
-                pace(Quota::per_second, calls),
-                pace(Quota::per_second, many),
+            rules: AccessRules::default(),
+            require_auth,
+            allow_anonymous: settings.public_visitors,
+            oidc,
+            call_limits: [
+                limiter(Quota::per_second, calls),
+                limiter(Quota::per_second, many),
             ],
-            strangers: pace(Quota::per_minute, settings.public_chats_per_minute),
-            complaints: Complaints::default(),
+            anonymous_chat_limit: limiter(Quota::per_minute, settings.public_chats_per_minute),
+            log_throttle: Complaints::default(),
         }))
     }
 }
 
-impl Inner {
-    /// Who makes a call; `None` where nobody need say so.
-    fn admit(&self, request: &Request<Body>) -> Result<Option<Who>, Status> {
+impl AccessControl {
+    /// Authorizes a call and returns its principal, or `None` if it needs no authentication.
+    fn authorize(&self, request: &Request<Body>) -> Result<Option<Principal>, Status> {
         let path = request.uri().path();
-        let Some(rule) = self.rules.of(path) else {
+        let Some(rule) = self.rules.find_rule(path) else {
             return Err(Status::unimplemented("there is no such method"));
         };
-        let Rule::Roles(roles) = rule else {
+        let AccessRule::Roles(roles) = rule else {
             return Ok(None);
         };
-        if !self.checks {
+        if !self.require_auth {
             return Ok(None);
         }
-        let who = self.who(request)?;
-        let stranger = who.acts_for == ActsFor::Stranger;
-        let may = who.role == Role::Operator || roles.contains(&who.role);
-        if !may || stranger && !is_public(path) {
+        let principal = self.authenticate(request)?;
+        let anonymous = principal.scope == Scope::Anonymous;
+        let allowed = principal.role == AccessRole::Operator || roles.contains(&principal.role);
+        if !allowed || anonymous && !is_public(path) {
             metrics::observe_refused("call", "role");
-            let (role, name) = (who.role.word(), &who.name);
-            self.complain(format!("{role} '{name}' may not call {path}"));
-            return Err(match stranger {
-                true => unknown(),
+            let (role, name) = (principal.role.as_str(), &principal.name);
+            self.log_rejection(format!("{role} '{name}' may not call {path}"));
+            return Err(match anonymous {
+                true => missing_credentials(),
                 false => not_allowed(format!("role {role} does not allow this")),
             });
         }
-        if !stranger {
-            self.keeps_pace(&who)?;
+        if !anonymous {
+            self.check_call_rate(&principal)?;
         } else if path == START_CHAT {
             let source = request.extensions().get::<Source>();
-            self.one_more_stranger(source.and_then(|source| source.address))?;
+            self.check_anonymous_chat_rate(source.and_then(|source| source.address))?;
         }
-        Ok(Some(who))
+        Ok(Some(principal))
     }
 
-    fn who(&self, request: &Request<Body>) -> Result<Who, Status> {
-        if let Some(shown) = request.headers().get(header::AUTHORIZATION) {
-            let shown = shown.to_str().unwrap_or_default().split_once(' ');
-            // As RFC 9110 has it for schemes.
-            let token = shown.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+    fn authenticate(&self, request: &Request<Body>) -> Result<Principal, Status> {
+        if let Some(value) = request.headers().get(header::AUTHORIZATION) {
+            let parts = value.to_str().unwrap_or_default().split_once(' ');
+            // Schemes are case-insensitive (RFC 9110).
+            let token = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
             let Some((_, token)) = token else {
                 return Err(not_known("authorization must be `Bearer TOKEN`"));
             };
             let token = token.trim();
-            if let Some(sign_on) = &self.sign_on
-                && !tokens::is_ours(token)
+            if let Some(oidc) = &self.oidc
+                && !tokens::is_cluster_token(token)
             {
-                let who = sign_on.who(token, self.driver.now());
-                return who.map_err(|why| self.distrusts(&why));
+                let principal = oidc.authenticate(token, self.driver.now());
+                return principal.map_err(|why| self.reject_oidc_token(&why));
             }
-            let shown = tokens::read(token, &self.driver.state(), self.driver.now());
-            return shown.and_then(Who::shows).ok_or_else(|| {
+            let credential = tokens::verify_token(token, &self.driver.state(), self.driver.now());
+            return credential.and_then(Principal::from_credential).ok_or_else(|| {
                 if !*self.driver.readiness().borrow() {
-                    // It may not have heard of the newest keys yet.
+                    // This replica may not have the newest keys yet.
                     return starting();
                 }
                 metrics::observe_refused("call", "unknown");
-                self.complain("a forged, deleted or expired token was shown".to_owned());
-                not_known("the token is not valid, or not any more: get a new one")
+                self.log_rejection("invalid, deleted or expired token".to_owned());
+                not_known("the token is not valid or has expired: get a new one")
             });
         }
         let identity = request.extensions().get::<Arc<Identity>>();
-        match identity.and_then(|identity| Who::of(identity)) {
-            Some(who) => Ok(who),
-            None if self.public => Ok(Who {
-                role: Role::Visitor,
+        match identity.and_then(|identity| Principal::from_certificate(identity)) {
+            Some(principal) => Ok(principal),
+            None if self.allow_anonymous => Ok(Principal {
+                role: AccessRole::Visitor,
                 name: String::new(),
-                acts_for: ActsFor::Stranger,
+                scope: Scope::Anonymous,
             }),
             None => {
                 metrics::observe_refused("call", "unknown");
-                Err(unknown())
+                Err(missing_credentials())
             }
         }
     }
 
-    /// Tells whoever shows a token of the company's sign-on why it does not let them in.
-    fn distrusts(&self, why: &Refusal) -> Status {
-        let told = why.to_string();
-        let (counted, status) = match why {
-            Refusal::Keyless => return not_yet(told),
-            Refusal::Roleless { .. } | Refusal::TooManyGroups { .. } => {
-                ("role", not_allowed(told.clone()))
+    /// Converts an OIDC error to a status. Counts and logs it unless keys are merely unavailable.
+    fn reject_oidc_token(&self, error: &OidcError) -> Status {
+        let message = error.to_string();
+        let (reason, status) = match error {
+            OidcError::KeysUnavailable => return not_yet(message),
+            OidcError::NoRole { .. } | OidcError::TooManyGroups { .. } => {
+                ("role", not_allowed(message.clone()))
             }
-            _ => ("unknown", not_known(told.clone())),
+            _ => ("unknown", not_known(message.clone())),
         };
-        metrics::observe_refused("call", counted);
-        self.complain(told);
+        metrics::observe_refused("call", reason);
+        self.log_rejection(message);
         status
     }
 
-    fn keeps_pace(&self, who: &Who) -> Result<(), Status> {
-        // Operators play loads, too.
-        let many = who.acts_for == ActsFor::Anybody || who.role == Role::Operator;
-        keeps(
-            &self.paces[usize::from(many)],
-            &format!("{} {}", who.role.word(), who.name),
-            "you make more calls a second than one may: wait a little (--calls-per-second)",
+    fn check_call_rate(&self, principal: &Principal) -> Result<(), Status> {
+        // Operators also run load tests.
+        let many = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
+        check_rate(
+            &self.call_limits[usize::from(many)],
+            &format!("{} {}", principal.role.as_str(), principal.name),
+            "rate limit exceeded; retry shortly (--calls-per-second)",
         )
     }
 
-    /// Of strangers nothing tells one from another but where they come from. Without a bound, one of them could fill a queue.
-    fn one_more_stranger(&self, address: Option<IpAddr>) -> Result<(), Status> {
-        keeps(
-            &self.strangers,
+    /// Rate-limits new anonymous chats by address. Otherwise one client could fill a queue.
+    fn check_anonymous_chat_rate(&self, address: Option<IpAddr>) -> Result<(), Status> {
+        check_rate(
+            &self.anonymous_chat_limit,
             &format!("{address:?}"),
-            "too many chats are started from your address: wait a little (--public-chats-per-minute)",
+            "too many chats started from your address; retry shortly (--public-chats-per-minute)",
         )
     }
 
-    fn complain(&self, why: String) {
-        if self.complaints.is_news(why.clone()) {
-            tracing::warn!(why, "a call was refused");
+    fn log_rejection(&self, why: String) {
+        if self.log_throttle.is_news(why.clone()) {
+            tracing::warn!(why, "call rejected");
         }
     }
 }
 
-fn unknown() -> Status {
+fn missing_credentials() -> Status {
     not_known(
-        "who calls? Show a client's certificate (meridian certs client), or send `authorization: Bearer` with an API key \
-         (meridian keys create)",
+        "authentication required: use a client certificate (meridian certs client), or send \
+         `authorization: Bearer` with an API key (meridian keys create)",
     )
 }
 
-impl<S> Layer<S> for Access {
-    type Service = Asked<S>;
+impl<S> Layer<S> for AccessLayer {
+    type Service = AccessCheckService<S>;
 
-    fn layer(&self, inner: S) -> Asked<S> {
-        Asked {
+    fn layer(&self, inner: S) -> AccessCheckService<S> {
+        AccessCheckService {
             inner,
             access: self.clone(),
         }
     }
 }
 
-/// What [`Access`] makes of a service.
+/// The service that [`AccessLayer`] produces.
 #[derive(Clone)]
-pub struct Asked<S> {
+pub struct AccessCheckService<S> {
     inner: S,
-    access: Access,
+    access: AccessLayer,
 }
 
-impl<S> Service<Request<Body>> for Asked<S>
+impl<S> Service<Request<Body>> for AccessCheckService<S>
 where
     S: Service<Request<Body>, Response = Response<Body>>,
     S::Future: Send + 'static,
@@ -431,14 +434,14 @@ where
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        match self.access.0.admit(&request) {
-            Ok(who) => {
-                if let Some(who) = who {
-                    request.extensions_mut().insert(Arc::new(who));
+        match self.access.0.authorize(&request) {
+            Ok(principal) => {
+                if let Some(principal) = principal {
+                    request.extensions_mut().insert(Arc::new(principal));
                 }
                 Box::pin(self.inner.call(request))
             }
-            Err(refused) => Box::pin(ready(Ok(refused.into_http()))),
+            Err(status) => Box::pin(ready(Ok(status.into_http()))),
         }
     }
 }

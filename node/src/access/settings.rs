@@ -1,42 +1,43 @@
-//! How it is found out who calls.
+//! Settings for authentication and rate limits.
 
 use std::path::PathBuf;
 
 use clap::Args;
 
-use super::Role;
+use super::AccessRole;
 
-/// How it is found out who calls.
+/// Authentication and rate limits.
 #[derive(Clone, Debug, Default, Args)]
 pub struct AccessSettings {
-    /// Ask who calls although there is no TLS, as behind a proxy on this machine; with TLS that is always asked.
+    /// Require authentication even without TLS, for example behind a local proxy. With TLS it is
+    /// always required.
     #[arg(long, env = "MERIDIAN_CHECK_ACCESS")]
     pub check_access: bool,
-    /// Let visitors start chats of whom nothing is known, as from a page without a server of its own.
+    /// Let visitors start chats without credentials, for example from a static web page.
     #[arg(long, env = "MERIDIAN_PUBLIC_VISITORS")]
     pub public_visitors: bool,
-    /// Most calls a second of one person, with as many more at once after a pause; an operator, or a program through which many
-    /// people work, may make a hundred times as many.
+    /// Maximum calls per second per caller, and the burst size. Operators and gateways that serve
+    /// many people get 100 times as many.
     #[arg(long, env = "MERIDIAN_CALLS_PER_SECOND", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub calls_per_second: u32,
-    /// Most chats a minute that visitors of whom nothing is known start from one address, with as many more at once after a pause;
-    /// behind a proxy, all of them come from its address unless --trusted-proxies names it.
+    /// Maximum chats per minute that anonymous visitors may start from one address, and the burst
+    /// size. Behind a proxy, also set --trusted-proxies.
     #[arg(long, env = "MERIDIAN_PUBLIC_CHATS_PER_MINUTE", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub public_chats_per_minute: u32,
-    /// Most places in a queue that visitors of whom nothing is known hold from one address, by each node. An office or a mobile
-    /// network may stand behind one address.
+    /// Maximum queue positions that anonymous visitors from one address may hold, per node. A whole
+    /// office or mobile network may share one address.
     #[arg(long, env = "MERIDIAN_PUBLIC_PLACES_MAX", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub public_places_max: u32,
-    /// Whose tokens are believed beside the cluster's own.
+    /// OpenID Connect (OIDC).
     #[command(flatten)]
-    pub sign_on: SignOnSettings,
+    pub sign_on: OidcSettings,
 }
 
-/// A company's own sign-on, and what its tokens mean here.
+/// The OIDC provider and the mapping of its claims.
 #[derive(Clone, Debug, Default, Args)]
-pub struct SignOnSettings {
-    /// Believe tokens of this sign-on (OpenID Connect), written as their `iss` is: https://login.example.com. It is asked for its
-    /// keys.
+pub struct OidcSettings {
+    /// Accept tokens from this OpenID Connect (OIDC) issuer, such as https://login.example.com.
+    /// Must match the `iss` claim exactly. Signing keys are fetched from the issuer.
     #[arg(
         long = "sign-on",
         env = "MERIDIAN_SIGN_ON",
@@ -44,7 +45,8 @@ pub struct SignOnSettings {
         requires = "audience"
     )]
     pub issuer: Option<String>,
-    /// Whom its tokens must be for, as their `aud` says: the name under which this cluster is registered there.
+    /// Required `aud` claim of OIDC tokens: the name under which this cluster is registered with
+    /// the provider.
     #[arg(
         long = "sign-on-audience",
         env = "MERIDIAN_SIGN_ON_AUDIENCE",
@@ -52,7 +54,8 @@ pub struct SignOnSettings {
         requires = "issuer"
     )]
     pub audience: Option<String>,
-    /// Its keys, a JWK set, so that it need not be asked; a new file is taken while the node runs.
+    /// Read the OIDC signing keys from this JWKS file instead of fetching them. Reloaded when it
+    /// changes.
     #[arg(
         long = "sign-on-keys",
         env = "MERIDIAN_SIGN_ON_KEYS",
@@ -60,7 +63,7 @@ pub struct SignOnSettings {
         requires = "issuer"
     )]
     pub keys: Option<PathBuf>,
-    /// What of its tokens is a person's name here: an agent's is the agent's id.
+    /// OIDC claim that holds the user name. For an agent, the name must be the agent id.
     #[arg(
         long = "sign-on-name-claim",
         env = "MERIDIAN_SIGN_ON_NAME_CLAIM",
@@ -69,7 +72,8 @@ pub struct SignOnSettings {
         requires = "issuer"
     )]
     pub name_claim: String,
-    /// Let in only whose name there is an address at this domain, and know them by what stands before the @, in small letters.
+    /// Accept only OIDC users with an address in this domain. The user name becomes the part before
+    /// the @, in lower case.
     #[arg(
         long = "sign-on-domain",
         env = "MERIDIAN_SIGN_ON_DOMAIN",
@@ -77,7 +81,8 @@ pub struct SignOnSettings {
         requires = "issuer"
     )]
     pub domain: Option<String>,
-    /// What of its tokens says which roles or groups a person has; a dot leads further in, as in realm_access.roles.
+    /// OIDC claim that holds the user's roles or groups. Use dots for nested claims, such as
+    /// realm_access.roles.
     #[arg(
         long = "sign-on-role-claim",
         env = "MERIDIAN_SIGN_ON_ROLE_CLAIM",
@@ -86,15 +91,15 @@ pub struct SignOnSettings {
         requires = "issuer"
     )]
     pub role_claim: String,
-    /// Which role a word there means, as in support-leads=supervisor; repeatable, and the highest counts. Without any, agent, auditor,
-    /// supervisor and operator mean themselves.
-    #[arg(long = "sign-on-role", env = "MERIDIAN_SIGN_ON_ROLE", value_name = "WORD=ROLE", value_parser = meaning, value_delimiter = ',', requires = "issuer")]
-    pub roles: Vec<(String, Role)>,
+    /// Map a value of the role claim to a role, such as support-leads=supervisor. Repeatable; the
+    /// highest role wins. By default agent, auditor, supervisor and operator map to themselves.
+    #[arg(long = "sign-on-role", env = "MERIDIAN_SIGN_ON_ROLE", value_name = "WORD=ROLE", value_parser = parse_role_mapping, value_delimiter = ',', requires = "issuer")]
+    pub roles: Vec<(String, AccessRole)>,
 }
 
-fn meaning(text: &str) -> Result<(String, Role), String> {
+fn parse_role_mapping(text: &str) -> Result<(String, AccessRole), String> {
     let read = text.rsplit_once('=').and_then(|(word, role)| {
-        let role = Role::named(role).filter(|role| role.is_of_company())?;
+        let role = AccessRole::from_name(role).filter(|role| role.is_staff())?;
         (!word.is_empty()).then(|| (word.to_owned(), role))
     });
     read.ok_or_else(|| {

@@ -6,7 +6,7 @@ use clap::Args;
 use meridian_tls::address::parse_address;
 use tonic::metadata::{Ascii, MetadataValue};
 
-use crate::access::tokens::NODE;
+use crate::access::tokens::INVITATION_PREFIX;
 
 /// How this node comes into a cluster that is there.
 #[derive(Clone, Debug, Default, Args)]
@@ -47,17 +47,17 @@ impl FromStr for Invitation {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let token = match text.starts_with(NODE) {
+        let token = match text.starts_with(INVITATION_PREFIX) {
             true => text.to_owned(),
             false => std::fs::read_to_string(text).map_err(|why| format!("{text}: {why}"))?,
         };
         let token = token.trim();
         let wrong = || {
             format!(
-                "no invitation, which begins with `{NODE}`: make one by `meridian cluster invite`"
+                "no invitation, which begins with `{INVITATION_PREFIX}`: make one by `meridian cluster invite`"
             )
         };
-        if !token.starts_with(NODE) {
+        if !token.starts_with(INVITATION_PREFIX) {
             return Err(wrong());
         }
         let shown = format!("Bearer {token}").parse();

@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 
 use super::status::{failed, invalid};
 use super::{digest, origin, request_key, signed, who};
-use crate::access::Role;
+use crate::access::AccessRole;
 use crate::convert::view;
 use crate::driver::Driver;
 
@@ -33,8 +33,8 @@ impl Accesses {
 /// The key as the core wants it.
 fn new_key(ask: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
     let key = ask.api_key.clone().unwrap_or_default();
-    if Role::named(&key.role).is_none() {
-        let roles = Role::ALL.map(Role::word).join(", ");
+    if AccessRole::from_name(&key.role).is_none() {
+        let roles = AccessRole::ALL.map(AccessRole::as_str).join(", ");
         let problem = format!("'{}' is unknown; give one of {roles}", key.role);
         return Err(invalid("api_key.role", &problem));
     }

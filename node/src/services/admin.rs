@@ -25,7 +25,7 @@ use super::plan::Plan;
 use super::status::{Reason, conflict, failed, invalid, not_found, plain, rejected};
 use super::time;
 use super::{fresh, origin, request_key, signed, who};
-use crate::access::Who;
+use crate::access::Principal;
 use crate::aside::{aside, in_place};
 use crate::convert::{api, view};
 use crate::dial::Dial;
@@ -106,7 +106,7 @@ impl Admins {
     }
 
     /// Records what no command tells, once it is done. Nobody waits for it: a backup is taken also where nobody leads.
-    fn record(&self, who: &Who, what: String) {
+    fn record(&self, who: &Principal, what: String) {
         let Ok(who) = signed(who, String::new()) else {
             return;
         };
@@ -122,7 +122,7 @@ impl Admins {
 
     async fn manage(
         &self,
-        who: &Who,
+        who: &Principal,
         change: handed::Request,
     ) -> Result<Response<MembershipResponse>, Status> {
         let what = match &change {

@@ -23,7 +23,7 @@ use tracing::{Instrument as _, Span};
 use super::actions::command;
 use super::status::{ended, failed, invalid, rejected};
 use super::{Unboxed, actor, origin, request_key, unboxed, who};
-use crate::access::Who;
+use crate::access::Principal;
 use crate::convert::command::RequestKey;
 use crate::convert::view;
 use crate::delivery::Wake;
@@ -90,7 +90,7 @@ impl AgentService for Agents {
     async fn act(&self, request: Request<ActRequest>) -> Result<Response<ActionReply>, Status> {
         let (origin, who) = (origin(&request), who(&request));
         let ask = request.into_inner();
-        who.may_be_agent(&ask.agent_id)?;
+        who.check_agent(&ask.agent_id)?;
         let (agent, epoch) = (AgentId::from(ask.agent_id), ask.epoch);
         let message = ask.message;
         let message = message.ok_or_else(|| invalid("message", "is missing; say what is done"))?;
@@ -114,7 +114,7 @@ impl Agents {
     /// Begins a session that hears these messages, and answers with what it tells.
     async fn begin(
         &self,
-        who: &Who,
+        who: &Principal,
         origin: Origin,
         id: RequestKey,
         hello: Hello,
@@ -126,7 +126,7 @@ impl Agents {
         if self.driver.drained().borrow().is_some() {
             return Err(failed(&DriveError::Drained));
         }
-        who.may_be_agent(&hello.agent_id)?;
+        who.check_agent(&hello.agent_id)?;
         let (out, receive) = mpsc::channel(OUTBOX);
         let (opened, answer) = oneshot::channel();
         // A task of its own: whoever hangs up while the session is being opened must not leave one without a

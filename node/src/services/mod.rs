@@ -31,7 +31,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status};
 
-use crate::access::Who;
+use crate::access::Principal;
 use crate::convert::command::RequestKey;
 use crate::driver::{DriveError, Origin};
 use crate::gate::Source;
@@ -84,7 +84,7 @@ fn digest(field: &str, given: &[u8]) -> Result<Digest, Status> {
 }
 
 /// Who calls, as far as that was asked.
-fn who<T>(request: &Request<T>) -> Arc<Who> {
+fn who<T>(request: &Request<T>) -> Arc<Principal> {
     request.extensions().get().cloned().unwrap_or_default()
 }
 
@@ -92,13 +92,13 @@ fn who<T>(request: &Request<T>) -> Arc<Who> {
 const SIGNED_BYTES_MAX: usize = NAME_BYTES_MAX - "operator:".len();
 
 /// Who asks, for the audit, where they call themselves `given`.
-fn signed(who: &Who, given: String) -> Result<String, Status> {
-    let name = who.signs(given);
+fn signed(who: &Principal, given: String) -> Result<String, Status> {
+    let name = who.audit_name(given);
     if name.len() > SIGNED_BYTES_MAX {
         let problem = format!("has {} bytes; give at most {SIGNED_BYTES_MAX}", name.len());
         return Err(status::invalid("actor", &problem));
     }
-    Ok(actor(who.role.word(), &name))
+    Ok(actor(who.role.as_str(), &name))
 }
 
 /// Where a call comes from, and the W3C trace context its write goes on with: that of this call's span where it is

@@ -13,7 +13,7 @@ use tonic::{Request, Status};
 use super::members::{self, reached};
 use super::status::{conflict, failed, invalid, not_found, rejected};
 use super::{digest, origin, request_key, signed, who};
-use crate::access::Who;
+use crate::access::Principal;
 use crate::cluster_time::clocks::{CLOCK_OFF_MAX, Reading};
 use crate::dial::Dial;
 use crate::driver::Driver;
@@ -64,7 +64,7 @@ pub(super) fn invite(
 /// INVALID_FIELD, NOT_ALLOWED for another than was invited, CONFLICT for one that has a vote or answers elsewhere.
 pub(super) fn joins(
     driver: &Driver,
-    (cluster_id, dial, who): (&str, &Dial, &Who),
+    (cluster_id, dial, who): (&str, &Dial, &Principal),
     ask: JoinRequest,
 ) -> Result<peer::handed::Node, Status> {
     if ask.cluster_id != cluster_id {
@@ -77,7 +77,7 @@ pub(super) fn joins(
     let member = ask.member.unwrap_or_default();
     let node = reached(dial, "member", &member)?;
     let id = member.node_id;
-    who.may_be_node(id)?;
+    who.check_node(id)?;
     let group = driver.group().map_err(|e| failed(&e))?;
     let clocks = group.agreed_time();
     let clocks = clocks.unwrap_or(Reading::exact(driver.clock()));

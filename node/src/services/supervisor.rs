@@ -429,7 +429,7 @@ impl SupervisorService for Supervisors {
         let (origin, who) = (origin(&request), who(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
-        let who = who.signs(ask.supervisor_id);
+        let who = who.audit_name(ask.supervisor_id);
         let how = match WatchMode::try_from(ask.mode) {
             Ok(WatchMode::Unspecified) => None,
             Ok(WatchMode::Monitor) => Some(Watch::Monitor),
@@ -456,7 +456,7 @@ impl SupervisorService for Supervisors {
         let (origin, who) = (origin(&request), who(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
-        let who = who.signs(ask.supervisor_id);
+        let who = who.audit_name(ask.supervisor_id);
         let chat = ChatId::from(ask.chat_id);
         let command = Command::MoveChat {
             chat: chat.clone(),
@@ -474,7 +474,7 @@ impl SupervisorService for Supervisors {
         let (origin, who) = (origin(&request), who(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
-        let who = who.signs(ask.supervisor_id);
+        let who = who.audit_name(ask.supervisor_id);
         let chat = ChatId::from(ask.chat_id);
         let command = Command::CloseTracked {
             chat: chat.clone(),

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 use super::place_limit::{PlaceLimit, Reservation};
 use super::status::{conflict, failed, invalid, rejected};
 use super::{Unboxed, actor, chat_stream, not_allowed, not_known, overloaded, request_key, who};
-use crate::access::{ActsFor, Role, Who, tokens};
+use crate::access::{Scope, AccessRole, Principal, tokens};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
 use crate::driver::{DriveError, Driver, Origin};
@@ -37,15 +37,15 @@ fn origin<T>(request: &Request<T>) -> Origin {
 }
 
 /// Whoever is known by name asks in that name; of whom nothing is known decides nothing that only the company may.
-fn asked_by(who: &Who, mut ask: StartChatRequest) -> Result<StartChatRequest, Status> {
-    match &who.acts_for {
-        ActsFor::One(name) if who.role == Role::Visitor => ask.visitor_id.clone_from(name),
-        ActsFor::Chat(_) => {
+fn asked_by(who: &Principal, mut ask: StartChatRequest) -> Result<StartChatRequest, Status> {
+    match &who.scope {
+        Scope::One(name) if who.role == AccessRole::Visitor => ask.visitor_id.clone_from(name),
+        Scope::Chat(_) => {
             return Err(not_allowed(
                 "the token is for one chat, and starts no other",
             ));
         }
-        ActsFor::Stranger => check_stranger(&ask)?,
+        Scope::Anonymous => check_stranger(&ask)?,
         _ => {}
     }
     Ok(ask)
@@ -108,12 +108,12 @@ impl Visitors {
     /// Reserves the place of a visitor of whom nothing is known; `None` for others, and for a request that was answered.
     fn reserve(
         &self,
-        who: &Who,
+        who: &Principal,
         (id, origin): (&RequestKey, &Origin),
         new: &NewChat,
     ) -> Result<Option<Reservation>, Status> {
         let state = self.driver.state();
-        if who.acts_for != ActsFor::Stranger || state.request(VISITOR, &id.id).is_some() {
+        if who.scope != Scope::Anonymous || state.request(VISITOR, &id.id).is_some() {
             return Ok(None);
         }
         let address = origin.source.and_then(|source| source.address);
@@ -174,22 +174,22 @@ impl Visitors {
     }
 
     /// Rejects a caller that may not follow a chat, in the same words whether or not there is one.
-    async fn may(&self, who: &Who, id: &ChatId) -> Result<(), Status> {
-        let may = match &who.acts_for {
-            ActsFor::Anybody => true,
-            ActsFor::Chat(own) if own != id => false,
+    async fn may(&self, who: &Principal, id: &ChatId) -> Result<(), Status> {
+        let may = match &who.scope {
+            Scope::Any => true,
+            Scope::Chat(own) if own != id => false,
             // A chat's token is valid for as long as the cluster keeps the chat at hand.
-            ActsFor::Chat(_) => {
+            Scope::Chat(_) => {
                 let kept = self.visitor_of(id).await?.is_some();
                 return kept.then_some(()).ok_or_else(|| {
                     not_known("the chat of this token was closed more than ten minutes ago")
                 });
             }
-            ActsFor::One(visitor) if who.role == Role::Visitor => {
+            Scope::One(visitor) if who.role == AccessRole::Visitor => {
                 self.visitor_of(id).await?.as_ref() == Some(visitor)
             }
-            ActsFor::One(_) => true,
-            ActsFor::Stranger => false,
+            Scope::One(_) => true,
+            Scope::Anonymous => false,
         };
         may.then_some(())
             .ok_or_else(|| not_allowed("this is not your chat"))
@@ -217,14 +217,14 @@ impl VisitorService for Visitors {
         request: Request<GetOutlookRequest>,
     ) -> Result<Response<GetOutlookResponse>, Status> {
         let who = who(&request);
-        if let ActsFor::Chat(chat) = &who.acts_for {
+        if let Scope::Chat(chat) = &who.scope {
             self.may(&who, chat).await?;
         }
         let ask = request.into_inner();
         // Browsers send Etc/Unknown, or zones newer than this node's data.
         let zone = calendar::zone(&ask.zone).unwrap_or(jiff::tz::TimeZone::UTC);
         let asked = ask.chat.unwrap_or_default();
-        if who.acts_for == ActsFor::Stranger {
+        if who.scope == Scope::Anonymous {
             check_stranger(&asked)?;
         }
         let (new, unreadable) = self.new_chat(asked)?;
@@ -313,7 +313,7 @@ impl VisitorService for Visitors {
             place.keep(&chat);
         }
         let shown = self.chat(&chat).await?;
-        let token = tokens::issue(&chat, &self.driver.state());
+        let token = tokens::issue_chat_token(&chat, &self.driver.state());
         Ok(Response::new(StartChatResponse {
             chat: Some(shown),
             token: token.unwrap_or_default(),
@@ -399,7 +399,7 @@ impl VisitorService for Visitors {
                 "the chat was closed more than ten minutes ago, so a token would open nothing",
             ));
         }
-        let issued = tokens::issue(&chat, &self.driver.state());
+        let issued = tokens::issue_chat_token(&chat, &self.driver.state());
         let token = issued.ok_or_else(|| failed(&DriveError::Starting))?;
         Ok(Response::new(IssueTokenResponse { token }))
     }

@@ -95,7 +95,7 @@ fn in_address(request: Request<Body>) -> Result<Request<Body>, Status> {
                     ));
                 }
                 // Addresses are written into logs on their way. What such a token opens is one chat, for a day.
-                if !tokens::is_of_chat(&value) {
+                if !tokens::is_chat_token(&value) {
                     return Err(invalid(
                         "access_token",
                         "must be the token of a chat; send any other as `authorization: Bearer`",

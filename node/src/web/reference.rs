@@ -3,8 +3,8 @@
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
 use super::api::{PACKAGE, comment, descriptors, path};
-use crate::access::Role;
-use crate::access::methods::{Rule, Rules};
+use crate::access::AccessRole;
+use crate::access::methods::{AccessRule, AccessRules};
 
 const HEAD: &str = "# API reference
 
@@ -44,11 +44,11 @@ fn call(method: &MethodDescriptor) -> String {
     };
     let asked = kind(method.is_client_streaming(), method.input());
     let told = kind(method.is_server_streaming(), method.output());
-    let Some(Rule::Roles(roles)) = Rules::default().of(&path(method)) else {
+    let Some(AccessRule::Roles(roles)) = AccessRules::default().find_rule(&path(method)) else {
         panic!("who may call {}?", path(method));
     };
-    let may = |role: &Role| *role == Role::Operator || roles.contains(role);
-    let roles = Role::ALL.into_iter().filter(may).map(Role::word);
+    let may = |role: &AccessRole| *role == AccessRole::Operator || roles.contains(role);
+    let roles = AccessRole::ALL.into_iter().filter(may).map(AccessRole::as_str);
     let roles: Vec<_> = roles.collect();
     let about = comment(&method.parent_file(), method.path());
     let (service, name) = (method.parent_service(), method.name());

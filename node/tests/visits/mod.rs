@@ -123,7 +123,7 @@ async fn preferences_and_questions_keep_nobody_out_and_change_nothing_else() {
     visitor.start_chat(chat("c")).await.expect("a place");
 
     // A token is as good as its chat: of one that the cluster does not keep any more there is nothing to open.
-    let gone = tokens::issue(&"gone".into(), &world.node.driver().state()).expect("a secret");
+    let gone = tokens::issue_chat_token(&"gone".into(), &world.node.driver().state()).expect("a secret");
     let watch = WatchChatRequest {
         chat_id: "gone".into(),
     };

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
-use meridian_node::access::settings::SignOnSettings;
-use meridian_node::access::sign_on::{Refusal, SignOn};
-use meridian_node::access::tokens::{self, Shown};
-use meridian_node::access::{ActsFor, Role};
+use meridian_node::access::settings::OidcSettings;
+use meridian_node::access::oidc::{OidcError, OidcProvider};
+use meridian_node::access::tokens::{self, Credential};
+use meridian_node::access::{Scope, AccessRole};
 use meridian_node::env::Environment;
 use meridian_node::storage::Memory;
 use meridian_routing::access::{ApiKey, Digest, Secret};
@@ -47,11 +47,11 @@ const UNTIL: Millis = 86_400_000;
 
 thread_local! {
     /// A state, and a token of each kind that it knows, with what it shows.
-    static MADE: (State, [(String, Shown); 3]) = made();
+    static MADE: (State, [(String, Credential); 3]) = made();
     static COMPANY: Company = Company::new();
 }
 
-fn made() -> (State, [(String, Shown); 3]) {
+fn made() -> (State, [(String, Credential); 3]) {
     let secret: Digest = Sha256::digest("s3cret").into();
     let key = ApiKey {
         id: "web.site".to_owned(),
@@ -92,14 +92,14 @@ fn made() -> (State, [(String, Shown); 3]) {
         };
         state.apply(&stamped).result.expect("carried out");
     }
-    let chat = tokens::issue(&ChatId::from("c1"), &state).expect("a secret");
+    let chat = tokens::issue_chat_token(&ChatId::from("c1"), &state).expect("a secret");
     let all = [
         chat,
         "mkey.web.site.s3cret".to_owned(),
         "mjoin.4.s3cret".to_owned(),
     ];
     let all = all.map(|token| {
-        let shows = tokens::read(&token, &state, 0).expect("a good token");
+        let shows = tokens::verify_token(&token, &state, 0).expect("a good token");
         (token, shows)
     });
     (state, all)
@@ -116,12 +116,12 @@ pub fn shown(data: &[u8]) {
         let foreign = String::from_utf8_lossy(source.bytes(200));
         let changed = [&token[..from], &foreign, &token[to..]].concat();
         for token in [&changed[..], &foreign[..]] {
-            if let Some(told) = tokens::read(token, state, 0) {
+            if let Some(told) = tokens::verify_token(token, state, 0) {
                 assert!(good.iter().any(|(_, shows)| *shows == told), "{token}");
-                assert!(tokens::is_ours(token), "{token}");
+                assert!(tokens::is_cluster_token(token), "{token}");
             }
-            let late = tokens::read(token, state, UNTIL);
-            assert!(late.is_none() || tokens::is_of_chat(token), "{token}");
+            let late = tokens::verify_token(token, state, UNTIL);
+            assert!(late.is_none() || tokens::is_chat_token(token), "{token}");
         }
     });
 }
@@ -138,7 +138,7 @@ const KEY: [u8; 48] = [
 
 /// A company with a sign-on.
 struct Company {
-    sign_on: Arc<SignOn>,
+    sign_on: Arc<OidcProvider>,
     key: EncodingKey,
 }
 
@@ -151,7 +151,7 @@ impl Company {
         };
         let file = tempfile::NamedTempFile::new().expect("a file");
         serde_json::to_writer(&file, &keys).expect("written");
-        let settings = SignOnSettings {
+        let settings = OidcSettings {
             issuer: Some(ISSUER.to_owned()),
             audience: Some("chat".to_owned()),
             keys: Some(file.path().to_owned()),
@@ -161,7 +161,7 @@ impl Company {
             roles: Vec::new(),
         };
         let network = Environment::with(Arc::new(Memory::new())).network;
-        let sign_on = SignOn::open(&settings, network, true).expect("good settings");
+        let sign_on = OidcProvider::open(&settings, network, true).expect("good settings");
         Self {
             sign_on: sign_on.expect("a sign-on"),
             key,
@@ -184,7 +184,7 @@ pub fn sign_on(data: &[u8]) {
             "email": "anna@example.com",
             "realm": { "groups": "agent" },
         }));
-        let who = |token: &str| company.sign_on.who(token, NOW);
+        let who = |token: &str| company.sign_on.authenticate(token, NOW);
         assert!(who(&good).is_ok());
         let text = String::from_utf8_lossy(data);
         let mut forged = vec![text.to_string()];
@@ -201,12 +201,12 @@ pub fn sign_on(data: &[u8]) {
         };
         match who(&company.signs(&claims)) {
             Ok(who) => {
-                assert!(who.role >= Role::Agent && !who.name.is_empty(), "{who:?}");
-                assert!(claims.to_string().contains(who.role.word()), "{who:?}");
-                assert_eq!(who.acts_for, ActsFor::One(who.name));
+                assert!(who.role >= AccessRole::Agent && !who.name.is_empty(), "{who:?}");
+                assert!(claims.to_string().contains(who.role.as_str()), "{who:?}");
+                assert_eq!(who.scope, Scope::One(who.name));
             }
             Err(refusal) => {
-                if let Refusal::Foreign { claim, .. } | Refusal::Lacks(claim) = &refusal {
+                if let OidcError::ClaimMismatch { claim, .. } | OidcError::MissingClaim(claim) = &refusal {
                     names(claim, &refusal);
                 }
             }

@@ -1,4 +1,4 @@
-//! Whom tokens let in, by keys in a file.
+//! Tests OIDC authentication with keys from a JWKS file.
 
 use aws_lc_rs::encoding::AsDer as _;
 use aws_lc_rs::rand::SystemRandom;
@@ -11,7 +11,7 @@ use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
-use super::keys::AGAIN_AFTER;
+use super::keys::REFRESH_INTERVAL_MIN;
 use super::*;
 use crate::env::Environment;
 use crate::settings::Settings;
@@ -19,17 +19,17 @@ use crate::settings::Settings;
 const ISSUER: &str = "https://login.example.com/";
 const NOW: Millis = 1_800_000_000_000;
 
-/// A key of a sign-on; its id is the algorithm's name.
-struct Key(Algorithm, EncodingKey);
+/// A provider's key. Its id is the name of the algorithm.
+struct SigningKey(Algorithm, EncodingKey);
 
-impl Key {
+impl SigningKey {
     fn new(algorithm: Algorithm) -> Self {
         let random = SystemRandom::new();
         let key = match algorithm {
             Algorithm::RS256 => {
                 let pair = KeyPair::generate(KeySize::Rsa2048).expect("a key");
                 let der = pair.as_der().expect("its bytes");
-                // Of a PKCS #8 the first 26 bytes only say that it is RSA.
+                // Skip the 26-byte PKCS #8 header, which only identifies RSA.
                 EncodingKey::from_rsa_der(&der.as_ref()[26..])
             }
             Algorithm::ES256 => {
@@ -48,15 +48,15 @@ impl Key {
         Some(format!("{:?}", self.0))
     }
 
-    /// Its public half, as some publish it: without the algorithm.
-    fn published(&self) -> Jwk {
+    /// Returns the public key without its algorithm, as some providers publish it.
+    fn public_jwk(&self) -> Jwk {
         let mut jwk = Jwk::from_encoding_key(&self.1, self.0).expect("a public half");
         jwk.common.key_algorithm = None;
         jwk.common.key_id = self.id();
         jwk
     }
 
-    /// A token of Anna's that says this as well, or does not say it where that is null.
+    /// Signs a token for Anna with additional claims. A null value removes a claim.
     fn sign(&self, more: &Value) -> String {
         let mut claims = json!({
             "iss": ISSUER,
@@ -81,30 +81,30 @@ fn publish(file: &NamedTempFile, keys: Vec<Jwk>) {
     std::fs::write(file.path(), set).expect("written");
 }
 
-fn settings(more: &[&str]) -> Result<SignOnSettings, clap::Error> {
+fn settings(more: &[&str]) -> Result<OidcSettings, clap::Error> {
     let base = ["meridian-node", "--node-id=1", "--data=."];
     let read = Settings::try_parse_from(base.iter().chain(more).copied());
     read.map(|settings| settings.access.sign_on)
 }
 
-/// What a node makes of a sign-on; with `asks`, it asks who calls.
-fn open(issuer: &str, more: &[&str], asks: bool) -> Result<Option<Arc<SignOn>>, String> {
+/// Opens a provider as a node does.
+fn open_provider(issuer: &str, more: &[&str], require_auth: bool) -> Result<Option<Arc<OidcProvider>>, String> {
     let base = ["--sign-on", issuer, "--sign-on-audience=chat"];
     let settings = settings(&[&base, more].concat()).expect("settings");
-    SignOn::open(&settings, Environment::real().network, asks)
+    OidcProvider::open(&settings, Environment::real().network, require_auth)
 }
 
-fn sign_on(file: &NamedTempFile, more: &[&str]) -> Arc<SignOn> {
+fn provider_with_keys(file: &NamedTempFile, more: &[&str]) -> Arc<OidcProvider> {
     let keys = format!("--sign-on-keys={}", file.path().display());
-    let opened = open(ISSUER, &[&[keys.as_str()], more].concat(), true);
+    let opened = open_provider(ISSUER, &[&[keys.as_str()], more].concat(), true);
     opened.expect("good settings").expect("a sign-on")
 }
 
 #[test]
-fn people_are_who_their_sign_on_says() {
-    let (file, key) = (NamedTempFile::new().unwrap(), Key::new(Algorithm::EdDSA));
-    publish(&file, vec![key.published()]);
-    let company = sign_on(
+fn maps_claims_to_a_principal() {
+    let (file, key) = (NamedTempFile::new().unwrap(), SigningKey::new(Algorithm::EdDSA));
+    publish(&file, vec![key.public_jwk()]);
+    let company = provider_with_keys(
         &file,
         &[
             "--sign-on-domain=example.com",
@@ -113,35 +113,35 @@ fn people_are_who_their_sign_on_says() {
         ],
     );
     let groups = |groups: Value| json!({"realm": {"groups": groups}});
-    for (said, role) in [
-        (json!({}), Role::Agent),
-        (groups(json!("team=leads")), Role::Supervisor),
+    for (claims, role) in [
+        (json!({}), AccessRole::Agent),
+        (groups(json!("team=leads")), AccessRole::Supervisor),
         (
             groups(json!(["x", "team=leads", "helpers"])),
-            Role::Supervisor,
+            AccessRole::Supervisor,
         ),
-        (json!({"aud": "chat", "exp": NOW / 1_000 - 10}), Role::Agent),
+        (json!({"aud": "chat", "exp": NOW / 1_000 - 10}), AccessRole::Agent),
     ] {
-        let who = company.who(&key.sign(&said), NOW);
-        let anna = Who {
+        let who = company.authenticate(&key.sign(&claims), NOW);
+        let anna = Principal {
             role,
             name: "anna".to_owned(),
-            acts_for: ActsFor::One("anna".to_owned()),
+            scope: Scope::One("anna".to_owned()),
         };
-        assert_eq!(who, Ok(anna), "{said}");
+        assert_eq!(who, Ok(anna), "{claims}");
     }
-    let lacks = |claim: &str| Refusal::Lacks(claim.to_owned());
-    for (said, why) in [
+    let lacks = |claim: &str| OidcError::MissingClaim(claim.to_owned());
+    for (claims, why) in [
         (json!({"email": null, "sub": "anna"}), lacks("email")),
         (json!({"email_verified": false}), lacks("email_verified")),
         (json!({"aud": null}), lacks("aud")),
         (json!({"exp": null}), lacks("exp")),
-        (json!({"exp": NOW / 1_000 - 60}), Refusal::Untimely),
-        (json!({"nbf": NOW / 1_000 + 60}), Refusal::Untimely),
+        (json!({"exp": NOW / 1_000 - 60}), OidcError::OutsideValidity),
+        (json!({"nbf": NOW / 1_000 + 60}), OidcError::OutsideValidity),
     ] {
-        assert_eq!(company.who(&key.sign(&said), NOW), Err(why), "{said}");
+        assert_eq!(company.authenticate(&key.sign(&claims), NOW), Err(why), "{claims}");
     }
-    for (said, parts) in [
+    for (claims, parts) in [
         (
             groups(json!(["operator"])),
             [
@@ -176,94 +176,94 @@ fn people_are_who_their_sign_on_says() {
             [r#"`email` is "anna""#, "--sign-on-domain"],
         ),
     ] {
-        let refusal = company.who(&key.sign(&said), NOW).expect_err("refused");
-        let told = refusal.to_string();
-        assert!(parts.iter().all(|part| told.contains(part)), "{told}");
+        let refusal = company.authenticate(&key.sign(&claims), NOW).expect_err("refused");
+        let message = refusal.to_string();
+        assert!(parts.iter().all(|part| message.contains(part)), "{message}");
     }
-    // Another company's token is no forgery of this one's, whatever it is signed with.
-    let other = Key::new(Algorithm::EdDSA).sign(&json!({"iss": "https://login.example.org"}));
-    let other = company.who(&other, NOW).expect_err("refused").to_string();
+    // A token of another issuer is reported as such, whatever its signature.
+    let other = SigningKey::new(Algorithm::EdDSA).sign(&json!({"iss": "https://login.example.org"}));
+    let other = company.authenticate(&other, NOW).expect_err("refused").to_string();
     assert!(other.contains("https://login.example.org"), "{other}");
-    // Where nothing else is said, our words mean themselves, and people keep the names they have there.
-    let plain = sign_on(&file, &[]);
-    let who = plain.who(&key.sign(&json!({"roles": ["visitor", "auditor"]})), NOW);
+    // By default role names map to themselves and user names are unchanged.
+    let plain = provider_with_keys(&file, &[]);
+    let who = plain.authenticate(&key.sign(&json!({"roles": ["visitor", "auditor"]})), NOW);
     let who = who.map(|who| (who.role, who.name));
-    assert_eq!(who, Ok((Role::Auditor, "Anna@example.com".to_owned())));
+    assert_eq!(who, Ok((AccessRole::Auditor, "Anna@example.com".to_owned())));
 }
 
 #[test]
 fn groups_that_were_left_out_are_reported_as_too_many() {
-    let (file, key) = (NamedTempFile::new().unwrap(), Key::new(Algorithm::EdDSA));
-    publish(&file, vec![key.published()]);
-    let company = sign_on(&file, &["--sign-on-role-claim=groups"]);
-    let refusal = |said: Value| company.who(&key.sign(&said), NOW).expect_err("refused");
+    let (file, key) = (NamedTempFile::new().unwrap(), SigningKey::new(Algorithm::EdDSA));
+    publish(&file, vec![key.public_jwk()]);
+    let company = provider_with_keys(&file, &["--sign-on-role-claim=groups"]);
+    let refusal = |claims: Value| company.authenticate(&key.sign(&claims), NOW).expect_err("refused");
     for left_out in [
         json!({"_claim_names": {"groups": "src1"}, "_claim_sources": {"src1": {}}}),
         json!({"hasgroups": true}),
     ] {
-        let told = refusal(left_out).to_string();
-        assert!(told.contains("is in too many groups"), "{told}");
+        let message = refusal(left_out).to_string();
+        assert!(message.contains("is in too many groups"), "{message}");
     }
     let elsewhere = refusal(json!({"_claim_names": {"address": "src1"}}));
-    assert!(matches!(elsewhere, Refusal::Roleless { .. }), "{elsewhere}");
+    assert!(matches!(elsewhere, OidcError::NoRole { .. }), "{elsewhere}");
 }
 
 #[test]
-fn only_the_keys_of_the_sign_on_make_tokens() {
+fn accepts_only_the_providers_signing_keys() {
     let kinds = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
-    let (file, keys) = (NamedTempFile::new().unwrap(), kinds.map(Key::new));
+    let (file, keys) = (NamedTempFile::new().unwrap(), kinds.map(SigningKey::new));
     let secret = EncodingKey::from_secret(b"whoever checks it knows it").expect("a secret");
-    let secret = Key(Algorithm::HS256, secret);
+    let secret = SigningKey(Algorithm::HS256, secret);
     let all = keys.iter().chain([&secret]);
-    publish(&file, all.map(Key::published).collect());
-    let company = sign_on(&file, &["--sign-on-role-claim=realm.groups"]);
+    publish(&file, all.map(SigningKey::public_jwk).collect());
+    let company = provider_with_keys(&file, &["--sign-on-role-claim=realm.groups"]);
     let operator = json!({"realm": {"groups": "operator"}});
-    let believed = |token: &str| company.who(token, NOW).map(|who| who.role);
-    assert_eq!(believed(&secret.sign(&operator)), Err(Refusal::Forged));
+    let believed = |token: &str| company.authenticate(token, NOW).map(|who| who.role);
+    assert_eq!(believed(&secret.sign(&operator)), Err(OidcError::InvalidSignature));
     for key in &keys {
         let token = key.sign(&operator);
-        assert_eq!(believed(&token), Ok(Role::Operator), "{token}");
+        assert_eq!(believed(&token), Ok(AccessRole::Operator), "{token}");
         let (said, _) = token.rsplit_once('.').expect("a signature");
-        let (others, unsigned) = (Key::new(key.0).sign(&operator), format!("{said}."));
+        let (others, unsigned) = (SigningKey::new(key.0).sign(&operator), format!("{said}."));
         for forged in [others.as_str(), unsigned.as_str(), said, "", ".."] {
-            assert_eq!(believed(forged), Err(Refusal::Forged), "{forged}");
+            assert_eq!(believed(forged), Err(OidcError::InvalidSignature), "{forged}");
         }
     }
-    let mut encrypts = keys[1].published();
+    let mut encrypts = keys[1].public_jwk();
     encrypts.common.public_key_use = Some(PublicKeyUse::Encryption);
-    publish(&file, vec![encrypts, secret.published()]);
+    publish(&file, vec![encrypts, secret.public_jwk()]);
     let given = format!("--sign-on-keys={}", file.path().display());
-    let refused = open(ISSUER, &[given.as_str()], true).map(drop);
+    let refused = open_provider(ISSUER, &[given.as_str()], true).map(drop);
     let refused = refused.expect_err("no key signs");
     assert!(refused.contains("no key that signs tokens"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_key_is_taken_and_a_broken_file_changes_nothing() {
-    let (file, former) = (NamedTempFile::new().unwrap(), Key::new(Algorithm::EdDSA));
-    publish(&file, vec![former.published()]);
-    let company = sign_on(&file, &["--sign-on-role-claim=realm.groups"]);
-    let believes = |key: &Key| {
+async fn reloads_keys_and_ignores_a_broken_file() {
+    let (file, former) = (NamedTempFile::new().unwrap(), SigningKey::new(Algorithm::EdDSA));
+    publish(&file, vec![former.public_jwk()]);
+    let company = provider_with_keys(&file, &["--sign-on-role-claim=realm.groups"]);
+    let believes = |key: &SigningKey| {
         let agent = json!({"realm": {"groups": "agent"}});
-        company.who(&key.sign(&agent), NOW).map(|who| who.role)
+        company.authenticate(&key.sign(&agent), NOW).map(|who| who.role)
     };
-    let follows = tokio::spawn(company.clone().follow());
-    let new = Key::new(Algorithm::ES256);
-    assert_eq!(believes(&new), Err(Refusal::Forged));
+    let follows = tokio::spawn(company.clone().run_key_refresh());
+    let new = SigningKey::new(Algorithm::ES256);
+    assert_eq!(believes(&new), Err(OidcError::InvalidSignature));
     std::fs::write(file.path(), "{").expect("written");
-    sleep(AGAIN_AFTER * 2).await;
-    assert_eq!(believes(&former), Ok(Role::Agent));
-    assert_eq!(believes(&new), Err(Refusal::Keyless), "it may be new");
-    publish(&file, vec![new.published()]);
-    sleep(AGAIN_AFTER * 2).await;
-    assert_eq!(believes(&new), Ok(Role::Agent));
+    sleep(REFRESH_INTERVAL_MIN * 2).await;
+    assert_eq!(believes(&former), Ok(AccessRole::Agent));
+    assert_eq!(believes(&new), Err(OidcError::KeysUnavailable), "it may be new");
+    publish(&file, vec![new.public_jwk()]);
+    sleep(REFRESH_INTERVAL_MIN * 2).await;
+    assert_eq!(believes(&new), Ok(AccessRole::Agent));
     follows.abort();
 }
 
 #[test]
-fn settings_that_do_not_go_together_are_refused_with_the_cure() {
+fn rejects_inconsistent_settings_with_a_fix() {
     let url = "--sign-on=https://login.example.com";
-    for (given, cure) in [
+    for (given, fix) in [
         (vec![url], "--sign-on-audience"),
         (vec!["--sign-on-role=leads=supervisor"], "--sign-on <URL>"),
         (
@@ -276,14 +276,14 @@ fn settings_that_do_not_go_together_are_refused_with_the_cure() {
         ),
     ] {
         let refused = settings(&given).expect_err("refused").to_string();
-        assert!(refused.contains(cure), "{refused}");
+        assert!(refused.contains(fix), "{refused}");
     }
-    for (issuer, more, asks, cure) in [
+    for (issuer, more, asks, fix) in [
         (ISSUER, vec![], false, "--check-access"),
         ("http://10.0.0.1", vec![], true, "--sign-on-keys"),
         (ISSUER, vec!["--sign-on-keys=/nothing"], true, "/nothing"),
     ] {
-        let refused = open(issuer, &more, asks).map(drop).expect_err("refused");
-        assert!(refused.contains(cure), "{refused}");
+        let refused = open_provider(issuer, &more, asks).map(drop).expect_err("refused");
+        assert!(refused.contains(fix), "{refused}");
     }
 }
