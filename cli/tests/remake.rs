@@ -91,7 +91,7 @@ async fn a_cluster_is_given_up_only_by_who_says_so_and_goes_on_with_its_chats() 
     refuses(&nowhere, 2, "--node-binary: /nowhere does not exist").await;
     // What the node's program refuses is told as it says, with its code.
     let actor = ["--accept-loss", "--yes", "--actor", ""];
-    refuses(&actor, 1, "--actor: is no name").await;
+    refuses(&actor, 1, "--actor: must be 1 to 119 bytes").await;
 
     // On a terminal the old cluster must be named.
     let asked = typed(&[recover, &["--accept-loss"]].concat(), "meridian-2\n").await;
@@ -191,7 +191,7 @@ async fn what_a_node_left_is_told_as_a_backup_is() {
             verify
         });
         let told = told.await;
-        let whole = format!("{what} is whole: cluster 'meridian' up to log index ");
+        let whole = format!("{what} is intact: cluster 'meridian' up to log index ");
         assert!(
             out(&told).starts_with(&whole),
             "{}{}",

@@ -1,4 +1,5 @@
-//! Backups of a live node, new clusters made of one, and what can be saved of a cluster that lost its majority for good.
+//! Creates backups, restores clusters from them, and salvages data after the permanent loss of a
+//! majority.
 
 use std::path::{Path, PathBuf};
 
@@ -21,55 +22,56 @@ use crate::storage::snapshot::{SnapshotFile, Temporary};
 #[cfg(test)]
 mod tests;
 
-/// A backup of a live node. The file goes with it, and another may be written.
+/// A backup of a live node. Dropping it deletes the file and lets the next backup start.
 pub struct Backup {
     file: SnapshotFile,
-    _turn: OwnedMutexGuard<()>,
+    _lock: OwnedMutexGuard<()>,
 }
 
 impl Backup {
-    /// Where it comes from.
-    pub fn of(&self) -> log::Backup {
+    /// Returns the metadata that identifies the source cluster and node.
+    pub fn metadata(&self) -> log::Backup {
         self.file.header().backup.clone().unwrap_or_default()
     }
 
-    /// The last log entry in it.
+    /// Returns the index of the last log entry in the backup.
     pub fn index(&self) -> u64 {
-        index_of(self.file.header())
+        last_applied_index(self.file.header())
     }
 
-    /// Its length in bytes.
+    /// Returns the length in bytes.
     pub fn length(&self) -> u64 {
         self.file.length()
     }
 
-    /// Some of its bytes; blocks.
+    /// Reads up to `max` bytes at offset `at`. Blocks.
     ///
     /// # Errors
-    /// It cannot be read.
-    pub fn read(&self, at: u64, max: usize) -> Result<Vec<u8>, String> {
+    /// The read fails or starts at the end of the file.
+    pub fn read_at(&self, at: u64, max: usize) -> Result<Vec<u8>, String> {
         let bytes = self.file.read_at(at, max).map_err(|e| e.to_string())?;
         if bytes.is_empty() {
-            return Err("the backup ends too early".to_owned());
+            return Err("the backup is truncated".to_owned());
         }
         Ok(bytes)
     }
 }
 
-/// The last log entry in what a header is of.
-pub fn index_of(header: &log::SnapshotHeader) -> u64 {
+/// Returns the index of the last log entry that a snapshot covers.
+pub fn last_applied_index(header: &log::SnapshotHeader) -> u64 {
     header.last_applied.map_or(0, |id| id.index)
 }
 
 impl Driver {
-    /// Writes a backup of now, or of a former moment that this node keeps, one at a time.
+    /// Writes a backup of the current state or of a retained earlier one. One backup runs at a
+    /// time.
     ///
     /// # Errors
-    /// [`PastError::NotKept`] for a moment that is not kept; otherwise what the disk says.
-    pub async fn backup(&self, moment: Option<Moment>) -> Result<Backup, PastError> {
+    /// The requested point is not retained, or storage fails.
+    pub async fn create_backup(&self, moment: Option<Moment>) -> Result<Backup, PastError> {
         let group = self.group();
         let group = group.map_err(|e| PastError::Refused(e.to_string()))?;
-        let turn = self.backup_turn().await;
+        let lock = self.backup_turn().await;
         let newest = *group.applied().borrow();
         if newest == 0 {
             return Err(PastError::Nothing);
@@ -77,7 +79,7 @@ impl Driver {
         let Some(moment) = moment else {
             let now = self.state().meta().now;
             let file = group.backup(None, now).await?;
-            return Ok(Backup { file, _turn: turn });
+            return Ok(Backup { file, _lock: lock });
         };
         let moment = self.stamped(moment);
         let then = group.past(move |past| {
@@ -97,19 +99,19 @@ impl Driver {
                 last_applied,
                 hash: machine::hash_of(&state),
                 state,
-                as_then: Box::new(move |key, value| as_then(&then, key, value)),
+                as_then: Box::new(move |key, value| history_value_at(&then, key, value)),
                 history: Vec::new(),
             };
             Ok((former, now))
         });
         let (former, now) = then.await?;
         let file = group.backup(Some(former), now).await?;
-        Ok(Backup { file, _turn: turn })
+        Ok(Backup { file, _lock: lock })
     }
 }
 
-/// What the history showed under a key when the state was this one.
-fn as_then(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+/// Returns the value that a history key had at the state `then`, or `None` if it did not exist.
+fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
     let number = |at: &[u8]| at.first_chunk().map(|n| u64::from_be_bytes(*n));
     match key.split_first()? {
         (b'c', _) => {
@@ -117,10 +119,10 @@ fn as_then(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
             let (index, now) = (then.meta().index, then.meta().now);
             match then.chats().get(&chat.id) {
                 _ if chat.index <= index => Some(value.to_vec()),
-                // Rated since.
+                // The chat was rated later.
                 Some(was) if was.is_closed() => Some(history::encode_chat(was).1),
                 Some(_) => None,
-                // It had left the state already, or was yet to come.
+                // The chat had been evicted from the state, or had not started yet.
                 None => (chat.closed <= now - meridian_routing::limits::CLOSED_KEPT_MS)
                     .then(|| value.to_vec()),
             }
@@ -128,15 +130,15 @@ fn as_then(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         (b'v' | b'w', rest) => (number(rest)? <= then.meta().version).then(|| value.to_vec()),
         (b'a', rest) => (number(rest)? <= then.meta().audit.records).then(|| value.to_vec()),
         (&history::FOUNDINGS, _) => {
-            let founding = history::decode_founding(value).ok()?;
-            (founding.log_index <= then.meta().index).then(|| value.to_vec())
+            let origin = history::decode_founding(value).ok()?;
+            (origin.log_index <= then.meta().index).then(|| value.to_vec())
         }
         _ => None,
     }
 }
 
-/// The hash of a state as it is kept, once it was found to be one.
-fn hash(records: &[Record]) -> Result<u64, String> {
+/// Checks that every record decodes, and returns the state hash.
+fn validate_and_hash(records: &[Record]) -> Result<u64, String> {
     for (key, value) in records {
         let name = || format!("state entry {}", String::from_utf8_lossy(key));
         entity::decode(value).map_err(|e| format!("{}: {e}", name()))?;
@@ -144,74 +146,75 @@ fn hash(records: &[Record]) -> Result<u64, String> {
     Ok(machine::hash_of(records))
 }
 
-/// A backup that was read and found whole.
-pub struct Sound {
+/// A backup that passed verification.
+pub struct VerifiedBackup {
     file: SnapshotFile,
-    /// How often what is in it was made of another cluster already.
-    foundings: u64,
+    /// Number of earlier restores and recoveries in its history.
+    origin_count: u64,
 }
 
-/// Who makes a cluster of another, when, and of what.
+/// Audit details of a restore or recovery.
 #[derive(Clone, Debug)]
-pub struct Maker {
-    /// Who.
+pub struct RestoreAudit {
+    /// The operator.
     pub actor: String,
-    /// The backup as it was named, or the directory of the node that was left.
+    /// The backup's location as given, or the data directory of the surviving node.
     pub from: String,
-    /// Whether what only other nodes had was given up.
+    /// True if the operator accepted losing data that only other nodes had.
     pub loss_accepted: bool,
-    /// When, in UTC milliseconds.
+    /// Time of the restore, in UTC milliseconds.
     pub at: Millis,
 }
 
-impl Sound {
-    /// Reads a backup whole.
+impl VerifiedBackup {
+    /// Reads and verifies an entire backup.
     ///
     /// # Errors
     /// [`RestoreError`].
     pub fn open(path: &Path) -> Result<Self, RestoreError> {
-        let mut foundings = 0;
+        let mut origin_count = 0;
         let count = &mut |key: &[u8]| {
-            foundings += u64::from(key.first() == Some(&history::FOUNDINGS));
+            origin_count += u64::from(key.first() == Some(&history::FOUNDINGS));
         };
-        let (file, _) = backup::verify(path, hash, count)?;
-        Ok(Self { file, foundings })
+        let (file, _) = backup::verify(path, validate_and_hash, count)?;
+        Ok(Self { file, origin_count })
     }
 
-    /// What it is of.
+    /// Returns the backup's header.
     pub fn header(&self) -> &log::SnapshotHeader {
         self.file.header()
     }
 
-    /// Makes the data directory of the first node of a new cluster of it, whose history tells how it was made.
+    /// Creates the data directory of a new cluster's first node, and records the restore in its
+    /// history.
     ///
     /// # Errors
-    /// [`RestoreError`]; no node starts on what was made so far.
+    /// [`RestoreError`]. No node starts on a partly restored directory.
     pub fn restore(
         &self,
         storage: &dyn Storage,
         data: &Path,
         first: &First,
-        maker: &Maker,
+        audit: &RestoreAudit,
     ) -> Result<(), RestoreError> {
-        let founding = log::Founding {
-            at: maker.at,
-            actor: maker.actor.clone(),
-            from: maker.from.clone(),
-            loss_accepted: maker.loss_accepted,
+        let origin = log::Founding {
+            at: audit.at,
+            actor: audit.actor.clone(),
+            from: audit.from.clone(),
+            loss_accepted: audit.loss_accepted,
             founded: first.node.founded.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             of: self.header().backup.clone(),
-            log_index: index_of(self.header()),
+            log_index: last_applied_index(self.header()),
         };
-        let record = history::encode_founding(self.foundings + 1, &founding);
+        let record = history::encode_founding(self.origin_count + 1, &origin);
         backup::restore(storage, &self.file, data, first, &record)
     }
 }
 
-/// Writes a backup of what is left of one node: everything in its log counts, decided or not. The node must not run,
-/// and its directory stays as it is. It is of use where the majority of a cluster is lost for good, and of none where it
-/// may come back.
+/// Writes a backup from the data directory of a stopped node, without changing the directory.
+///
+/// Includes every log entry, committed or not. Use it only if the majority is permanently lost.
 ///
 /// # Errors
 /// [`RestoreError`].
@@ -220,7 +223,7 @@ pub fn salvage(
     data: &Path,
     into: PathBuf,
 ) -> Result<SnapshotFile, RestoreError> {
-    let refused = |what: String| RestoreError::Refused {
+    let reject = |what: String| RestoreError::Refused {
         path: data.to_owned(),
         what,
     };
@@ -228,23 +231,23 @@ pub fn salvage(
     let entities = remains.state()?;
     let entities = entities.iter().map(|(_, value)| entity::decode(value));
     let entities: Result<Vec<_>, _> = entities.collect();
-    let mut state = State::restore(entities.map_err(|e| refused(e.to_string()))?);
-    let (mut added, mut unread) = (Vec::new(), None);
+    let mut state = State::restore(entities.map_err(|e| reject(e.to_string()))?);
+    let (mut added, mut decode_error) = (Vec::new(), None);
     remains.since(&mut |index, bytes| match command::decode(index, bytes) {
         Ok((stamped, _)) => added.extend(history::encode_outcome(&state.apply(&stamped))),
         Err(error) => {
-            unread = unread
+            decode_error = decode_error
                 .take()
                 .or(Some(format!("log entry {index}: {error}")))
         }
     })?;
-    // Also those that an entry put in force, after which others may not be readable.
+    // Check this first: a log entry may have raised the level and made later entries unreadable.
     machine::check_feature_level(feature_level::SUPPORTED, state.meta().feature_level)
-        .map_err(refused)?;
-    if let Some(unread) = unread {
-        return Err(refused(unread));
+        .map_err(reject)?;
+    if let Some(decode_error) = decode_error {
+        return Err(reject(decode_error));
     }
-    // The last of a key counts, as on disk.
+    // The last value of a key wins, as on disk.
     let added: std::collections::BTreeMap<_, _> = added.into_iter().collect();
     let records: Vec<Record> = records(&state).collect();
     let known = added.clone();

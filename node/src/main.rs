@@ -8,7 +8,7 @@ use clap::Parser as _;
 use meridian_node::collector;
 use meridian_node::env::Environment;
 use meridian_node::node::Node;
-use meridian_node::offline::Offline;
+use meridian_node::offline::OfflineCommand;
 use meridian_node::settings::Settings;
 use meridian_node::telemetry::Telemetry;
 use rustix::process::{Resource, Rlimit};
@@ -25,8 +25,8 @@ const STOPS_WITHIN: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
     let asked = std::env::args().nth(1).unwrap_or_default();
-    let done = if Offline::NAMES.contains(&asked.as_str()) {
-        offline(Offline::parse())
+    let done = if OfflineCommand::NAMES.contains(&asked.as_str()) {
+        offline(OfflineCommand::parse())
     } else {
         let mut settings = Settings::parse();
         files(&mut settings).and_then(|()| start(&settings))
@@ -78,11 +78,11 @@ fn files(settings: &mut Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn offline(task: Offline) -> anyhow::Result<()> {
+fn offline(task: OfflineCommand) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Runtime::new().context("the runtime did not start")?;
     let done = runtime.block_on(async {
         tokio::select! {
-            done = task.carry_out(Environment::real()) => Ok(done?),
+            done = task.execute(Environment::real()) => Ok(done?),
             stopped = stopped() => stopped.and_then(|()| Err(anyhow!("stopped by a signal"))),
         }
     });

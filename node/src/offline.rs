@@ -1,4 +1,4 @@
-//! What is done to data directories and backups while no node runs on them.
+//! Offline commands for data directories and backups: verify, restore and recover.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,46 +13,50 @@ use meridian_tls::address::parse_address;
 use tempfile::TempDir;
 
 use crate::aside::aside;
-use crate::backup::{self, Maker, Sound, index_of};
+use crate::backup::{self, RestoreAudit, VerifiedBackup, last_applied_index};
 use crate::env::Environment;
 use crate::raft::Node;
 use crate::raft::backup::{First, RestoreError};
 use crate::storage::Storage;
 
-/// Longest name of an operator, as the audit of everything else keeps it.
+/// Maximum length of an operator's name, as elsewhere in the audit log.
 const ACTOR_BYTES_MAX: usize = limits::NAME_BYTES_MAX - "operator:".len();
 
-/// Backups, and clusters made of them; no node may run on the directories named.
+/// Verify backups and create clusters from them. No node may be running on the given directories.
 #[derive(Debug, Parser)]
 #[command(name = "meridian-node", version)]
-pub enum Offline {
-    /// Reads a backup whole, or what a node left, and says what it is of
+pub enum OfflineCommand {
+    /// Check a backup or a data directory, and describe its contents
     Verify {
-        /// The file, or s3://BUCKET/KEY as the environment lets us (see `meridian backup create --help`); or the data
-        /// directory of a node that does not run, of which all in its log counts
+        /// Backup file, s3://BUCKET/KEY (see `meridian backup create --help`), or the data
+        /// directory of a stopped node. For a directory, uncommitted log entries are included
         file: PathBuf,
     },
-    /// Makes the first node of a new cluster from a backup. The cluster it came from is not touched, and nodes of the
-    /// two refuse each other
+    /// Create the first node of a new cluster from a backup
+    ///
+    /// The original cluster is not changed. Nodes of the two clusters reject each other.
     Restore {
-        /// The backup: a file, or s3://BUCKET/KEY as the environment lets us (see `meridian backup create --help`)
+        /// Backup file, or s3://BUCKET/KEY with credentials from the environment (see
+        /// `meridian backup create --help`)
         #[arg(long)]
         from: PathBuf,
-        /// The node to be made
+        /// The node to create
         #[command(flatten)]
-        first: Founder,
+        first: NewClusterArgs,
     },
-    /// Makes the first node of a new cluster from what one node left, after a majority was lost for good. Everything in
-    /// its log counts, whether it was ever decided or not; what only the lost nodes had is gone. The nodes of the old
-    /// cluster must never run again; they and the new ones refuse each other
+    /// Create the first node of a new cluster from a surviving node, after permanently losing the
+    /// majority
+    ///
+    /// Keeps every log entry of that node, committed or not. Data that only the lost nodes had is
+    /// gone. Never start the old nodes again. Old and new nodes reject each other.
     Recover {
-        /// Data directory of the node that is left; it stays as it is
+        /// Data directory of the surviving node. It is not changed
         #[arg(long)]
         from: PathBuf,
-        /// The node to be made
+        /// The node to create
         #[command(flatten)]
-        first: Founder,
-        /// Say so that the majority is lost for good, and what it alone had may be lost with it
+        first: NewClusterArgs,
+        /// Confirm that the majority is permanently lost, and accept losing data that only it had
         #[arg(long)]
         accept_loss: bool,
     },
@@ -60,23 +64,23 @@ pub enum Offline {
 
 /// The first node of a new cluster.
 #[derive(Debug, Args)]
-pub struct Founder {
-    /// Directory for everything it keeps; new or empty
+pub struct NewClusterArgs {
+    /// Data directory of the new node. Must be empty or not exist
     #[arg(long)]
     pub data: PathBuf,
-    /// Its number, from 1
+    /// Id of the new node, 1 or higher
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub node_id: u64,
-    /// The region it stands in
+    /// Region of the new node
     #[arg(long)]
     pub region: String,
-    /// Where peers reach it, as HOST:PORT
+    /// Address at which other nodes reach the new node, as HOST:PORT
     #[arg(long, value_parser = parse_address)]
     pub peer_address: String,
-    /// Name of the new cluster; without it, that of the old one
+    /// Name of the new cluster. Defaults to the name of the old one
     #[arg(long)]
     pub cluster: Option<String>,
-    /// Who makes it, for the audit: `meridian cluster status` tells it ever after
+    /// Your name for the audit log. `meridian cluster status` shows it permanently
     #[arg(
         long,
         value_name = "NAME",
@@ -86,68 +90,69 @@ pub struct Founder {
     pub actor: String,
 }
 
-/// Why nothing was done.
+/// An error of an offline command.
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
     /// The loss was not accepted.
     #[error(
-        "--accept-loss is missing: recovering forgets what only the lost nodes had, and is for a majority that never comes back; where it may, start those nodes instead"
+        "--accept-loss is missing: recovery discards data that only the lost nodes had; if they \
+         can come back, start those nodes instead"
     )]
     LossNotAccepted,
     /// A flag is wrong.
     #[error("--{flag}: {problem}")]
     Flag {
-        /// Which.
+        /// The flag's name.
         flag: &'static str,
-        /// What is wrong, and what to give.
+        /// The problem and its fix.
         problem: &'static str,
     },
-    /// No directory can be made there for a copy.
+    /// The temporary directory cannot be created.
     #[error("{}: {why}", dir.display())]
     Directory {
-        /// Which.
+        /// The parent directory.
         dir: PathBuf,
-        /// Why not.
+        /// The cause.
         why: std::io::Error,
     },
-    /// The store is at fault.
+    /// The backup store failed.
     #[error(transparent)]
-    Place(#[from] PlaceError),
-    /// What the store holds is at fault.
+    Store(#[from] PlaceError),
+    /// The downloaded backup is invalid.
     #[error("{}: {why}", given.display())]
-    Fetched {
-        /// The backup as it was named.
+    InvalidDownload {
+        /// The backup's location as given.
         given: PathBuf,
-        /// What is wrong with it.
+        /// The cause.
         why: RestoreError,
     },
-    /// A fault of the program.
-    #[error("the work ended by itself: {0}")]
-    Ended(tokio::task::JoinError),
-    /// The file or directory is at fault.
+    /// The task panicked or was cancelled.
+    #[error("the task failed: {0}")]
+    TaskFailed(tokio::task::JoinError),
+    /// The file or directory is unusable.
     #[error(transparent)]
     Restore(#[from] RestoreError),
 }
 
 /// A backup to be read.
-struct Source {
-    /// As it was named.
+struct BackupInput {
+    /// The location as given.
     given: PathBuf,
-    /// Where it is on this machine.
-    here: PathBuf,
+    /// The local file.
+    local: PathBuf,
 }
 
-impl Source {
-    /// Reads it whole.
-    fn open(&self) -> Result<Sound, OfflineError> {
-        Sound::open(&self.here).map_err(|e| self.named(e))
+impl BackupInput {
+    /// Reads and verifies the backup.
+    fn open(&self) -> Result<VerifiedBackup, OfflineError> {
+        VerifiedBackup::open(&self.local).map_err(|e| self.add_context(e))
     }
 
-    /// Says of which backup an error is: nobody knows the file it was brought into.
-    fn named(&self, why: RestoreError) -> OfflineError {
-        match self.here == self.given {
+    /// Adds the given location to an error, because the user does not know the temporary file.
+    fn add_context(&self, why: RestoreError) -> OfflineError {
+        match self.local == self.given {
             true => why.into(),
-            false => OfflineError::Fetched {
+            false => OfflineError::InvalidDownload {
                 given: self.given.clone(),
                 why,
             },
@@ -155,139 +160,140 @@ impl Source {
     }
 }
 
-impl Offline {
-    /// The first words by which one of these is asked for.
+impl OfflineCommand {
+    /// Names of the subcommands.
     pub const NAMES: [&str; 3] = ["verify", "restore", "recover"];
 
-    /// Does it; says what was done and what comes next. Whether it is awaited to its end or not, no copy is left of what was
-    /// read.
+    /// Runs the command and returns a summary with the next steps. Removes temporary copies even if
+    /// cancelled.
     ///
     /// # Errors
     /// [`OfflineError`].
-    pub async fn carry_out(self, env: Environment) -> Result<String, OfflineError> {
-        let (here, _room) = self.bring().await?;
+    pub async fn execute(self, env: Environment) -> Result<String, OfflineError> {
+        let (local, _temp_dir) = self.prepare_local_copy().await?;
         let now = env.clock.now();
-        let work = aside(move || self.run(&*env.storage, env.id(), now, here));
-        // `_room` goes after this, and the copy with it.
-        work.await.map_err(OfflineError::Ended)?
+        let work = aside(move || self.run_blocking(&*env.storage, env.id(), now, local));
+        // Dropping `_temp_dir` afterwards removes the copy.
+        work.await.map_err(OfflineError::TaskFailed)?
     }
 
-    /// Where on this machine the backup to be read is, or where a copy of what a node left belongs. Unless that is the very
-    /// file that was named, it is in a directory that nobody else can read, for the chats in it, and that goes when it is
-    /// dropped.
-    async fn bring(&self) -> Result<(PathBuf, Option<TempDir>), OfflineError> {
-        let (from, near, left) = match self {
+    /// Returns the local path of the backup, downloading it if needed, or a path for a salvaged
+    /// copy.
+    ///
+    /// Copies contain chats, so they go into a private temporary directory, which is returned too.
+    async fn prepare_local_copy(&self) -> Result<(PathBuf, Option<TempDir>), OfflineError> {
+        let (from, parent, is_salvage) = match self {
             Self::Verify { file } => (file, std::env::temp_dir(), file.is_dir()),
-            Self::Restore { from, first } => (from, first.near()?, false),
+            Self::Restore { from, first } => (from, first.temp_parent()?, false),
             Self::Recover {
                 accept_loss: false, ..
             } => return Err(OfflineError::LossNotAccepted),
-            Self::Recover { from, first, .. } => (from, first.near()?, true),
+            Self::Recover { from, first, .. } => (from, first.temp_parent()?, true),
         };
-        let stored = !left && is_store(from);
-        if !left && !stored {
+        let stored = !is_salvage && is_store(from);
+        if !is_salvage && !stored {
             return Ok((from.clone(), None));
         }
-        let room = tempfile::Builder::new()
+        let temp_dir = tempfile::Builder::new()
             .prefix("meridian-")
             .permissions(Permissions::from_mode(0o700))
-            .tempdir_in(&near);
-        let room = room.map_err(|why| OfflineError::Directory { dir: near, why })?;
-        let here = room.path().join("copy");
+            .tempdir_in(&parent);
+        let temp_dir = temp_dir.map_err(|why| OfflineError::Directory { dir: parent, why })?;
+        let local = temp_dir.path().join("copy");
         if stored {
-            fetch(from, &here).await?;
+            fetch(from, &local).await?;
         }
-        Ok((here, Some(room)))
+        Ok((local, Some(temp_dir)))
     }
 
-    /// Does it with what was brought `here`; blocks. `founded` marks the new cluster, made `now`.
-    fn run(
+    /// Runs the command on the `local` file. Blocks. `cluster_uuid` identifies the new cluster.
+    fn run_blocking(
         self,
         storage: &dyn Storage,
-        founded: String,
+        cluster_uuid: String,
         now: Millis,
-        here: PathBuf,
+        local: PathBuf,
     ) -> Result<String, OfflineError> {
         match self {
             Self::Verify { file } if file.is_dir() => {
-                let left = backup::salvage(storage, &file, here)?;
+                let salvaged = backup::salvage(storage, &file, local)?;
                 Ok(format!(
-                    "{} is whole: {}",
+                    "{} is intact: {}",
                     file.display(),
-                    told(left.header())
+                    describe_backup(salvaged.header())
                 ))
             }
             Self::Verify { file } => {
-                let source = Source { given: file, here };
+                let source = BackupInput { given: file, local };
                 let backup = source.open()?;
                 Ok(format!(
-                    "{} is whole: {}",
+                    "{} is intact: {}",
                     source.given.display(),
-                    told(backup.header())
+                    describe_backup(backup.header())
                 ))
             }
             Self::Restore { from, first } => {
-                let source = Source { given: from, here };
+                let source = BackupInput { given: from, local };
                 let backup = source.open()?;
-                let maker = first.maker(&source.given, false, now);
-                let founder = first.node(backup.header(), founded);
+                let audit = first.restore_audit(&source.given, false, now);
+                let node = first.first_node(backup.header(), cluster_uuid);
                 backup
-                    .restore(storage, &first.data, &founder, &maker)
-                    .map_err(|e| source.named(e))?;
-                Ok(first.next(backup.header(), &founder))
+                    .restore(storage, &first.data, &node, &audit)
+                    .map_err(|e| source.add_context(e))?;
+                Ok(first.describe_next_steps(backup.header(), &node))
             }
             Self::Recover {
                 from,
                 first,
                 accept_loss,
             } => {
-                let left = backup::salvage(storage, &from, here)?;
-                let backup = Sound::open(left.path())?;
-                let founder = first.node(backup.header(), founded);
-                let maker = first.maker(&from, accept_loss, now);
-                backup.restore(storage, &first.data, &founder, &maker)?;
-                Ok(first.next(backup.header(), &founder))
+                let salvaged = backup::salvage(storage, &from, local)?;
+                let backup = VerifiedBackup::open(salvaged.path())?;
+                let node = first.first_node(backup.header(), cluster_uuid);
+                let audit = first.restore_audit(&from, accept_loss, now);
+                backup.restore(storage, &first.data, &node, &audit)?;
+                Ok(first.describe_next_steps(backup.header(), &node))
             }
         }
     }
 }
 
-fn told(header: &log::SnapshotHeader) -> String {
-    let of = header.backup.clone().unwrap_or_default();
+fn describe_backup(header: &log::SnapshotHeader) -> String {
+    let metadata = header.backup.clone().unwrap_or_default();
     format!(
         "cluster '{}' up to log index {} of term {}, its state {:016x} at {} ms, written by node {}",
-        of.cluster_id,
-        index_of(header),
+        metadata.cluster_id,
+        last_applied_index(header),
         header.last_applied.map_or(0, |id| id.term),
-        of.state_hash,
-        of.at_ms,
-        of.node_id
+        metadata.state_hash,
+        metadata.at_ms,
+        metadata.node_id
     )
 }
 
-impl Founder {
-    /// Checks what becomes part of the membership for good.
-    fn check(&self) -> Result<(), OfflineError> {
-        let refuse = |flag, problem| Err(OfflineError::Flag { flag, problem });
+impl NewClusterArgs {
+    /// Validates the values that are stored permanently.
+    fn validate(&self) -> Result<(), OfflineError> {
+        let reject = |flag, problem| Err(OfflineError::Flag { flag, problem });
         if !(1..=64).contains(&self.region.len()) {
-            return refuse("region", "is no region; give 1 to 64 bytes");
+            return reject("region", "must be 1 to 64 bytes");
         }
         let printable =
             |name: &str| !name.is_empty() && name.bytes().all(|b| (32..127).contains(&b));
         let actor = &self.actor;
         if !(1..=ACTOR_BYTES_MAX).contains(&actor.len()) || actor.contains(char::is_control) {
-            return refuse("actor", "is no name; give 1 to 119 bytes");
+            return reject("actor", "must be 1 to 119 bytes, without control characters");
         }
         match self.cluster.as_deref() {
-            Some(name) if !printable(name) => refuse("cluster", "is no name; give printable ASCII"),
+            Some(name) if !printable(name) => reject("cluster", "must be printable ASCII and not empty"),
             _ => Ok(()),
         }
     }
 
-    /// Where there is room for a copy of what the node is made of: beside its directory, or as near as there is anything yet.
-    /// Refuses what could not be made, before anything is copied in vain.
-    fn near(&self) -> Result<PathBuf, OfflineError> {
-        self.check()?;
+    /// Returns the closest existing ancestor of the data directory, to hold a temporary copy.
+    /// Validates the arguments first, so that nothing is copied in vain.
+    fn temp_parent(&self) -> Result<PathBuf, OfflineError> {
+        self.validate()?;
         backup::must_be_empty(&self.data)?;
         let data = self.data.canonicalize();
         let data = data.or_else(|_| std::path::absolute(&self.data));
@@ -296,8 +302,8 @@ impl Founder {
         Ok(near.map_or_else(std::env::temp_dir, Path::to_owned))
     }
 
-    fn maker(&self, from: &Path, loss_accepted: bool, at: Millis) -> Maker {
-        Maker {
+    fn restore_audit(&self, from: &Path, loss_accepted: bool, at: Millis) -> RestoreAudit {
+        RestoreAudit {
             actor: format!("operator:{}", self.actor),
             from: from.display().to_string(),
             loss_accepted,
@@ -305,27 +311,27 @@ impl Founder {
         }
     }
 
-    fn node(&self, header: &log::SnapshotHeader, founded: String) -> First {
-        let of = header.backup.clone().unwrap_or_default();
+    fn first_node(&self, header: &log::SnapshotHeader, cluster_uuid: String) -> First {
+        let metadata = header.backup.clone().unwrap_or_default();
         First {
-            cluster_id: self.cluster.clone().unwrap_or(of.cluster_id),
+            cluster_id: self.cluster.clone().unwrap_or(metadata.cluster_id),
             node_id: self.node_id,
             node: Node {
                 address: self.peer_address.clone(),
                 region: self.region.clone(),
-                founded,
+                founded: cluster_uuid,
             },
         }
     }
 
-    fn next(&self, header: &log::SnapshotHeader, first: &First) -> String {
+    fn describe_next_steps(&self, header: &log::SnapshotHeader, first: &First) -> String {
         let (data, id) = (self.data.display(), self.node_id);
         let (cluster, region) = (&first.cluster_id, &self.region);
         format!(
             "{data} holds node {id} of the new cluster '{cluster}': {}\n\
              Next: meridian-node --node-id {id} --region {region} --cluster {cluster} --data {data} --peer-listen 0.0.0.0:{} --ca FILE --cert FILE --key FILE ...\n\
              then add the others, each on an empty directory: meridian cluster members add-learner, then promote",
-            told(header),
+            describe_backup(header),
             self.peer_address
                 .rsplit_once(':')
                 .map_or("", |(_, port)| port)
@@ -338,10 +344,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_copy_of_what_a_node_left_is_for_nobody_else() {
+    async fn temporary_copy_is_private() {
         let left = tempfile::tempdir().unwrap();
         let file = left.path().to_owned();
-        let (here, room) = Offline::Verify { file }.bring().await.unwrap();
+        let (here, room) = OfflineCommand::Verify { file }.prepare_local_copy().await.unwrap();
         let room = room.unwrap();
         assert_eq!(here.parent(), Some(room.path()));
         let mode = room.path().metadata().unwrap().permissions().mode();

@@ -1,4 +1,4 @@
-//! A backup has all of the history that its state counts on, also where the disk shows more of it, or less.
+//! Tests that the history in a backup matches its state, even if the disk holds more or less.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,27 +9,28 @@ use super::*;
 use crate::past::tests::{chat, log_of, queue};
 use crate::storage::{Db, Rocks};
 
-/// Some that add something of every kind to the history.
+/// Returns commands that add every kind of history record.
 fn commands() -> Vec<Command> {
     let leave = Command::LeaveChat { chat: "c1".into() };
     vec![queue("q"), chat("c1"), leave, queue("r")]
 }
 
-/// A node that left nothing but its log, and for each command in it: the state right after it, and what it added to the history.
-async fn left(data: &Path, commands: Vec<Command>) -> Vec<(State, Vec<Record>)> {
+/// Creates a data directory with only a log. Returns the state and the new history records after
+/// each command.
+async fn write_log_only_node(data: &Path, commands: Vec<Command>) -> Vec<(State, Vec<Record>)> {
     let db = Db::open(&Rocks, data).expect("a database");
     let identity = log::Identity {
         cluster_id: "test".to_owned(),
         node_id: 1,
         group: 1,
     };
-    db.claim(&identity).expect("it is nobody's");
+    db.claim(&identity).expect("unclaimed");
     let (_, commands) = log_of(db, commands).await;
     let mut state = State::default();
     let live = |command| {
         let outcome = state.apply(command);
         let added = history::encode_outcome(&outcome).collect();
-        outcome.result.expect("carried out");
+        outcome.result.expect("applied");
         (state.clone(), added)
     };
     commands.iter().map(live).collect()
@@ -42,26 +43,26 @@ fn history_of(lived: &[(State, Vec<Record>)]) -> BTreeMap<Vec<u8>, Vec<u8>> {
 }
 
 #[tokio::test]
-async fn a_backup_of_then_has_the_history_of_then() {
+async fn point_in_time_backup_has_matching_history() {
     let dir = tempfile::tempdir().expect("a directory");
-    let lived = left(dir.path(), commands()).await;
+    let lived = write_log_only_node(dir.path(), commands()).await;
     let now = history_of(&lived);
     let kinds: BTreeSet<u8> = now.keys().map(|key| key[0]).collect();
     assert_eq!(kinds, BTreeSet::from(*b"acvw"), "something of every kind");
     for (n, (then, _)) in lived.iter().enumerate() {
         let shown =
-            |(key, value): (&Vec<u8>, &Vec<u8>)| Some((key.clone(), as_then(then, key, value)?));
+            |(key, value): (&Vec<u8>, &Vec<u8>)| Some((key.clone(), history_value_at(then, key, value)?));
         let shown: BTreeMap<_, _> = now.iter().filter_map(shown).collect();
         assert_eq!(shown, history_of(&lived[..=n]), "after command {}", n + 1);
     }
 }
 
 #[tokio::test]
-async fn what_a_node_left_has_the_history_of_commands_that_only_its_log_has() {
+async fn salvage_rebuilds_history_from_the_log() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("1");
-    let lived = left(&data, commands()).await;
-    let whole = salvage(&Rocks, &data, dir.path().join("whole")).expect("it is whole");
+    let lived = write_log_only_node(&data, commands()).await;
+    let whole = salvage(&Rocks, &data, dir.path().join("whole")).expect("salvaged");
     let mut found = BTreeMap::new();
     let read = whole.read(|records| {
         if records.family() == log::Family::History {
@@ -74,13 +75,13 @@ async fn what_a_node_left_has_the_history_of_commands_that_only_its_log_has() {
 }
 
 #[tokio::test]
-async fn what_a_newer_version_left_is_refused_in_place_of_read_in_part() {
+async fn salvage_rejects_data_of_a_newer_version() {
     let dir = tempfile::tempdir().expect("a directory");
     let [data, whole] = ["1", "whole"].map(|name| dir.path().join(name));
     let level = feature_level::SUPPORTED + 1;
-    left(&data, vec![Command::SetFeatureLevel { level }, queue("q")]).await;
+    write_log_only_node(&data, vec![Command::SetFeatureLevel { level }, queue("q")]).await;
     let refused = salvage(&Rocks, &data, whole.clone()).map(drop);
-    let why = refused.expect_err("it knows too little").to_string();
+    let why = refused.expect_err("unsupported feature level").to_string();
     assert!(why.contains("start a newer version"), "{why}");
     assert!(!whole.exists());
 }

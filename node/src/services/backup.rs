@@ -25,7 +25,7 @@ pub(super) fn parts(
 ) -> ReceiverStream<Result<BackupResponse, Status>> {
     let (send, receive) = mpsc::channel(4);
     tokio::spawn(async move {
-        let sent = match driver.backup(moment).await {
+        let sent = match driver.create_backup(moment).await {
             Ok(backup) => {
                 let sent = send_all(Arc::new(backup), &send).await;
                 sent.map_err(|error| plain(Reason::Internal, error))
@@ -45,7 +45,7 @@ async fn send_all(backup: Arc<Backup>, send: &Parts) -> Result<(), String> {
     let read = backup.clone();
     let crc = aside(move || crc_of(&read)).await;
     let crc32c = crc.map_err(|e| e.to_string())??;
-    let of = backup.of();
+    let of = backup.metadata();
     let head = BackupHead {
         cluster_id: of.cluster_id,
         founded: of.founded,
@@ -60,7 +60,7 @@ async fn send_all(backup: Arc<Backup>, send: &Parts) -> Result<(), String> {
     let mut at = 0;
     while send.send(Ok(next)).await.is_ok() && at < backup.length() {
         let read = backup.clone();
-        let bytes = aside(move || read.read(at, PART_BYTES)).await;
+        let bytes = aside(move || read.read_at(at, PART_BYTES)).await;
         let bytes = bytes.map_err(|e| e.to_string())??;
         at += bytes.len() as u64;
         next = part(backup_response::Part::Data(bytes));
@@ -71,7 +71,7 @@ async fn send_all(backup: Arc<Backup>, send: &Parts) -> Result<(), String> {
 fn crc_of(backup: &Backup) -> Result<u32, String> {
     let (mut crc, mut at) = (0, 0);
     while at < backup.length() {
-        let bytes = backup.read(at, PART_BYTES)?;
+        let bytes = backup.read_at(at, PART_BYTES)?;
         at += bytes.len() as u64;
         crc = crc32c::crc32c_append(crc, &bytes);
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures::executor::block_on;
-use meridian_node::backup::{Sound, must_be_empty};
+use meridian_node::backup::{VerifiedBackup, must_be_empty};
 use meridian_node::convert::entity;
 use meridian_node::machine;
 use meridian_node::raft::backup::RestoreError;
@@ -284,7 +284,7 @@ fn read(path: &Path) -> Option<Vec<(i32, pb::KeyValue)>> {
         Ok(file) => file,
         Err(error) => {
             placed(&error);
-            assert!(Sound::open(path).is_err());
+            assert!(VerifiedBackup::open(path).is_err());
             return None;
         }
     };
@@ -295,7 +295,7 @@ fn read(path: &Path) -> Option<Vec<(i32, pb::KeyValue)>> {
         records.extend(frame.records.into_iter().map(|r| (family, r)));
         Ok(())
     });
-    match Sound::open(path) {
+    match VerifiedBackup::open(path) {
         Ok(sound) => {
             assert!(whole.is_ok() && sound.header().backup.is_some());
             let (_, state): (Vec<_>, Vec<_>) = parted(&records);
@@ -401,7 +401,7 @@ fn written(dir: &Path, source: &mut Source<'_>) {
     let same = records.into_iter().map(|(f, k, v)| (f as i32, k, v));
     assert_eq!(back, same.collect::<Vec<_>>());
     let good = state.iter().all(|(_, value)| entity::decode(value).is_ok());
-    assert_eq!(Sound::open(&target).is_ok(), good);
+    assert_eq!(VerifiedBackup::open(&target).is_ok(), good);
     // A file cut short or changed anywhere is no whole file.
     let mut bytes = std::fs::read(&target).expect("the file");
     let at = source.below(bytes.len());
