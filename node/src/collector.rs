@@ -14,7 +14,7 @@ use meridian_tls::{ClientConfig, TlsError};
 use parking_lot::Mutex;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::aside::in_place;
+use crate::blocking::block_in_place;
 use crate::env::Network;
 use crate::settings::Settings;
 
@@ -57,7 +57,7 @@ pub fn open(settings: &Settings, network: &dyn Network) -> Result<Option<Channel
     // Looked at anew for each connection. What does not fit is told of by `secure`, and the former stays in use.
     let config = move || {
         let mut in_use = in_use.lock();
-        if let Ok(new) = in_place(&look) {
+        if let Ok(new) = block_in_place(&look) {
             *in_use = new;
         }
         in_use.clone()

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::Status;
 use tracing::{Instrument as _, Span};
 
-use crate::aside::in_place;
+use crate::blocking::block_in_place;
 use crate::cluster_time::clocks::Reading;
 use crate::cluster_time::{ClusterTime, Logged};
 use crate::convert::command::{self, RequestKey};
@@ -192,7 +192,7 @@ impl Driver {
     pub fn state(&self) -> RwLockReadGuard<'_, State> {
         // While a long command is applied, whoever waits for it gives its thread up: others are heard.
         let soon = self.shared.try_read_for(SHORT);
-        soon.unwrap_or_else(|| in_place(|| self.shared.read()))
+        soon.unwrap_or_else(|| block_in_place(|| self.shared.read()))
     }
     /// Since when no leader with a majority has answered this node, once that lasts: what it shows may be as old, and it
     /// takes no writes.

@@ -1,7 +1,7 @@
 //! A Meridian node: everything around the pure routing core.
 
 pub mod access;
-mod aside;
+mod blocking;
 pub mod backup;
 pub mod cluster_time;
 pub mod collector;

@@ -294,7 +294,7 @@ impl Node {
         let failed = async {
             let why = tokio::select! {
                 why = self.group.stopped() => why,
-                () = self.tasks.panicked() => "a part of it panicked, as the log tells".to_owned(),
+                () = self.tasks.wait_panic() => "a part of it panicked, as the log tells".to_owned(),
             };
             // Agents and visitors go to other nodes at once.
             self.driver.cut_off();
@@ -332,7 +332,7 @@ impl Node {
         }
         self.group.shutdown().await;
         // A stream of a client that does not read may keep its server for long; it is cut.
-        self.tasks.end().await;
+        self.tasks.shutdown().await;
         let mut figures = self.figures;
         if tokio::time::timeout(FIGURES_WITHIN, &mut figures)
             .await

@@ -12,7 +12,7 @@ use meridian_routing::limits;
 use meridian_tls::address::parse_address;
 use tempfile::TempDir;
 
-use crate::aside::aside;
+use crate::blocking::spawn_blocking;
 use crate::backup::{self, RestoreAudit, VerifiedBackup, last_applied_index};
 use crate::env::Environment;
 use crate::raft::Node;
@@ -172,7 +172,7 @@ impl OfflineCommand {
     pub async fn execute(self, env: Environment) -> Result<String, OfflineError> {
         let (local, _temp_dir) = self.prepare_local_copy().await?;
         let now = env.clock.now();
-        let work = aside(move || self.run_blocking(&*env.storage, env.id(), now, local));
+        let work = spawn_blocking(move || self.run_blocking(&*env.storage, env.id(), now, local));
         // Dropping `_temp_dir` afterwards removes the copy.
         work.await.map_err(OfflineError::TaskFailed)?
     }

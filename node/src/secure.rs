@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
 
-use crate::aside::aside;
+use crate::blocking::spawn_blocking;
 use crate::env::{Connection, holder};
 use crate::metrics;
 use crate::settings::Settings;
@@ -244,7 +244,7 @@ impl Tls {
                 () = sleep(LOOK_EVERY) => false,
             };
             let tls = self.clone();
-            let looked = aside(move || tls.look()).await;
+            let looked = spawn_blocking(move || tls.look()).await;
             match looked.unwrap_or_else(|e| Err(TlsError::Library(e.to_string()))) {
                 Ok(true) => {
                     (refused, reminded) = (None, None);

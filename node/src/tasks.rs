@@ -1,5 +1,7 @@
-//! What a node does all its life beside answering. If one of these panics, the node must not go on without it: agents of lost
-//! nodes would keep their chats, or schedules would end.
+//! Supervises the background tasks of a node.
+//!
+//! The node must stop if one panics. Otherwise agents of lost nodes could keep their chats, or
+//! schedules could run out.
 
 use std::panic::AssertUnwindSafe;
 
@@ -15,33 +17,33 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// Begins one.
+    /// Spawns a supervised task.
     pub fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
         let panicked = self.panicked.clone();
         self.handles.push(tokio::spawn(async move {
-            // Nobody looks at what it leaves behind: the node ends.
+            // Unwind safety does not matter: the node stops after a panic.
             if AssertUnwindSafe(task).catch_unwind().await.is_err() {
                 panicked.send_replace(true);
             }
         }));
     }
 
-    /// Returns when one of them has panicked.
-    pub async fn panicked(&self) {
+    /// Waits until a task panics.
+    pub async fn wait_panic(&self) {
         let mut panicked = self.panicked.subscribe();
-        // It lives as long as this.
+        // Cannot fail: `self` owns the sender.
         let _ = panicked.wait_for(|panicked| *panicked).await;
     }
 
-    /// Cuts all of them off, and waits until they have ended.
-    pub async fn end(self) {
+    /// Aborts all tasks and waits for them to end.
+    pub async fn shutdown(self) {
         for task in self.handles {
             task.abort();
             let _ = task.await;
         }
     }
 
-    /// Cuts all of them off.
+    /// Aborts all tasks without waiting.
     pub fn abort(&self) {
         self.handles.iter().for_each(JoinHandle::abort);
     }
@@ -52,13 +54,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn whoever_waits_hears_of_a_panic_and_of_no_other_end() {
+    async fn reports_a_panic_but_not_a_normal_exit() {
         let mut tasks = Tasks::default();
         tasks.spawn(async {});
         tokio::task::yield_now().await;
-        assert!(tasks.panicked().now_or_never().is_none());
-        tasks.spawn(async { panic!("as it should") });
-        tasks.panicked().await;
-        tasks.end().await;
+        assert!(tasks.wait_panic().now_or_never().is_none());
+        tasks.spawn(async { panic!("expected panic") });
+        tasks.wait_panic().await;
+        tasks.shutdown().await;
     }
 }

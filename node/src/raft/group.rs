@@ -33,7 +33,7 @@ use super::status::{self, Role, Status};
 use super::succession::{self, Led};
 use super::timing::Timing;
 use super::types::{Config, Node, NodeId, Proposal};
-use crate::aside::aside;
+use crate::blocking::spawn_blocking;
 use crate::cluster_time::clocks::{self, CLOCK_OFF_MAX, Reading};
 use crate::env::{Clock, WallClock};
 use crate::storage::snapshot::SnapshotFile;
@@ -169,7 +169,7 @@ impl Group {
         };
         let (data_dir, group) = (config.data_dir.clone(), config.group);
         let (storage, past_bytes) = (config.storage.clone(), config.past_bytes);
-        let opened = aside(move || {
+        let opened = spawn_blocking(move || {
             let snapshots = data_dir.join("snapshots");
             let db = Db::open(&*storage, &data_dir)?;
             db.claim(&identity)?;
@@ -396,7 +396,7 @@ impl Group {
         read: impl FnOnce(&dyn Fn(&[u8]) -> Result<Option<Vec<u8>>, StorageError>) -> T + Send + 'static,
     ) -> Result<T, tokio::task::JoinError> {
         let reader = self.reader.clone();
-        aside(move || read(&|key| reader.history(key))).await
+        spawn_blocking(move || read(&|key| reader.history(key))).await
     }
 
     /// Runs something over what this node keeps of the past, away from the threads that run everything else, one at
@@ -410,7 +410,7 @@ impl Group {
     ) -> Result<T, PastError> {
         let turn = self.looking.clone().lock_owned().await;
         let reader = self.reader.clone();
-        let looked = aside(move || {
+        let looked = spawn_blocking(move || {
             let _turn = turn;
             look(reader.past().ok_or(PastError::NotKept(None))?)
         });
@@ -444,7 +444,7 @@ impl Group {
         loop {
             applied.mark_unchanged();
             let (reader, former, backup) = (reader.clone(), former.clone(), backup.clone());
-            let written = aside(move || reader.backup(former.as_ref().as_ref(), backup)).await;
+            let written = spawn_blocking(move || reader.backup(former.as_ref().as_ref(), backup)).await;
             let written = written.map_err(|panicked| failed(std::io::Error::other(panicked)))?;
             if let Some(file) = written? {
                 return Ok(file);

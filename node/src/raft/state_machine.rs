@@ -23,7 +23,7 @@ use super::reached::Reached;
 use super::recent::bytes_of;
 use super::snapshots::{self, SnapshotBuilder, SnapshotDir};
 use super::types::{Config, Entry, LogId, Node, NodeId, Reply, SnapshotMeta, StoredMembership};
-use crate::aside::{aside, in_place};
+use crate::blocking::{spawn_blocking, block_in_place};
 use crate::storage::keys::{self, Meta};
 use crate::storage::snapshot::{SnapshotFile, Temporary};
 use crate::storage::{Batch, Db, StorageError, record};
@@ -306,7 +306,7 @@ impl StateMachine {
         let (taken, view_taken) = oneshot::channel();
         // The view must be of this moment and the file is written while entries go on being
         // applied: the thread takes the view at once, reports, and writes from it at leisure.
-        let file = aside(move || {
+        let file = spawn_blocking(move || {
             let written = shared.write_snapshot(taken);
             written.inspect_err(|error| {
                 shared.snapshot_failure.send_replace(error.to_string());
@@ -527,7 +527,7 @@ fn meta_of(file: &SnapshotFile) -> Result<SnapshotMeta, StorageError> {
 pub(super) async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> io::Result<T> {
-    Ok(aside(work).await.map_err(io::Error::other)??)
+    Ok(spawn_blocking(work).await.map_err(io::Error::other)??)
 }
 
 impl RaftStateMachine<Config> for StateMachine {
@@ -559,7 +559,7 @@ impl RaftStateMachine<Config> for StateMachine {
                 bytes += bytes_of(&next.0);
                 run.push(next);
             }
-            in_place(|| self.run(run))?;
+            block_in_place(|| self.run(run))?;
         }
         Ok(())
     }

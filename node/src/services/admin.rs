@@ -26,7 +26,7 @@ use super::status::{Reason, conflict, failed, invalid, not_found, plain, rejecte
 use super::time;
 use super::{fresh, origin, request_key, signed, who};
 use crate::access::Principal;
-use crate::aside::{aside, in_place};
+use crate::blocking::{spawn_blocking, block_in_place};
 use crate::convert::{api, view};
 use crate::dial::Dial;
 use crate::driver::{DriveError, Driver, Origin};
@@ -358,7 +358,7 @@ impl AdminService for Admins {
     ) -> Result<Response<ClusterStatusResponse>, Status> {
         let group = self.driver.group().map_err(|e| failed(&e))?;
         let status = group.status();
-        let (applied_index, state_hash) = in_place(|| group.hash());
+        let (applied_index, state_hash) = block_in_place(|| group.hash());
         let mut waits = joining::waits(&self.driver, group, &status);
         let (feature_level, invited) = {
             let state = self.driver.state();
@@ -613,7 +613,7 @@ impl AdminService for Admins {
         };
         let around = Around::of(group, certificates, relived, times);
         // Held until it is done, whether or not anybody still waits for it.
-        let findings = aside(move || {
+        let findings = spawn_blocking(move || {
             let _turn = turn;
             examine(&copy, &around)
         });

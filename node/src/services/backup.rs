@@ -8,7 +8,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::status::{Reason, past_failed, plain};
-use crate::aside::aside;
+use crate::blocking::spawn_blocking;
 use crate::backup::Backup;
 use crate::driver::Driver;
 use crate::past::Moment;
@@ -43,7 +43,7 @@ pub(super) fn parts(
 async fn send_all(backup: Arc<Backup>, send: &Parts) -> Result<(), String> {
     let part = |part| BackupResponse { part: Some(part) };
     let read = backup.clone();
-    let crc = aside(move || crc_of(&read)).await;
+    let crc = spawn_blocking(move || crc_of(&read)).await;
     let crc32c = crc.map_err(|e| e.to_string())??;
     let of = backup.metadata();
     let head = BackupHead {
@@ -60,7 +60,7 @@ async fn send_all(backup: Arc<Backup>, send: &Parts) -> Result<(), String> {
     let mut at = 0;
     while send.send(Ok(next)).await.is_ok() && at < backup.length() {
         let read = backup.clone();
-        let bytes = aside(move || read.read_at(at, PART_BYTES)).await;
+        let bytes = spawn_blocking(move || read.read_at(at, PART_BYTES)).await;
         let bytes = bytes.map_err(|e| e.to_string())??;
         at += bytes.len() as u64;
         next = part(backup_response::Part::Data(bytes));

@@ -493,7 +493,7 @@ impl SupervisorService for Supervisors {
         let copy = self.driver.state().clone();
         let capacity = copy.agents().get(&agent).map_or(0, |a| a.config.capacity);
         // The state is copied once more and played on, which may take a while where it is large.
-        let told = crate::aside::aside(move || {
+        let told = crate::blocking::spawn_blocking(move || {
             let what = copy.what_if(&agent, ask.overtime, REFUSALS_MAX)?;
             let refusal = |(chat, c): &(ChatId, Weighed)| Refusal {
                 chat_id: chat.to_string(),

@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Claims, OidcError};
-use crate::aside::in_place;
+use crate::blocking::block_in_place;
 use crate::env::Network;
 
 /// Interval between regular fetches.
@@ -155,7 +155,7 @@ impl JwksCache {
 
     async fn refresh_keys(&self) -> Result<(), String> {
         match &self.file {
-            Some(file) => in_place(|| self.load_file(file)),
+            Some(file) => block_in_place(|| self.load_file(file)),
             None => self.replace_keys(&self.fetch_jwks().await?),
         }
     }
@@ -214,7 +214,7 @@ impl JwksCache {
             jwks_uri: String,
         }
         // Build a client each time to reload the system's trusted CAs.
-        let client = in_place(|| {
+        let client = block_in_place(|| {
             let client = Client::builder().redirect(Policy::none());
             client.timeout(FETCH_TIMEOUT).build()
         });
