@@ -20,8 +20,8 @@ use tonic::Status;
 use tracing::{Instrument as _, Span};
 
 use crate::blocking::block_in_place;
-use crate::cluster_time::clocks::Reading;
-use crate::cluster_time::{ClusterTime, Logged};
+use crate::cluster_time::clocks::ClockReading;
+use crate::cluster_time::{ClusterTime, LogTime};
 use crate::convert::command::{self, RequestKey};
 use crate::delivery::Delivery;
 use crate::env::Environment;
@@ -229,7 +229,7 @@ impl Driver {
     pub fn now(&self) -> Millis {
         self.time_after(self.progress.borrow().logged)
     }
-    fn time_after(&self, log: Logged) -> Millis {
+    fn time_after(&self, log: LogTime) -> Millis {
         let group = self.group.get();
         let leads = group.and_then(Group::leads);
         let clocks = group.and_then(Group::agreed_time);
@@ -238,7 +238,7 @@ impl Driver {
     /// How far the cluster's time is ahead of the clocks of a majority of the voters, if those are known.
     pub fn time_ahead(&self) -> Option<Millis> {
         let clocks = self.group.get()?.agreed_time()?;
-        Some(clocks.off(&Reading::exact(self.now())))
+        Some(clocks.offset_of(&ClockReading::exact(self.now())))
     }
     /// What a leader stamps on a command.
     fn stamp(&self) -> Result<Millis, Missed> {

@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::cluster_time::Logged;
+use crate::cluster_time::LogTime;
 use crate::convert::{command, entity, history};
 use crate::delivery::Delivery;
 use crate::env::{Moment, Witness};
@@ -50,7 +50,7 @@ pub struct Progress {
     /// When the earliest deadline falls due.
     pub next_deadline: Option<i64>,
     /// The time of the last command.
-    pub logged: Logged,
+    pub logged: LogTime,
     /// What to compare with other replicas; `None` until a minute has ended since this one started.
     pub sum: Option<Sum>,
 }
@@ -136,7 +136,7 @@ impl RoutingMachine {
     fn publish_progress(&self) {
         let before = self.progress.borrow().logged;
         let state = self.shared.read();
-        let mut logged = Logged {
+        let mut logged = LogTime {
             now: state.meta().now,
             correction: state.meta().correction,
             applied: before.applied,

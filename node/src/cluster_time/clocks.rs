@@ -2,54 +2,58 @@
 
 use meridian_routing::ids::Millis;
 
-/// A clock this far from the others is wrong, and not merely drawn to the right time.
-pub const CLOCK_OFF_MAX: Millis = 5_000;
+/// A clock further than this from the majority counts as wrong, not merely drifting.
+pub const CLOCK_OFFSET_MAX: Millis = 5_000;
 
-/// The time by one clock, or by several, in UTC ms. It is an interval, since an answer takes time to arrive.
+/// A reading of one or more clocks, in UTC ms. It is an interval because of network delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reading {
-    /// The earliest that it may be.
-    pub least: Millis,
-    /// The latest that it may be.
-    pub most: Millis,
+pub struct ClockReading {
+    /// The lower bound.
+    pub earliest: Millis,
+    /// The upper bound.
+    pub latest: Millis,
 }
 
-impl Reading {
-    /// A clock that was read without a way to go.
+impl ClockReading {
+    /// Creates a reading without uncertainty, as of a local clock.
     pub fn exact(time: Millis) -> Self {
         Self {
-            least: time,
-            most: time,
+            earliest: time,
+            latest: time,
         }
     }
 
-    /// How far another reading is ahead of this one at least. Negative if it is behind, 0 if the two may be the same.
-    pub fn off(&self, other: &Self) -> Millis {
-        let ahead = other.least.saturating_sub(self.most).max(0);
-        let behind = self.least.saturating_sub(other.most).max(0);
+    /// Returns the minimum amount by which `other` is ahead. Negative if it is behind, 0 if the
+    /// intervals overlap.
+    pub fn offset_of(&self, other: &Self) -> Millis {
+        let ahead = other.earliest.saturating_sub(self.latest).max(0);
+        let behind = self.earliest.saturating_sub(other.latest).max(0);
         ahead - behind
     }
 
-    /// Whether it tells one time, and not merely that clocks disagree.
+    /// Returns true if the interval is narrow. A wide one means that the clocks disagree.
     pub fn is_certain(&self) -> bool {
-        self.most.saturating_sub(self.least) <= CLOCK_OFF_MAX
+        self.latest.saturating_sub(self.earliest) <= CLOCK_OFFSET_MAX
     }
 }
 
-/// The time that a majority of `voters` clocks agrees on; `None` if fewer were read.
+/// Returns the time that a majority of `voters` agrees on, or `None` without readings from a
+/// majority.
 ///
-/// A majority shows at least `least`, and a majority shows at most `most`. As long as a majority of the clocks is right, each
-/// of these two majorities has a right clock in it, so the true time lies between the two. This is the intersection of
-/// intervals by Marzullo and Owicki, "Maintaining the Time in a Distributed System" (1983), which NTP uses as well
-/// (RFC 5905, section 11.2.1). Clocks that disagree without a majority leave a wide interval.
-pub fn agree(voters: usize, readings: &[Reading]) -> Option<Reading> {
-    let mut least: Vec<Millis> = readings.iter().map(|r| r.least).collect();
-    let mut most: Vec<Millis> = readings.iter().map(|r| r.most).collect();
-    least.sort_unstable_by(|a, b| b.cmp(a));
-    most.sort_unstable();
-    Some(Reading {
-        least: *least.get(voters / 2)?,
-        most: *most.get(voters / 2)?,
+/// A majority shows at least `earliest`, and a majority shows at most `latest`. If most clocks are
+/// right, each majority contains a right clock. So the true time lies between the bounds. If no
+/// majority agrees, the interval is wide.
+///
+/// See Marzullo and Owicki, "Maintaining the Time in a Distributed System" (1983). NTP intersects
+/// intervals too (RFC 5905, section 11.2.1).
+pub fn majority_time(voters: usize, readings: &[ClockReading]) -> Option<ClockReading> {
+    let mut earliest: Vec<Millis> = readings.iter().map(|r| r.earliest).collect();
+    let mut latest: Vec<Millis> = readings.iter().map(|r| r.latest).collect();
+    earliest.sort_unstable_by(|a, b| b.cmp(a));
+    latest.sort_unstable();
+    Some(ClockReading {
+        earliest: *earliest.get(voters / 2)?,
+        latest: *latest.get(voters / 2)?,
     })
 }
 
@@ -59,13 +63,13 @@ mod tests {
 
     const HOUR: Millis = 3_600_000;
 
-    fn exact(time: Millis) -> Reading {
-        Reading::exact(time)
+    fn exact(time: Millis) -> ClockReading {
+        ClockReading::exact(time)
     }
 
     fn agreed(voters: usize, clocks: &[Millis]) -> Option<(Millis, Millis)> {
         let clocks: Vec<_> = clocks.iter().copied().map(exact).collect();
-        agree(voters, &clocks).map(|r| (r.least, r.most))
+        majority_time(voters, &clocks).map(|r| (r.earliest, r.latest))
     }
 
     #[test]
@@ -89,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn fewer_than_a_majority_tell_nothing() {
+    fn needs_readings_from_a_majority() {
         assert_eq!(agreed(1, &[7]), Some((7, 7)), "a cluster of one");
         assert_eq!(agreed(1, &[]), None);
         assert_eq!(agreed(2, &[7]), None);
@@ -99,15 +103,15 @@ mod tests {
 
     #[test]
     fn a_slow_answer_widens_the_time_and_does_not_move_it() {
-        let slow = Reading {
-            least: 900,
-            most: 2_900,
+        let slow = ClockReading {
+            earliest: 900,
+            latest: 2_900,
         };
-        let both = agree(3, &[exact(1_000), slow]).expect("a majority");
-        assert_eq!((both.least, both.most), (900, 2_900));
-        let all = agree(3, &[exact(1_000), slow, exact(1_010)]).expect("all");
-        assert_eq!((all.least, all.most), (1_000, 1_010));
-        let off = [990, 1_005, 1_020].map(|time| all.off(&exact(time)));
+        let both = majority_time(3, &[exact(1_000), slow]).expect("a majority");
+        assert_eq!((both.earliest, both.latest), (900, 2_900));
+        let all = majority_time(3, &[exact(1_000), slow, exact(1_010)]).expect("all");
+        assert_eq!((all.earliest, all.latest), (1_000, 1_010));
+        let off = [990, 1_005, 1_020].map(|time| all.offset_of(&exact(time)));
         assert_eq!(off, [-10, 0, 10]);
     }
 }

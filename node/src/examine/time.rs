@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_routing::ids::{Millis, NodeId};
 
 use super::tell;
-use crate::cluster_time::clocks::{CLOCK_OFF_MAX, Reading};
+use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 
 /// Farther from the clocks than this, the time does not come right by itself within minutes.
 const LASTS_FROM: Millis = 60_000;
@@ -17,9 +17,9 @@ pub struct Times {
     /// The cluster's time.
     pub cluster: Millis,
     /// What a majority of the voters' clocks agrees on; `None` if it is not known.
-    pub agreed: Option<Reading>,
+    pub agreed: Option<ClockReading>,
     /// The clocks of the voters that were heard lately.
-    pub clocks: BTreeMap<NodeId, Reading>,
+    pub clocks: BTreeMap<NodeId, ClockReading>,
 }
 
 /// Reports clocks that are wrong, and a cluster's time that is.
@@ -42,8 +42,8 @@ pub(super) fn times(times: &Times, found: &mut Vec<Finding>) {
         );
     }
     for (id, clock) in &times.clocks {
-        let off = agreed.off(clock);
-        if off.abs() > CLOCK_OFF_MAX {
+        let off = agreed.offset_of(clock);
+        if off.abs() > CLOCK_OFFSET_MAX {
             tell(
                 found,
                 (Severity::Warning, "node"),
@@ -53,8 +53,8 @@ pub(super) fn times(times: &Times, found: &mut Vec<Finding>) {
             );
         }
     }
-    let off = agreed.off(&Reading::exact(times.cluster));
-    if off.abs() > CLOCK_OFF_MAX {
+    let off = agreed.offset_of(&ClockReading::exact(times.cluster));
+    if off.abs() > CLOCK_OFFSET_MAX {
         let (severity, cure) = match off {
             LASTS_FROM.. => (
                 Severity::Critical,
@@ -94,8 +94,8 @@ fn apart(off: Millis) -> String {
 }
 
 /// The time of a clock in UTC, to the minute.
-fn minute(clock: &Reading) -> String {
-    match jiff::Timestamp::from_millisecond(clock.least) {
+fn minute(clock: &ClockReading) -> String {
+    match jiff::Timestamp::from_millisecond(clock.earliest) {
         Ok(at) => at.strftime("%Y-%m-%dT%H:%MZ").to_string(),
         Err(_) => "out of all bounds".to_owned(),
     }
@@ -104,19 +104,19 @@ fn minute(clock: &Reading) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster_time::clocks::agree;
+    use crate::cluster_time::clocks::majority_time;
 
     const HOUR: Millis = 3_600_000;
     const NOW: Millis = 1_767_600_000_000;
 
     fn found(cluster: Millis, clocks: &[Millis]) -> Vec<String> {
-        let clocks = clocks.iter().map(|clock| Reading::exact(*clock));
+        let clocks = clocks.iter().map(|clock| ClockReading::exact(*clock));
         let clocks: BTreeMap<_, _> = (1..).zip(clocks).collect();
         let known: Vec<_> = clocks.values().copied().collect();
         let mut found = Vec::new();
         let seen = Times {
             cluster,
-            agreed: agree(clocks.len(), &known),
+            agreed: majority_time(clocks.len(), &known),
             clocks,
         };
         times(&seen, &mut found);

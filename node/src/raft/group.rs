@@ -34,7 +34,7 @@ use super::succession::{self, Led};
 use super::timing::Timing;
 use super::types::{Config, Node, NodeId, Proposal};
 use crate::blocking::spawn_blocking;
-use crate::cluster_time::clocks::{self, CLOCK_OFF_MAX, Reading};
+use crate::cluster_time::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
 use crate::env::{Clock, WallClock};
 use crate::storage::snapshot::SnapshotFile;
 use crate::storage::{Db, Figures, Storage, StorageError};
@@ -511,25 +511,25 @@ impl Group {
     }
 
     /// The clocks of the voters that were heard lately, this node's among them.
-    pub fn voters_clocks(&self) -> BTreeMap<NodeId, Reading> {
+    pub fn voters_clocks(&self) -> BTreeMap<NodeId, ClockReading> {
         let status = self.status.borrow();
         let voters = status.members.iter().filter(|(_, member)| member.voter);
         let clock = |(&id, _): (&NodeId, _)| match id == status.node_id {
-            true => Some((id, Reading::exact(self.clock.now()))),
+            true => Some((id, ClockReading::exact(self.clock.now()))),
             false => Some((id, self.peers.clock(id)?)),
         };
         voters.filter_map(clock).collect()
     }
 
     /// The time that a majority of the voters' clocks agrees on; `None` if too few were heard lately.
-    pub fn agreed_time(&self) -> Option<Reading> {
+    pub fn agreed_time(&self) -> Option<ClockReading> {
         if mutants::is(Mutant::OwnClockBelieved) {
-            return Some(Reading::exact(self.clock.now()));
+            return Some(ClockReading::exact(self.clock.now()));
         }
         let clocks: Vec<_> = self.voters_clocks().into_values().collect();
         let status = self.status.borrow();
         let voters = status.members.values().filter(|member| member.voter);
-        clocks::agree(voters.count(), &clocks)
+        clocks::majority_time(voters.count(), &clocks)
     }
 
     /// The voters whose clocks are far off, by what a majority agrees on.
@@ -538,7 +538,7 @@ impl Group {
             return BTreeSet::new();
         };
         let clocks = self.voters_clocks().into_iter();
-        let wrong = clocks.filter(|(_, clock)| agreed.off(clock).abs() > CLOCK_OFF_MAX);
+        let wrong = clocks.filter(|(_, clock)| agreed.offset_of(clock).abs() > CLOCK_OFFSET_MAX);
         wrong.map(|(id, _)| id).collect()
     }
 

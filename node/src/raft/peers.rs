@@ -21,7 +21,7 @@ use super::known::{KnownLog, RoundTrips, of_term};
 use super::probe::Unreached;
 use super::timing::Timing;
 use super::types::{Config, LogId, Node, NodeId};
-use crate::cluster_time::clocks::Reading;
+use crate::cluster_time::clocks::ClockReading;
 
 /// The header that names the cluster.
 pub const CLUSTER_HEADER: &str = "meridian-cluster";
@@ -332,12 +332,12 @@ impl Peers {
     }
 
     /// The present time by the clock of `id`; `None` if it was not heard lately.
-    pub fn clock(&self, id: NodeId) -> Option<Reading> {
+    pub fn clock(&self, id: NodeId) -> Option<ClockReading> {
         let shown = *self.0.clocks.lock().get(&id)?;
         let since = |at: Instant| at.elapsed().as_millis() as Millis;
-        (shown.heard.elapsed() <= CLOCK_KNOWN_FOR).then(|| Reading {
-            least: shown.clock_ms + since(shown.heard),
-            most: shown.clock_ms + since(shown.sent),
+        (shown.heard.elapsed() <= CLOCK_KNOWN_FOR).then(|| ClockReading {
+            earliest: shown.clock_ms + since(shown.heard),
+            latest: shown.clock_ms + since(shown.sent),
         })
     }
 

@@ -14,7 +14,7 @@ use super::members::{self, reached};
 use super::status::{conflict, failed, invalid, not_found, rejected};
 use super::{digest, origin, request_key, signed, who};
 use crate::access::Principal;
-use crate::cluster_time::clocks::{CLOCK_OFF_MAX, Reading};
+use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use crate::dial::Dial;
 use crate::driver::Driver;
 use crate::raft;
@@ -80,9 +80,9 @@ pub(super) fn joins(
     who.check_node(id)?;
     let group = driver.group().map_err(|e| failed(&e))?;
     let clocks = group.agreed_time();
-    let clocks = clocks.unwrap_or(Reading::exact(driver.clock()));
-    let off = clocks.off(&Reading::exact(ask.clock_ms)).abs();
-    if off > CLOCK_OFF_MAX {
+    let clocks = clocks.unwrap_or(ClockReading::exact(driver.clock()));
+    let off = clocks.offset_of(&ClockReading::exact(ask.clock_ms)).abs();
+    if off > CLOCK_OFFSET_MAX {
         let problem = format!(
             "node {id}'s clock is {off} ms off the voters' clocks; set it right and have it kept by NTP"
         );

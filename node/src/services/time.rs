@@ -6,28 +6,28 @@ use meridian_routing::ids::Millis;
 use tonic::Status;
 
 use super::status::{conflict, invalid};
-use crate::cluster_time::clocks::{CLOCK_OFF_MAX, Reading};
+use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 
 /// The command that a correction asks for. `clocks` is the time that a majority of the voters' clocks agrees on.
 ///
 /// # Errors
 /// CONFLICT while the clocks tell no time. INVALID_FIELD for a time that they refute: the cluster would be wrong again at once.
-pub(super) fn correction(ask: &SetTimeRequest, clocks: Option<Reading>) -> Result<Command, Status> {
+pub(super) fn correction(ask: &SetTimeRequest, clocks: Option<ClockReading>) -> Result<Command, Status> {
     let Some(clocks) = clocks else {
         return Err(conflict(
             "the clocks of a majority of the voters are not known here: see whether the voters run, then ask again".to_owned(),
         ));
     };
     let to = match ask.to_ms {
-        None if clocks.is_certain() => clocks.least + (clocks.most - clocks.least) / 2,
+        None if clocks.is_certain() => clocks.earliest + (clocks.latest - clocks.earliest) / 2,
         None => {
-            let apart = seconds(clocks.most - clocks.least);
+            let apart = seconds(clocks.latest - clocks.earliest);
             return Err(conflict(format!(
                 "the voters' clocks are {apart} s apart and no majority agrees: have them kept by NTP, or give the right time"
             )));
         }
-        Some(to) => match clocks.off(&Reading::exact(to)) {
-            off if off.abs() <= CLOCK_OFF_MAX => to,
+        Some(to) => match clocks.offset_of(&ClockReading::exact(to)) {
+            off if off.abs() <= CLOCK_OFFSET_MAX => to,
             off => {
                 let side = if off > 0 { "ahead of" } else { "behind" };
                 let problem = format!(
@@ -56,7 +56,7 @@ mod tests {
             to_ms,
             ..Default::default()
         };
-        let clocks = clocks.map(|(least, most)| Reading { least, most });
+        let clocks = clocks.map(|(least, most)| ClockReading { earliest: least, latest: most });
         match correction(&ask, clocks) {
             Ok(Command::SetTime { to }) => Ok(to),
             Ok(other) => panic!("{other:?}"),
