@@ -11,7 +11,7 @@ pub mod dial;
 pub mod drain;
 pub mod driver;
 pub mod env;
-pub mod examine;
+pub mod diagnostics;
 pub mod gate;
 pub mod joining;
 pub mod language;

@@ -175,7 +175,7 @@ async fn collect_parts(context: &Context, global: &GlobalArgs, command: &Support
         let mut found = doctor::diagnose_cluster(context).await?.findings;
         for finding in &mut found {
             // Remove the free-text reason, which follows the actor's name.
-            if finding.what.starts_with("it was closed at once by ")
+            if finding.what.starts_with("emergency close by ")
                 && let Some((done, _)) = finding.what.split_once(": ")
             {
                 finding.what = done.to_owned();

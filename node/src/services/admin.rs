@@ -30,7 +30,7 @@ use crate::blocking::{spawn_blocking, block_in_place};
 use crate::convert::{api, view};
 use crate::dial::Dial;
 use crate::driver::{DriveError, Driver, Origin};
-use crate::examine::{Around, Times, examine};
+use crate::diagnostics::{NodeFacts, TimeFacts, diagnose};
 use crate::joining;
 use crate::logging::{self, LogError};
 use crate::past::Moment;
@@ -606,16 +606,16 @@ impl AdminService for Admins {
             self.dial.certificate_left(),
             self.dial.public_certificate_left(),
         );
-        let times = Times {
+        let times = TimeFacts {
             cluster: self.driver.now(),
             agreed: group.agreed_time(),
             clocks: group.voters_clocks(),
         };
-        let around = Around::of(group, certificates, relived, times);
+        let around = NodeFacts::collect(group, certificates, relived, times);
         // Held until it is done, whether or not anybody still waits for it.
         let findings = spawn_blocking(move || {
             let _turn = turn;
-            examine(&copy, &around)
+            diagnose(&copy, &around)
         });
         let findings = findings.await;
         Ok(Response::new(ExamineResponse {

@@ -1,4 +1,4 @@
-//! Each finding comes with what is wrong, and goes with its cure.
+//! Tests that each finding appears with its problem and disappears with its fix.
 
 use meridian_routing::access::ApiKey;
 use meridian_routing::command::{Command, ConfigChange, NewChat, Stamped};
@@ -13,30 +13,30 @@ use crate::raft::peers::PingError;
 const NOW: Millis = 1_800_000_000_000;
 const DAY_MS: Millis = 24 * HOUR_MS;
 
-/// A state, and what is around it, in which nothing is to be found.
-struct World {
+/// A state and node facts that start without findings.
+struct DiagnosticsFixture {
     state: State,
-    around: Around,
+    facts: NodeFacts,
 }
 
-impl World {
+impl DiagnosticsFixture {
     fn new() -> Self {
         let mut world = Self {
             state: State::default(),
-            around: Around {
+            facts: NodeFacts {
                 node_id: 1,
                 members: [(1, "eu"), (2, "us"), (3, "ap")]
                     .map(|(id, region)| (id, (region.to_owned(), true)))
                     .into(),
                 unreached: BTreeMap::new(),
-                ways: [((1, 2), 80_000), ((3, 1), 150_000), ((2, 3), 200_000)].into(),
+                round_trips: [((1, 2), 80_000), ((3, 1), 150_000), ((2, 3), 200_000)].into(),
                 timing: Timing::derive(220, 50).expect("they fit"),
                 certificate_left: None,
                 public_certificate_left: None,
                 disk_free: Some(DISK_FREE_MIN),
                 slow_syncs: SLOW_SYNCS_MAX,
-                relived: lived(Some(true), None),
-                times: Times::default(),
+                replay_check: replay_result(Some(true), None),
+                times: TimeFacts::default(),
             },
         };
         world.configure([
@@ -50,7 +50,7 @@ impl World {
             ConfigChange::PutQueue(queue("support")),
             ConfigChange::PutAgent(agent(&["support"])),
         ]);
-        assert_eq!(world.found(), []);
+        assert_eq!(world.findings(), []);
         world
     }
 
@@ -74,25 +74,25 @@ impl World {
         self.apply(Command::Configure(changes.into()));
     }
 
-    fn found(&self) -> Vec<Finding> {
-        examine(&self.state, &self.around)
+    fn findings(&self) -> Vec<Finding> {
+        diagnose(&self.state, &self.facts)
     }
 
-    /// The one finding there is: how bad, of what, and a part of what is told.
-    fn only(&self, severity: Severity, about: &str, told: &str) -> Finding {
-        let found = self.found();
+    /// Asserts that there is exactly one finding, with this severity, subject and text fragment.
+    fn assert_one_finding(&self, severity: Severity, about: &str, text: &str) -> Finding {
+        let found = self.findings();
         let [one] = &found[..] else {
             panic!("{found:?}")
         };
         assert_eq!(one.severity(), severity, "{one:?}");
         assert_eq!(format!("{} {}", one.kind, one.id), about, "{one:?}");
-        assert!(one.what.contains(told), "{one:?}");
+        assert!(one.what.contains(text), "{one:?}");
         one.clone()
     }
 }
 
-/// The newest commands were carried out again, and this came of it.
-fn lived(same: Option<bool>, broken: Option<&str>) -> Option<Result<Relived, String>> {
+/// Builds the result of a replay check.
+fn replay_result(same: Option<bool>, broken: Option<&str>) -> Option<Result<Relived, String>> {
     Some(Ok(Relived {
         since: 7,
         same,
@@ -100,7 +100,7 @@ fn lived(same: Option<bool>, broken: Option<&str>) -> Option<Result<Relived, Str
     }))
 }
 
-/// Always open; the last shift ends in so many days, and as many are known of.
+/// Returns a schedule that is open for `shifts` days, with a horizon of `known` days.
 fn schedule(shifts: Millis, known: Millis) -> Schedule {
     Schedule {
         id: "office".into(),
@@ -152,17 +152,17 @@ fn agent(queues: &[&str]) -> Agent {
 }
 
 #[test]
-fn a_queue_that_nobody_serves() {
-    let mut world = World::new();
+fn reports_an_unserved_queue() {
+    let mut world = DiagnosticsFixture::new();
     world.configure([ConfigChange::PutQueue(queue("lonely"))]);
-    world.only(Severity::Warning, "queue lonely", "no agent serves it");
+    world.assert_one_finding(Severity::Warning, "queue lonely", "no agent serves it");
     world.configure([ConfigChange::PutAgent(agent(&["support", "lonely"]))]);
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn a_promised_language_that_no_agent_speaks() {
-    let mut world = World::new();
+fn reports_an_unspoken_language() {
+    let mut world = DiagnosticsFixture::new();
     let promises = |tags: &[&str]| {
         ConfigChange::PutQueue(Queue {
             languages: tags.iter().map(|tag| (*tag).into()).collect(),
@@ -170,73 +170,73 @@ fn a_promised_language_that_no_agent_speaks() {
         })
     };
     world.configure([promises(&["en", "nl"])]);
-    world.only(
+    world.assert_one_finding(
         Severity::Warning,
         "queue support",
         "it promises nl, and no agent",
     );
     world.configure([promises(&["en"])]);
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn many_of_a_kind_are_told_in_one() {
-    let mut world = World::new();
-    let queues = (0..=NAMED_MAX).map(|n| ConfigChange::PutQueue(queue(&format!("q{n:02}"))));
+fn summarizes_many_findings() {
+    let mut world = DiagnosticsFixture::new();
+    let queues = (0..=LISTED_MAX).map(|n| ConfigChange::PutQueue(queue(&format!("q{n:02}"))));
     world.configure(queues.collect::<Vec<_>>());
-    world.only(Severity::Warning, "queue q00", "so are 20 more");
+    world.assert_one_finding(Severity::Warning, "queue q00", "and 20 more");
 }
 
 #[test]
-fn a_schedule_without_shifts_left() {
+fn reports_an_ended_schedule() {
     let over = ConfigChange::PutSchedule(Schedule {
         id: "over".into(),
         ..schedule(0, 300)
     });
-    let mut world = World::new();
+    let mut world = DiagnosticsFixture::new();
     let idle = Agent {
         schedule: Some("over".into()),
         ..agent(&["support"])
     };
     world.configure([over, ConfigChange::PutAgent(idle)]);
-    world.only(Severity::Warning, "agent anna", "no shift left");
+    world.assert_one_finding(Severity::Warning, "agent anna", "no shift left");
     world.configure([ConfigChange::PutAgent(agent(&["support"]))]);
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
 
     let shut = Queue {
         schedule: Some("over".into()),
         ..queue("support")
     };
     world.configure([ConfigChange::PutQueue(shut)]);
-    world.only(Severity::Warning, "queue support", "never opens again");
+    world.assert_one_finding(Severity::Warning, "queue support", "never opens again");
     let more = Schedule {
         id: "over".into(),
         ..schedule(1, 300)
     };
     world.configure([ConfigChange::PutSchedule(more)]);
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn a_schedule_that_is_known_for_a_short_time() {
-    let mut world = World::new();
+fn reports_a_near_horizon() {
+    let mut world = DiagnosticsFixture::new();
     world.configure([ConfigChange::PutSchedule(schedule(300, 12))]);
-    let found = world.only(Severity::Warning, "schedule office", "for 12 more days");
+    let found = world.assert_one_finding(Severity::Warning, "schedule office", "for 12 more days");
     assert!(found.cure.contains("apply it again"), "{found:?}");
     let resolved = Schedule {
         source: vec![1],
         ..schedule(300, 12)
     };
     world.configure([ConfigChange::PutSchedule(resolved)]);
-    let found = world.only(Severity::Warning, "schedule office", "for 12 more days");
+    let found = world.assert_one_finding(Severity::Warning, "schedule office", "for 12 more days");
     assert!(found.cure.contains("see its log"), "{found:?}");
     world.configure([ConfigChange::PutSchedule(schedule(300, 300))]);
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn a_session_on_a_node_that_is_no_member() {
-    let mut world = World::new();
+fn reports_a_session_on_a_non_member() {
+    let mut world = DiagnosticsFixture::new();
     let open = |node| Command::OpenSession {
         agent: "anna".into(),
         node,
@@ -244,32 +244,32 @@ fn a_session_on_a_node_that_is_no_member() {
         grace_ms: 1_000,
     };
     world.apply(open(9));
-    world.only(Severity::Notice, "agent anna", "no member");
+    world.assert_one_finding(Severity::Notice, "agent anna", "not a member");
     world.apply(Command::NodeLost { node: 9 });
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
     world.apply(open(3));
-    assert_eq!(world.found(), []);
-    // Before a node knows its cluster, nobody is a stranger.
-    world.around.members.clear();
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
+    // The check is skipped while the membership is unknown.
+    world.facts.members.clear();
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn a_chat_that_waits_long() {
-    let mut world = World::new();
+fn reports_a_long_wait() {
+    let mut world = DiagnosticsFixture::new();
     world.apply(Command::StartChat(chat_in_english("c1")));
     world.apply_at(NOW + HOUR_MS, Command::Tick);
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
     world.apply_at(NOW + HOUR_MS + 1, Command::Tick);
-    world.only(Severity::Notice, "chat c1", "more than an hour ago");
+    world.assert_one_finding(Severity::Notice, "chat c1", "more than an hour ago");
     let leave = Command::LeaveChat { chat: "c1".into() };
     world.apply(leave);
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn what_was_closed_at_once() {
-    let mut world = World::new();
+fn reports_emergency_closes() {
+    let mut world = DiagnosticsFixture::new();
     for (what, about) in [
         (Shut::Queue("support".into()), "queue support"),
         (Shut::Region("eu".into()), "region eu"),
@@ -280,21 +280,21 @@ fn what_was_closed_at_once() {
             why: "fire drill".to_owned(),
         };
         world.apply(shut(NOW + DAY_MS));
-        world.only(Severity::Notice, about, "operator:ann: fire drill");
+        world.assert_one_finding(Severity::Notice, about, "operator:ann: fire drill");
         world.apply(shut(0));
-        assert_eq!(world.found(), []);
+        assert_eq!(world.findings(), []);
     }
 }
 
 #[test]
-fn an_invariant_that_is_broken() {
-    let mut world = World::new();
+fn reports_a_broken_invariant() {
+    let mut world = DiagnosticsFixture::new();
     let whole = world.state.clone();
     let entities = whole
         .keys()
         .into_iter()
         .filter_map(|key| whole.entity(&key));
-    // One that no chat was ever counted for.
+    // Count a chat that does not exist.
     let damaged = entities.map(|entity| match entity {
         Entity::Meta(mut meta) => {
             meta.totals.accepted += 1;
@@ -303,24 +303,24 @@ fn an_invariant_that_is_broken() {
         other => other,
     });
     world.state = State::restore(damaged);
-    world.only(Severity::Critical, "state ", "invariant broken");
+    world.assert_one_finding(Severity::Critical, "state ", "invariant broken");
     world.state = whole;
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn a_state_that_its_commands_do_not_lead_to() {
-    let mut world = World::new();
-    for (came, severity, about, told) in [
+fn reports_replay_problems() {
+    let mut world = DiagnosticsFixture::new();
+    for (came, severity, about, text) in [
         (
-            lived(Some(false), None),
+            replay_result(Some(false), None),
             Severity::Critical,
             "node 1",
-            "not the one that the commands since log index 7 lead to",
+            "differs from a replay of the commands since log index 7",
         ),
-        (lived(None, None), Severity::Notice, "node 1", "no time to"),
+        (replay_result(None, None), Severity::Notice, "node 1", "timed out"),
         (
-            lived(Some(true), Some("6: numbered anew")),
+            replay_result(Some(true), Some("6: numbered anew")),
             Severity::Critical,
             "state ",
             "invariant broken: 6: numbered anew",
@@ -332,108 +332,108 @@ fn a_state_that_its_commands_do_not_lead_to() {
             "cannot be read: damaged",
         ),
     ] {
-        world.around.relived = came;
-        world.only(severity, about, told);
+        world.facts.replay_check = came;
+        world.assert_one_finding(severity, about, text);
     }
-    world.around.relived = None;
-    assert_eq!(world.found(), []);
+    world.facts.replay_check = None;
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn a_disk_that_is_nearly_full_or_too_slow() {
-    let mut world = World::new();
-    world.around.disk_free = Some(DISK_FREE_MIN - 1);
-    world.only(Severity::Warning, "node 1", "9% of the disk");
-    world.around.disk_free = None;
-    assert_eq!(world.found(), []);
-    world.around.slow_syncs = SLOW_SYNCS_MAX + 1;
-    let found = world.only(Severity::Notice, "node 1", "longer than the 50 ms");
+fn reports_a_full_or_slow_disk() {
+    let mut world = DiagnosticsFixture::new();
+    world.facts.disk_free = Some(DISK_FREE_MIN - 1);
+    world.assert_one_finding(Severity::Warning, "node 1", "9% of the disk");
+    world.facts.disk_free = None;
+    assert_eq!(world.findings(), []);
+    world.facts.slow_syncs = SLOW_SYNCS_MAX + 1;
+    let found = world.assert_one_finding(Severity::Notice, "node 1", "longer than the 50 ms");
     assert!(found.cure.contains("--slowest-sync-ms"), "{found:?}");
 }
 
 #[test]
-fn voters_further_apart_than_a_node_is_set_up_for_or_much_nearer() {
-    let mut world = World::new();
-    for (told_ms, severity, why) in [
-        (0, Severity::Warning, "heartbeats are given up after 75 ms"),
+fn reports_a_misconfigured_round_trip() {
+    let mut world = DiagnosticsFixture::new();
+    for (configured_ms, severity, why) in [
+        (0, Severity::Warning, "heartbeats time out after 75 ms"),
         (
             150,
             Severity::Warning,
-            "from node 2 to node 3 and back takes 200.0 ms",
+            "round trip from node 2 to node 3 takes 200.0 ms",
         ),
-        (600, Severity::Notice, "longer than it need"),
+        (600, Severity::Notice, "longer than necessary"),
     ] {
-        world.around.timing = Timing::derive(told_ms, 50).expect("they fit");
-        let found = world.only(severity, "node 1", why);
+        world.facts.timing = Timing::derive(configured_ms, 50).expect("they fit");
+        let found = world.assert_one_finding(severity, "node 1", why);
         assert!(found.cure.contains("--round-trip-ms 221,"), "{found:?}");
-        world.around.timing = Timing::derive(221, 50).expect("they fit");
-        assert_eq!(world.found(), []);
+        world.facts.timing = Timing::derive(221, 50).expect("they fit");
+        assert_eq!(world.findings(), []);
     }
-    // The farthest may be one that was never measured; and whoever has no vote may be as far away as they like.
-    world.around.timing = Timing::derive(600, 50).expect("they fit");
-    world.around.ways.remove(&(3, 1));
-    assert_eq!(world.found(), []);
-    world.around.timing = Timing::derive(80, 50).expect("they fit");
-    world.around.members.insert(3, ("ap".to_owned(), false));
-    assert_eq!(world.found(), []);
+    // An unmeasured pair may be the farthest apart. Round trips to learners do not count.
+    world.facts.timing = Timing::derive(600, 50).expect("they fit");
+    world.facts.round_trips.remove(&(3, 1));
+    assert_eq!(world.findings(), []);
+    world.facts.timing = Timing::derive(80, 50).expect("they fit");
+    world.facts.members.insert(3, ("ap".to_owned(), false));
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
 fn a_voter_that_does_not_answer_is_reported_with_its_address() {
-    let mut world = World::new();
+    let mut world = DiagnosticsFixture::new();
     let unreached = Unreached {
         address: "10.0.0.3:7101".to_owned(),
         error: PingError::Unreached("Connection refused".to_owned()),
     };
-    world.around.unreached.insert(3, unreached.clone());
-    let found = world.only(
+    world.facts.unreached.insert(3, unreached.clone());
+    let found = world.assert_one_finding(
         Severity::Critical,
         "node 3",
         "at 10.0.0.3:7101 (Connection refused): 2 of 3 voters answer, and the cluster stops below 2",
     );
-    let cure = "add-learner 3=ap@HOST:PORT";
-    assert!(found.cure.contains(cure), "{found:?}");
-    // Without a majority the fault is on this side as well: the others are not accused one by one.
-    world.around.unreached.insert(2, unreached.clone());
-    let told = "it reaches 1 of 3 voters and 2 are needed";
-    let found = world.only(Severity::Critical, "node 1", told);
+    let fix = "add-learner 3=ap@HOST:PORT";
+    assert!(found.cure.contains(fix), "{found:?}");
+    // Without a majority, report this node instead of each unreachable one.
+    world.facts.unreached.insert(2, unreached.clone());
+    let text = "it reaches 1 of 3 voters and 2 are needed";
+    let found = world.assert_one_finding(Severity::Critical, "node 1", text);
     assert!(found.cure.contains("docs/recovery.md"), "{found:?}");
-    world.around.unreached.remove(&2);
+    world.facts.unreached.remove(&2);
     // A learner decides nothing.
-    world.around.members.insert(4, ("ap".to_owned(), false));
-    world.around.unreached = [(4, unreached)].into();
-    assert_eq!(world.found(), []);
+    world.facts.members.insert(4, ("ap".to_owned(), false));
+    world.facts.unreached = [(4, unreached)].into();
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn leadership_pinned_to_where_nobody_can_lead() {
-    let mut world = World::new();
-    // Without its last voter the cluster would be nearer together than it is set up for, which is another finding.
-    world.around.ways.clear();
+fn reports_a_pin_without_voters() {
+    let mut world = DiagnosticsFixture::new();
+    // Removing the farthest voter would also cause a finding about round trips.
+    world.facts.round_trips.clear();
     let pin = |region: Option<&str>| Command::PinLeader {
         region: region.map(Into::into),
     };
     world.apply(pin(Some("ap")));
-    assert_eq!(world.found(), []);
-    // The last voter there is taken out, or has its vote no more.
-    let last = world.around.members.remove(&3);
-    world.only(
+    assert_eq!(world.findings(), []);
+    // The region's last voter is removed or demoted.
+    let last = world.facts.members.remove(&3);
+    world.assert_one_finding(
         Severity::Warning,
         "region ap",
         "pinned to it by operator:ann",
     );
-    world.around.members.insert(3, ("ap".to_owned(), false));
-    world.only(Severity::Warning, "region ap", "no voter stands there");
+    world.facts.members.insert(3, ("ap".to_owned(), false));
+    world.assert_one_finding(Severity::Warning, "region ap", "it has no voter");
     world.apply(pin(Some("us")));
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
     world.apply(pin(Some("ap")));
-    world.around.members.extend(last.map(|last| (3, last)));
-    assert_eq!(world.found(), []);
+    world.facts.members.extend(last.map(|last| (3, last)));
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
-fn keys_that_are_refused_soon_or_are_by_now() {
-    let mut world = World::new();
+fn reports_expiring_api_keys() {
+    let mut world = DiagnosticsFixture::new();
     let key = |days: Millis| ApiKey {
         id: "site".into(),
         role: "visitor".into(),
@@ -443,30 +443,30 @@ fn keys_that_are_refused_soon_or_are_by_now() {
         by: String::new(),
         at: 0,
     };
-    let replace = |world: &mut World, days| {
+    let replace = |world: &mut DiagnosticsFixture, days| {
         world.apply(Command::RemoveApiKey { id: "site".into() });
         world.apply(Command::PutApiKey(key(days)));
     };
     world.apply(Command::PutApiKey(key(15)));
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
     replace(&mut world, 13);
-    world.only(Severity::Warning, "API key site", "within two weeks");
+    world.assert_one_finding(Severity::Warning, "API key site", "within two weeks");
     replace(&mut world, 1);
     world.apply_at(NOW + DAY_MS + 1, Command::Tick);
-    world.only(Severity::Notice, "API key site", "has expired");
+    world.assert_one_finding(Severity::Notice, "API key site", "has expired");
 }
 
 #[test]
-fn a_certificate_that_is_refused_soon() {
-    let mut world = World::new();
+fn reports_expiring_certificates() {
+    let mut world = DiagnosticsFixture::new();
     let days = |days: u64| Some(Duration::from_secs(days * 86_400));
-    world.around.certificate_left = days(15);
-    assert_eq!(world.found(), []);
-    world.around.certificate_left = days(13);
-    world.only(Severity::Warning, "node 1", "within 14 days");
-    world.around.certificate_left = None;
-    world.around.public_certificate_left = days(3);
-    world.only(
+    world.facts.certificate_left = days(15);
+    assert_eq!(world.findings(), []);
+    world.facts.certificate_left = days(13);
+    world.assert_one_finding(Severity::Warning, "node 1", "within 14 days");
+    world.facts.certificate_left = None;
+    world.facts.public_certificate_left = days(3);
+    world.assert_one_finding(
         Severity::Warning,
         "node 1",
         "browsers see expires within 4 days",
@@ -474,32 +474,32 @@ fn a_certificate_that_is_refused_soon() {
 }
 
 #[test]
-fn chats_that_were_too_many_to_look_at() {
-    let mut world = World::new();
+fn reports_an_incomplete_check() {
+    let mut world = DiagnosticsFixture::new();
     for chat in ["c1", "c2", "c3"] {
         world.apply(Command::StartChat(chat_in_english(chat)));
     }
     let mut found = Vec::new();
-    holds(&world.state, 3, &mut found);
+    check_invariants(&world.state, 3, &mut found);
     assert_eq!(found, []);
     // There is one agent.
-    holds(&world.state, 2, &mut found);
+    check_invariants(&world.state, 2, &mut found);
     let what = &found.first().expect("a finding").what;
-    assert!(what.starts_with("looked at 2 of 3 waiting chats"), "{what}");
+    assert!(what.starts_with("checked 2 of 3 waiting chats"), "{what}");
 }
 
 #[test]
-fn a_node_that_stays_drained() {
-    let mut world = World::new();
+fn reports_a_drained_node() {
+    let mut world = DiagnosticsFixture::new();
     let drain = |within_ms| Command::DrainNodes {
         nodes: vec![3, 9],
         within_ms,
     };
     world.apply(drain(Some(60_000)));
-    // Of the other nobody is a member.
-    world.only(Severity::Notice, "node 3", "operator:ann had it drained");
+    // Node 9 is not a member.
+    world.assert_one_finding(Severity::Notice, "node 3", "drained by operator:ann");
     world.apply_at(NOW + HOUR_MS + 1, Command::Tick);
-    world.only(Severity::Warning, "node 3", "takes nobody in");
+    world.assert_one_finding(Severity::Warning, "node 3", "accepts no agents or visitors");
     world.apply(drain(None));
-    assert_eq!(world.found(), []);
+    assert_eq!(world.findings(), []);
 }
