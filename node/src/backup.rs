@@ -71,7 +71,7 @@ impl Driver {
     pub async fn create_backup(&self, moment: Option<Moment>) -> Result<Backup, PastError> {
         let group = self.group();
         let group = group.map_err(|e| PastError::Refused(e.to_string()))?;
-        let lock = self.backup_turn().await;
+        let lock = self.lock_backup().await;
         let newest = *group.applied().borrow();
         if newest == 0 {
             return Err(PastError::Nothing);

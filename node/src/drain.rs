@@ -23,7 +23,7 @@ pub struct Leave {
 impl Leave {
     /// Of a stream that begins.
     pub fn new(driver: &Driver) -> Self {
-        let mut drained = driver.drained();
+        let mut drained = driver.drain_deadline();
         // Its node may be drained already.
         drained.mark_changed();
         Self {

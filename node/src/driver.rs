@@ -1,5 +1,8 @@
-//! The way in: a write becomes a command, reaches the leader in one hop, is stamped, committed, applied and
-//! answered once; a fresh read waits until this replica has caught up with every write answered before.
+//! The path of writes and linearizable reads.
+//!
+//! A write becomes a command and reaches the leader in one hop. It is stamped, committed and
+//! applied once. A linearizable read waits until this replica has applied every write acknowledged
+//! before it.
 
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
@@ -38,87 +41,88 @@ use crate::raft::{
 use crate::sessions::{self, Sessions};
 use crate::telemetry;
 
-/// Longest time a write waits for its turn, and longest time it is tried then, leader changes included.
+/// Timeout for getting a write permit, and again for the write itself, including leader changes.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
-/// And how long where none with a majority has answered for longer than an election takes.
-const ALONE_TIMEOUT: Duration = Duration::from_millis(500);
-/// What is applied within this is waited for where one is.
-const SHORT: Duration = Duration::from_millis(1);
-/// Pause before a write is tried again; doubled each time up to the second figure.
+/// The shorter timeout on an isolated node, which has had no leader for longer than an election
+/// takes.
+const ISOLATED_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time to wait for the state lock before moving other tasks off the thread.
+const STATE_LOCK_WAIT: Duration = Duration::from_millis(1);
+/// Initial and maximum retry delay. The delay doubles on each retry.
 const RETRY: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(400));
-/// Writes in hand on one node, however fast they end: no fewer, as a busy machine takes its time for each, and no more, as
-/// each holds memory.
-const IN_HAND: (usize, usize) = (64, 2_048);
-/// Visitors' writes that wait for their turn, and as many of people at work; past it, whoever has the most waiting is told
-/// to come back.
+/// Bounds for the limit on writes in flight. The minimum allows for a busy machine; the maximum
+/// bounds memory.
+const IN_FLIGHT_BOUNDS: (usize, usize) = (64, 2_048);
+/// Maximum queued writes, for visitors and for staff each. Beyond it, the source with the longest
+/// queue is rejected.
 const WAITING_MAX: usize = 4_096;
 
-/// Writes and fresh reads are refused for want of a leader so long after the last one with a majority was heard at most,
-/// whenever they were begun.
-pub fn refused_within(timing: &Timing) -> Duration {
-    sessions::alone_within(timing.alone_after()) + ALONE_TIMEOUT
+/// Returns the maximum time from the last contact with a leader until writes and linearizable reads
+/// are rejected. This includes those already in flight.
+pub fn isolation_rejection_bound(timing: &Timing) -> Duration {
+    sessions::alone_within(timing.alone_after()) + ISOLATED_TIMEOUT
 }
 
-/// Why a write or a fresh read came to nothing.
+/// An error of a write or a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DriveError {
-    /// The routing core refused; nothing was changed.
+pub enum WriteError {
+    /// The routing core rejected the command. Nothing changed.
     #[error("{0}")]
     Rejected(Reject),
-    /// This node has too many writes in hand.
+    /// Too many writes are in flight or queued.
     #[error("this node has too many writes waiting; try again shortly, or another node")]
     Busy,
-    /// No leader could be reached in time. The write may still take effect: repeat it with the same request
-    /// id to learn what became of it.
-    #[error("the cluster did not answer in time: {0}; repeat with the same request id")]
+    /// No leader responded in time. The write may still take effect: retry with the same request id
+    /// to learn the result.
+    #[error("the cluster did not answer in time: {0}; retry with the same request id")]
     NoLeader(String),
-    /// This node has not joined its cluster yet, or has lost it for now.
+    /// This node has not joined its cluster yet, or has lost contact with it.
     #[error("this node is starting or joining the cluster; try again shortly, or another node")]
     Starting,
-    /// This node stops. A write may have taken effect: repeat it with the same request id.
-    #[error("this node stops; repeat with the same request id on another")]
+    /// This node is shutting down. A write may have taken effect: retry with the same request id.
+    #[error("this node is shutting down; retry on another node with the same request id")]
     Stopping,
-    /// This node is drained before it stops.
-    #[error("this node is drained and takes nobody in; ask another")]
+    /// This node is drained.
+    #[error("this node is drained; use another node")]
     Drained,
-    /// The write is committed, but this replica has not come so far in time.
-    #[error("this replica lags behind; repeat with the same request id, or ask another node")]
-    Lags,
-    /// A change of the cluster was refused for now; nothing was changed.
+    /// The write is committed, but this replica did not apply it in time.
+    #[error("this replica lags behind; retry with the same request id, or use another node")]
+    Lagging,
+    /// A cluster change is not possible yet. Nothing changed.
     #[error("{0}")]
     NotYet(String),
-    /// A change of the cluster was refused; nothing was changed.
+    /// A cluster change or an oversized proposal was rejected. Nothing changed.
     #[error("{0}")]
-    Refused(String),
-    /// A fault of this node.
+    ChangeRejected(String),
+    /// An internal error.
     #[error("{0}")]
     Internal(String),
 }
 
-impl DriveError {
-    /// A fault of this node.
+impl WriteError {
+    /// Creates an internal error.
     pub fn internal(fault: impl std::fmt::Display) -> Self {
         Self::Internal(fault.to_string())
     }
 }
 
-/// Where a write comes from.
+/// The origin of a write.
 #[derive(Clone, Debug, Default)]
-pub struct Origin {
-    /// Whose turn it takes; `None` for the node itself, which waits for nobody.
+pub struct WriteOrigin {
+    /// The key for fair queueing. `None` for the node's own writes, which skip the queue.
     pub source: Option<Source>,
-    /// Whether that is a visitor, who lets people at work go first.
+    /// True for visitors, who are served after staff.
     pub visitor: bool,
-    /// The W3C trace context it goes on with; empty when there is none.
+    /// The caller's W3C trace context, or empty.
     pub traceparent: String,
 }
 
-/// A write that was carried out.
+/// The result of a successful write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct WriteOutcome {
     /// Its log index; this replica has applied it.
     pub index: u64,
-    /// What the core answered.
+    /// The routing core's answer.
     pub answer: Answer,
 }
 
@@ -128,7 +132,7 @@ pub struct Driver {
     env: Environment,
     shared: Shared,
     progress: watch::Receiver<Progress>,
-    delivery: Arc<Delivery>,
+    subscriptions: Arc<Delivery>,
     group: OnceLock<Group>,
     writes: Turns,
     stop: watch::Sender<bool>,
@@ -136,19 +140,19 @@ pub struct Driver {
     time: ClusterTime,
     leadership: Leadership,
     sessions: Arc<Sessions>,
-    /// Since when no leader with a majority answers, once that lasts.
-    alone: watch::Sender<Option<Instant>>,
-    backing_up: Arc<tokio::sync::Mutex<()>>,
+    /// Set while this node is isolated. See [`Driver::isolated_since`].
+    isolated_since: watch::Sender<Option<Instant>>,
+    backup_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Driver {
-    /// A driver that waits for its group, see [`Driver::attach`].
+    /// Creates a driver without a group. See [`Driver::attach_group`].
     pub fn new(
         node: Peer,
         env: Environment,
         shared: Shared,
         progress: watch::Receiver<Progress>,
-        delivery: Arc<Delivery>,
+        subscriptions: Arc<Delivery>,
         leadership: Leadership,
         timing: &Timing,
     ) -> Arc<Self> {
@@ -157,67 +161,67 @@ impl Driver {
             env,
             shared,
             progress,
-            delivery,
+            subscriptions,
             group: OnceLock::new(),
-            writes: Turns::new(timing.write_takes(), IN_HAND, WAITING_MAX),
+            writes: Turns::new(timing.write_takes(), IN_FLIGHT_BOUNDS, WAITING_MAX),
             stop: watch::channel(false).0,
             ready: watch::channel(false).0,
             time: ClusterTime::default(),
             leadership,
             sessions: Arc::default(),
-            alone: watch::Sender::default(),
-            backing_up: Arc::default(),
+            isolated_since: watch::Sender::default(),
+            backup_lock: Arc::default(),
         })
     }
 
-    /// Gives the driver its group, once, right after both exist: peers may call before.
-    pub fn attach(&self, group: Group) {
-        // A second group would be a fault of the assembly; the first stays.
+    /// Attaches the Raft group. Call it once, right after the group starts. Peers may call earlier.
+    pub fn attach_group(&self, group: Group) {
+        // A second call would be a bug. The first group stays.
         drop(self.group.set(group));
     }
 
-    /// The group, once attached.
+    /// Returns the Raft group.
     ///
     /// # Errors
-    /// [`DriveError::Unavailable`] in the first moments of a node.
-    pub fn group(&self) -> Result<&Group, DriveError> {
-        self.group.get().ok_or(DriveError::Starting)
+    /// [`WriteError::Starting`] until the group is attached.
+    pub fn group(&self) -> Result<&Group, WriteError> {
+        self.group.get().ok_or(WriteError::Starting)
     }
 
-    /// This node.
+    /// Returns the id of this node.
     pub fn node_id(&self) -> Peer {
         self.node
     }
-    /// The state this replica has come to. Hold it briefly: it keeps commands from being applied.
+    /// Locks this replica's state for reading. Hold the guard briefly: it blocks applying commands.
     pub fn state(&self) -> RwLockReadGuard<'_, State> {
-        // While a long command is applied, whoever waits for it gives its thread up: others are heard.
-        let soon = self.shared.try_read_for(SHORT);
+        // If a slow command holds the lock, move the other tasks off this thread.
+        let soon = self.shared.try_read_for(STATE_LOCK_WAIT);
         soon.unwrap_or_else(|| block_in_place(|| self.shared.read()))
     }
-    /// Since when no leader with a majority has answered this node, once that lasts: what it shows may be as old, and it
-    /// takes no writes.
-    pub fn alone(&self) -> Option<Instant> {
-        *self.alone.borrow()
+    /// Returns the time of the last contact with a leader, if this node is isolated. Its state may
+    /// be that old, and writes fail quickly.
+    pub fn isolated_since(&self) -> Option<Instant> {
+        *self.isolated_since.borrow()
     }
-    /// Says so, or that one answers again.
-    pub fn set_alone(&self, since: Option<Instant>) {
-        // Everybody who waits for a leader looks when this changes.
-        let news = |known: &mut _| std::mem::replace(known, since) != since;
-        self.alone.send_if_modified(news);
+    /// Marks this node as isolated, or clears the mark.
+    pub fn set_isolated_since(&self, since: Option<Instant>) {
+        // Notify only on a change: this wakes every task that waits for a leader.
+        let update = |known: &mut _| std::mem::replace(known, since) != since;
+        self.isolated_since.send_if_modified(update);
     }
-    /// What this node keeps of its own leadership.
+    /// Returns the statistics for leader placement.
     pub fn leadership(&self) -> &Leadership {
         &self.leadership
     }
-    /// Who watches what on this node.
-    pub fn delivery(&self) -> &Delivery {
-        &self.delivery
+    /// Returns the subscriptions on this node.
+    pub fn subscriptions(&self) -> &Delivery {
+        &self.subscriptions
     }
     /// Agents' sessions with a stream on this node.
     pub fn sessions(&self) -> &Arc<Sessions> {
         &self.sessions
     }
-    /// How far the state has come.
+    /// Watches the progress of the state machine.
     pub fn progress(&self) -> watch::Receiver<Progress> {
         self.progress.clone()
     }
@@ -225,7 +229,7 @@ impl Driver {
     pub fn new_id(&self) -> String {
         self.env.id()
     }
-    /// The cluster's time: deadlines, hours and expiry dates are judged by it.
+    /// Returns the cluster time, which governs deadlines, working hours and expiry.
     pub fn now(&self) -> Millis {
         self.time_after(self.progress.borrow().logged)
     }
@@ -235,77 +239,80 @@ impl Driver {
         let clocks = group.and_then(Group::agreed_time);
         self.time.now(leads, Instant::now(), log, clocks)
     }
-    /// How far the cluster's time is ahead of the clocks of a majority of the voters, if those are known.
+    /// Returns how far cluster time is ahead of a majority of the voters' clocks, if they are
+    /// known.
     pub fn time_ahead(&self) -> Option<Millis> {
         let clocks = self.group.get()?.agreed_time()?;
         Some(clocks.offset_of(&ClockReading::exact(self.now())))
     }
-    /// What a leader stamps on a command.
-    fn stamp(&self) -> Result<Millis, Missed> {
+    /// Returns the time stamp for a new command on the leader.
+    fn next_stamp(&self) -> Result<Millis, AttemptError> {
         let log = self.progress.borrow().logged;
         match self.time_after(log) {
             // A new cluster takes its first time from its voters.
-            0 => Err(Missed::Later(
+            0 => Err(AttemptError::Retryable(
                 "the clocks of a majority are not known yet".to_owned(),
             )),
             now => Ok(now.saturating_sub(log.correction)),
         }
     }
-    /// The turn to write a backup: each takes as much of the disk as the state and its history.
-    pub async fn backup_turn(&self) -> OwnedMutexGuard<()> {
-        self.backing_up.clone().lock_owned().await
+    /// Waits for the backup lock. Each backup needs as much disk space as the state and its
+    /// history.
+    pub async fn lock_backup(&self) -> OwnedMutexGuard<()> {
+        self.backup_lock.clone().lock_owned().await
     }
-    /// How long ago the last command was, by this node's clock.
-    pub fn age(&self) -> Duration {
+    /// Returns the time since the last command, by this node's wall clock.
+    pub fn last_command_age(&self) -> Duration {
         let (last, index) = {
             let state = self.state();
             (state.meta().now, state.meta().index)
         };
-        let ms = self.clock().saturating_sub(last);
+        let ms = self.wall_clock().saturating_sub(last);
         match index {
             0 => Duration::ZERO,
             _ => Duration::from_millis(u64::try_from(ms).unwrap_or(0)),
         }
     }
-    /// This node's clock, right or wrong, in UTC milliseconds since 1970.
-    pub fn clock(&self) -> Millis {
+    /// Returns this node's wall clock, which may be wrong, in Unix milliseconds.
+    pub fn wall_clock(&self) -> Millis {
         self.env.clock.now()
     }
-    /// Returns when the node stops; streams end then.
+    /// Waits until the node stops. Streams end then.
     pub async fn stopped(&self) {
         let mut stop = self.stop.subscribe();
         drop(stop.wait_for(|stop| *stop).await);
     }
-    /// Whether this node has joined a cluster and takes agents.
+    /// Watches whether this node has joined a cluster and accepts agents.
     pub fn readiness(&self) -> watch::Receiver<bool> {
         self.ready.subscribe()
     }
-    /// Why it takes no agents, in words; `None` = it does.
-    pub fn not_ready(&self) -> Option<String> {
+    /// Returns the reason why this node accepts no agents, or `None` if it is ready.
+    pub fn not_ready_reason(&self) -> Option<String> {
         if *self.ready.borrow() {
-            self.drained().borrow().as_ref()?;
+            self.drain_deadline().borrow().as_ref()?;
             let (id, state) = (self.node, self.state());
             let by = state.meta().drains.get(&id).map(|drain| drain.by.as_str());
             return Some(format!(
-                "{} had it drained; `meridian cluster drain {id} --undo` has it take people in again",
+                "drained by {}; undo with `meridian cluster drain {id} --undo`",
                 by.unwrap_or("an operator")
             ));
         }
         if *self.stop.borrow() {
-            return Some("this node stops".to_owned());
+            return Some("this node is shutting down".to_owned());
         }
         let Ok(group) = self.group() else {
             return Some("this node is starting".to_owned());
         };
         let status = group.status();
         if let Some(failure) = &status.failure {
-            return Some(format!("Raft has ended: {failure}"));
+            return Some(format!("Raft has stopped: {failure}"));
         }
         if status.members.is_empty() {
-            let cure = "`meridian cluster init` forms one, `meridian cluster members add-learner` brings it into one";
-            return Some(format!("it belongs to no cluster yet: {cure}"));
+            let fix = "create one with `meridian cluster init`, or add this node with `meridian cluster \
+                 members add-learner`";
+            return Some(format!("it belongs to no cluster yet: {fix}"));
         }
-        if let Some(since) = self.alone() {
+        if let Some(since) = self.isolated_since() {
             let s = since.elapsed().as_secs();
             return Some(format!(
                 "no leader with a majority has answered it for {s} s"
@@ -315,59 +322,59 @@ impl Driver {
             None => "no leader is known: a majority of the voters must run and reach each other"
                 .to_owned(),
             Some(leader) if status.applied < status.committed => format!(
-                "it has applied {} of the {} entries that node {leader} told it of",
+                "it has applied {} of the {} entries that node {leader} has committed",
                 status.applied, status.committed
             ),
-            Some(leader) => format!("node {leader} leads and has not answered yet that it is back"),
+            Some(leader) => format!("the leader, node {leader}, has not yet confirmed that this node is back"),
         })
     }
-    /// Says that it has.
-    pub fn ready(&self) {
+    /// Marks this node ready to accept agents.
+    pub fn set_ready(&self) {
         self.ready.send_replace(true);
     }
-    /// By when this node is to be empty, in the time of the log; `None` = it is not drained.
-    pub fn drained(&self) -> watch::Receiver<Option<Millis>> {
-        self.delivery.drained()
+    /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
+    pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
+        self.subscriptions.drained()
     }
-    /// Writes in hand.
-    pub fn writes_in_hand(&self) -> usize {
+    /// Returns the number of writes in flight.
+    pub fn writes_in_flight(&self) -> usize {
         self.writes.in_hand()
     }
-    /// Writes that wait for their turn.
+    /// Returns the number of queued writes.
     pub fn writes_waiting(&self) -> usize {
         self.writes.waiting()
     }
     /// Marks this node as not ready; the streams of agents and of visitors' pages end.
-    pub fn cut_off(&self) {
+    pub fn set_not_ready(&self) {
         self.ready.send_replace(false);
     }
-    /// Returns when this node takes no agents any more; their streams end then.
-    pub async fn agents_must_go(&self) {
+    /// Waits until this node is not ready. Agent streams end then.
+    pub async fn wait_not_ready(&self) {
         let mut ready = self.ready.subscribe();
         drop(ready.wait_for(|ready| !*ready).await);
     }
-    /// Returns when no write is in hand any more.
-    pub async fn idle(&self) {
+    /// Waits until no write is in flight.
+    pub async fn wait_idle(&self) {
         self.writes.idle().await;
     }
 
-    /// Tells every stream to end.
+    /// Signals all streams and background tasks to end.
     pub fn stop(&self) {
         self.stop.send_replace(true);
     }
 
-    /// Carries out a caller's write, once, whatever happens on the way: it is repeated across leader changes
-    /// under the caller's request id, which the replicated state recognises.
+    /// Executes a client's write at most once. Retries across leader changes with the same request
+    /// id, which the replicated state deduplicates.
     ///
     /// # Errors
-    /// [`DriveError`]; nothing oversized is proposed.
+    /// [`WriteError`]. Oversized commands are never proposed.
     pub async fn write(
         &self,
         request: RequestKey,
         actor: String,
-        origin: Origin,
+        origin: WriteOrigin,
         command: Command,
-    ) -> Result<Written, DriveError> {
+    ) -> Result<WriteOutcome, WriteError> {
         let span = tracing::info_span!(
             "write",
             request_id = request.id,
@@ -377,16 +384,16 @@ impl Driver {
         telemetry::follow(&span, &origin.traceparent);
         let began = Instant::now();
         let command = language::explained(&self.state(), command);
-        // Apart: whoever may write holds no room for it meanwhile, and there are as many of them as streams.
+        // Boxed to keep the caller's future small: there is one per stream.
         let written = Box::pin(self.write_traced(&request, &actor, &origin, &command));
         let written = written.instrument(span).await;
         let result = match &written {
             Ok(_) => "done",
-            Err(DriveError::Rejected(_) | DriveError::NotYet(_) | DriveError::Refused(_)) => {
+            Err(WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_)) => {
                 "rejected"
             }
-            Err(DriveError::Busy) => "busy",
-            Err(DriveError::Internal(_)) => "fault",
+            Err(WriteError::Busy) => "busy",
+            Err(WriteError::Internal(_)) => "fault",
             Err(_) => "unavailable",
         };
         metrics::observe_write(command.name(), result, began.elapsed());
@@ -397,80 +404,83 @@ impl Driver {
         &self,
         request: &RequestKey,
         actor: &str,
-        origin: &Origin,
+        origin: &WriteOrigin,
         command: &Command,
-    ) -> Result<Written, DriveError> {
-        command.check().map_err(DriveError::Rejected)?;
-        let _turn = match origin.source {
+    ) -> Result<WriteOutcome, WriteError> {
+        command.check().map_err(WriteError::Rejected)?;
+        let _permit = match origin.source {
             Some(source) => {
                 let turn = self.writes.turn(source, origin.visitor);
                 tokio::select! {
                     biased;
                     turn = timeout(WRITE_TIMEOUT, turn) => match turn {
                         Ok(Ok(turn)) => turn,
-                        Ok(Err(TooMany)) | Err(_) => return Err(DriveError::Busy),
+                        Ok(Err(TooMany)) | Err(_) => return Err(WriteError::Busy),
                     },
-                    // All who wait, at once: turn by turn, each would wait for those before it to be given up.
-                    () = self.given_up() => {
-                        return Err(self.no_leader("writes before it wait for one".to_owned()));
+                    // Fail all queued writes together. Otherwise each would wait for the earlier
+                    // ones to time out.
+                    () = self.wait_isolated() => {
+                        return Err(self.no_leader_error("earlier writes are waiting for a leader".to_owned()));
                     }
                 }
             }
             None => self.writes.own(),
         };
-        // Its whole time, however long it waited: with the rest of it, the leader would seem to be late.
-        let until = self.until();
-        // The entry carries the context of this span, so that every replica's part of the work joins it.
+        // Start the timeout after queueing. With only the remainder, the leader would appear slow.
+        let until = self.request_deadline();
+        // The entry carries this span's context, so that every replica's work joins the trace.
         let traceparent = telemetry::traceparent(&Span::current());
         let bytes = command::encode(0, request, actor, &traceparent, command);
-        let done = self.at_leader(Handed::Command(bytes), until).await?;
-        // A majority decided. Not so what a leader knows by itself: it may be cut off with this node.
-        self.set_alone(None);
+        let done = self.send_to_leader(Handed::Command(bytes), until).await?;
+        // A commit proves contact with a majority. Other responses do not: the leader may be
+        // isolated too.
+        self.set_isolated_since(None);
         let (index, reply) = (done.index, done.reply);
         let answer =
-            command::decode_reply(&reply).map_err(|e| DriveError::Internal(e.to_string()))?;
-        // So that whoever asked finds it in this replica, and the streams of this node know.
-        self.applied(index).await?;
+            command::decode_reply(&reply).map_err(|e| WriteError::Internal(e.to_string()))?;
+        // The caller must be able to read its write here, and local streams must see it.
+        self.wait_applied(index).await?;
         answer
-            .map(|answer| Written { index, answer })
-            .map_err(DriveError::Rejected)
+            .map(|answer| WriteOutcome { index, answer })
+            .map_err(WriteError::Rejected)
     }
 
-    /// A write of the node itself, under an id of its own.
+    /// Executes a write of the node itself, with a new request id.
     ///
     /// # Errors
-    /// [`DriveError`].
-    pub async fn write_own(&self, command: Command) -> Result<Written, DriveError> {
+    /// [`WriteError`].
+    pub async fn write_as_node(&self, command: Command) -> Result<WriteOutcome, WriteError> {
         let (id, actor) = (self.new_id().into(), format!("node:{}", self.node));
-        self.write(id, actor, Origin::default(), command).await
+        self.write(id, actor, WriteOrigin::default(), command).await
     }
 
-    /// Proposes a command here, if this node leads, and gives up at once if not; for what only the leader does.
+    /// Proposes a command without forwarding or retrying. For tasks that only the leader runs.
     ///
     /// # Errors
-    /// [`DriveError`].
-    pub async fn propose_here(&self, command: Command) -> Result<Written, DriveError> {
-        // Without a request id: it is never repeated, so nobody need remember it.
+    /// [`WriteError`], immediately if this node is not the leader.
+    pub async fn propose_as_leader(&self, command: Command) -> Result<WriteOutcome, WriteError> {
+        // No request id: the command is never retried, so it needs no deduplication.
         let (request, actor) = (RequestKey::default(), format!("node:{}", self.node));
         let bytes = command::encode(0, &request, &actor, "", &command);
         let done = self
             .propose(&bytes, Span::none())
             .await
-            .map_err(|e| DriveError::NoLeader(format!("{e:?}")))?;
+            .map_err(|e| WriteError::NoLeader(format!("{e:?}")))?;
         let (index, reply) = (done.index, done.reply);
         let answer =
-            command::decode_reply(&reply).map_err(|e| DriveError::Internal(e.to_string()))?;
+            command::decode_reply(&reply).map_err(|e| WriteError::Internal(e.to_string()))?;
         answer
-            .map(|answer| Written { index, answer })
-            .map_err(DriveError::Rejected)
+            .map(|answer| WriteOutcome { index, answer })
+            .map_err(WriteError::Rejected)
     }
 
-    /// Stamps a command with this leader's time and commits it; its trace goes on through the span, if that is traced.
-    async fn propose(&self, bytes: &[u8], span: Span) -> Result<peer::Answered, Missed> {
+    /// Stamps a command with this leader's time and commits it. Its trace continues through `span`,
+    /// if that is traced.
+    async fn propose(&self, bytes: &[u8], span: Span) -> Result<peer::Answered, AttemptError> {
         let through = |trace| telemetry::through(&span, trace);
-        let stamped = command::stamp(bytes, self.stamp()?, through);
-        let stamped = stamped.map_err(|e| Missed::Fault(e.to_string()))?;
-        let proposed = self.group().map_err(later)?.propose(stamped);
+        let stamped = command::stamp(bytes, self.next_stamp()?, through);
+        let stamped = stamped.map_err(|e| AttemptError::Internal(e.to_string()))?;
+        let proposed = self.group().map_err(retryable)?.propose(stamped);
         let (index, reply) = proposed.instrument(span).await?;
         Ok(peer::Answered {
             index,
@@ -479,27 +489,29 @@ impl Driver {
         })
     }
 
-    /// Does here what a client asked, here or of another node. One hop: whoever does not lead says who does.
-    async fn take(&self, from: Peer, handed: Handed) -> Result<peer::Answered, Missed> {
-        let group = self.group().map_err(later)?;
-        match handed {
+    /// Handles a request for the leader, from this node or a peer. A follower returns a leader hint
+    /// and never forwards again.
+    async fn handle_forwarded(&self, from: Peer, request: Handed) -> Result<peer::Answered, AttemptError> {
+        let group = self.group().map_err(retryable)?;
+        match request {
             Handed::Command(bytes) => {
-                // What this node hands to itself is within the span of its write.
+                // A local request is already inside the span of its write.
                 let span = match from == self.node {
                     true => Span::none(),
                     false => tracing::info_span!("lead", from),
                 };
-                let answered = self.propose(&bytes, span).await?;
-                // A refused one changed nothing, and may be a mere question whether writes are taken.
-                if let Ok(Ok(_)) = command::decode_reply(&answered.reply) {
+                let response = self.propose(&bytes, span).await?;
+                // Do not count rejected commands: they change nothing and may be availability
+                // probes.
+                if let Ok(Ok(_)) = command::decode_reply(&response.reply) {
                     self.leadership.wrote(from);
                 }
-                return Ok(answered);
+                return Ok(response);
             }
             Handed::Leadership(_) => {
                 let status = group.status();
                 if status.role != Role::Leader {
-                    return Err(Missed::Elsewhere(status.leader));
+                    return Err(AttemptError::NotLeader(status.leader));
                 }
                 return Ok(peer::Answered {
                     leadership: Some(self.leadership.told(group, &status)),
@@ -523,11 +535,11 @@ impl Driver {
             Handed::WaitsFor(id) => {
                 let status = group.status();
                 if status.role != Role::Leader {
-                    return Err(Missed::Elsewhere(status.leader));
+                    return Err(AttemptError::NotLeader(status.leader));
                 }
-                let mut waits = joining::waits(self, group, &status);
+                let mut blockers = joining::waits(self, group, &status);
                 return Ok(peer::Answered {
-                    waits_for: waits.remove(&id).unwrap_or_default(),
+                    waits_for: blockers.remove(&id).unwrap_or_default(),
                     ..Default::default()
                 });
             }
@@ -542,89 +554,90 @@ impl Driver {
         Ok(peer::Answered::default())
     }
 
-    /// Has the leader change the members or hand its office on, whichever node was asked. Repeating a change
-    /// that is made already succeeds.
+    /// Asks the leader to change the membership or transfer leadership. Repeating a completed
+    /// change succeeds.
     ///
     /// # Errors
-    /// [`DriveError::Refused`] with the reason, or as for a write.
-    pub async fn manage(&self, change: Handed) -> Result<(), DriveError> {
-        self.at_leader(change, self.until()).await.map(drop)
+    /// [`WriteError::ChangeRejected`] with the reason, or as for a write.
+    pub async fn change_cluster(&self, change: Handed) -> Result<(), WriteError> {
+        self.send_to_leader(change, self.request_deadline()).await.map(drop)
     }
 
-    /// What the leader knows of where it should stand, whichever node it is; `None` of one of an older version, which
-    /// counts nothing.
+    /// Fetches the leader's placement statistics. Returns `None` if its version is too old to
+    /// collect them.
     ///
     /// # Errors
     /// As for a write.
-    pub async fn ask_leadership(&self) -> Result<Option<peer::Leadership>, DriveError> {
-        let ask = Handed::Leadership(peer::AskLeadership {});
-        match self.at_leader(ask, self.until()).await {
-            Ok(answered) => Ok(answered.leadership),
-            // It does not know the question.
-            Err(DriveError::Internal(_)) => Ok(None),
+    pub async fn fetch_leadership(&self) -> Result<Option<peer::Leadership>, WriteError> {
+        let request = Handed::Leadership(peer::AskLeadership {});
+        match self.send_to_leader(request, self.request_deadline()).await {
+            Ok(response) => Ok(response.leadership),
+            // The leader does not know this request.
+            Err(WriteError::Internal(_)) => Ok(None),
             Err(e) => Err(e),
         }
     }
 
-    /// What a node waits for that is invited to have a vote, as the leader says; empty = nothing.
+    /// Asks the leader why an invited node is not promoted yet. Empty if nothing blocks it.
     ///
     /// # Errors
     /// As for a write.
-    pub async fn ask_waits(&self, id: Peer) -> Result<String, DriveError> {
-        let answered = self.at_leader(Handed::WaitsFor(id), self.until()).await?;
-        Ok(answered.waits_for)
+    pub async fn fetch_promotion_blocker(&self, id: Peer) -> Result<String, WriteError> {
+        let response = self.send_to_leader(Handed::WaitsFor(id), self.request_deadline()).await?;
+        Ok(response.waits_for)
     }
 
-    async fn at_leader(
+    async fn send_to_leader(
         &self,
-        handed: Handed,
+        request: Handed,
         until: Instant,
-    ) -> Result<peer::Answered, DriveError> {
-        self.until_leader(until, |leader| {
-            let handed = handed.clone();
+    ) -> Result<peer::Answered, WriteError> {
+        self.retry_unless_isolated(until, |leader| {
+            let request = request.clone();
             async move {
                 if leader == self.node {
-                    return self.take(self.node, handed).await;
+                    return self.handle_forwarded(self.node, request).await;
                 }
-                let group = self.group().map_err(later)?;
-                let to = self.member(leader)?;
+                let group = self.group().map_err(retryable)?;
+                let to = self.find_member(leader)?;
                 let bytes = peer::Handed {
-                    request: Some(handed),
+                    request: Some(request),
                 }
                 .encode_to_vec();
                 let reply = group
                     .forward(&to, bytes)
                     .await
-                    .map_err(|status| Missed::from_status(&status))?;
+                    .map_err(|status| AttemptError::from_status(&status))?;
                 peer::Answered::decode(&reply[..])
-                    .map_err(|e| Missed::Fault(format!("a forwarded reply does not decode: {e}")))
+                    .map_err(|e| AttemptError::Internal(format!("a forwarded reply does not decode: {e}")))
             }
         })
         .await
     }
 
-    /// Whether whoever leads, as far as this node knows, confirms at once that a majority follows it: the log index that
-    /// has everything answered before the call.
+    /// Asks the known leader once to confirm its majority. Returns the read index, which covers all
+    /// writes acknowledged before the call.
     pub async fn confirm_leader(&self) -> Option<u64> {
         let leader = self.group().ok()?.watch().borrow().leader;
         self.read_index(leader?).await.ok()
     }
 
-    async fn read_index(&self, leader: Peer) -> Result<u64, Missed> {
-        let group = self.group().map_err(later)?;
+    async fn read_index(&self, leader: Peer) -> Result<u64, AttemptError> {
+        let group = self.group().map_err(retryable)?;
         let index = if leader == self.node {
             group.read_index().await?
         } else {
-            let to = self.member(leader)?;
+            let to = self.find_member(leader)?;
             let index = group.remote_read_index(&to).await;
-            index.map_err(|status| Missed::from_status(&status))?
+            index.map_err(|status| AttemptError::from_status(&status))?
         };
         // A majority has just confirmed it.
-        self.set_alone(None);
+        self.set_isolated_since(None);
         Ok(index)
     }
 
-    /// Rejects a node that was removed from the cluster, if this one leads. It then takes nothing in.
+    /// On the leader, rejects a node that was removed from the cluster. That node then accepts no
+    /// writes.
     fn check_member(&self, id: Peer) -> Result<(), Status> {
         let group = self
             .group()
@@ -639,8 +652,8 @@ impl Driver {
         )))
     }
 
-    fn member(&self, id: Peer) -> Result<(Peer, Node), Missed> {
-        let group = self.group().map_err(later)?;
+    fn find_member(&self, id: Peer) -> Result<(Peer, Node), AttemptError> {
+        let group = self.group().map_err(retryable)?;
         let known = group
             .watch()
             .borrow()
@@ -649,71 +662,73 @@ impl Driver {
             .map(|m| m.node.clone());
         known
             .map(|node| (id, node))
-            .ok_or_else(|| Missed::Later(format!("node {id} leads but is no member known here")))
+            .ok_or_else(|| AttemptError::Retryable(format!("the leader, node {id}, is not a known member")))
     }
 
-    /// Waits until this replica holds every write answered before the call.
+    /// Waits until this replica has applied every write acknowledged before the call.
     ///
     /// # Errors
-    /// [`DriveError::Unavailable`] when no leader confirms in time.
-    pub async fn fresh(&self) -> Result<(), DriveError> {
+    /// [`WriteError::NoLeader`] if no leader confirms in time.
+    pub async fn wait_linearizable(&self) -> Result<(), WriteError> {
         if mutants::is(Mutant::ReadsStale) {
             return Ok(());
         }
-        let ask = |leader| self.read_index(leader);
-        let index = self.until_leader(self.until(), ask).await?;
-        self.applied(index).await
+        let attempt = |leader| self.read_index(leader);
+        let index = self.retry_unless_isolated(self.request_deadline(), attempt).await?;
+        self.wait_applied(index).await
     }
 
-    /// By when what begins now is given up. A node that is cut off says so soon: whoever asks has others to ask.
-    fn until(&self) -> Instant {
-        let alone = self.alone().is_some();
-        Instant::now() + if alone { ALONE_TIMEOUT } else { WRITE_TIMEOUT }
+    /// Returns the deadline for a request that starts now. An isolated node fails fast, so clients
+    /// can try another.
+    fn request_deadline(&self) -> Instant {
+        let isolated = self.isolated_since().is_some();
+        Instant::now() + if isolated { ISOLATED_TIMEOUT } else { WRITE_TIMEOUT }
     }
 
-    fn no_leader(&self, why: String) -> DriveError {
-        DriveError::NoLeader(match self.alone() {
+    fn no_leader_error(&self, why: String) -> WriteError {
+        WriteError::NoLeader(match self.isolated_since() {
             Some(_) => {
-                "no leader with a majority answers this node: ask one of another region".to_owned()
+                "no leader with a majority answers this node: use a node in another region".to_owned()
             }
             None => why,
         })
     }
 
-    /// Returns when this node has been cut off for as long as anybody is to wait then, whenever they began.
-    async fn given_up(&self) {
-        let mut alone = self.alone.subscribe();
-        while alone.wait_for(Option::is_some).await.is_ok() {
-            let back = alone.wait_for(Option::is_none);
-            if timeout(ALONE_TIMEOUT, back).await.is_err() {
+    /// Waits until this node has been isolated for [`ISOLATED_TIMEOUT`] without interruption.
+    async fn wait_isolated(&self) {
+        let mut isolated = self.isolated_since.subscribe();
+        while isolated.wait_for(Option::is_some).await.is_ok() {
+            let back = isolated.wait_for(Option::is_none);
+            if timeout(ISOLATED_TIMEOUT, back).await.is_err() {
                 return;
             }
         }
     }
 
-    /// Tries with whoever leads until it succeeds, the time is over, or this node is found to be cut off.
-    async fn until_leader<T, F>(
+    /// Retries `attempt` on the current leader until it succeeds, the deadline passes, or this node
+    /// is isolated.
+    async fn retry_unless_isolated<T, F>(
         &self,
         until: Instant,
         attempt: impl Fn(Peer) -> F,
-    ) -> Result<T, DriveError>
+    ) -> Result<T, WriteError>
     where
-        F: Future<Output = Result<T, Missed>>,
+        F: Future<Output = Result<T, AttemptError>>,
     {
         tokio::select! {
             biased;
-            done = self.tries(until, attempt) => done,
-            () = self.given_up() => Err(self.no_leader("it follows nobody".to_owned())),
+            done = self.retry_until(until, attempt) => done,
+            () = self.wait_isolated() => Err(self.no_leader_error("this node has no leader".to_owned())),
         }
     }
 
-    async fn tries<T, F>(
+    async fn retry_until<T, F>(
         &self,
         until: Instant,
         attempt: impl Fn(Peer) -> F,
-    ) -> Result<T, DriveError>
+    ) -> Result<T, WriteError>
     where
-        F: Future<Output = Result<T, Missed>>,
+        F: Future<Output = Result<T, AttemptError>>,
     {
         let mut pause = RETRY.0;
         let mut hint = None;
@@ -726,28 +741,28 @@ impl Driver {
             if let Some(leader) = leader {
                 match timeout_at(until, attempt(leader)).await {
                     Ok(Ok(done)) => return Ok(done),
-                    Ok(Err(Missed::Elsewhere(next))) => {
-                        why = format!("node {leader} does not lead");
+                    Ok(Err(AttemptError::NotLeader(next))) => {
+                        why = format!("node {leader} is not the leader");
                         hint = next.filter(|n| *n != leader);
                         if hint.is_some() && pause == RETRY.0 {
                             pause *= 2;
                             continue;
                         }
                     }
-                    Ok(Err(Missed::Later(text))) => why = text,
-                    Ok(Err(Missed::Busy)) => return Err(DriveError::Busy),
-                    Ok(Err(Missed::NotYet(text))) => return Err(DriveError::NotYet(text)),
-                    Ok(Err(Missed::Never(text))) => return Err(DriveError::Refused(text)),
-                    Ok(Err(Missed::Fault(text))) => return Err(DriveError::Internal(text)),
+                    Ok(Err(AttemptError::Retryable(text))) => why = text,
+                    Ok(Err(AttemptError::Busy)) => return Err(WriteError::Busy),
+                    Ok(Err(AttemptError::NotYet(text))) => return Err(WriteError::NotYet(text)),
+                    Ok(Err(AttemptError::Rejected(text))) => return Err(WriteError::ChangeRejected(text)),
+                    Ok(Err(AttemptError::Internal(text))) => return Err(WriteError::Internal(text)),
                     Err(_) => {
-                        let why = format!("node {leader} leads and did not answer in time");
-                        return Err(self.no_leader(why));
+                        let why = format!("the request to the leader, node {leader}, timed out");
+                        return Err(self.no_leader_error(why));
                     }
                 }
             }
             let next = Instant::now() + pause;
             if next >= until {
-                return Err(self.no_leader(why));
+                return Err(self.no_leader_error(why));
             }
             // A change of leader ends the pause early.
             let mut status = self.group()?.watch();
@@ -755,7 +770,7 @@ impl Driver {
                 () = sleep_until(next) => {}
                 changed = status.wait_for(|s| s.role == Role::Stopped || s.leader.is_some() && s.leader != leader) => {
                     if changed.is_err() || changed.is_ok_and(|s| s.role == Role::Stopped) {
-                        return Err(DriveError::Stopping);
+                        return Err(WriteError::Stopping);
                     }
                 }
             }
@@ -763,130 +778,129 @@ impl Driver {
         }
     }
 
-    /// Waits until this replica has applied `index`, and its history has what that told.
+    /// Waits until this replica has applied `index` and written its history records.
     ///
     /// # Errors
-    /// [`DriveError::Lags`] or [`DriveError::Stopping`].
-    pub(crate) async fn applied(&self, index: u64) -> Result<(), DriveError> {
+    /// [`WriteError::Lagging`] or [`WriteError::Stopping`].
+    pub(crate) async fn wait_applied(&self, index: u64) -> Result<(), WriteError> {
         let group = self.group()?;
         timeout(WRITE_TIMEOUT, group.wait_applied(index))
             .await
-            .map_err(|_| DriveError::Lags)?
-            .map_err(|_| DriveError::Stopping)
+            .map_err(|_| WriteError::Lagging)?
+            .map_err(|_| WriteError::Stopping)
     }
 }
 
-/// Why one attempt missed.
+/// An error of one attempt on the leader.
 #[derive(Debug)]
-enum Missed {
-    /// Another node leads, perhaps this one.
-    Elsewhere(Option<Peer>),
-    /// Worth another try.
-    Later(String),
-    /// The leader has too much in hand; the caller is to wait, not this node.
+enum AttemptError {
+    /// The node is not the leader. Holds a leader hint, if known.
+    NotLeader(Option<Peer>),
+    /// A transient failure.
+    Retryable(String),
+    /// The leader is overloaded. The client must back off; this node does not retry.
     Busy,
-    /// Refused for now; the caller may ask again later.
+    /// Rejected for now. The client may retry later.
     NotYet(String),
-    /// Refused; asking again would not help.
-    Never(String),
-    /// Something is broken.
-    Fault(String),
+    /// Rejected permanently.
+    Rejected(String),
+    /// An internal error.
+    Internal(String),
 }
 
-fn later(error: DriveError) -> Missed {
-    Missed::Later(error.to_string())
+fn retryable(error: WriteError) -> AttemptError {
+    AttemptError::Retryable(error.to_string())
 }
 
-impl From<ProposeError> for Missed {
+impl From<ProposeError> for AttemptError {
     fn from(error: ProposeError) -> Self {
         match error {
-            // The outcome is open; the request id tells on the next try.
+            // The outcome is unknown. The request id resolves it on the next attempt.
             ProposeError::NotLeader { leader } | ProposeError::Unknown { leader } => {
-                Self::Elsewhere(leader.map(|(id, _)| id))
+                Self::NotLeader(leader.map(|(id, _)| id))
             }
-            ProposeError::TooLarge { .. } => Self::Never(error.to_string()),
+            ProposeError::TooLarge { .. } => Self::Rejected(error.to_string()),
             ProposeError::Busy { .. } => Self::Busy,
-            ProposeError::NoQuorum | ProposeError::Stopped(_) => Self::Later(error.to_string()),
+            ProposeError::NoQuorum | ProposeError::Stopped(_) => Self::Retryable(error.to_string()),
         }
     }
 }
 
-impl From<ReadError> for Missed {
+impl From<ReadError> for AttemptError {
     fn from(error: ReadError) -> Self {
         match error {
-            ReadError::NotLeader { leader } => Self::Elsewhere(leader.map(|(id, _)| id)),
-            other => Self::Later(other.to_string()),
+            ReadError::NotLeader { leader } => Self::NotLeader(leader.map(|(id, _)| id)),
+            other => Self::Retryable(other.to_string()),
         }
     }
 }
 
-impl From<MemberError> for Missed {
+impl From<MemberError> for AttemptError {
     fn from(error: MemberError) -> Self {
         match error {
-            MemberError::NotLeader { leader } => Self::Elsewhere(leader.map(|(id, _)| id)),
-            MemberError::Stopped(_) => Self::Later(error.to_string()),
+            MemberError::NotLeader { leader } => Self::NotLeader(leader.map(|(id, _)| id)),
+            MemberError::Stopped(_) => Self::Retryable(error.to_string()),
             MemberError::Lagging { .. }
             | MemberError::Silent { .. }
             | MemberError::Stranded { .. }
             | MemberError::Stalled { .. } => Self::NotYet(error.to_string()),
-            refused => Self::Never(refused.to_string()),
+            refused => Self::Rejected(refused.to_string()),
         }
     }
 }
 
-impl Missed {
+impl AttemptError {
     fn from_status(status: &Status) -> Self {
         match status.code() {
             tonic::Code::FailedPrecondition if status.metadata().get(NOT_YET).is_some() => {
                 Self::NotYet(status.message().to_owned())
             }
-            tonic::Code::FailedPrecondition if status.metadata().get(REFUSED).is_some() => {
-                Self::Never(status.message().to_owned())
+            tonic::Code::FailedPrecondition if status.metadata().get(REJECTED).is_some() => {
+                Self::Rejected(status.message().to_owned())
             }
             tonic::Code::FailedPrecondition => {
                 let leader = status
                     .metadata()
                     .get(LEADER)
                     .and_then(|v| v.to_str().ok()?.parse().ok());
-                Self::Elsewhere(leader)
+                Self::NotLeader(leader)
             }
             tonic::Code::ResourceExhausted => Self::Busy,
             tonic::Code::InvalidArgument | tonic::Code::PermissionDenied => {
-                Self::Fault(status.message().to_owned())
+                Self::Internal(status.message().to_owned())
             }
-            // A connection that breaks is told as an internal error too; only what a node marks is one.
+            // Broken connections also have this code. Only marked errors come from the peer.
             tonic::Code::Internal if status.metadata().get(FAULT).is_some() => {
-                Self::Fault(status.message().to_owned())
+                Self::Internal(status.message().to_owned())
             }
-            _ => Self::Later(status.message().to_owned()),
+            _ => Self::Retryable(status.message().to_owned()),
         }
     }
 }
 
-/// Metadata in which a node that does not lead names who does.
+/// Metadata key for a follower's leader hint.
 const LEADER: &str = "meridian-leader";
-/// Metadata that marks a refusal for now.
+/// Metadata key that marks a temporary rejection.
 const NOT_YET: &str = "meridian-not-yet";
-/// Metadata that marks a refusal for good.
-const REFUSED: &str = "meridian-refused";
-/// Metadata that marks a fault of the node that answered.
+/// Metadata key that marks a permanent rejection.
+const REJECTED: &str = "meridian-refused";
+/// Metadata key that marks an internal error of the responding node.
 const FAULT: &str = "meridian-fault";
 
-/// Answers the peers' calls that are not Raft's own. One hop: what is forwarded here is proposed here or not
-/// at all.
-pub struct Forwarded(pub Arc<Driver>);
+/// Handles forwarded requests and read index requests from peers. Never forwards a second time.
+pub struct ForwardHandler(pub Arc<Driver>);
 
 #[tonic::async_trait]
-impl PeerHandler for Forwarded {
+impl PeerHandler for ForwardHandler {
     async fn forward(&self, _group: u32, from: Peer, bytes: Vec<u8>) -> Result<Vec<u8>, Status> {
-        let handed = peer::Handed::decode(&bytes[..])
+        let forwarded = peer::Handed::decode(&bytes[..])
             .map_err(|e| Status::invalid_argument(e.to_string()))?;
-        let request = handed.request.ok_or_else(|| {
-            Status::invalid_argument("nothing was handed on, or by a newer version")
+        let request = forwarded.request.ok_or_else(|| {
+            Status::invalid_argument("the forwarded request is empty or from a newer version")
         })?;
         self.0.check_member(from)?;
-        let answered = self.0.take(from, request).await.map_err(status)?;
-        Ok(answered.encode_to_vec())
+        let response = self.0.handle_forwarded(from, request).await.map_err(to_peer_status)?;
+        Ok(response.encode_to_vec())
     }
 
     async fn read_index(&self, _group: u32, from: Peer) -> Result<u64, Status> {
@@ -895,29 +909,29 @@ impl PeerHandler for Forwarded {
             .0
             .group()
             .map_err(|e| Status::unavailable(e.to_string()))?;
-        group.read_index().await.map_err(|e| status(e.into()))
+        group.read_index().await.map_err(|e| to_peer_status(e.into()))
     }
 }
 
-fn marked(mut status: Status, mark: &'static str) -> Status {
+fn mark_status(mut status: Status, mark: &'static str) -> Status {
     let one = tonic::metadata::MetadataValue::from_static("1");
     status.metadata_mut().insert(mark, one);
     status
 }
 
-fn status(missed: Missed) -> Status {
-    match missed {
-        Missed::Elsewhere(leader) => {
-            let mut status = Status::failed_precondition("this node does not lead");
+fn to_peer_status(error: AttemptError) -> Status {
+    match error {
+        AttemptError::NotLeader(leader) => {
+            let mut status = Status::failed_precondition("this node is not the leader");
             if let Some(value) = leader.and_then(|l| l.to_string().parse().ok()) {
                 status.metadata_mut().insert(LEADER, value);
             }
             status
         }
-        Missed::Later(text) => Status::unavailable(text),
-        Missed::Busy => Status::resource_exhausted("the leader has too many writes in hand"),
-        Missed::NotYet(text) => marked(Status::failed_precondition(text), NOT_YET),
-        Missed::Never(text) => marked(Status::failed_precondition(text), REFUSED),
-        Missed::Fault(text) => marked(Status::internal(text), FAULT),
+        AttemptError::Retryable(text) => Status::unavailable(text),
+        AttemptError::Busy => Status::resource_exhausted("the leader has too many writes in flight"),
+        AttemptError::NotYet(text) => mark_status(Status::failed_precondition(text), NOT_YET),
+        AttemptError::Rejected(text) => mark_status(Status::failed_precondition(text), REJECTED),
+        AttemptError::Internal(text) => mark_status(Status::internal(text), FAULT),
     }
 }

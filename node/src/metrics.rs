@@ -137,7 +137,7 @@ fn pages(
         .route(
             "/readyz",
             get(move || async move {
-                match asked.not_ready() {
+                match asked.not_ready_reason() {
                     None => (StatusCode::OK, "ready\n".to_owned()),
                     Some(why) => (
                         StatusCode::SERVICE_UNAVAILABLE,

@@ -27,7 +27,7 @@ use crate::access::oidc::OidcProvider;
 use crate::collector;
 use crate::delivery::Delivery;
 use crate::dial::Dial;
-use crate::driver::{DriveError, Driver, Forwarded, Origin};
+use crate::driver::{WriteError, Driver, ForwardHandler, WriteOrigin};
 use crate::env::{Environment, Witness};
 use crate::gate::Room;
 use crate::gate::calls::Guard;
@@ -213,11 +213,11 @@ impl Node {
         config.clock = clock;
         config.past_bytes = settings.past_mib.saturating_mul(1 << 20);
         let group = Group::start(config, machine).await?;
-        driver.attach(group.clone());
+        driver.attach_group(group.clone());
 
         let mut tasks = Tasks::default();
         let peer_server = raft::peers::server()
-            .add_service(group.peer_service(Arc::new(Forwarded(driver.clone()))));
+            .add_service(group.peer_service(Arc::new(ForwardHandler(driver.clone()))));
         // It goes on until it is aborted, after Raft has stopped: peers' writes in hand are finished first.
         let peers = doors::peers(peers, tls.clone());
         tasks.spawn(async move {
@@ -297,7 +297,7 @@ impl Node {
                 () = self.tasks.wait_panic() => "a part of it panicked, as the log tells".to_owned(),
             };
             // Agents and visitors go to other nodes at once.
-            self.driver.cut_off();
+            self.driver.set_not_ready();
             self.driver.stop();
             why
         };
@@ -312,7 +312,7 @@ impl Node {
     }
 
     async fn end(self) {
-        self.driver.cut_off();
+        self.driver.set_not_ready();
         if self.group.status().role == Role::Leader {
             let drains = self.driver.state().meta().drains.clone();
             let stays = |id: NodeId| !drains.contains_key(&id);
@@ -325,7 +325,7 @@ impl Node {
         let ended = async {
             // Its sender lives as long as the driver.
             let _ = sessions.wait_for(|n| *n == 0).await;
-            self.driver.idle().await;
+            self.driver.wait_idle().await;
         };
         if tokio::time::timeout(STOP_WITHIN, ended).await.is_err() {
             tracing::warn!("sessions or writes in hand were cut off; other nodes find them");
@@ -366,12 +366,12 @@ async fn begin(driver: Arc<Driver>) {
     let mut told_why = String::new();
     loop {
         let (id, actor) = (id.clone().into(), format!("node:{node}"));
-        let told = driver.write(id, actor, Origin::default(), Command::NodeLost { node });
+        let told = driver.write(id, actor, WriteOrigin::default(), Command::NodeLost { node });
         tokio::select! {
             told = told => match told {
-                Ok(_) => return driver.ready(),
+                Ok(_) => return driver.set_ready(),
                 // Raft has ended by itself, and the node will.
-                Err(DriveError::Stopping) => return,
+                Err(WriteError::Stopping) => return,
                 Err(e) => {
                     let why = e.to_string();
                     // Once, and again when it is something else.
@@ -397,7 +397,7 @@ fn tells_age(
     driver: Arc<Driver>,
 ) -> impl Fn(http::Response<tonic::body::Body>) -> http::Response<tonic::body::Body> + Clone {
     move |mut response| {
-        if let Some(since) = driver.alone() {
+        if let Some(since) = driver.isolated_since() {
             let ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
             response.headers_mut().insert(STALE_HEADER, ms.into());
         }
@@ -417,7 +417,7 @@ async fn tell_health(driver: Arc<Driver>, health: HealthReporter) {
         supervisor_service_server::SERVICE_NAME,
         visitor_service_server::SERVICE_NAME,
     ];
-    let (mut ready, mut drained) = (driver.readiness(), driver.drained());
+    let (mut ready, mut drained) = (driver.readiness(), driver.drain_deadline());
     loop {
         let mut stops = false;
         let takes_in = drained.borrow_and_update().is_none();

@@ -13,7 +13,7 @@ use meridian_routing::state::{Chat, State};
 use meridian_routing::version::Version;
 
 use crate::convert::{command, entity, history};
-use crate::driver::{DriveError, Driver};
+use crate::driver::{WriteError, Driver};
 use crate::machine::{hash_of, records};
 use crate::raft::PastError;
 use crate::raft::past::Past;
@@ -51,11 +51,11 @@ impl Driver {
     ///
     /// # Errors
     /// [`DriveError::Internal`] when the disk or the bytes are at fault.
-    pub async fn history(&self, id: &ChatId) -> Result<Option<Chat>, DriveError> {
+    pub async fn history(&self, id: &ChatId) -> Result<Option<Chat>, WriteError> {
         let found = self.group()?.history(history::chat_key(id)).await;
-        let found = found.map_err(DriveError::internal)?;
+        let found = found.map_err(WriteError::internal)?;
         let chat = found.map(|bytes| history::decode_chat(&bytes));
-        chat.transpose().map_err(DriveError::internal)
+        chat.transpose().map_err(WriteError::internal)
     }
 
     /// A version of the configuration with at most so many of its changes, and how many it has; `None` = there is no
@@ -67,76 +67,76 @@ impl Driver {
         &self,
         number: u64,
         changes_max: u32,
-    ) -> Result<Option<(Version, u32)>, DriveError> {
+    ) -> Result<Option<(Version, u32)>, WriteError> {
         self.told().await?;
         let read = self.group()?.with_history(move |get| {
-            let get = |key: Vec<u8>| get(&key).map_err(DriveError::internal);
+            let get = |key: Vec<u8>| get(&key).map_err(WriteError::internal);
             let Some(head) = get(history::version_key(number))? else {
                 return Ok(None);
             };
             let (mut version, changes) =
-                history::decode_version(&head).map_err(DriveError::internal)?;
+                history::decode_version(&head).map_err(WriteError::internal)?;
             for place in 0..changes.min(changes_max) {
                 let change = get(history::change_key(number, place))?;
                 let change = change.map(|bytes| history::decode_change(&bytes));
                 let lacks =
-                    || DriveError::Internal(format!("version {number} lacks change {place}"));
+                    || WriteError::Internal(format!("version {number} lacks change {place}"));
                 let change = change.ok_or_else(lacks)?;
-                version.changes.push(change.map_err(DriveError::internal)?);
+                version.changes.push(change.map_err(WriteError::internal)?);
             }
             Ok(Some((version, changes)))
         });
-        read.await.map_err(DriveError::internal)?
+        read.await.map_err(WriteError::internal)?
     }
 
     /// How this cluster was made of others, the oldest first, as this replica's history tells.
     ///
     /// # Errors
     /// [`DriveError::Internal`] when the disk or the bytes are at fault.
-    pub async fn foundings(&self) -> Result<Vec<log::Founding>, DriveError> {
+    pub async fn foundings(&self) -> Result<Vec<log::Founding>, WriteError> {
         let read = self.group()?.with_history(|get| {
             let mut foundings = Vec::new();
             for number in 1.. {
-                let found = get(&history::founding_key(number)).map_err(DriveError::internal)?;
+                let found = get(&history::founding_key(number)).map_err(WriteError::internal)?;
                 let Some(bytes) = found else { break };
                 let founding = history::decode_founding(&bytes);
-                foundings.push(founding.map_err(DriveError::internal)?);
+                foundings.push(founding.map_err(WriteError::internal)?);
             }
             Ok(foundings)
         });
-        read.await.map_err(DriveError::internal)?
+        read.await.map_err(WriteError::internal)?
     }
 
     /// Records of what operators did, from one number on, at most so many.
     ///
     /// # Errors
     /// [`DriveError::Internal`] when the disk or the bytes are at fault, or one is missing.
-    pub async fn records(&self, from: u64, max: u64) -> Result<Vec<Record>, DriveError> {
+    pub async fn records(&self, from: u64, max: u64) -> Result<Vec<Record>, WriteError> {
         let end = self.state().meta().audit.records;
         self.told().await?;
         let numbers = from.max(1)..=end.min(from.saturating_add(max).saturating_sub(1));
         let read = self.group()?.with_history(move |get| {
             let one = |number| {
-                let found = get(&history::record_key(number)).map_err(DriveError::internal)?;
-                let lacks = || DriveError::Internal(format!("the history lacks record {number}"));
-                history::decode_record(&found.ok_or_else(lacks)?).map_err(DriveError::internal)
+                let found = get(&history::record_key(number)).map_err(WriteError::internal)?;
+                let lacks = || WriteError::Internal(format!("the history lacks record {number}"));
+                history::decode_record(&found.ok_or_else(lacks)?).map_err(WriteError::internal)
             };
             numbers.map(one).collect()
         });
-        read.await.map_err(DriveError::internal)?
+        read.await.map_err(WriteError::internal)?
     }
 
     /// Waits until the history tells what the state shows now: it is ahead of it for a moment.
-    async fn told(&self) -> Result<(), DriveError> {
+    async fn told(&self) -> Result<(), WriteError> {
         let index = self.state().meta().index;
-        self.applied(index).await
+        self.wait_applied(index).await
     }
 
     /// The configuration as it was in a version; `None` = there is no such version.
     ///
     /// # Errors
     /// [`DriveError::Internal`] when the disk or the bytes are at fault.
-    pub async fn configuration(&self, number: u64) -> Result<Option<State>, DriveError> {
+    pub async fn configuration(&self, number: u64) -> Result<Option<State>, WriteError> {
         let mut then = self.state().configuration();
         if number > then.meta().version {
             return Ok(None);
@@ -145,7 +145,7 @@ impl Driver {
             let newest = then.meta().version;
             let Some((version, _)) = self.version(newest, u32::MAX).await? else {
                 let lacks = format!("the history lacks version {newest}");
-                return Err(DriveError::Internal(lacks));
+                return Err(WriteError::Internal(lacks));
             };
             then.undo(version);
         }

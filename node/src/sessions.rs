@@ -102,7 +102,7 @@ pub async fn lose_orphans(driver: Arc<Driver>) {
                 agent: agent.clone(),
                 epoch: *epoch,
             };
-            if let Err(e) = driver.write_own(lose).await {
+            if let Err(e) = driver.write_as_node(lose).await {
                 tracing::debug!(%agent, epoch, error = %e, "it was not recorded; tried again");
             }
         }
@@ -167,7 +167,7 @@ pub async fn keep_contact(driver: Arc<Driver>, (alone_after, leave_after): (Dura
             silence = Duration::ZERO;
             if std::mem::take(&mut cut_off) {
                 tracing::info!("a leader with a majority answers again; agents are let in");
-                driver.ready();
+                driver.set_ready();
             }
             continue;
         }
@@ -177,15 +177,15 @@ pub async fn keep_contact(driver: Arc<Driver>, (alone_after, leave_after): (Dura
         }
         // Before anybody answered, what it shows is as old as its last command may be.
         let since = known.as_of(applied.borrow().index);
-        let last = || Instant::now().checked_sub(driver.age());
-        driver.set_alone(since.or_else(last).or(Some(heard)));
+        let last = || Instant::now().checked_sub(driver.last_command_age());
+        driver.set_isolated_since(since.or_else(last).or(Some(heard)));
         if silence >= leave_after && !cut_off && *driver.readiness().borrow() {
             cut_off = true;
             tracing::warn!(
                 silence_ms = silence.as_millis() as u64,
                 "no leader with a majority answers; agents are sent to other nodes"
             );
-            driver.cut_off();
+            driver.set_not_ready();
         }
     }
 }

@@ -63,7 +63,7 @@ pub async fn ticks(driver: Arc<Driver>) {
                         led = leading.wait_for(|s| s.role == Role::Leader) => if led.is_err() { return },
                         () = driver.stopped() => return,
                     }
-                } else if let Err(e) = driver.propose_here(Command::Tick).await {
+                } else if let Err(e) = driver.propose_as_leader(Command::Tick).await {
                     tracing::debug!(error = %e, "a tick was not proposed");
                     sleep(Duration::from_millis(20)).await;
                 }
@@ -119,7 +119,7 @@ pub async fn lost_nodes(driver: Arc<Driver>, silence: Duration) {
                 quiet_ms = quiet.as_millis() as u64,
                 "node lost: its agents' offers go back to the line"
             );
-            if let Err(e) = driver.propose_here(Command::NodeLost { node }).await {
+            if let Err(e) = driver.propose_as_leader(Command::NodeLost { node }).await {
                 tracing::debug!(node, error = %e, "a lost node was not recorded");
             }
         }
@@ -169,7 +169,7 @@ async fn resolve_again(driver: &Driver) {
     }
     for chunk in chunks(changes) {
         let count = chunk.len();
-        match driver.propose_here(Command::Configure(chunk)).await {
+        match driver.propose_as_leader(Command::Configure(chunk)).await {
             Ok(_) => tracing::info!(count, zone_data, "schedules resolved again"),
             Err(e) => {
                 // The rest is tried within the hour, by whoever leads then.
@@ -185,7 +185,7 @@ async fn learn_languages(driver: &Driver) {
     for chunk in missing.chunks(language::LEARNED_MAX) {
         let changes = chunk.iter().cloned().map(ConfigChange::LearnLanguage);
         match driver
-            .propose_here(Command::Configure(changes.collect()))
+            .propose_as_leader(Command::Configure(changes.collect()))
             .await
         {
             Ok(_) => tracing::info!(count = chunk.len(), "languages resolved again"),
@@ -226,7 +226,7 @@ pub async fn raise_feature_level(driver: Arc<Driver>) {
             continue;
         }
         match driver
-            .propose_here(Command::SetFeatureLevel { level })
+            .propose_as_leader(Command::SetFeatureLevel { level })
             .await
         {
             Ok(_) => tracing::info!(
@@ -245,7 +245,7 @@ async fn sign_tokens(driver: &Driver) {
         replace: false,
     };
     let needed = driver.state().token_secret().is_none();
-    if needed && let Err(error) = driver.propose_here(sign).await {
+    if needed && let Err(error) = driver.propose_as_leader(sign).await {
         tracing::debug!(%error, "tokens of visitors cannot be signed yet");
     }
 }

@@ -100,7 +100,7 @@ async fn keep(
     mut count: watch::Receiver<usize>,
 ) {
     // Registered before the first look, so that no change falls between.
-    let wake = driver.delivery().chat(chat.clone());
+    let wake = driver.subscriptions().chat(chat.clone());
     let node = driver.node_id();
     loop {
         let there = *count.borrow_and_update() > 0;
@@ -127,7 +127,7 @@ async fn keep(
                 continue;
             }
         };
-        if let Err(e) = driver.write_own(command).await {
+        if let Err(e) = driver.write_as_node(command).await {
             tracing::debug!(%chat, error = %e, "a visitor's page was not recorded");
             tokio::select! {
                 () = tokio::time::sleep(RETRY) => {}

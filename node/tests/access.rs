@@ -10,7 +10,7 @@ use std::time::Duration;
 use curl::curl;
 use meridian_node::access::AccessRole;
 use meridian_node::access::methods::{AccessRule, AccessRules};
-use meridian_node::driver::Origin;
+use meridian_node::driver::WriteOrigin;
 use meridian_node::env::Environment;
 use meridian_node::node::{Node, NodeError};
 use meridian_node::raft::StartError;
@@ -102,7 +102,7 @@ impl World {
         };
         let command = Command::PutApiKey(key);
         let (id, operator) = (driver.new_id().into(), "operator:test".into());
-        let put = driver.write(id, operator, Origin::default(), command);
+        let put = driver.write(id, operator, WriteOrigin::default(), command);
         put.await.expect("a key");
     }
 
@@ -632,7 +632,7 @@ async fn a_node_comes_in_by_its_invitation_and_does_nothing_else_by_it() {
             peer_address: format!("127.0.0.1:{node_id}"),
             ..Default::default()
         }),
-        clock_ms: driver.clock() + ahead_ms,
+        clock_ms: driver.wall_clock() + ahead_ms,
         cluster_id: "meridian".to_owned(),
     };
     for (node_id, ahead_ms, token, code) in [

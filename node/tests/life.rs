@@ -134,7 +134,7 @@ async fn a_node_is_replaced_and_another_is_emptied_while_a_chat_goes_on() {
     })
     .await;
     let told = refusal(&nodes[0], desktop.epoch).await;
-    assert!(told.contains("takes nobody in"), "{told}");
+    assert!(told.contains("this node is drained; use another node"), "{told}");
     // Their turn to go comes within two seconds; but they get to answer first.
     let goes = timeout(Duration::from_secs(3), desktop.next(|_| None::<()>));
     assert!(goes.await.is_err(), "an offer is open");

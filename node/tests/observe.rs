@@ -237,7 +237,7 @@ async fn everything_is_measured_under_the_names_dashboards_use() {
 
     drop(stream);
     let unwatched = async {
-        while alone.node.driver().delivery().watched().0 > 0 {
+        while alone.node.driver().subscriptions().watched().0 > 0 {
             tokio::task::yield_now().await;
         }
     };
@@ -285,7 +285,7 @@ async fn health_follows_readiness_service_by_service() {
     alone.form().await;
     assert_eq!(next().await, ServingStatus::Serving);
     // Raft has ended, or the node was cut off.
-    alone.node.driver().cut_off();
+    alone.node.driver().set_not_ready();
     assert_eq!(next().await, ServingStatus::NotServing);
     alone.node.stop().await;
 }

@@ -96,7 +96,7 @@ impl Ask {
             if status.borrow().belongs() {
                 break;
             }
-            let asked = timeout(ANSWERS_WITHIN, self.ask(way, driver.clock()));
+            let asked = timeout(ANSWERS_WITHIN, self.ask(way, driver.wall_clock()));
             match asked
                 .await
                 .unwrap_or_else(|_| Err("it does not answer".to_owned()))
@@ -125,7 +125,7 @@ impl Ask {
                     "this node follows without a vote, and is not invited to one"
                 );
             }
-            match driver.ask_waits(id).await {
+            match driver.fetch_promotion_blocker(id).await {
                 Ok(why) if !why.is_empty() && why != told => {
                     tracing::info!(why, "this node has no vote yet");
                     told = why;

@@ -73,7 +73,7 @@ async fn look(driver: &Driver, group: &Group, status: &Status) {
 }
 
 async fn propose(driver: &Driver, command: Command) {
-    if let Err(error) = driver.propose_here(command).await {
+    if let Err(error) = driver.propose_as_leader(command).await {
         tracing::debug!(%error, "it is tried again");
     }
 }

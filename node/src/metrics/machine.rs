@@ -151,7 +151,7 @@ fn compared(meter: &Meter, driver: &Arc<Driver>) {
         "This node's clock when it was asked, since 1970. Nodes whose clocks are right tell what the clock of who asks says.",
     );
     gauge(meter, driver, about, |d, tell| {
-        tell(d.clock() as f64 / 1e3, &[]);
+        tell(d.wall_clock() as f64 / 1e3, &[]);
     });
     let about = (
         "meridian.time.ahead",

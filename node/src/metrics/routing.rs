@@ -378,7 +378,7 @@ fn held_here(meter: &Meter, driver: &Arc<Driver>) {
         "Chats and agents watched by streams of this node.",
     );
     gauge(meter, driver, about, |d, tell| {
-        let (chats, agents) = d.delivery().watched();
+        let (chats, agents) = d.subscriptions().watched();
         tell(chats as f64, &[KeyValue::new("kind", "chat")]);
         tell(agents as f64, &[KeyValue::new("kind", "agent")]);
     });
@@ -389,7 +389,7 @@ fn held_here(meter: &Meter, driver: &Arc<Driver>) {
                 "",
                 "1 while this node takes agents; /readyz tells why it does not.",
             ),
-            |d| usize::from(d.not_ready().is_none()),
+            |d| usize::from(d.not_ready_reason().is_none()),
         ),
         (
             (
@@ -411,7 +411,7 @@ fn held_here(meter: &Meter, driver: &Arc<Driver>) {
                 "{write}",
                 "Writes this node has in hand.",
             ),
-            Driver::writes_in_hand,
+            Driver::writes_in_flight,
         ),
         (
             (

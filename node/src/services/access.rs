@@ -79,7 +79,7 @@ impl AccessService for Accesses {
         &self,
         _: Request<ListApiKeysRequest>,
     ) -> Result<Response<ListApiKeysResponse>, Status> {
-        self.driver.fresh().await.map_err(|e| failed(&e))?;
+        self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         let state = self.driver.state();
         Ok(Response::new(ListApiKeysResponse {
             api_keys: state.api_keys().values().map(view::api_key).collect(),
@@ -134,7 +134,7 @@ impl AccessService for Accesses {
                 return Err(invalid("page_size", &problem));
             }
         };
-        self.driver.fresh().await.map_err(|e| failed(&e))?;
+        self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         // Before the records: what comes later is told another time.
         let end = self.driver.state().meta().audit;
         let records = self.driver.records(ask.from_number, size.into()).await;

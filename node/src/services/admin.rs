@@ -29,7 +29,7 @@ use crate::access::Principal;
 use crate::blocking::{spawn_blocking, block_in_place};
 use crate::convert::{api, view};
 use crate::dial::Dial;
-use crate::driver::{DriveError, Driver, Origin};
+use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::diagnostics::{NodeFacts, TimeFacts, diagnose};
 use crate::joining;
 use crate::logging::{self, LogError};
@@ -92,7 +92,7 @@ impl Admins {
 
     /// How the members stand, after asking the leader: they come and go by the log, too.
     async fn status(&self) -> Result<raft::Status, Status> {
-        self.driver.fresh().await.map_err(|e| failed(&e))?;
+        self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         Ok(self.driver.group().map_err(|e| failed(&e))?.status())
     }
 
@@ -113,7 +113,7 @@ impl Admins {
         let driver = self.driver.clone();
         tokio::spawn(async move {
             let command = Command::Record { what };
-            let recorded = driver.write(driver.new_id().into(), who, Origin::default(), command);
+            let recorded = driver.write(driver.new_id().into(), who, WriteOrigin::default(), command);
             if let Err(error) = recorded.await {
                 tracing::warn!(%error, "what an operator did is not in the audit");
             }
@@ -136,7 +136,7 @@ impl Admins {
             handed::Request::Remove(id) => format!("took node {id} out"),
             _ => "changed the members".to_owned(),
         };
-        self.driver.manage(change).await.map_err(|e| failed(&e))?;
+        self.driver.change_cluster(change).await.map_err(|e| failed(&e))?;
         self.record(who, what);
         let status = self.status().await?;
         Ok(Response::new(MembershipResponse {
@@ -168,7 +168,7 @@ impl AdminService for Admins {
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
         let who = signed(&who, ask.actor.clone())?;
-        self.driver.fresh().await.map_err(|e| failed(&e))?;
+        self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         let now = self.driver.now();
         let plan = {
             let state = self.driver.state();
@@ -266,7 +266,7 @@ impl AdminService for Admins {
         request: Request<ListClosedRequest>,
     ) -> Result<Response<ListClosedResponse>, Status> {
         if fresh(request.into_inner().consistency)? {
-            self.driver.fresh().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         }
         let state = self.driver.state();
         Ok(Response::new(ListClosedResponse {
@@ -281,7 +281,7 @@ impl AdminService for Admins {
     ) -> Result<Response<GetConfigurationResponse>, Status> {
         let ask = request.into_inner();
         if fresh(ask.consistency)? {
-            self.driver.fresh().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         }
         let whole = ask.page_size == 0 && ask.page_token.is_empty();
         let show = |state: &State| {
@@ -295,7 +295,7 @@ impl AdminService for Admins {
         let newest = self.driver.state().meta().version;
         if ask.version.is_some_and(|version| version > newest) {
             // Another node may have told of it already.
-            self.driver.fresh().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         }
         let former = {
             let state = self.driver.state();
@@ -330,7 +330,7 @@ impl AdminService for Admins {
         let ask = request.into_inner();
         let listing = Listing::new("versions", &[], ask.page_size, &ask.page_token)?;
         if fresh(ask.consistency)? {
-            self.driver.fresh().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         }
         let newest = self.driver.state().meta().version;
         let after = listing
@@ -387,9 +387,9 @@ impl AdminService for Admins {
             feature_level,
             supported_feature_level: group.supported_feature_level(),
             foundings: foundings.into_iter().map(view::founding).collect(),
-            not_ready: self.driver.not_ready().unwrap_or_default(),
+            not_ready: self.driver.not_ready_reason().unwrap_or_default(),
             invited,
-            writes_in_hand: self.driver.writes_in_hand() as u32,
+            writes_in_hand: self.driver.writes_in_flight() as u32,
             writes_waiting: self.driver.writes_waiting() as u32,
         }))
     }
@@ -496,7 +496,7 @@ impl AdminService for Admins {
         }
         let began = Instant::now();
         self.driver
-            .manage(handed::Request::TransferLeader(to))
+            .change_cluster(handed::Request::TransferLeader(to))
             .await
             .map_err(|e| failed(&e))?;
         self.record(&who, format!("had node {to} lead"));
@@ -596,7 +596,7 @@ impl AdminService for Admins {
         _: Request<ExamineRequest>,
     ) -> Result<Response<ExamineResponse>, Status> {
         let group = self.driver.group().map_err(|e| failed(&e))?;
-        let (now_ms, began) = (self.driver.clock(), Instant::now());
+        let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let turn = self.examining.clone().lock_owned().await;
         let copy = Arc::new(self.driver.state().clone());
         let log_index = copy.meta().index;
@@ -648,8 +648,8 @@ impl AdminService for Admins {
         let group = self.driver.group().map_err(|e| failed(&e))?;
         match timeout(SNAPSHOT_WAIT, group.snapshot()).await {
             Ok(Ok(log_index)) => Ok(Response::new(SnapshotResponse { log_index })),
-            Ok(Err(SnapshotError::Stopped(_))) => Err(failed(&DriveError::Stopping)),
-            Ok(Err(error)) => Err(failed(&DriveError::internal(error))),
+            Ok(Err(SnapshotError::Stopped(_))) => Err(failed(&WriteError::Stopping)),
+            Ok(Err(error)) => Err(failed(&WriteError::internal(error))),
             Err(_) => Err(plain(
                 Reason::InProgress,
                 "the snapshot takes longer than a minute; it goes on, and a repeat waits for it again",

@@ -28,7 +28,7 @@ use crate::convert::command::RequestKey;
 use crate::convert::view;
 use crate::delivery::Wake;
 use crate::drain::Leave;
-use crate::driver::{DriveError, Driver, Origin};
+use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::gate::Source;
 use crate::telemetry;
 
@@ -98,7 +98,7 @@ impl AgentService for Agents {
         let command = command(agent.clone(), epoch, message.action)?;
         if matches!(command, Command::CloseTracked { .. }) {
             // Supervisors do it as well, so it names no session that the core would check.
-            self.driver.fresh().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
             let state = self.driver.state();
             state.session(&agent, epoch).map_err(|r| rejected(&r))?;
         }
@@ -115,16 +115,16 @@ impl Agents {
     async fn begin(
         &self,
         who: &Principal,
-        origin: Origin,
+        origin: WriteOrigin,
         id: RequestKey,
         hello: Hello,
         messages: Messages,
     ) -> Result<Response<Told>, Status> {
         if !*self.driver.readiness().borrow() {
-            return Err(failed(&DriveError::Starting));
+            return Err(failed(&WriteError::Starting));
         }
-        if self.driver.drained().borrow().is_some() {
-            return Err(failed(&DriveError::Drained));
+        if self.driver.drain_deadline().borrow().is_some() {
+            return Err(failed(&WriteError::Drained));
         }
         who.check_agent(&hello.agent_id)?;
         let (out, receive) = mpsc::channel(OUTBOX);
@@ -158,7 +158,7 @@ fn session(agent: &AgentId, epoch: Epoch) -> String {
 struct Opening {
     id: RequestKey,
     hello: Hello,
-    origin: Origin,
+    origin: WriteOrigin,
     messages: Messages,
     out: Out,
     opened: oneshot::Sender<Result<(), Status>>,
@@ -172,7 +172,7 @@ async fn open(driver: Arc<Driver>, opening: Opening) {
         grace_ms,
     } = opening.hello;
     let agent = AgentId::from(agent_id);
-    let wake = driver.delivery().agent(agent.clone());
+    let wake = driver.subscriptions().agent(agent.clone());
     let command = Command::OpenSession {
         agent: agent.clone(),
         node: driver.node_id(),
@@ -271,7 +271,7 @@ impl Session {
                 biased;
                 () = self.out.closed() => end = Some(End::Lost),
                 () = self.driver.stopped() => end = self.send_away("the node stops").await,
-                () = self.driver.agents_must_go() => {
+                () = self.driver.wait_not_ready() => {
                     end = self.send_away("the node has lost the cluster").await;
                 }
                 Some(reply) = replies.recv() => end = match reply {
@@ -308,7 +308,7 @@ impl Session {
             };
             // Refused when a newer session took over meanwhile, which is as it should be. Not recorded where
             // no leader is to be had: then it is found to have no stream, see `sessions`.
-            if let Err(e) = self.driver.write_own(lose).await {
+            if let Err(e) = self.driver.write_as_node(lose).await {
                 tracing::debug!(agent = %self.agent, epoch = self.epoch, error = %e, "a lost session was not recorded");
             }
         }
@@ -463,7 +463,7 @@ impl Session {
         };
         let id = chat.chat_id.as_str();
         let span = tracing::info_span!("offer", chat = id, agent = %self.agent, assignment);
-        let (traces, id) = (self.driver.delivery().traces(), ChatId::from(id));
+        let (traces, id) = (self.driver.subscriptions().traces(), ChatId::from(id));
         telemetry::follow(&span, &traces.of(&id));
         traces.go_on(&id, &span);
         span
@@ -495,9 +495,9 @@ impl Session {
 }
 
 /// The answer to an offer goes on with the trace of its chat, where that is known.
-fn of_chat(driver: &Driver, command: &Command, mut origin: Origin) -> Origin {
+fn of_chat(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
     if let Command::AcceptOffer { chat, .. } | Command::DeclineOffer { chat, .. } = command {
-        let known = driver.delivery().traces().of(chat);
+        let known = driver.subscriptions().traces().of(chat);
         if !known.is_empty() {
             origin.traceparent = known;
         }
@@ -516,9 +516,9 @@ async fn carry_out(
     while let Some(order) = todo.recv().await {
         let (id, command) = *order;
         let off = matches!(command, Command::CloseSession { .. });
-        let origin = Origin {
+        let origin = WriteOrigin {
             source,
-            ..Origin::default()
+            ..WriteOrigin::default()
         };
         let origin = of_chat(&driver, &command, origin);
         let result = driver.write(id.clone(), who.clone(), origin, command).await;

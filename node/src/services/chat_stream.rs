@@ -13,7 +13,7 @@ use tonic::Status;
 use super::status::{ended, failed, not_found, rejected};
 use super::{Unboxed, unboxed};
 use crate::drain::Leave;
-use crate::driver::{DriveError, Driver};
+use crate::driver::{WriteError, Driver};
 use crate::visitor_pages::VisitorPages;
 
 /// Interval at which a waiting chat is looked at when nothing else changes: its place and wait do.
@@ -83,19 +83,19 @@ where
     // An id is kept for as long as somebody watches, so its length is checked as in every call that names one.
     let named = Command::LeaveChat { chat: id.clone() };
     named.check().map_err(|r| rejected(&r))?;
-    if driver.drained().borrow().is_some() {
-        return Err(failed(&DriveError::Drained));
+    if driver.drain_deadline().borrow().is_some() {
+        return Err(failed(&WriteError::Drained));
     }
     // Registered before the first look, so that no change falls between.
-    let wake = driver.delivery().chat(id.clone());
+    let wake = driver.subscriptions().chat(id.clone());
     if !driver.state().chats().contains_key(&id) {
         // This replica may lag behind the one that took the chat.
-        driver.fresh().await.map_err(|e| failed(&e))?;
+        driver.wait_linearizable().await.map_err(|e| failed(&e))?;
     }
     let first = look_back(driver, &id, show).await?;
     let is_visitor = pages.is_some();
     if is_visitor && !first.closed && !*driver.readiness().borrow() {
-        return Err(failed(&DriveError::Starting));
+        return Err(failed(&WriteError::Starting));
     }
     let pages = pages.filter(|_| first.live);
     let page = pages.map(|pages| pages.follow(driver, id.clone()));
@@ -112,7 +112,7 @@ where
                 () = tokio::time::sleep(PLACE_EVERY), if last.waits => {}
                 () = send.closed() => return,
                 () = driver.stopped() => return send_away(&send, "the node stops").await,
-                () = driver.agents_must_go(), if is_visitor => {
+                () = driver.wait_not_ready(), if is_visitor => {
                     return send_away(&send, "the node has lost the cluster").await;
                 }
                 () = leave.due(&driver, false) => return send_away(&send, "the node is drained").await,

@@ -21,7 +21,7 @@ use crate::raft;
 pub(super) async fn show(driver: &Driver) -> Result<Leadership, Status> {
     let group = driver.group().map_err(|e| failed(&e))?;
     let told = match group.status().leader {
-        Some(_) => driver.ask_leadership().await.map_err(|e| failed(&e))?,
+        Some(_) => driver.fetch_leadership().await.map_err(|e| failed(&e))?,
         None => None,
     };
     let pin = driver.state().meta().pin.clone();

@@ -12,7 +12,7 @@ use tonic::{Request, Status};
 use super::status::{Reason, conflict, failed, invalid, plain};
 use crate::convert::view;
 use crate::dial::Dial;
-use crate::driver::{DriveError, Driver};
+use crate::driver::{WriteError, Driver};
 use crate::machine;
 use crate::raft::{self, Group, MemberError, Node};
 
@@ -79,7 +79,7 @@ pub(super) async fn found(
                 ));
             }
         }
-        Err(other) => return Err(failed(&DriveError::Internal(other.to_string()))),
+        Err(other) => return Err(failed(&WriteError::Internal(other.to_string()))),
     }
     // The first entry tells who the members are, and the second is the leader's: with it here, a majority follows, and whatever
     // this node is asked next, it knows of both.

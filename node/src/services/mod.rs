@@ -33,7 +33,7 @@ use tonic::{Request, Status};
 
 use crate::access::Principal;
 use crate::convert::command::RequestKey;
-use crate::driver::{DriveError, Origin};
+use crate::driver::{WriteError, WriteOrigin};
 use crate::gate::Source;
 use crate::telemetry;
 
@@ -103,7 +103,7 @@ fn signed(who: &Principal, given: String) -> Result<String, Status> {
 
 /// Where a call comes from, and the W3C trace context its write goes on with: that of this call's span where it is
 /// recorded, else the caller's own, empty when there is none.
-fn origin<T>(request: &Request<T>) -> Origin {
+fn origin<T>(request: &Request<T>) -> WriteOrigin {
     let here = telemetry::traceparent(&tracing::Span::current());
     let traceparent = if here.is_empty() {
         telemetry::context(|name| request.metadata().get(name)?.to_str().ok())
@@ -111,7 +111,7 @@ fn origin<T>(request: &Request<T>) -> Origin {
         here
     };
     let source = request.extensions().get::<Source>().copied();
-    Origin {
+    WriteOrigin {
         // Whoever comes another way than through a connection shares one line.
         source: Some(source.unwrap_or_default()),
         visitor: false,
@@ -126,7 +126,7 @@ pub(crate) fn overloaded(message: impl Into<String>) -> Status {
 
 /// A refusal because this node has yet to catch up.
 pub(crate) fn starting() -> Status {
-    status::failed(&DriveError::Starting)
+    status::failed(&WriteError::Starting)
 }
 
 /// A refusal because this node has yet to learn what it needs for this.

@@ -80,7 +80,7 @@ pub(super) fn joins(
     who.check_node(id)?;
     let group = driver.group().map_err(|e| failed(&e))?;
     let clocks = group.agreed_time();
-    let clocks = clocks.unwrap_or(ClockReading::exact(driver.clock()));
+    let clocks = clocks.unwrap_or(ClockReading::exact(driver.wall_clock()));
     let off = clocks.offset_of(&ClockReading::exact(ask.clock_ms)).abs();
     if off > CLOCK_OFFSET_MAX {
         let problem = format!(
@@ -127,7 +127,7 @@ pub(super) async fn drain(
         request_key(&ask.request_id, &ask)?,
         signed(&who, ask.actor)?,
     );
-    driver.fresh().await.map_err(|e| failed(&e))?;
+    driver.wait_linearizable().await.map_err(|e| failed(&e))?;
     let group = driver.group().map_err(|e| failed(&e))?;
     let nodes = named(&group.status(), ask.what)?;
     let within_ms = match ask.within_ms {
@@ -143,7 +143,7 @@ pub(super) async fn drain(
         let drained: BTreeSet<_> = driver.state().meta().drains.keys().copied().collect();
         let nodes = (&nodes | &drained).into_iter().collect();
         let spare = peer::handed::Request::Spare(peer::Nodes { nodes });
-        driver.manage(spare).await.map_err(|e| failed(&e))?;
+        driver.change_cluster(spare).await.map_err(|e| failed(&e))?;
     }
     let log_index = match ask.dry_run {
         true => 0,

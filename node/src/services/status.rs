@@ -8,7 +8,7 @@ use meridian_routing::effect::Reject;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use crate::driver::DriveError;
+use crate::driver::WriteError;
 use crate::raft::PastError;
 
 const DOMAIN: &str = "meridian";
@@ -175,17 +175,17 @@ pub(crate) fn rejected(reject: &Reject) -> Status {
 }
 
 /// Why a write or a fresh read came to nothing.
-pub(crate) fn failed(error: &DriveError) -> Status {
+pub(crate) fn failed(error: &WriteError) -> Status {
     let reason = match error {
-        DriveError::Rejected(reject) => return rejected(reject),
-        DriveError::Busy => Reason::Overloaded,
-        DriveError::NoLeader(_) => Reason::NoLeader,
-        DriveError::Starting => Reason::Starting,
-        DriveError::Stopping | DriveError::Drained => Reason::Stopping,
-        DriveError::Lags => Reason::ReplicaLags,
-        DriveError::NotYet(_) => Reason::Lagging,
-        DriveError::Refused(why) => return conflict(why),
-        DriveError::Internal(_) => Reason::Internal,
+        WriteError::Rejected(reject) => return rejected(reject),
+        WriteError::Busy => Reason::Overloaded,
+        WriteError::NoLeader(_) => Reason::NoLeader,
+        WriteError::Starting => Reason::Starting,
+        WriteError::Stopping | WriteError::Drained => Reason::Stopping,
+        WriteError::Lagging => Reason::ReplicaLags,
+        WriteError::NotYet(_) => Reason::Lagging,
+        WriteError::ChangeRejected(why) => return conflict(why),
+        WriteError::Internal(_) => Reason::Internal,
     };
     plain(reason, error.to_string())
 }
@@ -240,17 +240,17 @@ mod tests {
     #[test]
     fn who_is_unavailable_is_told_apart() {
         let told = [
-            DriveError::NoLeader("no leader is known".into()),
-            DriveError::Starting,
-            DriveError::Stopping,
-            DriveError::Lags,
+            WriteError::NoLeader("no leader is known".into()),
+            WriteError::Starting,
+            WriteError::Stopping,
+            WriteError::Lagging,
         ]
         .map(|error| {
             let status = failed(&error);
             assert_eq!(status.code(), Code::Unavailable);
             // One that stops is not worth another try; another node is.
             let again = status.get_error_details().retry_info().is_some();
-            assert_eq!(again, error != DriveError::Stopping);
+            assert_eq!(again, error != WriteError::Stopping);
             reason(&status)
         });
         assert_eq!(told, ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGS"]);
@@ -258,10 +258,10 @@ mod tests {
 
     #[test]
     fn a_member_that_lags_is_worth_another_try_and_one_that_does_not_fit_is_not() {
-        let status = failed(&DriveError::NotYet("node 3 lags behind".into()));
+        let status = failed(&WriteError::NotYet("node 3 lags behind".into()));
         assert_eq!(reason(&status), "LAGGING");
         assert!(status.get_error_details().retry_info().is_some());
-        let status = failed(&DriveError::Refused("node 3 is the only voter".into()));
+        let status = failed(&WriteError::ChangeRejected("node 3 is the only voter".into()));
         assert_eq!(reason(&status), "CONFLICT");
         assert!(status.get_error_details().retry_info().is_none());
     }

@@ -23,7 +23,7 @@ use super::status::{ended, failed, invalid, not_found, past_failed, rejected};
 use super::{Unboxed, actor, chat_stream, fresh, origin, request_key, who};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
-use crate::driver::{Driver, Origin};
+use crate::driver::{Driver, WriteOrigin};
 use crate::past::Moment;
 
 /// Watchers of queues and agents are told at most this often.
@@ -92,7 +92,7 @@ impl Supervisors {
 
     async fn at(&self, consistency: i32) -> Result<(), Status> {
         if fresh(consistency)? {
-            self.driver.fresh().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         }
         Ok(())
     }
@@ -102,7 +102,7 @@ impl Supervisors {
         &self,
         id: RequestKey,
         who: &str,
-        origin: Origin,
+        origin: WriteOrigin,
         chat: ChatId,
         command: Command,
     ) -> Result<Chat, Status> {
@@ -139,7 +139,7 @@ impl Supervisors {
     {
         let (send, receive) = mpsc::channel(16);
         let driver = self.driver.clone();
-        let mut changes = driver.delivery().all();
+        let mut changes = driver.subscriptions().all();
         tokio::spawn(async move {
             let mut shown = BTreeMap::new();
             loop {

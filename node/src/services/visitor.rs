@@ -18,7 +18,7 @@ use super::{Unboxed, actor, chat_stream, not_allowed, not_known, overloaded, req
 use crate::access::{Scope, AccessRole, Principal, tokens};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
-use crate::driver::{DriveError, Driver, Origin};
+use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::visitor_pages::VisitorPages;
 use crate::{calendar, language, metrics};
 
@@ -29,8 +29,8 @@ const UNGUESSABLE: (usize, usize) = (32, 6);
 const VISITOR: &str = "visitor";
 
 /// Where a visitor's write comes from.
-fn origin<T>(request: &Request<T>) -> Origin {
-    Origin {
+fn origin<T>(request: &Request<T>) -> WriteOrigin {
+    WriteOrigin {
         visitor: true,
         ..super::origin(request)
     }
@@ -109,7 +109,7 @@ impl Visitors {
     fn reserve(
         &self,
         who: &Principal,
-        (id, origin): (&RequestKey, &Origin),
+        (id, origin): (&RequestKey, &WriteOrigin),
         new: &NewChat,
     ) -> Result<Option<Reservation>, Status> {
         let state = self.driver.state();
@@ -199,7 +199,7 @@ impl Visitors {
     async fn visitor_of(&self, id: &ChatId) -> Result<Option<String>, Status> {
         if !self.driver.state().chats().contains_key(id) {
             // This replica may lag behind the one that took the chat.
-            self.driver.fresh().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         }
         let state = self.driver.state();
         Ok(state.chats().get(id).map(|c| c.visitor.clone()))
@@ -400,7 +400,7 @@ impl VisitorService for Visitors {
             ));
         }
         let issued = tokens::issue_chat_token(&chat, &self.driver.state());
-        let token = issued.ok_or_else(|| failed(&DriveError::Starting))?;
+        let token = issued.ok_or_else(|| failed(&WriteError::Starting))?;
         Ok(Response::new(IssueTokenResponse { token }))
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::driver::refused_within;
+use meridian_node::driver::isolation_rejection_bound;
 use meridian_people::damage;
 use meridian_people::operator;
 use meridian_people::stage::Stage;
@@ -67,7 +67,7 @@ impl Fate {
     ) -> anyhow::Result<Self> {
         let round_trip = common.ground.round_trip();
         Ok(Self {
-            refused_within: refused_within(&timing(&common.ground)?) + round_trip,
+            refused_within: isolation_rejection_bound(&timing(&common.ground)?) + round_trip,
             refusals: minority::Refusals::default(),
             next_id: machines.len() as u64 + 1,
             machines,

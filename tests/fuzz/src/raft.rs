@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use meridian_node::delivery::Delivery;
-use meridian_node::driver::{Driver, Forwarded};
+use meridian_node::driver::{Driver, ForwardHandler};
 use meridian_node::env::Environment;
 use meridian_node::leadership::Leadership;
 use meridian_node::machine::RoutingMachine;
@@ -104,14 +104,14 @@ pub fn raft(data: &[u8]) {
 
 thread_local! {
     /// A node in its first moments: it reads what is handed to it, and can do nothing of it yet.
-    static STARTING: Forwarded = {
+    static STARTING: ForwardHandler = {
         let delivery = Arc::new(Delivery::default());
         let (_, state, progress) = RoutingMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
         let env = Environment::with(Arc::new(Memory::new()));
         let leadership = Leadership::new(false);
         let timing = Timing::derive(0, 0).expect("they fit");
         let driver = Driver::new(1, env, state, progress, delivery, leadership, &timing);
-        Forwarded(driver)
+        ForwardHandler(driver)
     };
 }
 

@@ -216,7 +216,7 @@ impl Machine {
                         }
                         // As the program does whose Raft has ended.
                         Role::Stopped => {
-                            driver.cut_off();
+                            driver.set_not_ready();
                             return driver.stop();
                         }
                         _ => {}
@@ -437,7 +437,7 @@ impl Machine {
     /// Whether it lets agents in.
     pub fn is_ready(&self) -> bool {
         let node = self.running.as_ref();
-        node.is_some_and(|node| node.driver().not_ready().is_none())
+        node.is_some_and(|node| node.driver().not_ready_reason().is_none())
     }
 
     /// It as a member.
