@@ -28,8 +28,8 @@ use crate::cluster_time::{ClusterTime, LogTime};
 use crate::convert::command::{self, RequestKey};
 use crate::delivery::Delivery;
 use crate::env::Environment;
-use crate::gate::Source;
-use crate::gate::turns::{TooMany, Turns};
+use crate::ingress::CallSource;
+use crate::ingress::write_queue::{QueueFull, FairWriteQueue};
 use crate::joining;
 use crate::language;
 use crate::leadership::Leadership;
@@ -110,7 +110,7 @@ impl WriteError {
 #[derive(Clone, Debug, Default)]
 pub struct WriteOrigin {
     /// The key for fair queueing. `None` for the node's own writes, which skip the queue.
-    pub source: Option<Source>,
+    pub source: Option<CallSource>,
     /// True for visitors, who are served after staff.
     pub visitor: bool,
     /// The caller's W3C trace context, or empty.
@@ -134,7 +134,7 @@ pub struct Driver {
     progress: watch::Receiver<Progress>,
     subscriptions: Arc<Delivery>,
     group: OnceLock<Group>,
-    writes: Turns,
+    writes: FairWriteQueue,
     stop: watch::Sender<bool>,
     ready: watch::Sender<bool>,
     time: ClusterTime,
@@ -163,7 +163,7 @@ impl Driver {
             progress,
             subscriptions,
             group: OnceLock::new(),
-            writes: Turns::new(timing.write_takes(), IN_FLIGHT_BOUNDS, WAITING_MAX),
+            writes: FairWriteQueue::new(timing.write_takes(), IN_FLIGHT_BOUNDS, WAITING_MAX),
             stop: watch::channel(false).0,
             ready: watch::channel(false).0,
             time: ClusterTime::default(),
@@ -338,7 +338,7 @@ impl Driver {
     }
     /// Returns the number of writes in flight.
     pub fn writes_in_flight(&self) -> usize {
-        self.writes.in_hand()
+        self.writes.in_flight()
     }
     /// Returns the number of queued writes.
     pub fn writes_waiting(&self) -> usize {
@@ -355,7 +355,7 @@ impl Driver {
     }
     /// Waits until no write is in flight.
     pub async fn wait_idle(&self) {
-        self.writes.idle().await;
+        self.writes.wait_idle().await;
     }
 
     /// Signals all streams and background tasks to end.
@@ -410,12 +410,12 @@ impl Driver {
         command.check().map_err(WriteError::Rejected)?;
         let _permit = match origin.source {
             Some(source) => {
-                let turn = self.writes.turn(source, origin.visitor);
+                let turn = self.writes.acquire(source, origin.visitor);
                 tokio::select! {
                     biased;
                     turn = timeout(WRITE_TIMEOUT, turn) => match turn {
                         Ok(Ok(turn)) => turn,
-                        Ok(Err(TooMany)) | Err(_) => return Err(WriteError::Busy),
+                        Ok(Err(QueueFull)) | Err(_) => return Err(WriteError::Busy),
                     },
                     // Fail all queued writes together. Otherwise each would wait for the earlier
                     // ones to time out.
@@ -424,7 +424,7 @@ impl Driver {
                     }
                 }
             }
-            None => self.writes.own(),
+            None => self.writes.acquire_unqueued(),
         };
         // Start the timeout after queueing. With only the remainder, the leader would appear slow.
         let until = self.request_deadline();

@@ -12,7 +12,7 @@ pub mod drain;
 pub mod driver;
 pub mod env;
 pub mod diagnostics;
-pub mod gate;
+pub mod ingress;
 pub mod joining;
 pub mod language;
 pub mod leadership;

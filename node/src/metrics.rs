@@ -17,9 +17,9 @@ use tonic::service::Routes;
 use tonic::transport::Channel;
 
 use crate::driver::Driver;
-use crate::gate::Room;
-use crate::gate::doors::Guest;
-use crate::gate::serve::serve;
+use crate::ingress::PerAddressLimit;
+use crate::ingress::connection_limiter::ClientConnection;
+use crate::ingress::serve::serve_http;
 use crate::secure::Tls;
 use crate::settings::Settings;
 use crate::telemetry::{self, Telemetry};
@@ -148,13 +148,13 @@ fn pages(
         );
     async move {
         let stopped = async move { stop.stopped().await };
-        let answers = Room::new(READERS_MAX);
-        serve(Routes::from(app), readers, answers, stopped).await;
+        let answers = PerAddressLimit::new(READERS_MAX);
+        serve_http(Routes::from(app), readers, answers, stopped).await;
     }
 }
 
 /// Who reads the pages.
-pub type Readers = BoxStream<'static, Guest>;
+pub type Readers = BoxStream<'static, ClientConnection>;
 /// Connections that they may have at a time, and half as many from one address.
 pub const READERS_MAX: usize = 200;
 

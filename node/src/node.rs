@@ -29,11 +29,11 @@ use crate::delivery::Delivery;
 use crate::dial::Dial;
 use crate::driver::{WriteError, Driver, ForwardHandler, WriteOrigin};
 use crate::env::{Environment, Witness};
-use crate::gate::Room;
-use crate::gate::calls::Guard;
-use crate::gate::doors::{self, Guest};
-use crate::gate::proxies::Proxies;
-use crate::gate::serve::serve;
+use crate::ingress::PerAddressLimit;
+use crate::ingress::calls::CallLimitLayer;
+use crate::ingress::connection_limiter::{self, ClientConnection};
+use crate::ingress::proxies::TrustedProxies;
+use crate::ingress::serve::serve_http;
 use crate::joining::{self, Ask};
 use crate::leadership::{self, Leadership};
 use crate::machine::RoutingMachine;
@@ -169,7 +169,7 @@ impl Node {
             Some(address) => {
                 let (readers, address) = listen("--metrics-listen", address).await?;
                 let by = (Door::Pages, tls.clone());
-                let guests = doors::guests(readers, READERS_MAX, Proxies::new(&[]), by);
+                let guests = connection_limiter::accept_clients(readers, READERS_MAX, TrustedProxies::new(&[]), by);
                 Some((guests, address))
             }
             None => None,
@@ -219,7 +219,7 @@ impl Node {
         let peer_server = raft::peers::server()
             .add_service(group.peer_service(Arc::new(ForwardHandler(driver.clone()))));
         // It goes on until it is aborted, after Raft has stopped: peers' writes in hand are finished first.
-        let peers = doors::peers(peers, tls.clone());
+        let peers = connection_limiter::accept_peers(peers, tls.clone());
         tasks.spawn(async move {
             if let Err(e) = peer_server.serve_with_incoming(peers).await {
                 tracing::error!(error = %e, "the peer server failed");
@@ -230,9 +230,9 @@ impl Node {
         }
         let access = AccessLayer::new(driver.clone(), &settings.access, sign_on, asks);
         let by = (Door::Clients, tls.clone());
-        let proxies = Proxies::new(&settings.trusted_proxies);
-        let guests = doors::guests(clients, settings.connections_max, proxies, by);
-        let answers = Room::new(settings.calls_max.saturating_add(ANSWERS_MORE));
+        let proxies = TrustedProxies::new(&settings.trusted_proxies);
+        let guests = connection_limiter::accept_clients(clients, settings.connections_max, proxies, by);
+        let answers = PerAddressLimit::new(settings.calls_max.saturating_add(ANSWERS_MORE));
         let places_max = settings.access.public_places_max;
         tasks.spawn(serve_clients(
             driver.clone(),
@@ -241,7 +241,7 @@ impl Node {
                 visitor::Visitors::new(driver.clone(), places_max),
             ),
             (guests, answers),
-            (web, Guard::new(settings.calls_max), access),
+            (web, CallLimitLayer::new(settings.calls_max), access),
         ));
         let (readers, metrics_listen) = scrapes.unzip();
         let measured = metrics::start(&driver, settings, (readers, tls.clone()), collector)
@@ -462,8 +462,8 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 async fn serve_clients(
     driver: Arc<Driver>,
     (admins, visitors): (admin::Admins, visitor::Visitors),
-    (guests, answers): (BoxStream<'static, Guest>, Room),
-    (web, guard, access): (Web, Guard, AccessLayer),
+    (guests, answers): (BoxStream<'static, ClientConnection>, PerAddressLimit),
+    (web, guard, access): (Web, CallLimitLayer, AccessLayer),
 ) {
     let (health, health_service) = tonic_health::server::health_reporter();
     let reflection = match &*REFLECTION {
@@ -503,5 +503,5 @@ async fn serve_clients(
         .layer(access)
         .service(services.prepare());
     let stopped = async move { driver.stopped().await };
-    tokio::join!(serve(asked, guests, answers, stopped), healthy);
+    tokio::join!(serve_http(asked, guests, answers, stopped), healthy);
 }

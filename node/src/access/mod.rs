@@ -32,7 +32,7 @@ use self::settings::AccessSettings;
 use self::oidc::{OidcError, OidcProvider};
 use self::tokens::Credential;
 use crate::driver::Driver;
-use crate::gate::Source;
+use crate::ingress::CallSource;
 use crate::metrics;
 use crate::secure::Complaints;
 use crate::services::{not_allowed, not_known, not_yet, overloaded, starting};
@@ -306,7 +306,7 @@ impl AccessControl {
         if !anonymous {
             self.check_call_rate(&principal)?;
         } else if path == START_CHAT {
-            let source = request.extensions().get::<Source>();
+            let source = request.extensions().get::<CallSource>();
             self.check_anonymous_chat_rate(source.and_then(|source| source.address))?;
         }
         Ok(Some(principal))

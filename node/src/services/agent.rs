@@ -29,7 +29,7 @@ use crate::convert::view;
 use crate::delivery::Wake;
 use crate::drain::Leave;
 use crate::driver::{WriteError, Driver, WriteOrigin};
-use crate::gate::Source;
+use crate::ingress::CallSource;
 use crate::telemetry;
 
 /// Grace of a session that names none, in ms.
@@ -215,7 +215,7 @@ struct Session {
     driver: Arc<Driver>,
     agent: AgentId,
     epoch: Epoch,
-    source: Option<Source>,
+    source: Option<CallSource>,
     out: Out,
     wake: Wake,
     shown: Shown,
@@ -509,7 +509,7 @@ fn of_chat(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> Write
 async fn carry_out(
     driver: Arc<Driver>,
     who: String,
-    source: Option<Source>,
+    source: Option<CallSource>,
     mut todo: mpsc::Receiver<Box<Order>>,
     done: mpsc::Sender<Option<Box<ActionReply>>>,
 ) {

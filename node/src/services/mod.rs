@@ -34,7 +34,7 @@ use tonic::{Request, Status};
 use crate::access::Principal;
 use crate::convert::command::RequestKey;
 use crate::driver::{WriteError, WriteOrigin};
-use crate::gate::Source;
+use crate::ingress::CallSource;
 use crate::telemetry;
 
 /// Largest message of anybody else: texts and lists are far below it. What is too large is refused before it is read.
@@ -110,7 +110,7 @@ fn origin<T>(request: &Request<T>) -> WriteOrigin {
     } else {
         here
     };
-    let source = request.extensions().get::<Source>().copied();
+    let source = request.extensions().get::<CallSource>().copied();
     WriteOrigin {
         // Whoever comes another way than through a connection shares one line.
         source: Some(source.unwrap_or_default()),

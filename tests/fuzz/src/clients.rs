@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt as _;
 use http_body::{Body as _, Frame};
-use meridian_node::gate::calls::Guard;
+use meridian_node::ingress::calls::CallLimitLayer;
 use meridian_node::services::pages::{self, Listing};
 use meridian_node::telemetry;
 use meridian_node::web::settings::WebSettings;
@@ -201,9 +201,9 @@ async fn whole(mut body: Body) -> Result<Vec<u8>, Status> {
 
 thread_local! {
     /// Room for a single call: one that did not give back its place would be the last.
-    static GATE: (Guard, Runtime) = {
+    static GATE: (CallLimitLayer, Runtime) = {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
-        (Guard::new(1), runtime.expect("a runtime"))
+        (CallLimitLayer::new(1), runtime.expect("a runtime"))
     };
 }
 

@@ -1,4 +1,4 @@
-//! Who asks through a proxy, told by what the proxy writes into the heads of requests.
+//! Finds the client's address behind trusted proxies.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -8,36 +8,38 @@ use tonic::codegen::http::HeaderMap;
 
 use crate::env::holder;
 
-/// To which each proxy adds the address that asked it. Most write nothing else, such as RFC 7239's `forwarded`.
+/// Each proxy appends its client's address to this header. Few proxies write RFC 7239's
+/// `forwarded`.
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// Proxies that are believed. Clones are the same.
+/// The networks of trusted proxies. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Proxies(Arc<[IpNet]>);
+pub struct TrustedProxies(Arc<[IpNet]>);
 
-impl Proxies {
-    /// Those of these networks.
+impl TrustedProxies {
+    /// Trusts proxies in these networks.
     pub fn new(networks: &[IpNet]) -> Self {
         Self(networks.into())
     }
 
-    /// Whether somebody is one of them.
-    pub fn has(&self, address: IpAddr) -> bool {
+    /// Returns true if `address` is a trusted proxy.
+    pub fn contains(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         self.0.iter().any(|network| network.contains(&address))
     }
 
-    /// Who asked the first of them, as far as they say: what stands before that is written by strangers.
-    pub(super) fn asked_by(&self, head: &HeaderMap) -> Option<IpAddr> {
-        let lines = head.get_all(FORWARDED_FOR).iter().rev();
+    /// Returns the client of the outermost trusted proxy. Earlier entries are ignored, because
+    /// clients can forge them.
+    pub(super) fn client_address(&self, headers: &HeaderMap) -> Option<IpAddr> {
+        let lines = headers.get_all(FORWARDED_FOR).iter().rev();
         let hops = lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','));
         let mut farthest = None;
         for hop in hops {
-            let Some(address) = address(str::from_utf8(hop).unwrap_or_default().trim()) else {
+            let Some(address) = parse_hop(str::from_utf8(hop).unwrap_or_default().trim()) else {
                 break;
             };
             farthest = Some(address);
-            if !self.has(address) {
+            if !self.contains(address) {
                 break;
             }
         }
@@ -45,8 +47,8 @@ impl Proxies {
     }
 }
 
-/// Reads an address, which some write with its port, or in brackets.
-fn address(text: &str) -> Option<IpAddr> {
+/// Parses an address, with optional port or brackets.
+fn parse_hop(text: &str) -> Option<IpAddr> {
     let with_port = || Some(text.parse::<SocketAddr>().ok()?.ip());
     text.trim_matches(['[', ']'])
         .parse()
@@ -60,10 +62,10 @@ mod tests {
     use tonic::codegen::http::HeaderValue;
 
     #[test]
-    fn the_last_who_is_no_proxy_asks_and_what_they_write_themselves_counts_for_nothing() {
+    fn client_is_the_last_untrusted_address() {
         let networks = ["10.0.0.0/8", "2001:db8::7/128"].map(|n| n.parse().expect("a network"));
-        let proxies = Proxies::new(&networks);
-        let asked_by = |lines: &[&'static str]| {
+        let proxies = TrustedProxies::new(&networks);
+        let client_of = |lines: &[&'static str]| {
             let mut head = HeaderMap::new();
             for line in lines {
                 head.append(
@@ -72,11 +74,11 @@ mod tests {
                 );
             }
             proxies
-                .asked_by(&head)
+                .client_address(&head)
                 .map(|address| address.to_string())
                 .unwrap_or_default()
         };
-        for (lines, asks) in [
+        for (lines, expected) in [
             (&[][..], ""),
             (&["192.0.2.1"], "192.0.2.1"),
             (&["198.51.100.9, 192.0.2.1"], "192.0.2.1"),
@@ -91,12 +93,12 @@ mod tests {
             (&["[2001:db8:1:2:3::4]:4711"], "2001:db8:1:2::"),
             (&["[2001:db8:1:2:3::4]"], "2001:db8:1:2::"),
             (&["\u{e9}, 192.0.2.1"], "192.0.2.1"),
-            // Nobody else has asked, or they do not say who.
+            // The request began at a proxy, or the proxy does not name its client.
             (&["10.3.3.3, 10.1.1.1"], "10.3.3.3"),
             (&["192.0.2.1, unknown, 10.1.1.1"], "10.1.1.1"),
             (&["192.0.2.1, unknown"], ""),
         ] {
-            assert_eq!(asked_by(lines), asks, "{lines:?}");
+            assert_eq!(client_of(lines), expected, "{lines:?}");
         }
     }
 }

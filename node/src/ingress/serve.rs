@@ -1,6 +1,7 @@
-//! Speaks HTTP with whoever was let in: 2 and 1.1, since browsers without TLS know nothing newer. tonic's server does so as
-//! well, but cannot be told how much one connection may have the node hold: the head of a request that does not end, and
-//! answers that nobody reads.
+//! Serves HTTP/2 and HTTP/1.1, which browsers need without TLS.
+//!
+//! tonic's server cannot bound a connection's memory for endless request headers or unread
+//! responses. So this module uses hyper directly.
 
 use std::convert::Infallible;
 use std::future::{Future, ready};
@@ -22,29 +23,33 @@ use tonic::codegen::http::{Request, Response, StatusCode};
 use tonic::codegen::{Bytes, StdError};
 use tower::Service;
 
-use super::doors::{Guest, whose};
-use super::{Caller, Place, Room, unread};
+use super::connection_limiter::{ClientConnection, limit_label};
+use super::{Caller, Permit, PerAddressLimit, unread};
 use crate::metrics;
 
-/// Calls that one connection of HTTP/2 may have open: a gateway may carry many desktops and pages over one.
+/// Maximum concurrent streams per HTTP/2 connection. A gateway may multiplex many agents and
+/// visitors.
 const STREAMS_MAX: u32 = 10_000;
-/// What may have come over one connection of HTTP/2 and not be read yet. Strangers leave nothing unread: what they ask is read
-/// at once, or refused. Less would end connections of gateways: h2 takes half of it for how many small messages may come at
-/// once (2,000 and some), and when such a connection is made again, everybody behind it speaks.
+/// The HTTP/2 connection window. Unauthenticated requests do not fill it: they are read or rejected
+/// immediately.
+///
+/// A smaller window would disconnect gateways. h2 uses half of it to limit bursts of small
+/// messages, here to about 2,000. When a gateway reconnects, all its clients send at once.
 const UNREAD_BYTES_MAX: u32 = 1 << 20;
-/// How long the head of a request may be over HTTP/1.1; hyper takes 16 KiB over HTTP/2.
-const HEAD_BYTES_MAX: usize = 32 << 10;
-/// What an answer may have waiting to be sent before more of it is made, but for one message.
+/// Maximum header size for HTTP/1.1. hyper allows 16 KiB for HTTP/2.
+const HEADER_BYTES_MAX: usize = 32 << 10;
+/// Send buffer per response. One message may exceed it.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
-/// So often HTTP/2 asks whether the other end is there, and so long it waits for the answer.
+/// Interval and timeout of HTTP/2 keep-alive pings.
 const PING: Duration = Duration::from_secs(10);
 
-/// Serves guests until `stopped`, then until their connections have ended. So many answers may be on their way as there is
-/// room for; whoever asks for more is told that the service is unavailable, in HTTP alone.
-pub async fn serve<S>(
+/// Serves `clients` until `stopped`, then waits for their connections to close.
+///
+/// Requests beyond `response_limit` responses in flight get a plain HTTP 503.
+pub async fn serve_http<S>(
     service: S,
-    guests: BoxStream<'static, Guest>,
-    answers: Room,
+    clients: BoxStream<'static, ClientConnection>,
+    response_limit: PerAddressLimit,
     stopped: impl Future<Output = ()>,
 ) where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>
@@ -56,27 +61,27 @@ pub async fn serve<S>(
     let mut http = Builder::new(TokioExecutor::new());
     http.http1()
         .timer(TokioTimer::new())
-        .max_buf_size(HEAD_BYTES_MAX);
+        .max_buf_size(HEADER_BYTES_MAX);
     http.http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
         .initial_connection_window_size(UNREAD_BYTES_MAX)
-        // Whoever is refused in the middle of a message sends on for a moment, which counts as an error of theirs.
+        // A client rejected in mid-message keeps sending briefly, which h2 counts as an error.
         .max_local_error_reset_streams(STREAMS_MAX as usize)
         .max_send_buf_size(UNSENT_BYTES_MAX)
         .keep_alive_interval(PING)
         .keep_alive_timeout(PING);
     let connections = GracefulShutdown::new();
     {
-        // Dropped at the end of this, so that nobody connects any more.
-        let mut guests = pin!(guests.take_until(stopped));
-        while let Some(guest) = guests.next().await {
-            let called = TowerToHyperService::new(Called {
+        // Dropped at the end of this block, which closes the listener.
+        let mut clients = pin!(clients.take_until(stopped));
+        while let Some(client) = clients.next().await {
+            let handler = TowerToHyperService::new(ConnectionService {
                 service: service.clone(),
-                caller: guest.caller(),
-                answers: answers.clone(),
+                caller: client.caller(),
+                response_limit: response_limit.clone(),
             });
-            let connection = http.serve_connection(TokioIo::new(guest), called);
+            let connection = http.serve_connection(TokioIo::new(client), handler);
             let connection = connections.watch(connection.into_owned());
             tokio::spawn(async move {
                 if let Err(error) = connection.await {
@@ -88,15 +93,15 @@ pub async fn serve<S>(
     connections.shutdown().await;
 }
 
-/// The node's services as one connection calls them.
+/// The service for one connection.
 #[derive(Clone)]
-struct Called<S> {
+struct ConnectionService<S> {
     service: S,
     caller: Caller,
-    answers: Room,
+    response_limit: PerAddressLimit,
 }
 
-impl<S, B> Service<Request<B>> for Called<S>
+impl<S, B> Service<Request<B>> for ConnectionService<S>
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
     S::Future: Send + 'static,
@@ -112,53 +117,54 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let caller = self.caller.asking(request.headers());
-        let place = match self.answers.take(caller.source.address) {
-            Ok(place) => place,
+        let caller = self.caller.for_request(request.headers());
+        let permit = match self.response_limit.try_acquire(caller.source.address) {
+            Ok(permit) => permit,
             Err(full) => {
-                metrics::observe_refused("call", whose(full));
-                let mut refusal = Response::new(Body::empty());
-                *refusal.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-                return Box::pin(ready(Ok(refusal)));
+                metrics::observe_refused("call", limit_label(full));
+                let mut response = Response::new(Body::empty());
+                *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+                return Box::pin(ready(Ok(response)));
             }
         };
         let (head, body) = request.into_parts();
-        let (body, unread) = unread::watch(body);
+        let (body, unread) = unread::track_body(body);
         let mut request = Request::from_parts(head, Body::new(body));
         request.extensions_mut().insert(caller);
-        let answered = self.service.call(request);
+        let future = self.service.call(request);
         Box::pin(async move {
-            let answer = answered.await?;
-            unread.read().await;
-            Ok(answer.map(|body| until_sent(place, body)))
+            let response = future.await?;
+            unread.discard_rest().await;
+            Ok(response.map(|body| hold_until_sent(permit, body)))
         })
     }
 }
 
-/// The same body, which keeps the place until all of it has been sent: whoever does not read holds what was told them.
-pub(super) fn until_sent(place: Place, body: Body) -> Body {
-    let place = Arc::new(place);
-    Body::new(Answer { body, place })
+/// Wraps a body so that it holds `permit` until fully sent. Unread responses thus count against the
+/// client.
+pub(super) fn hold_until_sent(permit: Permit, body: Body) -> Body {
+    let permit = Arc::new(permit);
+    Body::new(PermitBody { body, permit })
 }
 
-struct Answer {
+struct PermitBody {
     body: Body,
-    place: Arc<Place>,
+    permit: Arc<Permit>,
 }
 
-/// A piece of an answer; the connection drops it when it has been sent.
-struct Piece {
+/// A chunk of a response. The connection drops it after sending.
+struct PermitChunk {
     data: Bytes,
-    _place: Arc<Place>,
+    _permit: Arc<Permit>,
 }
 
-impl AsRef<[u8]> for Piece {
+impl AsRef<[u8]> for PermitChunk {
     fn as_ref(&self) -> &[u8] {
         &self.data
     }
 }
 
-impl http_body::Body for Answer {
+impl http_body::Body for PermitBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -168,9 +174,9 @@ impl http_body::Body for Answer {
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let frame = Pin::new(&mut self.body).poll_frame(cx);
         let piece = |data| {
-            Bytes::from_owner(Piece {
+            Bytes::from_owner(PermitChunk {
                 data,
-                _place: self.place.clone(),
+                _permit: self.permit.clone(),
             })
         };
         frame.map_ok(|frame| frame.map_data(piece))

@@ -1,5 +1,7 @@
-//! Reads what is left of a small request before its answer is sent. A request may be rejected before its body was read, and some
-//! clients lose an answer that comes while they still send: curl 7.88, for one, which Debian 12 has.
+//! Drains the rest of a small request before its response is sent.
+//!
+//! A request may be rejected before its body is read. Some clients, such as curl 7.88 in Debian 12,
+//! lose responses that arrive while they are sending.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -11,33 +13,33 @@ use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-/// Longest body that is read for its sender's sake. The answer to a longer one is sent at once.
+/// Largest body to drain. Larger requests get their response immediately.
 const BYTES_MAX: u64 = 64 << 10;
-/// Longest wait for it.
-const READ_WITHIN: Duration = Duration::from_secs(2);
+/// Time limit for draining.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The body of a request, which comes back to [`Unread`] if it is dropped before its end.
-pub(super) struct Watched<B> {
+/// A request body that passes to [`UnreadBody`] if it is dropped before its end.
+pub(super) struct TrackedBody<B> {
     body: Option<B>,
     unread: Arc<Mutex<Option<B>>>,
 }
 
-/// The rest of a request's body, once nobody reads it any more.
-pub(super) struct Unread<B>(Arc<Mutex<Option<B>>>);
+/// The rest of a request body that its handler dropped.
+pub(super) struct UnreadBody<B>(Arc<Mutex<Option<B>>>);
 
-/// Watches whether a body is read to its end.
-pub(super) fn watch<B>(body: B) -> (Watched<B>, Unread<B>) {
+/// Wraps a body so that its unread rest can be drained.
+pub(super) fn track_body<B>(body: B) -> (TrackedBody<B>, UnreadBody<B>) {
     let unread = Arc::default();
-    let watched = Watched {
+    let watched = TrackedBody {
         body: Some(body),
         unread: Arc::clone(&unread),
     };
-    (watched, Unread(unread))
+    (watched, UnreadBody(unread))
 }
 
-impl<B: Body + Unpin> Unread<B> {
-    /// Reads the rest, if the request is small and says so ahead. A stream may never end.
-    pub(super) async fn read(self) {
+impl<B: Body + Unpin> UnreadBody<B> {
+    /// Reads the rest if its length is known and small. A stream may never end.
+    pub(super) async fn discard_rest(self) {
         let Some(mut body) = self.0.lock().take() else {
             return;
         };
@@ -47,18 +49,18 @@ impl<B: Body + Unpin> Unread<B> {
         let read = async {
             while let Some(Ok(_)) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {}
         };
-        // Whoever sends that slowly gets the answer all the same.
-        let _ = timeout(READ_WITHIN, read).await;
+        // Respond anyway on timeout.
+        let _ = timeout(DRAIN_TIMEOUT, read).await;
     }
 }
 
-impl<B> Drop for Watched<B> {
+impl<B> Drop for TrackedBody<B> {
     fn drop(&mut self) {
         *self.unread.lock() = self.body.take();
     }
 }
 
-impl<B: Body + Unpin> Body for Watched<B> {
+impl<B: Body + Unpin> Body for TrackedBody<B> {
     type Data = B::Data;
     type Error = B::Error;
 
