@@ -32,7 +32,7 @@ use crate::ingress::CallSource;
 use crate::ingress::write_queue::{QueueFull, FairWriteQueue};
 use crate::joining;
 use crate::language;
-use crate::leadership::Leadership;
+use crate::leadership::LeadershipTracker;
 use crate::machine::{Progress, Shared};
 use crate::metrics;
 use crate::raft::{
@@ -138,7 +138,7 @@ pub struct Driver {
     stop: watch::Sender<bool>,
     ready: watch::Sender<bool>,
     time: ClusterTime,
-    leadership: Leadership,
+    leadership: LeadershipTracker,
     sessions: Arc<Sessions>,
     /// Set while this node is isolated. See [`Driver::isolated_since`].
     isolated_since: watch::Sender<Option<Instant>>,
@@ -153,7 +153,7 @@ impl Driver {
         shared: Shared,
         progress: watch::Receiver<Progress>,
         subscriptions: Arc<Delivery>,
-        leadership: Leadership,
+        leadership: LeadershipTracker,
         timing: &Timing,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -210,7 +210,7 @@ impl Driver {
         self.isolated_since.send_if_modified(update);
     }
     /// Returns the statistics for leader placement.
-    pub fn leadership(&self) -> &Leadership {
+    pub fn leadership(&self) -> &LeadershipTracker {
         &self.leadership
     }
     /// Returns the subscriptions on this node.
@@ -504,7 +504,7 @@ impl Driver {
                 // Do not count rejected commands: they change nothing and may be availability
                 // probes.
                 if let Ok(Ok(_)) = command::decode_reply(&response.reply) {
-                    self.leadership.wrote(from);
+                    self.leadership.record_write(from);
                 }
                 return Ok(response);
             }
@@ -514,7 +514,7 @@ impl Driver {
                     return Err(AttemptError::NotLeader(status.leader));
                 }
                 return Ok(peer::Answered {
-                    leadership: Some(self.leadership.told(group, &status)),
+                    leadership: Some(self.leadership.placement_report(group, &status)),
                     ..Default::default()
                 });
             }

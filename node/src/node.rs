@@ -35,7 +35,7 @@ use crate::ingress::connection_limiter::{self, ClientConnection};
 use crate::ingress::proxies::TrustedProxies;
 use crate::ingress::serve::serve_http;
 use crate::joining::{self, Ask};
-use crate::leadership::{self, Leadership};
+use crate::leadership::{self, LeadershipTracker};
 use crate::machine::RoutingMachine;
 use crate::metrics::{self, READERS_MAX};
 use crate::raft::{self, Group, GroupConfig, NodeId, Role, StartError, Timing, TimingError};
@@ -182,7 +182,7 @@ impl Node {
             delivery.clone(),
             witness,
         );
-        let leadership = Leadership::new(settings.leadership == Leading::Follow);
+        let leadership = LeadershipTracker::new(settings.leadership == Leading::Follow);
         let clock = env.clock.clone();
         let driver = Driver::new(
             settings.node_id,
@@ -247,11 +247,11 @@ impl Node {
         let measured = metrics::start(&driver, settings, (readers, tls.clone()), collector)
             .map_err(NodeError::Metrics)?;
         let figures = tokio::spawn(measured);
-        tasks.spawn(timers::ticks(driver.clone()));
-        tasks.spawn(timers::lost_nodes(driver.clone(), timing.node_lost_after()));
-        tasks.spawn(timers::schedules(driver.clone()));
+        tasks.spawn(timers::run_ticks(driver.clone()));
+        tasks.spawn(timers::detect_lost_nodes(driver.clone(), timing.node_lost_after()));
+        tasks.spawn(timers::run_schedule_refresh(driver.clone()));
         tasks.spawn(timers::raise_feature_level(driver.clone()));
-        tasks.spawn(leadership::follow(driver.clone()));
+        tasks.spawn(leadership::run_placement(driver.clone()));
         tasks.spawn(sessions::lose_orphans(driver.clone()));
         tasks.spawn(sessions::keep_contact(
             driver.clone(),

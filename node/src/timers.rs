@@ -1,5 +1,5 @@
-//! What only the leader does, by time: ticks when a deadline is due, nodes declared lost, schedules resolved
-//! anew. Every node runs it; whoever does not lead does nothing.
+//! The leader's periodic tasks: deadlines, lost nodes, schedules and the feature level. Every node
+//! runs them, but followers do nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,22 +19,23 @@ use crate::driver::Driver;
 use crate::language;
 use crate::raft::{Member, Role};
 
-/// How often the leader looks whether every member supports a newer feature level.
-const LEVEL_EVERY: Duration = Duration::from_secs(2);
-/// How often in a cluster that was just formed: until there is a secret it signs no tokens.
-const LEVEL_EVERY_AT_FIRST: Duration = Duration::from_millis(100);
-/// How often schedules are looked over.
-const SCHEDULES_EVERY: Duration = Duration::from_secs(3_600);
-/// With fewer days than this left of a schedule, somebody must be told.
+/// Interval for checking whether every member supports a newer feature level.
+const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The shorter interval in a new cluster, which cannot sign tokens until it has a secret.
+const LEVEL_CHECK_INTERVAL_INITIAL: Duration = Duration::from_millis(100);
+/// Interval for refreshing schedules.
+const SCHEDULE_REFRESH_INTERVAL: Duration = Duration::from_secs(3_600);
+/// A schedule with fewer days left is reported.
 const ALARM_DAYS_LEFT: Millis = 30;
 /// Schedules are resolved again in commands of about this many bytes.
 const CHUNK_BYTES: usize = 1 << 20;
 const DAY_MS: Millis = 86_400_000;
-/// The time left until a deadline is worked out anew this often. The cluster's time may step, after the machines slept.
-const TIME_STEPS_WITHIN: Duration = Duration::from_secs(10);
+/// Maximum sleep before rechecking a deadline. Cluster time may step after the machines were
+/// suspended.
+const SLEEP_MAX: Duration = Duration::from_secs(10);
 
 /// Proposes a tick whenever the earliest deadline is due. Ends when the node stops.
-pub async fn ticks(driver: Arc<Driver>) {
+pub async fn run_ticks(driver: Arc<Driver>) {
     let mut progress = driver.progress();
     loop {
         let due = progress.borrow_and_update().next_deadline;
@@ -46,20 +47,20 @@ pub async fn ticks(driver: Arc<Driver>) {
                     if left.is_zero() {
                         break;
                     }
-                    sleep(left.min(TIME_STEPS_WITHIN)).await;
+                    sleep(left.min(SLEEP_MAX)).await;
                 },
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
             () = wait => {
-                if !leads(&driver) {
-                    // Somebody else ticks, or nobody can; look again when either changes.
+                if !is_leader(&driver) {
+                    // Only the leader ticks. Wait for progress or for leadership.
                     let Ok(group) = driver.group() else { sleep(Duration::from_millis(50)).await; continue };
                     let mut leading = group.watch();
                     tokio::select! {
                         changed = progress.changed() => if changed.is_err() { return },
-                        // Raft has ended by itself: asking on would keep a processor busy until the node stops.
+                        // An error means that Raft has stopped. Continuing would busy-loop.
                         led = leading.wait_for(|s| s.role == Role::Leader) => if led.is_err() { return },
                         () = driver.stopped() => return,
                     }
@@ -74,18 +75,18 @@ pub async fn ticks(driver: Arc<Driver>) {
     }
 }
 
-fn leads(driver: &Driver) -> bool {
-    // As whoever waits for a change is told it, which may be a moment later than it is: asking Raft itself, one would wait
-    // for what one is told already, without end.
+fn is_leader(driver: &Driver) -> bool {
+    // Read the watch channel, which may lag behind Raft. Callers wait on that channel, and would
+    // spin if the two disagreed.
     driver
         .group()
         .is_ok_and(|g| g.watch().borrow().role == Role::Leader)
 }
 
-/// Declares nodes lost that hold sessions and were not heard of for `silence`, so that their agents' offers
-/// go back to the line. Ends when the node stops.
-pub async fn lost_nodes(driver: Arc<Driver>, silence: Duration) {
-    // A new leader has heard of nobody yet; everybody gets the full time from its election on.
+/// Declares nodes with sessions lost after `silence` without contact, which requeues their agents'
+/// offers. Runs until the node stops.
+pub async fn detect_lost_nodes(driver: Arc<Driver>, silence: Duration) {
+    // A new leader has had no contact yet, so every node gets the full timeout from the election.
     let mut leading: Option<(u64, Instant)> = None;
     loop {
         tokio::select! {
@@ -117,7 +118,7 @@ pub async fn lost_nodes(driver: Arc<Driver>, silence: Duration) {
             tracing::warn!(
                 node,
                 quiet_ms = quiet.as_millis() as u64,
-                "node lost: its agents' offers go back to the line"
+                "node lost: requeueing the chats offered to its agents"
             );
             if let Err(e) = driver.propose_as_leader(Command::NodeLost { node }).await {
                 tracing::debug!(node, error = %e, "a lost node was not recorded");
@@ -126,21 +127,21 @@ pub async fn lost_nodes(driver: Arc<Driver>, silence: Duration) {
     }
 }
 
-/// Resolves schedules again whose horizon comes near or whose zone data this program replaces. Ends when the
-/// node stops.
-pub async fn schedules(driver: Arc<Driver>) {
+/// Resolves schedules again if their horizon is near or their time zone data is outdated. Runs
+/// until the node stops.
+pub async fn run_schedule_refresh(driver: Arc<Driver>) {
     loop {
-        if leads(&driver) {
-            resolve_again(&driver).await;
+        if is_leader(&driver) {
+            refresh_schedules(&driver).await;
         }
         tokio::select! {
-            () = sleep(SCHEDULES_EVERY) => {}
+            () = sleep(SCHEDULE_REFRESH_INTERVAL) => {}
             () = driver.stopped() => return,
         }
     }
 }
 
-async fn resolve_again(driver: &Driver) {
+async fn refresh_schedules(driver: &Driver) {
     let (now, zone_data) = (driver.now(), calendar::zone_data());
     let (stale, ending) = {
         let state = driver.state();
@@ -154,33 +155,34 @@ async fn resolve_again(driver: &Driver) {
             .collect();
         (stale, ending)
     };
-    learn_languages(driver).await;
+    refresh_languages(driver).await;
     for (schedule, days_left) in ending {
-        tracing::error!(%schedule, days_left, zone_data, "a schedule's working hours are known for few days more; let a node with the newest zone data lead, or apply the schedule again");
+        tracing::error!(%schedule, days_left, zone_data, "a schedule runs out soon; transfer leadership to a node with the newest time zone \
+             data, or apply the schedule again");
     }
     let mut changes = Vec::new();
     for present in &stale {
-        match again(present, now) {
+        match extend_schedule(present, now) {
             Ok(change) => changes.push(change),
             Err(e) => {
                 tracing::error!(schedule = %present.id, error = %e, "a schedule can no longer be resolved")
             }
         }
     }
-    for chunk in chunks(changes) {
+    for chunk in split_changes(changes) {
         let count = chunk.len();
         match driver.propose_as_leader(Command::Configure(chunk)).await {
             Ok(_) => tracing::info!(count, zone_data, "schedules resolved again"),
             Err(e) => {
-                // The rest is tried within the hour, by whoever leads then.
+                // The leader retries the rest within an hour.
                 return tracing::warn!(error = %e, "schedules were not resolved again");
             }
         }
     }
 }
 
-/// Tells the state what tags mean that agents speak, where it knows them by older data or not at all.
-async fn learn_languages(driver: &Driver) {
+/// Resolves the agents' language tags that are missing from the state or outdated.
+async fn refresh_languages(driver: &Driver) {
     let missing = language::missing(&driver.state());
     for chunk in missing.chunks(language::LEARNED_MAX) {
         let changes = chunk.iter().cloned().map(ConfigChange::LearnLanguage);
@@ -200,20 +202,20 @@ pub async fn raise_feature_level(driver: Arc<Driver>) {
         // The secret for tokens is the last thing that a new cluster is given.
         let settled = driver.state().token_secret().is_some();
         let pause = if settled {
-            LEVEL_EVERY
+            LEVEL_CHECK_INTERVAL
         } else {
-            LEVEL_EVERY_AT_FIRST
+            LEVEL_CHECK_INTERVAL_INITIAL
         };
         tokio::select! {
             () = sleep(pause) => {}
             () = driver.stopped() => return,
         }
-        if !leads(&driver) {
+        if !is_leader(&driver) {
             continue;
         }
         let Ok(group) = driver.group() else { continue };
         let status = group.status();
-        sign_tokens(&driver).await;
+        ensure_token_secret(&driver).await;
         // A member that has not said what it supports holds the level back.
         let supported = |(id, member): (&NodeId, &Member)| match *id == status.node_id {
             true => group.supported_feature_level(),
@@ -238,8 +240,8 @@ pub async fn raise_feature_level(driver: Arc<Driver>) {
     }
 }
 
-/// Sees to it that tokens of visitors can be signed.
-async fn sign_tokens(driver: &Driver) {
+/// Creates the secret for signing chat tokens if there is none.
+async fn ensure_token_secret(driver: &Driver) {
     let sign = Command::SignTokens {
         secret: Secret(rand::random()),
         replace: false,
@@ -250,34 +252,35 @@ async fn sign_tokens(driver: &Driver) {
     }
 }
 
-/// Whether a schedule is to be resolved again with this program's zone data: its horizon comes near or its zone
-/// data is older. Newer zone data is left alone.
+/// Returns true if a schedule's horizon is near or its time zone data is older than ours. Schedules
+/// with newer data are left alone.
 fn is_stale(s: &Schedule, now: Millis, zone_data: &str) -> bool {
     let near = now + Millis::from(api::HORIZON_DAYS_LEFT) * DAY_MS;
     let older = s.zone_data.as_str() < zone_data;
     s.horizon != Millis::MAX && (older || s.horizon < near && s.zone_data == zone_data)
 }
 
-/// Days until a schedule's horizon, when that is near enough to alarm somebody.
+/// Returns the days until a schedule's horizon, if there are few enough to report.
 pub(crate) fn days_left(s: &Schedule, now: Millis) -> Option<Millis> {
     let left = s.horizon.saturating_sub(now) / DAY_MS;
     (left < ALARM_DAYS_LEFT).then_some(left)
 }
 
-/// The same schedule from now on, to be put only in the place of the one it was made from.
-fn again(present: &Schedule, now: Millis) -> Result<ConfigChange, Reject> {
+/// Resolves a schedule from `now`. The change applies only if the schedule's source is still the
+/// same.
+fn extend_schedule(present: &Schedule, now: Millis) -> Result<ConfigChange, Reject> {
     let source = pb::Schedule::decode(&present.source[..]).map_err(|e| {
         let fix = "apply the schedule again";
         api::invalid("source", format!("does not decode: {e}"), fix)
     })?;
     let mut resolved = api::schedule(present.id.as_str(), &source, now)?;
-    // Byte for byte what the core compares, whichever version wrote it.
+    // Keep the original bytes: the core compares them, and another version may encode differently.
     resolved.source = present.source.clone();
     Ok(ConfigChange::ExtendSchedule(resolved))
 }
 
-/// Changes in order, cut so that no command is much longer than [`CHUNK_BYTES`].
-fn chunks(changes: Vec<ConfigChange>) -> Vec<Vec<ConfigChange>> {
+/// Splits changes, in order, into commands of about [`CHUNK_BYTES`] at most.
+fn split_changes(changes: Vec<ConfigChange>) -> Vec<Vec<ConfigChange>> {
     let (mut chunks, mut chunk, mut bytes) = (Vec::new(), Vec::new(), 0);
     for change in changes {
         let one = Command::Configure(vec![change.clone()]);
@@ -333,7 +336,7 @@ mod tests {
         assert!(!is_stale(&s, NOW + 300 * DAY_MS, data));
         assert_eq!(days_left(&s, NOW), None);
         assert_eq!(days_left(&s, NOW + 340 * DAY_MS), Some(19));
-        // What was planned elsewhere is never resolved.
+        // Schedules planned externally are never resolved.
         s.horizon = Millis::MAX;
         s.zone_data = String::new();
         assert!(!is_stale(&s, NOW, data));
@@ -364,12 +367,12 @@ mod tests {
         let stale = |state: &State| {
             let all = state.schedules().values();
             all.filter(|s| is_stale(s, later, calendar::zone_data()))
-                .map(|s| again(s, later).expect("resolved"))
+                .map(|s| extend_schedule(s, later).expect("resolved"))
                 .collect::<Vec<_>>()
         };
         let changes = stale(&state);
         assert_eq!(changes.len(), 60);
-        // Removed by an operator between the look and the proposal.
+        // An operator removes a schedule between the check and the proposal.
         let gone = ScheduleId::from("s7");
         apply(
             &mut state,
@@ -377,7 +380,7 @@ mod tests {
             vec![ConfigChange::RemoveSchedule(gone.clone())],
         );
 
-        let chunks = chunks(changes);
+        let chunks = split_changes(changes);
         assert!(chunks.len() > 1);
         assert_eq!(chunks.iter().map(Vec::len).sum::<usize>(), 60);
         for chunk in chunks {

@@ -1,7 +1,10 @@
-//! Leadership follows the sun: the leader hands over to the region where most writes begin, or to the one that an operator
-//! pinned it to, and away from a node that is drained or has a wrong clock. Every node runs this; whoever does not lead does
-//! nothing. The move is the hand-over that operators ask for as well ([`Group::transfer_leader`]), with an election behind it
-//! should it stall.
+//! Leader placement: leadership follows the sun.
+//!
+//! The leader transfers leadership to the region where most writes originate, or to a pinned
+//! region. It also steps down if it is drained or its clock is wrong. Followers do nothing.
+//!
+//! Transfers use [`Group::transfer_leader`], like manual ones. An election follows if a transfer
+//! stalls.
 
 mod policy;
 mod writes;
@@ -18,78 +21,77 @@ use tokio::time::{Instant, sleep};
 use crate::driver::Driver;
 use crate::metrics;
 use crate::raft::{Group, Member, NodeId, Role, Status};
-use policy::{Rest, Scene, Steady, Voter};
-use writes::Writes;
+use policy::{TransferCooldown, PlacementView, Hysteresis, Voter};
+use writes::WriteCounts;
 
-/// How often the leader looks whether it should hand over; round trips are measured as often.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// Interval between placement checks. Round trips are measured at the same interval.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a node keeps of its own leadership.
-pub struct Leadership {
+/// The statistics that a node collects for leader placement.
+pub struct LeadershipTracker {
     follows: bool,
-    leads: Mutex<Option<Leads>>,
+    term_stats: Mutex<Option<TermStats>>,
 }
 
-/// The term this node leads.
-struct Leads {
+/// Statistics for the term that this node leads.
+struct TermStats {
     term: u64,
     since: Instant,
-    writes: Writes,
+    writes: WriteCounts,
 }
 
-impl Leadership {
-    /// Of a node that follows the sun when it leads, or leads on wherever it stands. Where leadership is pinned counts
-    /// either way.
+impl LeadershipTracker {
+    /// Creates the tracker. `follows` enables following the sun. A pin applies either way.
     pub fn new(follows: bool) -> Self {
         Self {
             follows,
-            leads: Mutex::default(),
+            term_stats: Mutex::default(),
         }
     }
 
-    /// Counts a write that was carried out because `from`, which may be this node, handed it on: for a client, or a
-    /// session that it holds. What a leader proposes by itself comes with leadership and is not counted.
-    pub fn wrote(&self, from: NodeId) {
-        if let Some(leads) = &mut *self.leads.lock() {
-            leads.writes.add(from, Instant::now());
+    /// Counts a successful write that entered through node `from`, which may be this node. The
+    /// leader's own proposals move with leadership and are not counted.
+    pub fn record_write(&self, from: NodeId) {
+        if let Some(leads) = &mut *self.term_stats.lock() {
+            leads.writes.record_write(from, Instant::now());
         }
     }
 
-    /// Begins anew when this node has come to lead, in another term or at all.
-    fn turns(&self, term: Option<u64>) {
-        let mut leads = self.leads.lock();
+    /// Resets the statistics if the term changed. `None` means that this node is not the leader.
+    fn set_term(&self, term: Option<u64>) {
+        let mut leads = self.term_stats.lock();
         if leads.as_ref().map(|leads| leads.term) != term {
             let now = Instant::now();
-            *leads = term.map(|term| Leads {
+            *leads = term.map(|term| TermStats {
                 term,
                 since: now,
-                writes: Writes::new(now),
+                writes: WriteCounts::new(now),
             });
         }
     }
 
-    /// How long it has led this term, and the writes counted since by member.
-    fn counted(&self, status: &Status) -> (Duration, BTreeMap<NodeId, u64>) {
-        let mut leads = self.leads.lock();
+    /// Returns the time as leader in this term, and the recent writes by member.
+    fn tenure_and_writes(&self, status: &Status) -> (Duration, BTreeMap<NodeId, u64>) {
+        let mut leads = self.term_stats.lock();
         let Some(leads) = leads.as_mut().filter(|leads| leads.term == status.term) else {
             return Default::default();
         };
         let now = Instant::now();
         let mut counts = leads.writes.counts(now);
-        // Who has left hands nothing on any more.
+        // Removed members forward no more writes.
         counts.retain(|id, _| status.members.contains_key(id));
         (now - leads.since, counts)
     }
 
-    /// What this node knows as the leader of where leadership should stand.
-    pub fn told(&self, group: &Group, status: &Status) -> peer::Leadership {
-        let (led, writes) = self.counted(status);
-        let scene = scene(group, status, writes);
+    /// Returns the leader's placement statistics.
+    pub fn placement_report(&self, group: &Group, status: &Status) -> peer::Leadership {
+        let (led, writes) = self.tenure_and_writes(status);
+        let view = placement_view(group, status, writes);
         let weighed = |id: &NodeId| peer::leadership::Weighed {
             node: *id,
-            writes: scene.writes.get(id).copied().unwrap_or(0),
-            write_us: match scene.voters.contains_key(id) {
-                true => scene.expected(*id),
+            writes: view.writes.get(id).copied().unwrap_or(0),
+            write_us: match view.voters.contains_key(id) {
+                true => view.expected_latency(*id),
                 false => None,
             },
         };
@@ -102,31 +104,31 @@ impl Leadership {
 }
 
 /// The voters as this leader sees them.
-fn scene(group: &Group, status: &Status, writes: BTreeMap<NodeId, u64>) -> Scene {
+fn placement_view(group: &Group, status: &Status, writes: BTreeMap<NodeId, u64>) -> PlacementView {
     let (fit, silence_max) = (group.heirs(), group.timing().silence_max());
     let voters = status.members.iter().filter(|(_, member)| member.voter);
     let voter = |(id, member): (&NodeId, &Member)| {
         let heard = member.heard.is_some_and(|at| at.elapsed() <= silence_max);
         let voter = Voter {
             region: member.node.region.clone(),
-            answers: heard || *id == status.node_id,
-            fit: fit.contains(id),
+            responsive: heard || *id == status.node_id,
+            eligible: fit.contains(id),
         };
         (*id, voter)
     };
-    Scene {
+    PlacementView {
         leader: status.node_id,
         voters: voters.map(voter).collect(),
         writes,
-        ways: group.ways(),
+        round_trips: group.ways(),
     }
 }
 
-/// Looks now and then whether this node leads and should hand over, and does. Ends when the node stops.
-pub async fn follow(driver: Arc<Driver>) {
+/// Checks placement periodically while this node is the leader. Runs until the node stops.
+pub async fn run_placement(driver: Arc<Driver>) {
     let Ok(group) = driver.group() else { return };
-    let (mut status, mut steady) = (group.watch(), Steady::default());
-    let rest = Rest::of(group.timing());
+    let (mut status, mut hysteresis) = (group.watch(), Hysteresis::default());
+    let cooldown = TransferCooldown::from_timing(group.timing());
     let mut term = None;
     loop {
         let turned = async {
@@ -141,100 +143,100 @@ pub async fn follow(driver: Arc<Driver>) {
             turned = turned => {
                 let Some(now) = turned else { return };
                 term = now;
-                driver.leadership().turns(term);
-                steady = Steady::default();
+                driver.leadership().set_term(term);
+                hysteresis = Hysteresis::default();
             }
-            () = sleep(LOOK_EVERY), if term.is_some() => look(&driver, group, &mut steady, rest).await,
+            () = sleep(CHECK_INTERVAL), if term.is_some() => check_placement(&driver, group, &mut hysteresis, cooldown).await,
             () = driver.stopped() => return,
         }
     }
 }
 
-/// One look.
-async fn look(driver: &Driver, group: &Group, steady: &mut Steady, rest: Rest) {
+/// Transfers leadership if another voter should lead.
+async fn check_placement(driver: &Driver, group: &Group, hysteresis: &mut Hysteresis, cooldown: TransferCooldown) {
     let status = group.status();
-    // One that joins or stops has others to hand over to, or does so itself.
+    // Skip a node that is starting or stopping. Shutdown transfers leadership itself.
     if status.role != Role::Leader || status.joint || !*driver.readiness().borrow() {
         return;
     }
     let leadership = driver.leadership();
-    let (led, writes) = leadership.counted(&status);
-    let mut scene = scene(group, &status, writes);
+    let (led, writes) = leadership.tenure_and_writes(&status);
+    let mut view = placement_view(group, &status, writes);
     let (pin, drains) = {
         let state = driver.state();
         (state.meta().pin.clone(), state.meta().drains.clone())
     };
-    // A drained node is about to stop, and one with a wrong clock hands over at once.
-    let voters = scene.voters.iter_mut();
+    // A drained node is about to stop, and one with a wrong clock would step down immediately.
+    let voters = view.voters.iter_mut();
     let wrong_clocks = group.wrong_clocks();
     let unfit = voters.filter(|(id, _)| drains.contains_key(*id) || wrong_clocks.contains(*id));
-    unfit.for_each(|(_, voter)| voter.fit = false);
+    unfit.for_each(|(_, voter)| voter.eligible = false);
     let (drained, wrong_clock) = (
         drains.contains_key(&status.node_id),
         wrong_clocks.contains(&status.node_id),
     );
     if drained || wrong_clock {
-        *steady = Steady::default();
-        let there = pin.and_then(|pin| scene.best(|v| v.region == pin.region.as_str()));
-        if let Some(to) = there.or_else(|| scene.best(|_| true)) {
+        *hysteresis = Hysteresis::default();
+        let there = pin.and_then(|pin| view.best_voter(|v| v.region == pin.region.as_str()));
+        if let Some(to) = there.or_else(|| view.best_voter(|_| true)) {
             let reason = if drained { "operator" } else { "clock" };
-            tracing::info!(to, drained, wrong_clock, "handing leadership over");
-            hand_over(group, to, reason).await;
+            tracing::info!(to, drained, wrong_clock, "transferring leadership");
+            transfer_leadership(group, to, reason).await;
         }
         return;
     }
     if let Some(Pin { region, by, .. }) = pin {
-        *steady = Steady::default();
-        let to = scene.pinned(region.as_str());
-        if let Some(to) = to.filter(|_| led >= rest.pin) {
+        *hysteresis = Hysteresis::default();
+        let to = view.pin_target(region.as_str());
+        if let Some(to) = to.filter(|_| led >= cooldown.pin) {
             tracing::info!(
                 to,
-                from_region = scene.region(),
+                from_region = view.leader_region(),
                 to_region = %region,
                 by,
-                write_ms_now = scene.expected(status.node_id).map(|us| us / 1_000),
-                write_ms_then = scene.expected(to).map(|us| us / 1_000),
+                write_ms_now = view.expected_latency(status.node_id).map(|us| us / 1_000),
+                write_ms_then = view.expected_latency(to).map(|us| us / 1_000),
                 led_s = led.as_secs(),
-                "leadership is pinned: handing over"
+                "leadership is pinned: transferring"
             );
-            hand_over(group, to, "pin").await;
+            transfer_leadership(group, to, "pin").await;
         }
         return;
     }
     if !leadership.follows {
         return;
     }
-    let Some(better) = steady.look(&scene, led, rest) else {
+    let Some(better) = hysteresis.record_check(&view, led, cooldown) else {
         return;
     };
     let region = |id: &NodeId| status.members.get(id).map_or("", |m| &m.node.region);
     let to_region = region(&better.to);
-    let writes: u64 = scene.writes.values().sum();
-    let there = scene
+    let writes: u64 = view.writes.values().sum();
+    let there = view
         .writes
         .iter()
         .filter(|(id, _)| region(id) == to_region);
     let there: u64 = there.map(|(_, count)| count).sum();
     tracing::info!(
         to = better.to,
-        from_region = scene.region(),
+        from_region = view.leader_region(),
         to_region,
         writes,
         writes_begun_there_percent = there * 100 / writes.max(1),
         write_ms_now = better.now_us / 1_000,
         write_ms_then = better.then_us / 1_000,
         led_s = led.as_secs(),
-        "leadership follows the sun: handing over"
+        "leadership follows the sun: transferring"
     );
-    // Whatever comes of it, the next one is weighed anew.
-    *steady = Steady::default();
-    hand_over(group, better.to, "sun").await;
+    // Start over, whether or not the transfer succeeds.
+    *hysteresis = Hysteresis::default();
+    transfer_leadership(group, better.to, "sun").await;
 }
 
-async fn hand_over(group: &Group, to: NodeId, reason: &'static str) {
+async fn transfer_leadership(group: &Group, to: NodeId, reason: &'static str) {
     match group.transfer_leader(to).await {
         Ok(()) => metrics::observe_move(reason),
-        // Nothing was done, or somebody else leads by now; the next look sees.
-        Err(error) => tracing::info!(to, %error, "leadership was not handed over"),
+        // Nothing changed, or another node leads now. The next check decides again.
+        Err(error) => tracing::info!(to, %error, "leadership transfer failed"),
     }
 }

@@ -1,42 +1,41 @@
-//! Which voter should lead. Pure: numbers in, a decision out; nothing here asks a clock or the network.
+//! Decides which voter should lead. Pure: uses no clock or network.
 //!
-//! A write goes from the node that takes it to the leader and back, and meanwhile from the leader to its nearest majority
-//! and back. So what a write would take on average if another voter led follows from where writes come from and from how
-//! far all are apart. Leadership costs a few round trips without writes whenever it moves, so it moves only to where much
-//! is gained, for long enough.
+//! A write costs one round trip to the leader, plus one from the leader to its nearest majority.
+//! Write counts and round trips thus predict the mean latency under each voter. A transfer pauses
+//! writes for a few round trips, so it needs a large and lasting gain.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::raft::{NodeId, Timing};
 
-/// Fewer writes that count say nothing of where they come from: they come at less than one a second.
+/// Minimum number of recent writes for a decision. Fewer mean less than one write per second.
 pub(super) const WRITES_MIN: u64 = 50;
-/// A move must save at least so much of what a write takes on average, in percent: distances are measured, and writes
-/// counted, with noise.
+/// Minimum gain in mean write latency, in percent. Round trips and write counts are noisy.
 pub(super) const GAIN_PERCENT: u64 = 20;
-/// And at least so much, in microseconds. Nobody feels less, and within a region there is no more to gain.
+/// Minimum gain in microseconds. Less is not noticeable, and moves within a region gain no more.
 pub(super) const GAIN_US: u64 = 10_000;
-/// So many looks one after the other must find the same region best: half a minute.
-pub(super) const LOOKS: u32 = 6;
-/// The least time between two moves after the sun.
-pub(super) const LEADS_MIN: Duration = Duration::from_secs(60);
+/// Consecutive checks that must favour the same region (half a minute).
+pub(super) const STABLE_CHECKS: u32 = 6;
+/// Minimum time between two transfers that follow the sun.
+pub(super) const COOLDOWN_MIN: Duration = Duration::from_secs(60);
 
-/// How long a leader of either kind leads before it hands over: time for others to come back and for a change to settle.
+/// Minimum time as leader before a transfer. It lets other nodes return and changes settle.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Rest {
-    /// After the sun.
+pub(super) struct TransferCooldown {
+    /// Applies to following the sun.
     pub(super) sun: Duration,
-    /// To where leadership is pinned.
+    /// Applies to moving to a pinned region.
     pub(super) pin: Duration,
 }
 
-impl Rest {
-    /// Many failovers' time, so that what moves cost is little beside what they gain; a pin waits for two.
-    pub(super) fn of(timing: &Timing) -> Self {
+impl TransferCooldown {
+    /// Uses ten failover times for the sun, so that transfers cost little relative to their gain.
+    /// Uses two for a pin.
+    pub(super) fn from_timing(timing: &Timing) -> Self {
         let failover = timing.failover_bound();
         Self {
-            sun: LEADS_MIN.max(failover * 10),
+            sun: COOLDOWN_MIN.max(failover * 10),
             pin: failover * 2,
         }
     }
@@ -45,132 +44,135 @@ impl Rest {
 /// One voter, as the leader sees it.
 #[derive(Clone, Debug)]
 pub(super) struct Voter {
-    /// Where it stands.
+    /// The voter's region.
     pub(super) region: String,
-    /// Whether it has answered lately, so that it counts for a majority.
-    pub(super) answers: bool,
-    /// Whether leadership can be handed to it: it has caught up, too, and is not too far away.
-    pub(super) fit: bool,
+    /// True if the voter responded recently and counts towards a majority.
+    pub(super) responsive: bool,
+    /// True if the voter can take over: it has also caught up and is not too far away.
+    pub(super) eligible: bool,
 }
 
-/// What a decision is made of.
+/// The input to the placement policy.
 #[derive(Clone, Debug)]
-pub(super) struct Scene {
-    /// Who leads; one of the voters.
+pub(super) struct PlacementView {
+    /// The current leader, one of the voters.
     pub(super) leader: NodeId,
     /// Every voter.
     pub(super) voters: BTreeMap<NodeId, Voter>,
-    /// Writes that count, by the member that handed them on.
+    /// Recent writes, by the member that received them.
     pub(super) writes: BTreeMap<NodeId, u64>,
-    /// Round trips in microseconds, from whom to whom, as each has measured them.
-    pub(super) ways: BTreeMap<(NodeId, NodeId), u64>,
+    /// Round trips in microseconds, keyed by measuring node and target.
+    pub(super) round_trips: BTreeMap<(NodeId, NodeId), u64>,
 }
 
-/// That leadership should move after the sun.
+/// A recommended leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Better {
-    /// To whom.
+pub(super) struct TransferPlan {
+    /// The new leader.
     pub(super) to: NodeId,
-    /// What a write takes on average now, in microseconds.
+    /// Current mean write latency, in microseconds.
     pub(super) now_us: u64,
-    /// What it would take then.
+    /// Expected mean write latency after the transfer, in microseconds.
     pub(super) then_us: u64,
 }
 
-impl Scene {
-    /// The region in which the leader stands.
-    pub(super) fn region(&self) -> &str {
+impl PlacementView {
+    /// Returns the leader's region.
+    pub(super) fn leader_region(&self) -> &str {
         self.voters.get(&self.leader).map_or("", |v| &v.region)
     }
 
-    /// The round trip between two nodes; of two measurements the lesser, since what is wrong with one makes it longer.
-    fn way(&self, one: NodeId, other: NodeId) -> Option<u64> {
+    /// Returns the round trip between two nodes. Uses the lower of both measurements, because noise
+    /// only adds time.
+    fn round_trip(&self, one: NodeId, other: NodeId) -> Option<u64> {
         if one == other {
             return Some(0);
         }
-        let told = [(one, other), (other, one)].map(|way| self.ways.get(&way).copied());
-        told.into_iter().flatten().min()
+        let measured = [(one, other), (other, one)].map(|way| self.round_trips.get(&way).copied());
+        measured.into_iter().flatten().min()
     }
 
-    /// The round trip from a voter to the nearest majority of which it is one. Who does not answer is in none.
-    fn majority(&self, voter: NodeId) -> Option<u64> {
-        let counts = |id: &NodeId, v: &Voter| v.answers || *id == voter;
-        let answer = self.voters.iter().filter(|(id, v)| counts(id, v));
-        let ways: Option<Vec<u64>> = answer.map(|(id, _)| self.way(voter, *id)).collect();
-        let mut ways = ways?;
-        ways.sort_unstable();
-        ways.get(self.voters.len() / 2).copied()
+    /// Returns the round trip from a voter to its nearest majority of responsive voters, itself
+    /// included.
+    fn majority_round_trip(&self, voter: NodeId) -> Option<u64> {
+        let counts = |id: &NodeId, v: &Voter| v.responsive || *id == voter;
+        let responsive = self.voters.iter().filter(|(id, v)| counts(id, v));
+        let round_trips: Option<Vec<u64>> = responsive.map(|(id, _)| self.round_trip(voter, *id)).collect();
+        let mut round_trips = round_trips?;
+        round_trips.sort_unstable();
+        round_trips.get(self.voters.len() / 2).copied()
     }
 
-    /// What a write would take on average if this voter led, in microseconds; `None` if that is not known.
-    pub(super) fn expected(&self, voter: NodeId) -> Option<u64> {
+    /// Returns the mean write latency under this voter, in microseconds, if known.
+    pub(super) fn expected_latency(&self, voter: NodeId) -> Option<u64> {
         let writes = || self.writes.iter().filter(|(_, count)| **count > 0);
         let total: u128 = writes().map(|(_, count)| u128::from(*count)).sum();
         let mut sum = 0;
         for (from, count) in writes() {
-            sum += u128::from(*count) * u128::from(self.way(*from, voter)?);
+            sum += u128::from(*count) * u128::from(self.round_trip(*from, voter)?);
         }
-        let there = sum.checked_div(total).unwrap_or(0);
-        Some(u64::try_from(there).ok()? + self.majority(voter)?)
+        let to_leader = sum.checked_div(total).unwrap_or(0);
+        Some(u64::try_from(to_leader).ok()? + self.majority_round_trip(voter)?)
     }
 
-    /// Whether every voter that answers has told how far the others are. One of an older version does not, and what is not
-    /// known whole is not acted upon.
-    fn all_told(&self) -> bool {
-        let mut answer = self.voters.iter().filter(|(_, v)| v.answers);
-        let told = |id: &NodeId| self.ways.range((*id, 0)..=(*id, u64::MAX)).next().is_some();
-        answer.all(|(id, _)| told(id))
+    /// Returns true if every responsive voter has reported round trips. Older versions do not, and
+    /// incomplete data causes no transfer.
+    fn all_reported(&self) -> bool {
+        let mut responsive = self.voters.iter().filter(|(_, v)| v.responsive);
+        let reported = |id: &NodeId| self.round_trips.range((*id, 0)..=(*id, u64::MAX)).next().is_some();
+        responsive.all(|(id, _)| reported(id))
     }
 
-    /// The voter of another region that would be clearly better than the leader. Within the leader's own region there is
-    /// nothing to gain; of one region it is the best voter, of equal ones that of the least number.
-    pub(super) fn better(&self) -> Option<Better> {
-        if self.writes.values().sum::<u64>() < WRITES_MIN || !self.all_told() {
+    /// Returns the best voter outside the leader's region, if it is clearly better. The lowest id
+    /// wins ties.
+    pub(super) fn find_better_leader(&self) -> Option<TransferPlan> {
+        if self.writes.values().sum::<u64>() < WRITES_MIN || !self.all_reported() {
             return None;
         }
-        let now_us = self.expected(self.leader)?;
-        let elsewhere = |v: &Voter| v.fit && v.region != self.region();
+        let now_us = self.expected_latency(self.leader)?;
+        let elsewhere = |v: &Voter| v.eligible && v.region != self.leader_region();
         let others = self.voters.iter().filter(|(_, v)| elsewhere(v));
-        let expected = others.filter_map(|(id, _)| Some((self.expected(*id)?, *id)));
+        let expected = others.filter_map(|(id, _)| Some((self.expected_latency(*id)?, *id)));
         let (then_us, to) = expected.min()?;
         let clear = then_us.saturating_mul(100) <= now_us.saturating_mul(100 - GAIN_PERCENT)
             && then_us.saturating_add(GAIN_US) <= now_us;
-        clear.then_some(Better {
+        clear.then_some(TransferPlan {
             to,
             now_us,
             then_us,
         })
     }
 
-    /// Whom to hand over to in the region that leadership is pinned to; `None` where the leader stands there already, or
-    /// nobody there is fit.
-    pub(super) fn pinned(&self, region: &str) -> Option<NodeId> {
-        if self.region() == region {
+    /// Returns the best voter in the pinned region. `None` if the leader is already there or no
+    /// voter is eligible.
+    pub(super) fn pin_target(&self, region: &str) -> Option<NodeId> {
+        if self.leader_region() == region {
             return None;
         }
-        self.best(|v| v.region == region)
+        self.best_voter(|v| v.region == region)
     }
 
-    /// With whom as leader writes would take least, of those that are fit and `may` lead; of equal ones that of the least number.
-    pub(super) fn best(&self, may: impl Fn(&Voter) -> bool) -> Option<NodeId> {
-        let voters = self.voters.iter().filter(|(_, v)| v.fit && may(v));
-        let expected = voters.map(|(id, _)| (self.expected(*id).unwrap_or(u64::MAX), *id));
+    /// Returns the eligible, `allowed` voter with the lowest write latency. The lowest id wins
+    /// ties.
+    pub(super) fn best_voter(&self, allowed: impl Fn(&Voter) -> bool) -> Option<NodeId> {
+        let voters = self.voters.iter().filter(|(_, v)| v.eligible && allowed(v));
+        let expected = voters.map(|(id, _)| (self.expected_latency(*id).unwrap_or(u64::MAX), *id));
         expected.min().map(|(_, id)| id)
     }
 }
 
-/// How often in a row the same region was found better.
+/// Counts consecutive checks that favour the same region.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Steady {
+pub(super) struct Hysteresis {
     region: String,
     times: u32,
 }
 
-impl Steady {
-    /// Takes another look; a move once it is due for a leader that has led for so long.
-    pub(super) fn look(&mut self, scene: &Scene, led: Duration, rest: Rest) -> Option<Better> {
-        let better = scene.better();
-        let region = better.and_then(|b| Some(scene.voters.get(&b.to)?.region.clone()));
+impl Hysteresis {
+    /// Records one check. Returns a transfer once the result is stable and the cooldown has passed.
+    pub(super) fn record_check(&mut self, view: &PlacementView, tenure: Duration, cooldown: TransferCooldown) -> Option<TransferPlan> {
+        let better = view.find_better_leader();
+        let region = better.and_then(|b| Some(view.voters.get(&b.to)?.region.clone()));
         let Some(region) = region else {
             *self = Self::default();
             return None;
@@ -179,7 +181,7 @@ impl Steady {
             *self = Self { region, times: 0 };
         }
         self.times = self.times.saturating_add(1);
-        better.filter(|_| self.times >= LOOKS && led >= rest.sun)
+        better.filter(|_| self.times >= STABLE_CHECKS && tenure >= cooldown.sun)
     }
 }
 

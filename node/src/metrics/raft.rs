@@ -244,7 +244,7 @@ fn leadership(meter: &Meter, driver: &Arc<Driver>) {
             if status.role != Role::Leader {
                 return;
             }
-            for weighed in d.leadership().told(raft, &status).nodes {
+            for weighed in d.leadership().placement_report(raft, &status).nodes {
                 let member = status.members.get(&weighed.node);
                 if let Some((value, member)) = figure(&weighed).zip(member) {
                     tell(value, &of(weighed.node, member));

@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use meridian_node::delivery::Delivery;
 use meridian_node::driver::{Driver, ForwardHandler};
 use meridian_node::env::Environment;
-use meridian_node::leadership::Leadership;
+use meridian_node::leadership::LeadershipTracker;
 use meridian_node::machine::RoutingMachine;
 use meridian_node::raft::chunks::Transfer;
 use meridian_node::raft::{PeerHandler as _, Timing, convert, wire};
@@ -108,7 +108,7 @@ thread_local! {
         let delivery = Arc::new(Delivery::default());
         let (_, state, progress) = RoutingMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
         let env = Environment::with(Arc::new(Memory::new()));
-        let leadership = Leadership::new(false);
+        let leadership = LeadershipTracker::new(false);
         let timing = Timing::derive(0, 0).expect("they fit");
         let driver = Driver::new(1, env, state, progress, delivery, leadership, &timing);
         ForwardHandler(driver)
