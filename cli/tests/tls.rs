@@ -821,7 +821,7 @@ async fn browsers_see_a_public_certificate_and_the_cluster_its_own() {
     let (token, join) = (out(&invited), format!("localhost:{}", node.client.port()));
     let invitation = ["--join", &join, "--join-token", token.trim()];
     let second = Node::certified(2, &certs, &invitation);
-    second.says(0, &["this node is taken in"]).await;
+    second.says(0, &["join request accepted"]).await;
 
     let before = node.log.borrow().len();
     renew().await;

@@ -30,7 +30,7 @@ use crate::delivery::Delivery;
 use crate::env::Environment;
 use crate::ingress::CallSource;
 use crate::ingress::write_queue::{QueueFull, FairWriteQueue};
-use crate::joining;
+use crate::membership;
 use crate::language;
 use crate::leadership::LeadershipTracker;
 use crate::machine::{Progress, Shared};
@@ -537,7 +537,7 @@ impl Driver {
                 if status.role != Role::Leader {
                     return Err(AttemptError::NotLeader(status.leader));
                 }
-                let mut blockers = joining::waits(self, group, &status);
+                let mut blockers = membership::promotion_blockers(self, group, &status);
                 return Ok(peer::Answered {
                     waits_for: blockers.remove(&id).unwrap_or_default(),
                     ..Default::default()

@@ -13,7 +13,7 @@ pub mod driver;
 pub mod env;
 pub mod diagnostics;
 pub mod ingress;
-pub mod joining;
+pub mod membership;
 pub mod language;
 pub mod leadership;
 pub mod logging;

@@ -34,7 +34,7 @@ use crate::ingress::calls::CallLimitLayer;
 use crate::ingress::connection_limiter::{self, ClientConnection};
 use crate::ingress::proxies::TrustedProxies;
 use crate::ingress::serve::serve_http;
-use crate::joining::{self, Ask};
+use crate::membership::{self, JoinClient};
 use crate::leadership::{self, LeadershipTracker};
 use crate::machine::RoutingMachine;
 use crate::metrics::{self, READERS_MAX};
@@ -198,7 +198,7 @@ impl Node {
         let sign_on = OidcProvider::open(&settings.access.sign_on, network.clone(), asks);
         let sign_on = sign_on.map_err(NodeError::SignOn)?;
         let dial = Arc::new(Dial::new(settings.dial_map(), network, tls.clone()));
-        let ask = Ask::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
+        let ask = JoinClient::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
         let mut config = GroupConfig::new(
             settings.data.clone(),
             storage,
@@ -257,9 +257,9 @@ impl Node {
             driver.clone(),
             (timing.alone_after(), timing.agents_leave_after()),
         ));
-        tasks.spawn(joining::follow(driver.clone()));
+        tasks.spawn(membership::run_promotions(driver.clone()));
         if let Some(ask) = ask {
-            tasks.spawn(ask.follow(driver.clone()));
+            tasks.spawn(ask.run(driver.clone()));
         }
         tasks.spawn(begin(driver.clone()));
         match tls {

@@ -13,7 +13,7 @@ use meridian_routing::feature_level;
 use meridian_tls::address::parse_address;
 
 use crate::access::settings::AccessSettings;
-use crate::joining::settings::JoinSettings;
+use crate::membership::settings::JoinSettings;
 use crate::web::settings::WebSettings;
 
 /// What a node does that has come to lead.

@@ -31,7 +31,7 @@ use crate::convert::{api, view};
 use crate::dial::Dial;
 use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::diagnostics::{NodeFacts, TimeFacts, diagnose};
-use crate::joining;
+use crate::membership;
 use crate::logging::{self, LogError};
 use crate::past::Moment;
 use crate::raft::{self, SnapshotError};
@@ -359,7 +359,7 @@ impl AdminService for Admins {
         let group = self.driver.group().map_err(|e| failed(&e))?;
         let status = group.status();
         let (applied_index, state_hash) = block_in_place(|| group.hash());
-        let mut waits = joining::waits(&self.driver, group, &status);
+        let mut waits = membership::promotion_blockers(&self.driver, group, &status);
         let (feature_level, invited) = {
             let state = self.driver.state();
             let invited = state.meta().invited.iter().map(|(id, terms)| {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_node::env::{Clock, Environment, Network as _, SeededRandom, Witness};
-use meridian_node::joining::settings::JoinSettings;
+use meridian_node::membership::settings::JoinSettings;
 use meridian_node::node::Node;
 use meridian_node::raft::{Role, Status};
 use meridian_node::settings::Settings;

@@ -1,4 +1,4 @@
-//! How a node comes into a cluster that is there.
+//! Settings for joining an existing cluster.
 
 use std::str::FromStr;
 
@@ -8,10 +8,11 @@ use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::access::tokens::INVITATION_PREFIX;
 
-/// How this node comes into a cluster that is there.
+/// Joining an existing cluster.
 #[derive(Clone, Debug, Default, Args)]
 pub struct JoinSettings {
-    /// Ask these nodes to take this one into their cluster, by where they listen for clients; once it is a member, nobody is asked.
+    /// Join an existing cluster through these client addresses, separated by commas. Ignored once
+    /// this node is a member.
     #[arg(
         long,
         env = "MERIDIAN_JOIN",
@@ -20,30 +21,31 @@ pub struct JoinSettings {
         value_parser = parse_address
     )]
     pub join: Vec<String>,
-    /// The invitation to show them: what `meridian cluster invite` printed, or a file that holds it.
+    /// Invitation token from `meridian cluster invite`, or a file that contains it.
     #[arg(
         long,
         env = "MERIDIAN_JOIN_TOKEN",
         value_name = "TOKEN|FILE",
         hide_env_values = true
     )]
-    pub join_token: Option<Invitation>,
-    /// Where the other nodes reach this one when it joins; without it --peer-listen.
+    pub join_token: Option<JoinToken>,
+    /// Address at which other nodes reach this node, advertised when it joins. Defaults to
+    /// --peer-listen.
     #[arg(long, env = "MERIDIAN_PEER_ADDRESS", value_name = "HOST:PORT", value_parser = parse_address)]
     pub peer_address: Option<String>,
 }
 
-/// What is shown as `authorization: Bearer`; never printed.
+/// An invitation as an `authorization: Bearer` value. Never printed.
 #[derive(Clone)]
-pub struct Invitation(pub(super) MetadataValue<Ascii>);
+pub struct JoinToken(pub(super) MetadataValue<Ascii>);
 
-impl std::fmt::Debug for Invitation {
+impl std::fmt::Debug for JoinToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Invitation(..)")
+        f.write_str("JoinToken(..)")
     }
 }
 
-impl FromStr for Invitation {
+impl FromStr for JoinToken {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -54,15 +56,16 @@ impl FromStr for Invitation {
         let token = token.trim();
         let wrong = || {
             format!(
-                "no invitation, which begins with `{INVITATION_PREFIX}`: make one by `meridian cluster invite`"
+                "not an invitation token, which starts with `{INVITATION_PREFIX}`; create one \
+                 with `meridian cluster invite`"
             )
         };
         if !token.starts_with(INVITATION_PREFIX) {
             return Err(wrong());
         }
-        let shown = format!("Bearer {token}").parse();
-        let mut shown: MetadataValue<Ascii> = shown.map_err(|_| wrong())?;
-        shown.set_sensitive(true);
-        Ok(Self(shown))
+        let header = format!("Bearer {token}").parse();
+        let mut header: MetadataValue<Ascii> = header.map_err(|_| wrong())?;
+        header.set_sensitive(true);
+        Ok(Self(header))
     }
 }
