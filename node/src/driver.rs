@@ -547,7 +547,7 @@ impl Driver {
             Handed::TransferLeader(id) => {
                 group.transfer_leader(id).await?;
                 if id != self.node {
-                    metrics::observe_move("operator");
+                    metrics::observe_leader_transfer("operator");
                 }
             }
         }

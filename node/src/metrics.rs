@@ -1,4 +1,4 @@
-//! What Prometheus scrapes, the same figures by OTLP where a collector is named, and two health pages.
+//! Exports metrics to Prometheus and over OTLP, and serves `/healthz` and `/readyz`.
 
 use std::collections::HashSet;
 use std::future::Future;
@@ -25,26 +25,26 @@ use crate::settings::Settings;
 use crate::telemetry::{self, Telemetry};
 
 mod calls;
-mod machine;
-mod measured;
+mod system;
+mod recorder;
 mod raft;
 mod routing;
 
-pub use calls::{CallLayer, Calls};
-pub use measured::{
-    observe_answers, observe_apply, observe_move, observe_refused, observe_sync, observe_write,
+pub use calls::{CallMetricsLayer, CallMetricsService};
+pub use recorder::{
+    observe_answers, observe_apply, observe_leader_transfer, observe_rejection, observe_sync, observe_write,
     slow_syncs,
 };
 
-/// Sets the instruments up, for whoever is to have them: Prometheus on the listener, a collector, or both. The future
-/// serves and exports until the node stops.
+/// Registers the instruments for Prometheus, an OTLP collector, or both. The returned future serves
+/// and exports until the node stops.
 ///
 /// # Errors
-/// An exporter cannot be used.
-pub fn start(
+/// An exporter cannot be built.
+pub fn start_exporters(
     driver: &Arc<Driver>,
     settings: &Settings,
-    (listener, tls): (Option<Readers>, Option<Arc<Tls>>),
+    (listener, tls): (Option<MetricsConnections>, Option<Arc<Tls>>),
     collector: Option<Channel>,
 ) -> Result<impl Future<Output = ()> + Send + use<>, String> {
     let resource = Telemetry {
@@ -60,7 +60,7 @@ pub fn start(
         let exporter = opentelemetry_prometheus::exporter()
             .with_registry(registry.clone())
             .scope_info_enabled(false)
-            // Whoever is woken at night reads which node it is, and needs no join to learn where that stands.
+            // Label every series with its node and region, so that alerts need no join.
             .with_resource_selector(
                 telemetry::WHO
                     .map(Key::from_static_str)
@@ -84,16 +84,16 @@ pub fn start(
     let wanted = listener.is_some() || sends;
     let leaders = wanted.then(|| {
         let meter = provider.meter("meridian");
-        measured::install(&meter);
-        raft::observe(&meter, driver);
-        machine::observe(&meter, driver);
-        routing::observe(&meter, driver);
+        recorder::install_instruments(&meter);
+        raft::register_metrics(&meter, driver);
+        system::register_metrics(&meter, driver);
+        routing::register_metrics(&meter, driver);
         if let Some(tls) = tls {
-            certificate(&meter, tls);
+            register_certificate_expiry(&meter, tls);
         }
-        raft::leader_changes(&meter, driver)
+        raft::count_leader_changes(&meter, driver)
     });
-    let pages = listener.map(|listener| pages(driver, registry, listener));
+    let pages = listener.map(|listener| serve_endpoints(driver, registry, listener));
     let driver = driver.clone();
     Ok(async move {
         let work = async {
@@ -113,31 +113,31 @@ pub fn start(
         };
         work.await;
         let ended = match sends {
-            // Sends what is left, and waits for it.
+            // Blocks until the remaining metrics are sent.
             true => tokio::task::spawn_blocking(move || provider.shutdown()).await,
-            // Nothing blocks: a thread of its own would have chance decide when a simulated node has stopped.
+            // Does not block. A separate thread would make the simulation nondeterministic.
             false => Ok(provider.shutdown()),
         };
         if let Ok(Err(e)) = ended {
-            tracing::warn!(error = %e, "the last figures were not sent");
+            tracing::warn!(error = %e, "failed to flush metrics");
         }
     })
 }
 
-/// Serves what Prometheus scrapes and the two health pages.
-fn pages(
+/// Serves `/metrics`, `/healthz` and `/readyz`.
+fn serve_endpoints(
     driver: &Arc<Driver>,
     registry: Registry,
-    readers: Readers,
+    connections: MetricsConnections,
 ) -> impl Future<Output = ()> + Send + use<> {
-    let (asked, stop) = (driver.clone(), driver.clone());
+    let (probed, stop) = (driver.clone(), driver.clone());
     let app = Router::new()
         .route("/metrics", get(move || async move { scrape(&registry) }))
         .route("/healthz", get(|| async { "ok\n" }))
         .route(
             "/readyz",
             get(move || async move {
-                match asked.not_ready_reason() {
+                match probed.not_ready_reason() {
                     None => (StatusCode::OK, "ready\n".to_owned()),
                     Some(why) => (
                         StatusCode::SERVICE_UNAVAILABLE,
@@ -148,22 +148,22 @@ fn pages(
         );
     async move {
         let stopped = async move { stop.stopped().await };
-        let answers = PerAddressLimit::new(READERS_MAX);
-        serve_http(Routes::from(app), readers, answers, stopped).await;
+        let response_limit = PerAddressLimit::new(METRICS_CONNECTIONS_MAX);
+        serve_http(Routes::from(app), connections, response_limit, stopped).await;
     }
 }
 
-/// Who reads the pages.
-pub type Readers = BoxStream<'static, ClientConnection>;
-/// Connections that they may have at a time, and half as many from one address.
-pub const READERS_MAX: usize = 200;
+/// Incoming connections on the metrics port.
+pub type MetricsConnections = BoxStream<'static, ClientConnection>;
+/// Maximum concurrent connections on the metrics port. One address gets half.
+pub const METRICS_CONNECTIONS_MAX: usize = 200;
 
-/// Tells ahead when this node will be refused.
-fn certificate(meter: &Meter, tls: Arc<Tls>) {
+/// Registers the gauge for certificate expiry.
+fn register_certificate_expiry(meter: &Meter, tls: Arc<Tls>) {
     meter
         .f64_observable_gauge("meridian_certificate_left")
         .with_unit("s")
-        .with_description("How long the node's certificate and its authority's are valid yet.")
+        .with_description("Time until the node's certificate or its CA expires.")
         .with_callback(move |o| {
             o.observe(tls.left().as_secs_f64(), &[]);
             if let Some(left) = tls.public_left() {
@@ -176,21 +176,21 @@ fn certificate(meter: &Meter, tls: Arc<Tls>) {
         .build();
 }
 
-/// What one scrape is told of an instrument: values and their labels.
-type Tell<'a> = &'a mut dyn FnMut(f64, &[KeyValue]);
+/// A callback that reports one value with its labels.
+type EmitSample<'a> = &'a mut dyn FnMut(f64, &[KeyValue]);
 
-/// Name, unit as UCUM writes it, and what it tells.
-type About = (&'static str, &'static str, &'static str);
+/// Name, UCUM unit and description of a metric.
+type MetricInfo = (&'static str, &'static str, &'static str);
 
-/// A figure, and how it is read of something.
-type ReadOf<T, V> = (About, fn(&T) -> V);
+/// A metric and the function that reads its value from a `T`.
+type MetricReader<T, V> = (MetricInfo, fn(&T) -> V);
 
-/// A figure that is read whenever somebody scrapes; what is not told then is gone.
-fn gauge(
+/// Registers a gauge that is read on each scrape. Series that are not reported disappear.
+fn register_gauge(
     meter: &Meter,
     driver: &Arc<Driver>,
-    (name, unit, about): About,
-    read: impl Fn(&Driver, Tell<'_>) + Send + Sync + 'static,
+    (name, unit, about): MetricInfo,
+    read: impl Fn(&Driver, EmitSample<'_>) + Send + Sync + 'static,
 ) {
     let driver = driver.clone();
     meter
@@ -201,12 +201,12 @@ fn gauge(
         .build();
 }
 
-/// The same for what only grows.
-fn counter(
+/// Registers a counter that is read on each scrape.
+fn register_counter(
     meter: &Meter,
     driver: &Arc<Driver>,
-    (name, unit, about): About,
-    read: impl Fn(&Driver, Tell<'_>) + Send + Sync + 'static,
+    (name, unit, about): MetricInfo,
+    read: impl Fn(&Driver, EmitSample<'_>) + Send + Sync + 'static,
 ) {
     let driver = driver.clone();
     meter

@@ -37,7 +37,7 @@ use crate::ingress::serve::serve_http;
 use crate::membership::{self, JoinClient};
 use crate::leadership::{self, LeadershipTracker};
 use crate::machine::RoutingMachine;
-use crate::metrics::{self, READERS_MAX};
+use crate::metrics::{self, METRICS_CONNECTIONS_MAX};
 use crate::raft::{self, Group, GroupConfig, NodeId, Role, StartError, Timing, TimingError};
 use crate::secure::{Door, Tls};
 use crate::services::{
@@ -169,7 +169,7 @@ impl Node {
             Some(address) => {
                 let (readers, address) = listen("--metrics-listen", address).await?;
                 let by = (Door::Pages, tls.clone());
-                let guests = connection_limiter::accept_clients(readers, READERS_MAX, TrustedProxies::new(&[]), by);
+                let guests = connection_limiter::accept_clients(readers, METRICS_CONNECTIONS_MAX, TrustedProxies::new(&[]), by);
                 Some((guests, address))
             }
             None => None,
@@ -244,7 +244,7 @@ impl Node {
             (web, CallLimitLayer::new(settings.calls_max), access),
         ));
         let (readers, metrics_listen) = scrapes.unzip();
-        let measured = metrics::start(&driver, settings, (readers, tls.clone()), collector)
+        let measured = metrics::start_exporters(&driver, settings, (readers, tls.clone()), collector)
             .map_err(NodeError::Metrics)?;
         let figures = tokio::spawn(measured);
         tasks.spawn(timers::run_ticks(driver.clone()));
@@ -498,7 +498,7 @@ async fn serve_clients(
         .layer(web)
         .layer(guard)
         .layer(MapRequestLayer::new(web::as_grpc))
-        .layer(metrics::CallLayer)
+        .layer(metrics::CallMetricsLayer)
         .layer(MapResponseLayer::new(tells_age(driver.clone())))
         .layer(access)
         .service(services.prepare());

@@ -163,11 +163,11 @@ impl Tls {
             }
             Ok(Err(error)) => told(&error),
             Err(_) => {
-                metrics::observe_refused("connection", "silent");
+                metrics::observe_rejection("connection", "silent");
                 return None;
             }
         };
-        metrics::observe_refused("connection", "tls");
+        metrics::observe_rejection("connection", "tls");
         let address = address.map(holder);
         if self
             .complaints

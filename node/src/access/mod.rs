@@ -225,7 +225,7 @@ fn check_rate(limiter: &KeyedRateLimiter, key: &String, too_many: &str) -> Resul
         limiter.retain_recent();
     }
     allowed.map_err(|_| {
-        metrics::observe_refused("call", "pace");
+        metrics::observe_rejection("call", "pace");
         overloaded(too_many)
     })
 }
@@ -295,7 +295,7 @@ impl AccessControl {
         let anonymous = principal.scope == Scope::Anonymous;
         let allowed = principal.role == AccessRole::Operator || roles.contains(&principal.role);
         if !allowed || anonymous && !is_public(path) {
-            metrics::observe_refused("call", "role");
+            metrics::observe_rejection("call", "role");
             let (role, name) = (principal.role.as_str(), &principal.name);
             self.log_rejection(format!("{role} '{name}' may not call {path}"));
             return Err(match anonymous {
@@ -333,7 +333,7 @@ impl AccessControl {
                     // This replica may not have the newest keys yet.
                     return starting();
                 }
-                metrics::observe_refused("call", "unknown");
+                metrics::observe_rejection("call", "unknown");
                 self.log_rejection("invalid, deleted or expired token".to_owned());
                 not_known("the token is not valid or has expired: get a new one")
             });
@@ -347,7 +347,7 @@ impl AccessControl {
                 scope: Scope::Anonymous,
             }),
             None => {
-                metrics::observe_refused("call", "unknown");
+                metrics::observe_rejection("call", "unknown");
                 Err(missing_credentials())
             }
         }
@@ -363,7 +363,7 @@ impl AccessControl {
             }
             _ => ("unknown", not_known(message.clone())),
         };
-        metrics::observe_refused("call", reason);
+        metrics::observe_rejection("call", reason);
         self.log_rejection(message);
         status
     }

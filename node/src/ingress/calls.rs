@@ -114,7 +114,7 @@ where
         let permit = match self.layer.limit.try_acquire(address) {
             Ok(permit) => permit,
             Err(full) => {
-                metrics::observe_refused("call", limit_label(full));
+                metrics::observe_rejection("call", limit_label(full));
                 let response = too_many_calls(full).into_http();
                 return Box::pin(std::future::ready(Ok(response)));
             }
@@ -153,7 +153,7 @@ fn too_many_calls(full: LimitExceeded) -> Status {
 }
 
 fn reject_over_budget() -> Status {
-    metrics::observe_refused("message", "node");
+    metrics::observe_rejection("message", "node");
     overloaded(
         "too many partly received requests; retry, or use another node",
     )
@@ -316,7 +316,7 @@ impl http_body::Body for LimitedBody {
                     due.as_mut().reset(deadline);
                     if due.as_mut().poll(cx).is_ready() {
                         self.due = None;
-                        metrics::observe_refused("message", "slow");
+                        metrics::observe_rejection("message", "slow");
                         let late = Status::deadline_exceeded(
                             "timed out receiving the request; send it without pauses",
                         );

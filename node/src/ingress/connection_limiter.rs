@@ -135,7 +135,7 @@ fn spawn_handshakes<T, G: Send + 'static, F: Future<Output = Option<G>> + Send +
 /// Acquires a permit for a connection, or records its rejection.
 fn acquire_permit(limit: &PerAddressLimit, address: Option<IpAddr>) -> Option<Permit> {
     let record_rejection = |full| {
-        metrics::observe_refused("connection", limit_label(full));
+        metrics::observe_rejection("connection", limit_label(full));
         tracing::debug!(?address, ?full, "connection rejected");
     };
     limit.try_acquire(address).map_err(record_rejection).ok()
@@ -197,7 +197,7 @@ impl AsyncRead for ClientConnection {
             }
             Poll::Ready(Err(_)) => read,
             Poll::Pending => deadline.as_mut().poll(cx).map(|()| {
-                metrics::observe_refused("connection", "silent");
+                metrics::observe_rejection("connection", "silent");
                 Err(io::ErrorKind::TimedOut.into())
             }),
         }

@@ -121,7 +121,7 @@ where
         let permit = match self.response_limit.try_acquire(caller.source.address) {
             Ok(permit) => permit,
             Err(full) => {
-                metrics::observe_refused("call", limit_label(full));
+                metrics::observe_rejection("call", limit_label(full));
                 let mut response = Response::new(Body::empty());
                 *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
                 return Box::pin(ready(Ok(response)));

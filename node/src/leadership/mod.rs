@@ -235,7 +235,7 @@ async fn check_placement(driver: &Driver, group: &Group, hysteresis: &mut Hyster
 
 async fn transfer_leadership(group: &Group, to: NodeId, reason: &'static str) {
     match group.transfer_leader(to).await {
-        Ok(()) => metrics::observe_move(reason),
+        Ok(()) => metrics::observe_leader_transfer(reason),
         // Nothing changed, or another node leads now. The next check decides again.
         Err(error) => tracing::info!(to, %error, "leadership transfer failed"),
     }

@@ -1,4 +1,4 @@
-//! Every call of a client gets a span and is measured.
+//! Traces and measures every client call.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -10,28 +10,28 @@ use tonic::codegen::http::{HeaderMap, Request, Response};
 use tower::{Layer, Service};
 use tracing::{Instrument as _, Span, field};
 
-use super::measured::observe_call;
+use super::recorder::observe_call;
 use crate::telemetry;
 
-/// Wraps a server's services.
+/// A layer that records a span and a duration for each call.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct CallLayer;
+pub struct CallMetricsLayer;
 
-impl<S> Layer<S> for CallLayer {
-    type Service = Calls<S>;
+impl<S> Layer<S> for CallMetricsLayer {
+    type Service = CallMetricsService<S>;
 
-    fn layer(&self, inner: S) -> Calls<S> {
-        Calls { inner }
+    fn layer(&self, inner: S) -> CallMetricsService<S> {
+        CallMetricsService { inner }
     }
 }
 
-/// What [`CallLayer`] makes of a service.
+/// The service that [`CallMetricsLayer`] produces.
 #[derive(Clone, Debug)]
-pub struct Calls<S> {
+pub struct CallMetricsService<S> {
     inner: S,
 }
 
-impl<S, In, Out> Service<Request<In>> for Calls<S>
+impl<S, In, Out> Service<Request<In>> for CallMetricsService<S>
 where
     S: Service<Request<In>, Response = Response<Out>>,
     S::Future: Send + 'static,
@@ -46,7 +46,7 @@ where
 
     fn call(&mut self, request: Request<In>) -> Self::Future {
         let began = Instant::now();
-        let method = method(request.uri().path()).to_owned();
+        let method = method_label(request.uri().path()).to_owned();
         let span = if method.starts_with("livechat.") {
             let span = tracing::info_span!(
                 "rpc",
@@ -63,35 +63,35 @@ where
             );
             span
         } else {
-            // Probes of health would drown the rest.
+            // Health probes would flood the traces.
             Span::none()
         };
-        let answered = self.inner.call(request).instrument(span.clone());
+        let future = self.inner.call(request).instrument(span.clone());
         Box::pin(async move {
-            let answer = answered.await;
-            let code = answer
+            let response = future.await;
+            let code = response
                 .as_ref()
-                .map_or(Code::Internal, |a| code(a.headers()));
+                .map_or(Code::Internal, |a| status_code(a.headers()));
             span.record("rpc.response.status_code", code_name(code));
-            if is_fault(code) {
+            if is_server_error(code) {
                 span.record("otel.status_code", "ERROR");
             }
-            // Whatever a caller may have made up is one method.
+            // Unknown methods share one label value, to bound cardinality.
             let method = match code {
                 Code::Unimplemented => OTHER.to_owned(),
                 _ => method,
             };
             observe_call(method, code_name(code), began.elapsed());
-            answer
+            response
         })
     }
 }
 
-/// As the conventions name what is no method.
+/// OpenTelemetry's label value for unknown methods.
 const OTHER: &str = "_OTHER";
 
-/// `livechat.v1.AdminService/Apply`.
-fn method(path: &str) -> &str {
+/// Returns the method label, such as `livechat.v1.AdminService/Apply`.
+fn method_label(path: &str) -> &str {
     let path = path.trim_start_matches('/');
     if ["livechat.", "grpc."].iter().any(|p| path.starts_with(p)) {
         path
@@ -100,15 +100,16 @@ fn method(path: &str) -> &str {
     }
 }
 
-/// A refusal comes at once, in the headers; without one the call went well, or the stream is open.
-fn code(headers: &HeaderMap) -> Code {
+/// Returns the status in the response headers. Without one, the call succeeded or the stream is
+/// open.
+fn status_code(headers: &HeaderMap) -> Code {
     headers
         .get("grpc-status")
         .map_or(Code::Ok, |v| Code::from_bytes(v.as_bytes()))
 }
 
-/// Whether the server is to blame, as OpenTelemetry's conventions for gRPC tell it; otherwise the caller is.
-fn is_fault(code: Code) -> bool {
+/// Returns true for server errors, as OpenTelemetry's gRPC conventions define them.
+fn is_server_error(code: Code) -> bool {
     use Code::{DataLoss, DeadlineExceeded, Internal, Unavailable, Unimplemented, Unknown};
     matches!(
         code,

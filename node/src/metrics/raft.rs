@@ -1,4 +1,4 @@
-//! Where the log stands, who leads, and how the members are reached.
+//! Metrics of the Raft log, leadership and peers.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -7,28 +7,28 @@ use std::time::Duration;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 
-use super::{About, gauge};
+use super::{MetricInfo, register_gauge};
 use crate::driver::Driver;
 use crate::raft::{Member, NodeId, Role, Status};
 
-/// A member that has not answered its leader for so long counts as lost.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
+/// A member that has not responded to the leader for this long counts as down.
+const RESPONSIVE_WITHIN: Duration = Duration::from_secs(5);
 
-/// Registers them.
-pub(super) fn observe(meter: &Meter, driver: &Arc<Driver>) {
-    standing(meter, driver);
-    members(meter, driver);
-    leadership(meter, driver);
+/// Registers the metrics of this module.
+pub(super) fn register_metrics(meter: &Meter, driver: &Arc<Driver>) {
+    register_status(meter, driver);
+    register_members(meter, driver);
+    register_placement(meter, driver);
 }
 
-fn group() -> KeyValue {
+fn group_label() -> KeyValue {
     KeyValue::new("group", 1)
 }
 
-fn standing(meter: &Meter, driver: &Arc<Driver>) {
-    /// `None` is not told.
-    type Figure = fn(&Status) -> Option<f64>;
-    let figures: [(About, Figure); 8] = [
+fn register_status(meter: &Meter, driver: &Arc<Driver>) {
+    /// Returns `None` to omit the series.
+    type StatusReader = fn(&Status) -> Option<f64>;
+    let gauges: [(MetricInfo, StatusReader); 8] = [
         (("meridian.raft.term", "", "The Raft term."), |s| {
             Some(s.term as f64)
         }),
@@ -36,7 +36,7 @@ fn standing(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.raft.leader",
                 "",
-                "Number of the node that leads, as far as this one knows; 0 = none.",
+                "Id of the leader known to this node; 0 = none.",
             ),
             |s| Some(s.leader.unwrap_or(0) as f64),
         ),
@@ -76,7 +76,7 @@ fn standing(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.raft.voters",
                 "{node}",
-                "Members with a vote, as far as this node knows.",
+                "Number of voters known to this node.",
             ),
             |s| Some(voters(s).count() as f64),
         ),
@@ -84,24 +84,25 @@ fn standing(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.raft.voters_to_spare",
                 "{node}",
-                "At the leader: how many voters that answer may be lost before nothing is decided any more.",
+                "On the leader: number of further voters that can fail without losing the \
+                 majority.",
             ),
-            |s| (s.role == Role::Leader).then(|| to_spare(s) as f64),
+            |s| (s.role == Role::Leader).then(|| fault_tolerance(s) as f64),
         ),
     ];
-    for (about, figure) in figures {
-        gauge(meter, driver, about, move |d, tell| {
-            if let Some(value) = d.group().ok().and_then(|g| figure(&g.status())) {
-                tell(value, &[group()]);
+    for (about, read) in gauges {
+        register_gauge(meter, driver, about, move |d, emit| {
+            if let Some(value) = d.group().ok().and_then(|g| read(&g.status())) {
+                emit(value, &[group_label()]);
             }
         });
     }
     let about = (
         "meridian.raft.role",
         "",
-        "1 for what this node is in its group, 0 for what it is not.",
+        "1 for this node's current Raft role, 0 for the other roles.",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         let Ok(raft) = d.group() else { return };
         let now = raft.status().role;
         for (role, name) in [
@@ -111,21 +112,21 @@ fn standing(meter: &Meter, driver: &Arc<Driver>) {
             (Role::Leader, "leader"),
             (Role::Stopped, "stopped"),
         ] {
-            tell(
+            emit(
                 f64::from(u8::from(role == now)),
-                &[group(), KeyValue::new("role", name)],
+                &[group_label(), KeyValue::new("role", name)],
             );
         }
     });
     let about = (
         "meridian.raft.snapshot_age",
         "s",
-        "Since the newest snapshot was written; left out while there is none.",
+        "Age of the newest snapshot. Absent if there is none.",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         let Ok(raft) = d.group() else { return };
         if let Some(age) = raft.snapshot_age() {
-            tell(age.as_secs_f64(), &[group()]);
+            emit(age.as_secs_f64(), &[group_label()]);
         }
     });
 }
@@ -134,26 +135,26 @@ fn voters(status: &Status) -> impl Iterator<Item = (&NodeId, &Member)> {
     status.members.iter().filter(|(_, m)| m.voter)
 }
 
-fn answers(status: &Status, id: NodeId, member: &Member) -> bool {
-    let heard = member.heard.is_some_and(|at| at.elapsed() < ANSWERS_WITHIN);
+fn is_responsive(status: &Status, id: NodeId, member: &Member) -> bool {
+    let heard = member.heard.is_some_and(|at| at.elapsed() < RESPONSIVE_WITHIN);
     heard || id == status.node_id
 }
 
-fn to_spare(status: &Status) -> i64 {
-    let answering = voters(status).filter(|(id, m)| answers(status, **id, m));
+fn fault_tolerance(status: &Status) -> i64 {
+    let answering = voters(status).filter(|(id, m)| is_responsive(status, **id, m));
     let majority = voters(status).count() / 2 + 1;
     answering.count() as i64 - majority as i64
 }
 
-/// What the leader knows of the members, and every node of the way to them.
-fn members(meter: &Meter, driver: &Arc<Driver>) {
-    type Figure = fn(&Status, NodeId, &Member) -> Option<f64>;
-    let figures: [(About, Figure); 3] = [
+/// Registers lag, liveness and round trip for each member.
+fn register_members(meter: &Meter, driver: &Arc<Driver>) {
+    type StatusReader = fn(&Status, NodeId, &Member) -> Option<f64>;
+    let gauges: [(MetricInfo, StatusReader); 3] = [
         (
             (
                 "meridian.raft.member_lag",
                 "{entry}",
-                "At the leader: entries of its log that a member is not known to hold.",
+                "On the leader: log entries that a member has not acknowledged.",
             ),
             |s, _, m| {
                 let held = m.matched.unwrap_or(0);
@@ -164,10 +165,10 @@ fn members(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.raft.member_answers",
                 "",
-                "At the leader: 1 if a member has answered within the last 5 seconds.",
+                "On the leader: 1 if a member has responded within the last 5 seconds.",
             ),
             |s, id, m| {
-                let answers = || f64::from(u8::from(answers(s, id, m)));
+                let answers = || f64::from(u8::from(is_responsive(s, id, m)));
                 (s.role == Role::Leader).then(answers)
             },
         ),
@@ -175,13 +176,13 @@ fn members(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.peer.round_trip",
                 "s",
-                "The way to a member and back: nine of the last ten were not longer.",
+                "Round trip to a member: 90th percentile of the last ten probes.",
             ),
             |_, _, m| m.round_trip.map(|took| took.as_secs_f64()),
         ),
     ];
-    for (about, figure) in figures {
-        gauge(meter, driver, about, move |d, tell| {
+    for (about, read) in gauges {
+        register_gauge(meter, driver, about, move |d, emit| {
             let Ok(raft) = d.group() else { return };
             let status = raft.status();
             let others = status
@@ -189,8 +190,8 @@ fn members(meter: &Meter, driver: &Arc<Driver>) {
                 .iter()
                 .filter(|(id, _)| **id != status.node_id);
             for (id, member) in others {
-                if let Some(value) = figure(&status, *id, member) {
-                    tell(value, &of(*id, member));
+                if let Some(value) = read(&status, *id, member) {
+                    emit(value, &member_labels(*id, member));
                 }
             }
         });
@@ -198,33 +199,34 @@ fn members(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
         "meridian.peer.round_trip_limit",
         "s",
-        "The longest way to a voter and back that the times in force allow (--round-trip-ms).",
+        "Longest round trip to a voter that the configured timing allows (--round-trip-ms).",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         if let Ok(raft) = d.group() {
-            tell(raft.timing().round_trip_max().as_secs_f64(), &[group()]);
+            emit(raft.timing().round_trip_max().as_secs_f64(), &[group_label()]);
         }
     });
 }
 
-fn of(id: NodeId, member: &Member) -> [KeyValue; 4] {
+fn member_labels(id: NodeId, member: &Member) -> [KeyValue; 4] {
     [
-        group(),
+        group_label(),
         KeyValue::new("member", id as i64),
         KeyValue::new("member_region", member.node.region.clone()),
         KeyValue::new("voter", member.voter),
     ]
 }
 
-/// What the leader goes by when it follows the sun.
-fn leadership(meter: &Meter, driver: &Arc<Driver>) {
-    type Figure = fn(&meridian_proto::peer::v1::leadership::Weighed) -> Option<f64>;
-    let figures: [(About, Figure); 2] = [
+/// Registers the inputs to leader placement.
+fn register_placement(meter: &Meter, driver: &Arc<Driver>) {
+    type StatusReader = fn(&meridian_proto::peer::v1::leadership::Weighed) -> Option<f64>;
+    let gauges: [(MetricInfo, StatusReader); 2] = [
         (
             (
                 "meridian.leadership.writes",
                 "{write}",
-                "At the leader: writes that came by a member of late; half of them are forgotten in about a minute.",
+                "On the leader: recent writes received through a member, with a half-life of \
+                 about a minute.",
             ),
             |w| Some(w.writes as f64),
         ),
@@ -232,13 +234,13 @@ fn leadership(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.leadership.write_time",
                 "s",
-                "At the leader: what a write would take on average if that voter led.",
+                "On the leader: expected mean write latency if this voter were the leader.",
             ),
             |w| w.write_us.map(|us| us as f64 / 1e6),
         ),
     ];
-    for (about, figure) in figures {
-        gauge(meter, driver, about, move |d, tell| {
+    for (about, read) in gauges {
+        register_gauge(meter, driver, about, move |d, emit| {
             let Ok(raft) = d.group() else { return };
             let status = raft.status();
             if status.role != Role::Leader {
@@ -246,16 +248,16 @@ fn leadership(meter: &Meter, driver: &Arc<Driver>) {
             }
             for weighed in d.leadership().placement_report(raft, &status).nodes {
                 let member = status.members.get(&weighed.node);
-                if let Some((value, member)) = figure(&weighed).zip(member) {
-                    tell(value, &of(weighed.node, member));
+                if let Some((value, member)) = read(&weighed).zip(member) {
+                    emit(value, &member_labels(weighed.node, member));
                 }
             }
         });
     }
 }
 
-/// Counts the leaders this node has seen come, until the node stops.
-pub(super) fn leader_changes(
+/// Counts the leader changes that this node sees, until it stops.
+pub(super) fn count_leader_changes(
     meter: &Meter,
     driver: &Arc<Driver>,
 ) -> impl Future<Output = ()> + Send + use<> {
@@ -266,8 +268,8 @@ pub(super) fn leader_changes(
             "Times this node saw another node, or the same in another term, become leader.",
         )
         .build();
-    // Told from the start, so that the first change is a step and not a beginning.
-    counter.add(0, &[group()]);
+    // Start the series at zero, so that the first change shows as an increase.
+    counter.add(0, &[group_label()]);
     let driver = driver.clone();
     async move {
         let Ok(raft) = driver.group() else { return };
@@ -278,7 +280,7 @@ pub(super) fn leader_changes(
                 now.leader.map(|leader| (now.term, leader))
             };
             if leads.is_some() && leads != seen {
-                counter.add(1, &[group()]);
+                counter.add(1, &[group_label()]);
                 seen = leads;
             }
             tokio::select! {

@@ -1,4 +1,5 @@
-//! What there is to route and how it goes: read when scraped. Every replica tells the same of queues, agents and regions.
+//! Routing metrics, read on each scrape. Those of queues, agents and regions are equal on all
+//! replicas.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,31 +12,32 @@ use meridian_routing::state::{State, Totals};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 
-use super::{About, ReadOf, counter, gauge};
+use super::{MetricInfo, MetricReader, register_counter, register_gauge};
 use crate::driver::Driver;
 
-/// So many languages of a queue are told by name, those with most chats; visitors may name any, so the rest is one.
+/// Maximum language labels per queue, given to those with the most chats. Visitors may request any
+/// language, so the rest share one label.
 const LANGUAGES_MAX: usize = 30;
 const OTHER: &str = "other";
 
-/// Registers them.
-pub(super) fn observe(meter: &Meter, driver: &Arc<Driver>) {
-    queues(meter, driver);
-    languages(meter, driver);
-    of_late(meter, driver);
-    agents(meter, driver);
-    regions(meter, driver);
-    totals(meter, driver);
-    held_here(meter, driver);
+/// Registers the metrics of this module.
+pub(super) fn register_metrics(meter: &Meter, driver: &Arc<Driver>) {
+    register_queues(meter, driver);
+    register_languages(meter, driver);
+    register_service_levels(meter, driver);
+    register_agents(meter, driver);
+    register_regions(meter, driver);
+    register_totals(meter, driver);
+    register_local(meter, driver);
 }
 
-fn queue(id: impl ToString) -> KeyValue {
+fn queue_label(id: impl ToString) -> KeyValue {
     KeyValue::new("queue", id.to_string())
 }
 
-fn queues(meter: &Meter, driver: &Arc<Driver>) {
+fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
     let about = ("meridian.chats", "{chat}", "Open chats by queue and phase.");
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         let state = d.state();
         for id in state.queues().keys() {
             let c = state.queue_counts(id);
@@ -47,33 +49,33 @@ fn queues(meter: &Meter, driver: &Arc<Driver>) {
                 ("deferred", c.deferred),
                 ("tracked", c.tracked),
             ] {
-                tell(count.into(), &[queue(id), KeyValue::new("phase", phase)]);
+                emit(count.into(), &[queue_label(id), KeyValue::new("phase", phase)]);
             }
         }
     });
     let about = (
         "meridian.queue.agents",
         "{agent}",
-        "Agents of a queue who are at work, and those of them who have room for a chat.",
+        "Agents of a queue who are at work, and those with free capacity.",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         let state = d.state();
         for id in state.queues().keys() {
             for (who, count) in [
                 ("at_work", state.agents_at_work(id)),
                 ("ready", state.agents_ready(id)),
             ] {
-                tell(count.into(), &[queue(id), KeyValue::new("who", who)]);
+                emit(count.into(), &[queue_label(id), KeyValue::new("who", who)]);
             }
         }
     });
-    type Figure = fn(&Driver, &State, &Queue) -> Option<f64>;
-    let figures: [(About, Figure); 3] = [
+    type QueueReader = fn(&Driver, &State, &Queue) -> Option<f64>;
+    let gauges: [(MetricInfo, QueueReader); 3] = [
         (
             (
                 "meridian.queue.oldest_wait",
                 "s",
-                "How long the longest waiting chat of a queue has waited; 0 when none waits.",
+                "Wait time of the oldest waiting chat in a queue; 0 if there is none.",
             ),
             |d, state, q| {
                 let waited = state.oldest_waiting(&q.id).map(|at| (d.now() - at).max(0));
@@ -84,7 +86,7 @@ fn queues(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.waiting_limit",
                 "{chat}",
-                "So many chats of a queue may wait; more are refused (waiting_max).",
+                "Maximum waiting chats in a queue (waiting_max). Further chats are rejected.",
             ),
             |_, _, q| Some(q.waiting_max.into()),
         ),
@@ -92,31 +94,31 @@ fn queues(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.service_level_target",
                 "1",
-                "Share of chats to be answered in time, for queues that promise one.",
+                "Target share of chats answered in time, for queues that set one.",
             ),
             |_, _, q| (q.service_level > 0).then(|| f64::from(q.service_level) / 1e2),
         ),
     ];
-    for (about, figure) in figures {
-        gauge(meter, driver, about, move |d, tell| {
+    for (about, read) in gauges {
+        register_gauge(meter, driver, about, move |d, emit| {
             let state = d.state();
             for q in state.queues().values() {
-                if let Some(value) = figure(d, &state, q) {
-                    tell(value, &[queue(&q.id)]);
+                if let Some(value) = read(d, &state, q) {
+                    emit(value, &[queue_label(&q.id)]);
                 }
             }
         });
     }
 }
 
-/// Who waits for which language.
-fn languages(meter: &Meter, driver: &Arc<Driver>) {
-    let figures: [ReadOf<Awaited, u32>; 2] = [
+/// Registers the waiting chats by language.
+fn register_languages(meter: &Meter, driver: &Arc<Driver>) {
+    let gauges: [MetricReader<Awaited, u32>; 2] = [
         (
             (
                 "meridian.queue.language_waiting",
                 "{chat}",
-                "Chats that wait, by queue and the language their visitor likes best, without its region.",
+                "Waiting chats by queue and the visitor's preferred language, without its region.",
             ),
             |a| a.waiting,
         ),
@@ -124,24 +126,26 @@ fn languages(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.language_uncovered",
                 "{chat}",
-                "Chats that wait and that nobody at work may take, now or at a later step, by queue and language.",
+                "Waiting chats that no agent at work may take at any relaxation step, by queue \
+                 and language.",
             ),
             |a| a.uncovered,
         ),
     ];
-    for (about, figure) in figures {
-        gauge(meter, driver, about, move |d, tell| {
+    for (about, read) in gauges {
+        register_gauge(meter, driver, about, move |d, emit| {
             let state = d.state();
-            for ((id, language), awaited) in named(state.awaited()) {
-                let labels = [queue(id), KeyValue::new("language", language)];
-                tell(figure(&awaited).into(), &labels);
+            for ((id, language), awaited) in group_languages(state.awaited()) {
+                let labels = [queue_label(id), KeyValue::new("language", language)];
+                emit(read(&awaited).into(), &labels);
             }
         });
     }
 }
 
-/// By queue and language without its region, and no more languages than [`LANGUAGES_MAX`] a queue.
-fn named<Q: Ord + Copy, L: std::fmt::Display>(
+/// Groups by queue and primary language subtag, with at most [`LANGUAGES_MAX`] named languages per
+/// queue.
+fn group_languages<Q: Ord + Copy, L: std::fmt::Display>(
     awaited: BTreeMap<(Q, L), Awaited>,
 ) -> BTreeMap<(Q, String), Awaited> {
     let mut queues = BTreeMap::<Q, BTreeMap<String, Awaited>>::new();
@@ -170,13 +174,13 @@ fn named<Q: Ord + Copy, L: std::fmt::Display>(
     named
 }
 
-/// How each queue served within the last half hour.
-fn of_late(meter: &Meter, driver: &Arc<Driver>) {
-    /// A mean of nothing is left out.
+/// Registers each queue's statistics for the last half hour.
+fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
+    /// Returns the mean in seconds, or `None` without samples.
     fn mean(sum_ms: u64, count: u32) -> Option<f64> {
         (count > 0).then(|| sum_ms as f64 / f64::from(count) / 1e3)
     }
-    let figures: [ReadOf<Minute, Option<f64>>; 6] = [
+    let gauges: [MetricReader<Minute, Option<f64>>; 6] = [
         (
             (
                 "meridian.queue.service_level",
@@ -197,7 +201,7 @@ fn of_late(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.recent_abandoned",
                 "{chat}",
-                "Chats given up within the last half hour.",
+                "Chats abandoned within the last half hour.",
             ),
             |m| Some(m.abandoned.into()),
         ),
@@ -205,7 +209,7 @@ fn of_late(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.recent_wait",
                 "s",
-                "How long those answered within the last half hour had waited on average.",
+                "Mean wait of the chats answered within the last half hour.",
             ),
             |m| mean(m.wait_ms, m.answered),
         ),
@@ -213,7 +217,7 @@ fn of_late(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.recent_wait_error",
                 "s",
-                "How far the wait told at their arrival was from how long they waited, on average.",
+                "Mean difference between the estimated wait at arrival and the actual wait.",
             ),
             |m| mean(m.error_ms, m.estimated),
         ),
@@ -221,31 +225,32 @@ fn of_late(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.recent_handling",
                 "s",
-                "How long those ended within the last half hour took on average, from the answer to the end of wrap-up.",
+                "Mean time from answer to end of wrap-up, for chats ended within the last half \
+                 hour.",
             ),
             |m| mean(m.handle_ms, m.handled),
         ),
     ];
-    for (about, figure) in figures {
-        gauge(meter, driver, about, move |d, tell| {
+    for (about, read) in gauges {
+        register_gauge(meter, driver, about, move |d, emit| {
             let now = d.now();
             let state = d.state();
             for id in state.queues().keys() {
-                if let Some(value) = figure(&state.service_at(id, now)) {
-                    tell(value, &[queue(id)]);
+                if let Some(value) = read(&state.service_at(id, now)) {
+                    emit(value, &[queue_label(id)]);
                 }
             }
         });
     }
 }
 
-fn agents(meter: &Meter, driver: &Arc<Driver>) {
+fn register_agents(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
         "meridian.agents",
         "{agent}",
         "Agents by home region and presence.",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         let mut counts = BTreeMap::<(String, &str), u64>::new();
         for agent in d.state().agents().values() {
             let presence = match agent.presence {
@@ -264,16 +269,16 @@ fn agents(meter: &Meter, driver: &Arc<Driver>) {
                 KeyValue::new("region", region),
                 KeyValue::new("presence", presence),
             ];
-            tell(count as f64, &labels);
+            emit(count as f64, &labels);
         }
     });
     let about = (
         "meridian.agent.units",
         "{unit}",
-        "Capacity units of the agents who are available, by home region: those in use, and all. The first by the second is \
-         the occupancy.",
+        "Used and total capacity units of available agents, by home region. Their ratio is the \
+         occupancy.",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         let state = d.state();
         let mut units = BTreeMap::<String, [u64; 2]>::new();
         let available = state.agents().values();
@@ -285,47 +290,47 @@ fn agents(meter: &Meter, driver: &Arc<Driver>) {
         for (region, [used, all]) in units {
             for (kind, count) in [("used", used), ("all", all)] {
                 let region = KeyValue::new("region", region.clone());
-                tell(count as f64, &[region, KeyValue::new("units", kind)]);
+                emit(count as f64, &[region, KeyValue::new("units", kind)]);
             }
         }
     });
 }
 
-/// Where the sun is.
-fn regions(meter: &Meter, driver: &Arc<Driver>) {
+/// Registers the working hours and sun order of regions.
+fn register_regions(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
         "meridian.region.at_work",
         "",
         "1 while a region is within its working hours.",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         let state = d.state();
         for region in state.regions().values() {
             let open = state.schedule_open(&region.schedule);
             let labels = [KeyValue::new("region", region.id.to_string())];
-            tell(f64::from(u8::from(open)), &labels);
+            emit(f64::from(u8::from(open)), &labels);
         }
     });
     let about = (
         "meridian.region.sun_place",
         "",
-        "Place of a region in sun order, from 1: the first has most of its working day left and is asked first.",
+        "Rank of a region in sun order. Rank 1 has the most working time left and is tried first.",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         for (region, place) in d.state().sun_order() {
             let labels = [KeyValue::new("region", region.to_string())];
-            tell((place + 1) as f64, &labels);
+            emit((place + 1) as f64, &labels);
         }
     });
 }
 
-fn totals(meter: &Meter, driver: &Arc<Driver>) {
-    let totals: [ReadOf<Totals, u64>; 6] = [
+fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
+    let totals: [MetricReader<Totals, u64>; 6] = [
         (
             (
                 "meridian.chats.accepted",
                 "{chat}",
-                "Chats taken in since the cluster began.",
+                "Chats accepted since the cluster was created.",
             ),
             |t| t.accepted,
         ),
@@ -349,7 +354,7 @@ fn totals(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.chats.expired",
                 "{chat}",
-                "Chats put off too often.",
+                "Chats closed after too many deferrals.",
             ),
             |t| t.expired,
         ),
@@ -357,37 +362,37 @@ fn totals(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.deferrals",
                 "{deferral}",
-                "Times a chat was put off.",
+                "Times a chat was deferred.",
             ),
             |t| t.deferrals,
         ),
         (("meridian.offers", "{offer}", "Offers made."), |t| t.offers),
     ];
-    for (about, figure) in totals {
-        counter(meter, driver, about, move |d, tell| {
-            tell(figure(&d.state().meta().totals) as f64, &[]);
+    for (about, read) in totals {
+        register_counter(meter, driver, about, move |d, emit| {
+            emit(read(&d.state().meta().totals) as f64, &[]);
         });
     }
 }
 
-/// What this node has of its own.
-fn held_here(meter: &Meter, driver: &Arc<Driver>) {
+/// Registers the metrics that are local to this node.
+fn register_local(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
         "meridian.watched",
         "{stream}",
-        "Chats and agents watched by streams of this node.",
+        "Chats and agents with a subscription on this node.",
     );
-    gauge(meter, driver, about, |d, tell| {
+    register_gauge(meter, driver, about, |d, emit| {
         let (chats, agents) = d.subscriptions().watched();
-        tell(chats as f64, &[KeyValue::new("kind", "chat")]);
-        tell(agents as f64, &[KeyValue::new("kind", "agent")]);
+        emit(chats as f64, &[KeyValue::new("kind", "chat")]);
+        emit(agents as f64, &[KeyValue::new("kind", "agent")]);
     });
-    let figures: [ReadOf<Driver, usize>; 4] = [
+    let gauges: [MetricReader<Driver, usize>; 4] = [
         (
             (
                 "meridian.ready",
                 "",
-                "1 while this node takes agents; /readyz tells why it does not.",
+                "1 while this node accepts agents. Otherwise /readyz gives the reason.",
             ),
             |d| usize::from(d.not_ready_reason().is_none()),
         ),
@@ -395,7 +400,7 @@ fn held_here(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.sessions",
                 "{session}",
-                "Agents whose session this node holds, lost ones not counted.",
+                "Live agent sessions on this node.",
             ),
             |d| {
                 let state = d.state();
@@ -409,7 +414,7 @@ fn held_here(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.writes_in_hand",
                 "{write}",
-                "Writes this node has in hand.",
+                "Writes in flight on this node.",
             ),
             Driver::writes_in_flight,
         ),
@@ -417,14 +422,14 @@ fn held_here(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.writes_waiting",
                 "{write}",
-                "Writes that wait for their turn on this node.",
+                "Writes queued on this node.",
             ),
             Driver::writes_waiting,
         ),
     ];
-    for (about, figure) in figures {
-        gauge(meter, driver, about, move |d, tell| {
-            tell(figure(d) as f64, &[]);
+    for (about, read) in gauges {
+        register_gauge(meter, driver, about, move |d, emit| {
+            emit(read(d) as f64, &[]);
         });
     }
 }
@@ -434,7 +439,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn regions_of_a_language_are_one_and_what_is_rare_is_other() {
+    fn merges_regional_variants_and_rare_languages() {
         let one = Awaited {
             waiting: 1,
             uncovered: 1,
@@ -446,7 +451,7 @@ mod tests {
         for n in 0..LANGUAGES_MAX + 4 {
             awaited.insert(("q", format!("x{n}-Latn")), one);
         }
-        let named = named(awaited);
+        let named = group_languages(awaited);
         assert_eq!(named.len(), LANGUAGES_MAX + 1);
         assert_eq!(named[&("q", "pt".to_owned())].waiting, 2);
         assert_eq!(named[&("q", OTHER.to_owned())].uncovered, 5);

@@ -121,7 +121,7 @@ impl Visitors {
             .places
             .reserve(&state, address, (&new.queue, &new.chat));
         reserved.map(Some).ok_or_else(|| {
-            metrics::observe_refused("call", "places");
+            metrics::observe_rejection("call", "places");
             overloaded("too many chats from your address wait in this queue: wait until one is answered (--public-places-max)")
         })
     }

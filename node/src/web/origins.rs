@@ -96,7 +96,7 @@ impl Origins {
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 fn refused(why: impl Into<String>) -> Status {
-    metrics::observe_refused("call", "origin");
+    metrics::observe_rejection("call", "origin");
     not_allowed(why)
 }
 

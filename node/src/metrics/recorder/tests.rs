@@ -1,4 +1,4 @@
-//! The wait of a chat's first answer, read from commands as they are applied.
+//! Tests the recording of first answers and slow fsyncs.
 
 use meridian_routing::command::Command;
 
@@ -41,15 +41,15 @@ fn the_first_answer_of_a_chat_is_measured_once() {
     let (mut state, now, index) = line("clock 50s");
     let first = accept(index + 1, now);
     let outcome = state.apply(&first);
-    let told: Vec<_> = first_answers(&state, &first, &outcome.dirty).collect();
-    let expected = First {
+    let answers: Vec<_> = first_answers(&state, &first, &outcome.dirty).collect();
+    let expected = FirstAnswer {
         queue: "q",
         wait_ms: 50_000,
-        // More than the 46 s the queue promises.
+        // Above the queue's target of 46 s.
         in_time: false,
         language: "exact",
     };
-    assert_eq!(told, [expected]);
+    assert_eq!(answers, [expected]);
     let repeat = accept(index + 2, now);
     let outcome = state.apply(&repeat);
     assert!(outcome.result.is_ok());
@@ -57,7 +57,7 @@ fn the_first_answer_of_a_chat_is_measured_once() {
 }
 
 #[test]
-fn slow_syncs_count_until_a_thousand_others_came() {
+fn counts_slow_fsyncs_among_the_last_thousand() {
     let minute = Duration::from_secs(60);
     observe_sync(minute * 2);
     assert_eq!(slow_syncs(minute), 1);

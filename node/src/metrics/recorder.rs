@@ -1,6 +1,7 @@
-//! What is measured as it happens: durations of calls, writes and applied commands, and how long visitors waited.
+//! Records events as they happen: durations of calls, writes and commands, and visitors' waits.
 //!
-//! One set a process, whichever node of it started its metrics last; before that nothing is measured.
+//! The instruments are global to the process and belong to the node that installed them last.
+//! Nothing is recorded before that.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,36 +15,36 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};
 
-static MEASURED: RwLock<Option<Measured>> = RwLock::new(None);
+static INSTRUMENTS: RwLock<Option<Instruments>> = RwLock::new(None);
 
-/// How long the last syncs took, also where nothing is measured.
+/// Durations of recent fsyncs. Kept even if metrics are off.
 static SYNCS: Mutex<VecDeque<Duration>> = Mutex::new(VecDeque::new());
-/// So many of them.
+/// Capacity of [`SYNCS`].
 const SYNCS_KEPT: usize = 1_000;
 
-/// From a memory access to a patient client, in seconds.
-const SECONDS: [f64; 16] = [
+/// Histogram buckets for latencies, in seconds.
+const LATENCY_BUCKETS: [f64; 16] = [
     0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.3, 0.5, 1.0, 2.5, 5.0,
     15.0,
 ];
-/// From at once to the longest wait of a queue, in seconds.
-const WAITS: [f64; 14] = [
+/// Histogram buckets for queue waits, in seconds.
+const WAIT_BUCKETS: [f64; 14] = [
     1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 46.0, 60.0, 120.0, 300.0, 900.0, 3_600.0, 14_400.0, 86_400.0,
 ];
 
-struct Measured {
+struct Instruments {
     calls: Histogram<f64>,
     writes: Histogram<f64>,
     applied: Histogram<f64>,
     syncs: Histogram<f64>,
     waits: Histogram<f64>,
     answers: Counter<u64>,
-    refused: Counter<u64>,
-    moves: Counter<u64>,
+    rejected: Counter<u64>,
+    transfers: Counter<u64>,
 }
 
-/// Makes the instruments, in place of those there were.
-pub(super) fn install(meter: &Meter) {
+/// Creates the instruments, replacing any earlier ones.
+pub(super) fn install_instruments(meter: &Meter) {
     let seconds = |name: &'static str, about: &'static str, bounds: &[f64]| {
         let histogram = meter.f64_histogram(name).with_description(about);
         histogram
@@ -51,71 +52,71 @@ pub(super) fn install(meter: &Meter) {
             .with_boundaries(bounds.to_vec())
             .build()
     };
-    let measured = Measured {
+    let instruments = Instruments {
         calls: seconds(
-            // As OpenTelemetry's conventions for RPC name it and its labels.
+            // The name and labels follow OpenTelemetry's RPC conventions.
             "rpc.server.call.duration",
-            "Calls of clients by method and gRPC code; of a stream, until it is open.",
-            &SECONDS,
+            "Duration of client calls by method and gRPC code. For streams, the time to open.",
+            &LATENCY_BUCKETS,
         ),
         writes: seconds(
             "meridian.write.duration",
-            "Writes taken by this node, from the call to its own replica's apply, by command and result.",
-            &SECONDS,
+            "Duration of writes received by this node until they are applied here, by command and \
+             result.",
+            &LATENCY_BUCKETS,
         ),
         applied: seconds(
             "meridian.apply.duration",
-            "Applying one committed command on this replica.",
-            &SECONDS,
+            "Time to apply one committed command on this replica.",
+            &LATENCY_BUCKETS,
         ),
         syncs: seconds(
             "meridian.storage.sync_duration",
-            "Putting the log on disk; one sync covers every write that waits.",
-            &SECONDS,
+            "Duration of log fsyncs. One fsync covers all pending writes.",
+            &LATENCY_BUCKETS,
         ),
         waits: seconds(
             "meridian.chat.wait",
-            "From a visitor's arrival to the first answer, by queue, as this replica applied it: every replica \
-             tells the same, so take one of them.",
-            &WAITS,
+            "Time from a visitor's arrival to the first answer, by queue. Equal on all replicas: \
+             do not sum across nodes.",
+            &WAIT_BUCKETS,
         ),
         answers: meter
             .u64_counter("meridian.chat.answers")
             .with_unit("{answer}")
             .with_description(
-                "First answers by queue, whether within its answer_target, and how near a language of the agent comes to the \
-                 visitor's first: exact, near, far or another. Every replica tells the same, so take one of them.",
+                "First answers by queue, whether within answer_target, and language match (exact, \
+                 near, far or another). Equal on all replicas: do not sum across nodes.",
             )
             .build(),
-        refused: meter
+        rejected: meter
             .u64_counter("meridian.refused")
             .with_unit("{refusal}")
             .with_description(
-                "What was turned away at the gate: connections, calls and messages, because the node or one address \
-                 had its fill, or nothing came in time.",
+                "Connections, calls and messages rejected by limits or access checks, by kind and \
+                 reason.",
             )
             .build(),
-        moves: meter
+        transfers: meter
             .u64_counter("meridian.leadership.moves")
             .with_unit("{move}")
             .with_description(
-                "Times this node handed leadership over: after the sun, to where it is pinned, because its clock is wrong, \
-                 or because an operator asked for it.",
+                "Leadership transfers by this node, by reason: sun, pin, clock or operator.",
             )
             .build(),
     };
-    // Told from the start, so that the first is a step and not a beginning.
-    for (what, why) in REFUSALS {
-        measured.refused.add(0, &refusal(what, why));
+    // Start the series at zero, so that the first event shows as an increase.
+    for (what, why) in REJECTIONS {
+        instruments.rejected.add(0, &rejection_labels(what, why));
     }
     for reason in ["sun", "pin", "clock", "operator"] {
-        measured.moves.add(0, &[KeyValue::new("reason", reason)]);
+        instruments.transfers.add(0, &[KeyValue::new("reason", reason)]);
     }
-    *MEASURED.write() = Some(measured);
+    *INSTRUMENTS.write() = Some(instruments);
 }
 
-/// What is turned away at the gate, and why.
-const REFUSALS: [(&str, &str); 12] = [
+/// All pairs of kind and reason for rejections.
+const REJECTIONS: [(&str, &str); 12] = [
     ("connection", "node"),
     ("connection", "address"),
     ("connection", "silent"),
@@ -130,17 +131,17 @@ const REFUSALS: [(&str, &str); 12] = [
     ("message", "slow"),
 ];
 
-fn refusal(what: &'static str, why: &'static str) -> [KeyValue; 2] {
-    [KeyValue::new("what", what), KeyValue::new("why", why)]
+fn rejection_labels(kind: &'static str, reason: &'static str) -> [KeyValue; 2] {
+    [KeyValue::new("what", kind), KeyValue::new("why", reason)]
 }
 
 fn seconds(took: Duration) -> f64 {
     took.as_secs_f64()
 }
 
-/// A write came to its end. `result` is one of a few words, such as `done`, `rejected` or `unavailable`.
+/// Records a finished write. `result` is a fixed label such as `done`, `rejected` or `unavailable`.
 pub fn observe_write(command: &'static str, result: &'static str, took: Duration) {
-    if let Some(m) = &*MEASURED.read() {
+    if let Some(m) = &*INSTRUMENTS.read() {
         let labels = [
             KeyValue::new("command", command),
             KeyValue::new("result", result),
@@ -149,48 +150,48 @@ pub fn observe_write(command: &'static str, result: &'static str, took: Duration
     }
 }
 
-/// Something was turned away at the gate. `why` is one of a few words: `node`, `address`, `silent` or `slow`.
-pub fn observe_refused(what: &'static str, why: &'static str) {
-    if let Some(m) = &*MEASURED.read() {
-        m.refused.add(1, &refusal(what, why));
+/// Counts a rejected connection, call or message. The labels must be listed in `REJECTIONS`.
+pub fn observe_rejection(kind: &'static str, reason: &'static str) {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.rejected.add(1, &rejection_labels(kind, reason));
     }
 }
 
-/// This node handed leadership over. `reason` is `sun`, `pin`, `clock` or `operator`.
-pub fn observe_move(reason: &'static str) {
-    if let Some(m) = &*MEASURED.read() {
-        m.moves.add(1, &[KeyValue::new("reason", reason)]);
+/// Counts a leadership transfer by this node. `reason` is `sun`, `pin`, `clock` or `operator`.
+pub fn observe_leader_transfer(reason: &'static str) {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.transfers.add(1, &[KeyValue::new("reason", reason)]);
     }
 }
 
-/// A committed command was applied here.
+/// Records the time to apply a committed command.
 pub fn observe_apply(took: Duration) {
-    if let Some(m) = &*MEASURED.read() {
+    if let Some(m) = &*INSTRUMENTS.read() {
         m.applied.record(seconds(took), &[]);
     }
 }
 
-/// Everything written so far is on disk.
+/// Records the duration of an fsync.
 pub fn observe_sync(took: Duration) {
     {
         let mut syncs = SYNCS.lock();
         syncs.truncate(SYNCS_KEPT - 1);
         syncs.push_front(took);
     }
-    if let Some(m) = &*MEASURED.read() {
+    if let Some(m) = &*INSTRUMENTS.read() {
         m.syncs.record(seconds(took), &[]);
     }
 }
 
-/// How many of the last thousand syncs took longer than this.
+/// Returns how many of the last thousand fsyncs took longer than `limit`.
 pub fn slow_syncs(limit: Duration) -> usize {
     let syncs = SYNCS.lock();
     syncs.iter().filter(|took| **took > limit).count()
 }
 
-/// A client's call was answered.
+/// Records a finished client call.
 pub(super) fn observe_call(method: String, code: &'static str, took: Duration) {
-    if let Some(m) = &*MEASURED.read() {
+    if let Some(m) = &*INSTRUMENTS.read() {
         let labels = [
             KeyValue::new("rpc.system.name", "grpc"),
             KeyValue::new("rpc.method", method),
@@ -200,10 +201,10 @@ pub(super) fn observe_call(method: String, code: &'static str, took: Duration) {
     }
 }
 
-/// Measures the waits of the chats that a command just applied gave their first answer.
+/// Records the waits of the chats that this command answered for the first time.
 pub fn observe_answers(state: &State, stamped: &Stamped, changed: &[Key]) {
-    let measured = MEASURED.read();
-    let Some(m) = &*measured else { return };
+    let instruments = INSTRUMENTS.read();
+    let Some(m) = &*instruments else { return };
     for first in first_answers(state, stamped, changed) {
         let queue = KeyValue::new("queue", first.queue.to_owned());
         m.waits
@@ -219,12 +220,12 @@ pub fn observe_answers(state: &State, stamped: &Stamped, changed: &[Key]) {
 
 /// A chat's first answer.
 #[derive(Debug, PartialEq, Eq)]
-struct First<'a> {
+struct FirstAnswer<'a> {
     queue: &'a str,
     wait_ms: Millis,
-    /// Within the queue's target.
+    /// True if the wait was within the queue's target.
     in_time: bool,
-    /// How near the agent's languages come to the visitor's first.
+    /// The match between the agent's languages and the visitor's preferred one.
     language: &'static str,
 }
 
@@ -232,16 +233,16 @@ fn first_answers<'a>(
     state: &'a State,
     stamped: &Stamped,
     changed: &'a [Key],
-) -> impl Iterator<Item = First<'a>> {
+) -> impl Iterator<Item = FirstAnswer<'a>> {
     let (index, now) = (stamped.index, state.meta().now);
     changed.iter().filter_map(move |key| {
         let Key::Chat(id) = key else { return None };
         let chat = state.chats().get(id)?;
-        // A second agent for a chat that has one is no answer to its visitor.
+        // Accepting an assist request does not answer a visitor.
         if chat.answered != now || chat.index != index || chat.assist.is_some() {
             return None;
         }
-        // Who takes a chat over is not its first answer.
+        // Taking over a chat is not a first answer.
         let mut accepted = chat.events.iter().filter(|e| e.what == What::Accepted);
         if accepted.next()?.index != index {
             return None;
@@ -251,7 +252,7 @@ fn first_answers<'a>(
         let agent = state.agents().get(chat.answered_by.as_ref()?)?;
         let wanted = chat.languages.first();
         let apart = wanted.map(|w| state.language_apart(&w.language, &agent.config));
-        Some(First {
+        Some(FirstAnswer {
             queue: chat.queue.as_str(),
             wait_ms,
             in_time: wait_ms <= target.into(),
