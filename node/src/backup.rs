@@ -12,7 +12,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::convert::{command, entity, history};
 use crate::driver::Driver;
 use crate::machine::{self, records};
-use crate::past::{Moment, state_at};
+use crate::replay::{ReplayPoint, state_at};
 use crate::raft::PastError;
 pub use crate::raft::backup::must_be_empty;
 use crate::raft::backup::{self, First, Former, Record, Remains, RestoreError};
@@ -68,7 +68,7 @@ impl Driver {
     ///
     /// # Errors
     /// The requested point is not retained, or storage fails.
-    pub async fn create_backup(&self, moment: Option<Moment>) -> Result<Backup, PastError> {
+    pub async fn create_backup(&self, moment: Option<ReplayPoint>) -> Result<Backup, PastError> {
         let group = self.group();
         let group = group.map_err(|e| PastError::Refused(e.to_string()))?;
         let lock = self.lock_backup().await;
@@ -81,7 +81,7 @@ impl Driver {
             let file = group.backup(None, now).await?;
             return Ok(Backup { file, _lock: lock });
         };
-        let moment = self.stamped(moment);
+        let moment = self.to_stamp_time(moment);
         let then = group.past(move |past| {
             let then = state_at(past, moment, newest)?;
             let index = then.meta().index;

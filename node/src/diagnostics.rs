@@ -11,7 +11,7 @@ use meridian_routing::invariants;
 use meridian_routing::model::{Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
 
-use crate::past::Relived;
+use crate::replay::ReplayCheck;
 use crate::raft::{Group, Timing, Unreached};
 use crate::timers::days_left;
 use crate::{language, metrics};
@@ -64,7 +64,7 @@ pub struct NodeFacts {
     /// Number of the last thousand fsyncs that exceeded the configured time.
     pub slow_syncs: usize,
     /// The result of the replay check. `None` if no replay data is retained.
-    pub replay_check: Option<Result<Relived, String>>,
+    pub replay_check: Option<Result<ReplayCheck, String>>,
     /// The cluster's time and the clocks.
     pub times: TimeFacts,
 }
@@ -74,7 +74,7 @@ impl NodeFacts {
     pub fn collect(
         group: &Group,
         (certificate_left, public_certificate_left): (Option<Duration>, Option<Duration>),
-        replay_check: Option<Result<Relived, String>>,
+        replay_check: Option<Result<ReplayCheck, String>>,
         times: TimeFacts,
     ) -> Self {
         let status = group.status();

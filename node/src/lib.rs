@@ -21,7 +21,7 @@ pub mod machine;
 pub mod metrics;
 pub mod node;
 pub mod offline;
-mod past;
+mod replay;
 pub mod raft;
 pub mod secure;
 pub mod services;

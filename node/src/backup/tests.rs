@@ -6,13 +6,13 @@ use meridian_routing::command::Command;
 use meridian_routing::feature_level;
 
 use super::*;
-use crate::past::tests::{chat, log_of, queue};
+use crate::replay::tests::{start_chat, write_log, put_queue};
 use crate::storage::{Db, Rocks};
 
 /// Returns commands that add every kind of history record.
 fn commands() -> Vec<Command> {
     let leave = Command::LeaveChat { chat: "c1".into() };
-    vec![queue("q"), chat("c1"), leave, queue("r")]
+    vec![put_queue("q"), start_chat("c1"), leave, put_queue("r")]
 }
 
 /// Creates a data directory with only a log. Returns the state and the new history records after
@@ -25,7 +25,7 @@ async fn write_log_only_node(data: &Path, commands: Vec<Command>) -> Vec<(State,
         group: 1,
     };
     db.claim(&identity).expect("unclaimed");
-    let (_, commands) = log_of(db, commands).await;
+    let (_, commands) = write_log(db, commands).await;
     let mut state = State::default();
     let live = |command| {
         let outcome = state.apply(command);
@@ -79,7 +79,7 @@ async fn salvage_rejects_data_of_a_newer_version() {
     let dir = tempfile::tempdir().expect("a directory");
     let [data, whole] = ["1", "whole"].map(|name| dir.path().join(name));
     let level = feature_level::SUPPORTED + 1;
-    write_log_only_node(&data, vec![Command::SetFeatureLevel { level }, queue("q")]).await;
+    write_log_only_node(&data, vec![Command::SetFeatureLevel { level }, put_queue("q")]).await;
     let refused = salvage(&Rocks, &data, whole.clone()).map(drop);
     let why = refused.expect_err("unsupported feature level").to_string();
     assert!(why.contains("start a newer version"), "{why}");

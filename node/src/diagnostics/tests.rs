@@ -92,8 +92,8 @@ impl DiagnosticsFixture {
 }
 
 /// Builds the result of a replay check.
-fn replay_result(same: Option<bool>, broken: Option<&str>) -> Option<Result<Relived, String>> {
-    Some(Ok(Relived {
+fn replay_result(same: Option<bool>, broken: Option<&str>) -> Option<Result<ReplayCheck, String>> {
+    Some(Ok(ReplayCheck {
         since: 7,
         same,
         broken: broken.map(str::to_owned),

@@ -137,7 +137,7 @@ impl AccessService for Accesses {
         self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         // Before the records: what comes later is told another time.
         let end = self.driver.state().meta().audit;
-        let records = self.driver.records(ask.from_number, size.into()).await;
+        let records = self.driver.read_audit_records(ask.from_number, size.into()).await;
         let records = records.map_err(|e| failed(&e))?.into_iter();
         Ok(Response::new(ListAuditRecordsResponse {
             records: records

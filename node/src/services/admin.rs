@@ -33,7 +33,7 @@ use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::diagnostics::{NodeFacts, TimeFacts, diagnose};
 use crate::membership;
 use crate::logging::{self, LogError};
-use crate::past::Moment;
+use crate::replay::ReplayPoint;
 use crate::raft::{self, SnapshotError};
 
 /// Largest configuration that is sent in one message; what the server may encode, less what surrounds it.
@@ -77,7 +77,7 @@ impl Admins {
         if let Some(known) = known.filter(|known| known.meta().version == version) {
             return Ok(known);
         }
-        let then = self.driver.configuration(version).await;
+        let then = self.driver.configuration_at(version).await;
         let then = then.map_err(|e| failed(&e))?.ok_or_else(|| {
             not_found(
                 "version",
@@ -340,7 +340,7 @@ impl AdminService for Admins {
             .min(newest + 1);
         let mut versions = Vec::new();
         for number in (1..after).rev().take(listing.size() + 1) {
-            let found = self.driver.version(number, VERSION_OBJECTS_MAX).await;
+            let found = self.driver.read_version(number, VERSION_OBJECTS_MAX).await;
             if let Some((version, changed)) = found.map_err(|e| failed(&e))? {
                 versions.push((number.to_string(), view::version(&version, changed)));
             }
@@ -368,7 +368,7 @@ impl AdminService for Admins {
             });
             (state.meta().feature_level, invited.collect())
         };
-        let foundings = self.driver.foundings().await.map_err(|e| failed(&e))?;
+        let foundings = self.driver.read_cluster_origins().await.map_err(|e| failed(&e))?;
         Ok(Response::new(ClusterStatusResponse {
             cluster_id: self.cluster_id.clone(),
             group_id: 1,
@@ -600,7 +600,7 @@ impl AdminService for Admins {
         let turn = self.examining.clone().lock_owned().await;
         let copy = Arc::new(self.driver.state().clone());
         let log_index = copy.meta().index;
-        let relived = self.driver.relived(copy.clone()).await;
+        let relived = self.driver.check_replay(copy.clone()).await;
         let relived = relived.map_err(|e| e.to_string()).transpose();
         let certificates = (
             self.dial.certificate_left(),
@@ -635,8 +635,8 @@ impl AdminService for Admins {
         let node = self.driver.node_id();
         self.record(&who(&request), format!("took a backup from node {node}"));
         let moment = request.into_inner().then.map(|then| match then {
-            backup_request::Then::AtMs(at) => Moment::At(at),
-            backup_request::Then::AtIndex(index) => Moment::Index(index),
+            backup_request::Then::AtMs(at) => ReplayPoint::At(at),
+            backup_request::Then::AtIndex(index) => ReplayPoint::Index(index),
         });
         Ok(Response::new(backup::parts(self.driver.clone(), moment)))
     }

@@ -11,7 +11,7 @@ use super::status::{Reason, past_failed, plain};
 use crate::blocking::spawn_blocking;
 use crate::backup::Backup;
 use crate::driver::Driver;
-use crate::past::Moment;
+use crate::replay::ReplayPoint;
 
 /// Bytes in one message.
 const PART_BYTES: usize = 256 << 10;
@@ -21,7 +21,7 @@ type Parts = Sender<Result<BackupResponse, Status>>;
 /// Writes a backup, which may take its time, and sends it, head first, as fast as it is taken.
 pub(super) fn parts(
     driver: Arc<Driver>,
-    moment: Option<Moment>,
+    moment: Option<ReplayPoint>,
 ) -> ReceiverStream<Result<BackupResponse, Status>> {
     let (send, receive) = mpsc::channel(4);
     tokio::spawn(async move {

@@ -53,7 +53,7 @@ async fn look_back<T>(driver: &Driver, id: &ChatId, show: Show<T>) -> Result<Loo
     if let Some(now) = look(driver, id, show) {
         return Ok(now);
     }
-    let past = driver.history(id).await.map_err(|e| failed(&e))?;
+    let past = driver.read_closed_chat(id).await.map_err(|e| failed(&e))?;
     let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
     Ok(Look::new(&driver.state(), &past, show))
 }

@@ -24,7 +24,7 @@ use super::{Unboxed, actor, chat_stream, fresh, origin, request_key, who};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
 use crate::driver::{Driver, WriteOrigin};
-use crate::past::Moment;
+use crate::replay::ReplayPoint;
 
 /// Watchers of queues and agents are told at most this often.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
@@ -126,7 +126,7 @@ impl Supervisors {
     }
 
     async fn past(&self, id: &ChatId) -> Result<meridian_routing::state::Chat, Status> {
-        let past = self.driver.history(id).await.map_err(|e| failed(&e))?;
+        let past = self.driver.read_closed_chat(id).await.map_err(|e| failed(&e))?;
         past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
     }
 
@@ -391,8 +391,8 @@ impl SupervisorService for Supervisors {
         self.at(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
         let moment = match ask.then {
-            Some(explain_chat_request::Then::AtMs(at)) => Moment::At(at),
-            Some(explain_chat_request::Then::AtIndex(index)) => Moment::Index(index),
+            Some(explain_chat_request::Then::AtMs(at)) => ReplayPoint::At(at),
+            Some(explain_chat_request::Then::AtIndex(index)) => ReplayPoint::Index(index),
             None => {
                 let chat = self.known(&id).await?;
                 let state = self.driver.state();
@@ -400,7 +400,7 @@ impl SupervisorService for Supervisors {
             }
         };
         let chat = self.known(&id).await?;
-        let explained = self.driver.then(moment, id.clone(), move |then, told| {
+        let explained = self.driver.inspect_state_at(moment, id.clone(), move |then, told| {
             let was = then.chats().get(&id);
             // Closed so long before that it had left the state.
             let over = chat.closed != 0 && chat.closed <= then.meta().now;
@@ -414,8 +414,8 @@ impl SupervisorService for Supervisors {
         let explained = explained.await.map_err(|e| past_failed(&e))?;
         explained.map(Response::new).map_err(|arrived: i64| {
             let field = match moment {
-                Moment::At(_) => "at_ms",
-                Moment::Index(_) => "at_index",
+                ReplayPoint::At(_) => "at_ms",
+                ReplayPoint::Index(_) => "at_index",
             };
             let problem = format!("is before the chat arrived, which was at {arrived}");
             invalid(field, &problem)

@@ -1,4 +1,5 @@
-//! What was: closed chats, former configurations, and the state at any moment that this node still keeps.
+//! Reads the history of chats and configurations, and replays the log to reconstruct earlier
+//! states.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -21,54 +22,55 @@ use crate::raft::past::Past;
 #[cfg(test)]
 pub(crate) mod tests;
 
-/// So long commands are carried out again for an examination: somebody waits for it.
-const RELIVES_FOR: Duration = Duration::from_secs(3);
-/// Chats, agents and queues that are compared with what was seen of them before, after all commands together.
-const SEEN_MAX: usize = 2_000_000;
+/// Time limit for the replay check, because a user is waiting for it.
+const REPLAY_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum comparisons of chats, agents and queues with their previous values, over all replayed
+/// commands.
+const COMPARISONS_MAX: usize = 2_000_000;
 
-/// What came of carrying the newest commands out again.
+/// The result of replaying recent commands and comparing with the live state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Relived {
-    /// The log index of the former state that it began with.
+pub struct ReplayCheck {
+    /// Log index of the state that the replay started from.
     pub since: u64,
-    /// Whether they led to the state that there is; `None` = the time was over before.
+    /// True if the replay produced the live state. `None` if it timed out.
     pub same: Option<bool>,
-    /// The first invariant that the last of them broke, as far as no state shows it by itself.
+    /// The first violation, among the latest commands, of an invariant that spans several states.
     pub broken: Option<String>,
 }
 
-/// A moment of the past.
+/// A point in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
-    /// The last one at or before a time.
+pub enum ReplayPoint {
+    /// The last state at or before this time.
     At(Millis),
-    /// Right after the command of a log index.
+    /// The state right after this log index.
     Index(u64),
 }
 
 impl Driver {
-    /// A closed chat of the history of this replica.
+    /// Reads a closed chat from this replica's history.
     ///
     /// # Errors
-    /// [`DriveError::Internal`] when the disk or the bytes are at fault.
-    pub async fn history(&self, id: &ChatId) -> Result<Option<Chat>, WriteError> {
+    /// [`WriteError::Internal`] if reading or decoding fails.
+    pub async fn read_closed_chat(&self, id: &ChatId) -> Result<Option<Chat>, WriteError> {
         let found = self.group()?.history(history::chat_key(id)).await;
         let found = found.map_err(WriteError::internal)?;
         let chat = found.map(|bytes| history::decode_chat(&bytes));
         chat.transpose().map_err(WriteError::internal)
     }
 
-    /// A version of the configuration with at most so many of its changes, and how many it has; `None` = there is no
-    /// such version.
+    /// Reads a configuration version with up to `changes_max` changes, and its total number of
+    /// changes. Returns `None` if there is no such version.
     ///
     /// # Errors
-    /// [`DriveError::Internal`] when the disk or the bytes are at fault.
-    pub async fn version(
+    /// [`WriteError::Internal`] if reading or decoding fails.
+    pub async fn read_version(
         &self,
         number: u64,
         changes_max: u32,
     ) -> Result<Option<(Version, u32)>, WriteError> {
-        self.told().await?;
+        self.wait_history().await?;
         let read = self.group()?.with_history(move |get| {
             let get = |key: Vec<u8>| get(&key).map_err(WriteError::internal);
             let Some(head) = get(history::version_key(number))? else {
@@ -89,31 +91,31 @@ impl Driver {
         read.await.map_err(WriteError::internal)?
     }
 
-    /// How this cluster was made of others, the oldest first, as this replica's history tells.
+    /// Reads the restores and recoveries that led to this cluster, oldest first.
     ///
     /// # Errors
-    /// [`DriveError::Internal`] when the disk or the bytes are at fault.
-    pub async fn foundings(&self) -> Result<Vec<log::Founding>, WriteError> {
+    /// [`WriteError::Internal`] if reading or decoding fails.
+    pub async fn read_cluster_origins(&self) -> Result<Vec<log::Founding>, WriteError> {
         let read = self.group()?.with_history(|get| {
-            let mut foundings = Vec::new();
+            let mut origins = Vec::new();
             for number in 1.. {
                 let found = get(&history::founding_key(number)).map_err(WriteError::internal)?;
                 let Some(bytes) = found else { break };
-                let founding = history::decode_founding(&bytes);
-                foundings.push(founding.map_err(WriteError::internal)?);
+                let origin = history::decode_founding(&bytes);
+                origins.push(origin.map_err(WriteError::internal)?);
             }
-            Ok(foundings)
+            Ok(origins)
         });
         read.await.map_err(WriteError::internal)?
     }
 
-    /// Records of what operators did, from one number on, at most so many.
+    /// Reads up to `max` audit records, starting at number `from`.
     ///
     /// # Errors
-    /// [`DriveError::Internal`] when the disk or the bytes are at fault, or one is missing.
-    pub async fn records(&self, from: u64, max: u64) -> Result<Vec<Record>, WriteError> {
+    /// [`WriteError::Internal`] if reading or decoding fails, or a record is missing.
+    pub async fn read_audit_records(&self, from: u64, max: u64) -> Result<Vec<Record>, WriteError> {
         let end = self.state().meta().audit.records;
-        self.told().await?;
+        self.wait_history().await?;
         let numbers = from.max(1)..=end.min(from.saturating_add(max).saturating_sub(1));
         let read = self.group()?.with_history(move |get| {
             let one = |number| {
@@ -126,24 +128,24 @@ impl Driver {
         read.await.map_err(WriteError::internal)?
     }
 
-    /// Waits until the history tells what the state shows now: it is ahead of it for a moment.
-    async fn told(&self) -> Result<(), WriteError> {
+    /// Waits until the history has caught up with the state, which is briefly ahead.
+    async fn wait_history(&self) -> Result<(), WriteError> {
         let index = self.state().meta().index;
         self.wait_applied(index).await
     }
 
-    /// The configuration as it was in a version; `None` = there is no such version.
+    /// Reconstructs the configuration at a version. Returns `None` if there is no such version.
     ///
     /// # Errors
-    /// [`DriveError::Internal`] when the disk or the bytes are at fault.
-    pub async fn configuration(&self, number: u64) -> Result<Option<State>, WriteError> {
+    /// [`WriteError::Internal`] if reading or decoding fails.
+    pub async fn configuration_at(&self, number: u64) -> Result<Option<State>, WriteError> {
         let mut then = self.state().configuration();
         if number > then.meta().version {
             return Ok(None);
         }
         while then.meta().version > number {
             let newest = then.meta().version;
-            let Some((version, _)) = self.version(newest, u32::MAX).await? else {
+            let Some((version, _)) = self.read_version(newest, u32::MAX).await? else {
                 let lacks = format!("the history lacks version {newest}");
                 return Err(WriteError::Internal(lacks));
             };
@@ -152,30 +154,32 @@ impl Driver {
         Ok(Some(then))
     }
 
-    /// A moment by the leaders' stamps, which only rise. People name a time as it counts since the last correction.
-    pub(crate) fn stamped(&self, moment: Moment) -> Moment {
+    /// Converts a point from corrected time, which users give, to the leaders' monotonic stamps.
+    pub(crate) fn to_stamp_time(&self, moment: ReplayPoint) -> ReplayPoint {
         match moment {
-            Moment::At(at) => Moment::At(self.state().meta().stamp_of(at)),
+            ReplayPoint::At(at) => ReplayPoint::At(self.state().meta().stamp_of(at)),
             index => index,
         }
     }
 
-    /// Looks at the state as it was at a former moment, of the chat with everybody who was weighed for its last
-    /// decision, where the past reaches so far: then `look` is given the log index of that decision. Away from the
-    /// threads that serve, one at a time.
+    /// Calls `inspect` with the state at an earlier point. A future point means now.
+    ///
+    /// If the last decision for `chat` can be replayed, the chat lists all its candidates.
+    /// `inspect` then also gets that decision's log index. Replays run one at a time on a blocking
+    /// thread.
     ///
     /// # Errors
-    /// [`PastError::NotKept`] for a moment that this node does not keep. One that is yet to come counts as now.
-    pub async fn then<T: Send + 'static>(
+    /// This node does not retain the point.
+    pub async fn inspect_state_at<T: Send + 'static>(
         &self,
-        moment: Moment,
+        moment: ReplayPoint,
         chat: ChatId,
-        look: impl FnOnce(&State, Option<u64>) -> T + Send + 'static,
+        inspect: impl FnOnce(&State, Option<u64>) -> T + Send + 'static,
     ) -> Result<T, PastError> {
         let group = self.group();
         let group = group.map_err(|e| PastError::Refused(e.to_string()))?;
         let newest = *group.applied().borrow();
-        let moment = self.stamped(moment);
+        let moment = self.to_stamp_time(moment);
         group
             .past(move |past| {
                 let mut then = state_at(past, moment, newest)?;
@@ -183,97 +187,102 @@ impl Driver {
                     let mut events = chat.events.iter();
                     events.rfind(|e| !e.candidates.is_empty()).map(|e| e.index)
                 });
-                // Once more, to look on when it was decided; of what is too long ago the sample stays.
-                let told = decided.filter(|index| {
-                    let told = relive(past, index - 1, *index, |next, state| {
+                // Replay the decision to collect all candidates. If it is too old, keep the stored
+                // sample.
+                let decision_index = decided.filter(|index| {
+                    let replayed = replay_range(past, index - 1, *index, |next, state| {
                         if next.index == *index {
                             state.ask_of(&chat);
                         }
                         true
                     });
-                    match told.as_ref().ok().and_then(|(s, _)| s.chats().get(&chat)) {
-                        Some(told) => {
-                            then.recall(told, *index);
+                    match replayed.as_ref().ok().and_then(|(s, _)| s.chats().get(&chat)) {
+                        Some(replayed_chat) => {
+                            then.recall(replayed_chat, *index);
                             true
                         }
                         None => false,
                     }
                 });
-                Ok(look(&then, told))
+                Ok(inspect(&then, decision_index))
             })
             .await
     }
 
-    /// Carries the commands since the newest former state out again, up to `live`, to which this node came by them. Away from the
-    /// threads that serve, for some seconds at most once that state is read; `None` where nothing is kept.
+    /// Replays the commands since the latest retained state and compares the result with `live`.
+    ///
+    /// Runs on a blocking thread, for a few seconds at most after loading that state. Returns
+    /// `None` if nothing is retained.
     ///
     /// # Errors
-    /// What is kept cannot be read.
-    pub async fn relived(&self, live: Arc<State>) -> Result<Option<Relived>, PastError> {
+    /// The retained data cannot be read.
+    pub async fn check_replay(&self, live: Arc<State>) -> Result<Option<ReplayCheck>, PastError> {
         let Ok(group) = self.group() else {
             return Ok(None);
         };
-        let relived = group.past(move |past| relived(past, &live, RELIVES_FOR));
-        match relived.await {
-            Ok(relived) => Ok(Some(relived)),
+        let check = group.past(move |past| replay_and_compare(past, &live, REPLAY_CHECK_TIMEOUT));
+        match check.await {
+            Ok(check) => Ok(Some(check)),
             Err(PastError::NotKept(_) | PastError::Nothing) => Ok(None),
             Err(error) => Err(error),
         }
     }
 }
 
-/// Goes on for `lasts`, and past the first command in any case.
-fn relived(past: &Past, live: &State, lasts: Duration) -> Result<Relived, PastError> {
+/// Replays for up to `time_limit`, but always at least one command.
+fn replay_and_compare(store: &Past, live: &State, time_limit: Duration) -> Result<ReplayCheck, PastError> {
     let index = live.meta().index;
-    let each = live.chats().len() + live.agents().len() + live.queues().len();
-    // After so many commands, the last ones.
-    let looks = (SEEN_MAX / each.max(1)) as u64;
+    let object_count = live.chats().len() + live.agents().len() + live.queues().len();
+    // Number of final commands to check the invariants for.
+    let checked_commands = (COMPARISONS_MAX / object_count.max(1)) as u64;
     let mut seen: Option<Seen> = None;
     let mut broken: Option<String> = None;
-    let mut look = |state: &State| match &mut seen {
+    let mut check = |state: &State| match &mut seen {
         None => seen = Some(Seen::of(state)),
         Some(seen) if broken.is_none() => broken = seen.then(state).err(),
         Some(_) => {}
     };
-    // Known from the first command on: to read the former state may take longer than all of them.
+    // Start the timer at the first command: loading the base state may take longer than the replay.
     let mut until = None;
-    let (then, since) = relive(past, index, index, |next, state| {
-        if next.index + looks > index {
-            look(state);
+    let (then, since) = replay_range(store, index, index, |next, state| {
+        if next.index + checked_commands > index {
+            check(state);
         }
         match until {
             None => {
-                until = Some(Instant::now() + lasts);
+                until = Some(Instant::now() + time_limit);
                 true
             }
             Some(until) => Instant::now() < until,
         }
     })?;
-    look(&then);
+    check(&then);
     let hash = |state: &State| hash_of(records(state));
     let arrived = then.meta().index == index;
-    Ok(Relived {
+    Ok(ReplayCheck {
         since,
         same: arrived.then(|| hash(&then) == hash(live)),
         broken,
     })
 }
 
-/// The state at a moment, as by [`Driver::stamped`]; one that is yet to come counts as `newest`.
-pub(crate) fn state_at(past: &Past, moment: Moment, newest: u64) -> Result<State, PastError> {
+/// Returns the state at a point from [`Driver::to_stamp_time`]. A future point means `newest`.
+pub(crate) fn state_at(store: &Past, moment: ReplayPoint, newest: u64) -> Result<State, PastError> {
     match moment {
-        Moment::Index(index) => {
+        ReplayPoint::Index(index) => {
             let index = index.min(newest);
-            Ok(relive(past, index, index, |_, _| true)?.0)
+            Ok(replay_range(store, index, index, |_, _| true)?.0)
         }
-        Moment::At(at) => last_before(past, at, newest),
+        ReplayPoint::At(at) => state_at_time(store, at, newest),
     }
 }
 
-/// The state right after an index, begun from one at or before `from`, and the index of that. Before each command
-/// `before` looks on, and says whether to go on.
-fn relive(
-    past: &Past,
+/// Replays up to index `to`, from a base state at or before `from`. Returns the state and the
+/// base's index.
+///
+/// Calls `before` ahead of each command, and stops if it returns false.
+fn replay_range(
+    store: &Past,
     from: u64,
     to: u64,
     mut before: impl FnMut(&Stamped, &mut State) -> bool,
@@ -288,26 +297,28 @@ fn relive(
     let apply = |index, bytes: &[u8]| {
         let (stamped, _) = command::decode(index, bytes).map_err(|e| e.to_string())?;
         let mut state = state.borrow_mut();
-        let goes_on = before(&stamped, &mut state);
-        if goes_on {
+        let proceed = before(&stamped, &mut state);
+        if proceed {
             state.apply(&stamped);
         }
-        Ok(goes_on)
+        Ok(proceed)
     };
-    let begun = past.relive(from, to, restore, apply)?;
-    Ok((state.into_inner(), begun))
+    let base = store.relive(from, to, restore, apply)?;
+    Ok((state.into_inner(), base))
 }
 
-/// The state before the first command whose stamp is greater. Where that is, is found by halving, so that a base
-/// near it can be begun with; stamps may be out of order by a little, so it is then looked for from there.
-fn last_before(past: &Past, at: Millis, newest: u64) -> Result<State, PastError> {
-    let Some(oldest) = past.oldest()? else {
+/// Returns the state before the first command stamped later than `at`.
+///
+/// A binary search finds a nearby base state. A linear replay follows, because stamps may be
+/// slightly out of order.
+fn state_at_time(store: &Past, at: Millis, newest: u64) -> Result<State, PastError> {
+    let Some(oldest) = store.oldest()? else {
         return Err(PastError::NotKept(None));
     };
     let (mut low, mut high) = (oldest, newest + 1);
     while low < high {
         let middle = low + (high - low) / 2;
-        let earlier = match past.command(middle, newest)? {
+        let earlier = match store.command(middle, newest)? {
             Some((index, bytes)) => {
                 let read = command::decode(index, &bytes);
                 read.map_err(|e| PastError::Refused(e.to_string()))?.0.at <= at
@@ -322,13 +333,13 @@ fn last_before(past: &Past, at: Millis, newest: u64) -> Result<State, PastError>
     }
     let mut from = low.max(oldest);
     loop {
-        let (then, begun) = relive(past, from, newest, |next, _| next.at <= at)?;
+        let (then, base) = replay_range(store, from, newest, |next, _| next.at <= at)?;
         if then.meta().stamp_of(then.meta().now) <= at {
             return Ok(then);
         }
-        if begun <= oldest {
+        if base <= oldest {
             return Err(PastError::NotKept(Some(oldest)));
         }
-        from = begun - 1;
+        from = base - 1;
     }
 }

@@ -1,4 +1,4 @@
-//! What is kept must lead to the state that there is.
+//! Tests that replaying the retained log produces the live state.
 
 use std::path::Path;
 
@@ -14,8 +14,8 @@ use crate::raft::log_store::LogStore;
 use crate::raft::types::{Entry, LogId, Proposal};
 use crate::storage::{Db, Rocks};
 
-/// Makes a queue.
-pub(crate) fn queue(id: &str) -> Command {
+/// Returns a command that creates a queue.
+pub(crate) fn put_queue(id: &str) -> Command {
     Command::Configure(vec![ConfigChange::PutQueue(Queue {
         id: id.into(),
         wait_ms_max: 86_400_000,
@@ -23,8 +23,8 @@ pub(crate) fn queue(id: &str) -> Command {
     })])
 }
 
-/// Has a chat come to queue `q`.
-pub(crate) fn chat(id: &str) -> Command {
+/// Returns a command that starts a chat in queue `q`.
+pub(crate) fn start_chat(id: &str) -> Command {
     Command::StartChat(NewChat {
         chat: id.into(),
         queue: "q".into(),
@@ -36,10 +36,10 @@ pub(crate) fn chat(id: &str) -> Command {
     })
 }
 
-/// Writes commands into the log of a node that has none yet, and gives them as they are carried out.
-pub(crate) async fn log_of(db: Arc<Db>, commands: Vec<Command>) -> (LogStore, Vec<Stamped>) {
+/// Writes commands to an empty log and returns them stamped.
+pub(crate) async fn write_log(db: Arc<Db>, commands: Vec<Command>) -> (LogStore, Vec<Stamped>) {
     let entry = |index, payload| Entry::new(LogId::new(1_u64.into(), index), payload);
-    // Every log begins with the members; nobody asks for them here.
+    // Index 0 normally holds the membership, which these tests do not need.
     let (mut entries, mut read) = (vec![entry(0, EntryPayload::Blank)], Vec::new());
     for (index, command) in (1_u64..).zip(commands) {
         let request = format!("r{index}").into();
@@ -54,46 +54,46 @@ pub(crate) async fn log_of(db: Arc<Db>, commands: Vec<Command>) -> (LogStore, Ve
     (log, read)
 }
 
-/// What a node keeps of these commands, and the state they lead to.
-async fn kept(dir: &Path, commands: Vec<Command>) -> (Past, State) {
+/// Returns a replay store with these commands, and the resulting state.
+async fn store_with(dir: &Path, commands: Vec<Command>) -> (Past, State) {
     let db = Db::open(&Rocks, dir).expect("a database");
-    let (log, commands) = log_of(db, commands).await;
+    let (log, commands) = write_log(db, commands).await;
     let mut state = State::default();
     for command in &commands {
-        state.apply(command).result.expect("carried out");
+        state.apply(command).result.expect("applied");
     }
     (Past::open(log, 1, dir, 1 << 30), state)
 }
 
-/// A queue is made, and ten chats come to it.
+/// Returns commands that create a queue and start ten chats.
 fn ten_chats() -> Vec<Command> {
-    let chats = (0..10).map(|n| chat(&format!("c{n}")));
-    std::iter::once(queue("q")).chain(chats).collect()
+    let chats = (0..10).map(|n| start_chat(&format!("c{n}")));
+    std::iter::once(put_queue("q")).chain(chats).collect()
 }
 
 #[tokio::test]
-async fn a_state_that_no_command_led_to_is_told_from_the_one_there_should_be() {
+async fn detects_a_state_that_differs_from_its_replay() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (past, state) = kept(dir.path(), ten_chats()).await;
-    let came = |same| Relived {
+    let (past, state) = store_with(dir.path(), ten_chats()).await;
+    let came = |same| ReplayCheck {
         since: 0,
         same: Some(same),
         broken: None,
     };
-    let relived = |live: &State| relived(&past, live, RELIVES_FOR).expect("kept");
-    assert_eq!(relived(&state), came(true));
+    let check = |live: &State| replay_and_compare(&past, live, REPLAY_CHECK_TIMEOUT).expect("kept");
+    assert_eq!(check(&state), came(true));
     let others = state.keys().into_iter();
     let others = others.filter(|key| *key != Key::Chat("c3".into()));
     let lacks = State::restore(others.filter_map(|key| state.entity(&key)));
-    assert_eq!(relived(&lacks), came(false));
+    assert_eq!(check(&lacks), came(false));
 }
 
 #[tokio::test]
-async fn the_time_for_commands_begins_with_the_first_of_them() {
-    for (commands, same) in [(vec![queue("q")], Some(true)), (ten_chats(), None)] {
+async fn time_limit_starts_at_the_first_command() {
+    for (commands, same) in [(vec![put_queue("q")], Some(true)), (ten_chats(), None)] {
         let dir = tempfile::tempdir().expect("a directory");
-        let (past, state) = kept(dir.path(), commands).await;
-        let relived = relived(&past, &state, Duration::ZERO).expect("kept");
-        assert_eq!(relived.same, same);
+        let (past, state) = store_with(dir.path(), commands).await;
+        let check = replay_and_compare(&past, &state, Duration::ZERO).expect("kept");
+        assert_eq!(check.same, same);
     }
 }
