@@ -11,7 +11,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use crate::convert::{command, entity, history};
 use crate::driver::Driver;
-use crate::machine::{self, records};
+use crate::replica::{self, encode_records};
 use crate::replay::{ReplayPoint, state_at};
 use crate::raft::PastError;
 pub use crate::raft::backup::must_be_empty;
@@ -93,11 +93,11 @@ impl Driver {
             let Some(last_applied) = position else {
                 return Err(PastError::NotKept(past.oldest()?));
             };
-            let state: Vec<Record> = records(&then).collect();
+            let state: Vec<Record> = encode_records(&then).collect();
             let now = then.meta().now;
             let former = Former {
                 last_applied,
-                hash: machine::hash_of(&state),
+                hash: replica::hash_records(&state),
                 state,
                 as_then: Box::new(move |key, value| history_value_at(&then, key, value)),
                 history: Vec::new(),
@@ -143,7 +143,7 @@ fn validate_and_hash(records: &[Record]) -> Result<u64, String> {
         let name = || format!("state entry {}", String::from_utf8_lossy(key));
         entity::decode(value).map_err(|e| format!("{}: {e}", name()))?;
     }
-    Ok(machine::hash_of(records))
+    Ok(replica::hash_records(records))
 }
 
 /// A backup that passed verification.
@@ -242,19 +242,19 @@ pub fn salvage(
         }
     })?;
     // Check this first: a log entry may have raised the level and made later entries unreadable.
-    machine::check_feature_level(feature_level::SUPPORTED, state.meta().feature_level)
+    replica::check_feature_level(feature_level::SUPPORTED, state.meta().feature_level)
         .map_err(reject)?;
     if let Some(decode_error) = decode_error {
         return Err(reject(decode_error));
     }
     // The last value of a key wins, as on disk.
     let added: std::collections::BTreeMap<_, _> = added.into_iter().collect();
-    let records: Vec<Record> = records(&state).collect();
+    let records: Vec<Record> = encode_records(&state).collect();
     let known = added.clone();
     let now: Millis = state.meta().now;
     let whole = Former {
         last_applied: remains.end(),
-        hash: machine::hash_of(&records),
+        hash: replica::hash_records(&records),
         state: records,
         as_then: Box::new(move |key, value| (!known.contains_key(key)).then(|| value.to_vec())),
         history: added.into_iter().collect(),

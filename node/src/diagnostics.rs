@@ -340,7 +340,7 @@ fn check_queue_languages(state: &State, found: &mut Vec<Finding>) {
                 }],
                 ..NewChat::default()
             });
-            let Command::StartChat(chat) = language::explained(state, chat) else {
+            let Command::StartChat(chat) = language::attach_resolved_tags(state, chat) else {
                 return false;
             };
             state.has_agents_for(&chat) == Ok(false)

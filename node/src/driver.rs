@@ -33,7 +33,7 @@ use crate::ingress::write_queue::{QueueFull, FairWriteQueue};
 use crate::membership;
 use crate::language;
 use crate::leadership::LeadershipTracker;
-use crate::machine::{Progress, Shared};
+use crate::replica::{ReplicaProgress, SharedState};
 use crate::metrics;
 use crate::raft::{
     Group, MemberError, Node, NodeId as Peer, PeerHandler, ProposeError, ReadError, Role, Timing,
@@ -130,8 +130,8 @@ pub struct WriteOutcome {
 pub struct Driver {
     node: Peer,
     env: Environment,
-    shared: Shared,
-    progress: watch::Receiver<Progress>,
+    shared: SharedState,
+    progress: watch::Receiver<ReplicaProgress>,
     subscriptions: Arc<Delivery>,
     group: OnceLock<Group>,
     writes: FairWriteQueue,
@@ -150,8 +150,8 @@ impl Driver {
     pub fn new(
         node: Peer,
         env: Environment,
-        shared: Shared,
-        progress: watch::Receiver<Progress>,
+        shared: SharedState,
+        progress: watch::Receiver<ReplicaProgress>,
         subscriptions: Arc<Delivery>,
         leadership: LeadershipTracker,
         timing: &Timing,
@@ -222,16 +222,16 @@ impl Driver {
         &self.sessions
     }
     /// Watches the progress of the state machine.
-    pub fn progress(&self) -> watch::Receiver<Progress> {
+    pub fn progress(&self) -> watch::Receiver<ReplicaProgress> {
         self.progress.clone()
     }
     /// A new id for an object.
     pub fn new_id(&self) -> String {
-        self.env.id()
+        self.env.new_id()
     }
     /// Returns the cluster time, which governs deadlines, working hours and expiry.
     pub fn now(&self) -> Millis {
-        self.time_after(self.progress.borrow().logged)
+        self.time_after(self.progress.borrow().log_time)
     }
     fn time_after(&self, log: LogTime) -> Millis {
         let group = self.group.get();
@@ -247,7 +247,7 @@ impl Driver {
     }
     /// Returns the time stamp for a new command on the leader.
     fn next_stamp(&self) -> Result<Millis, AttemptError> {
-        let log = self.progress.borrow().logged;
+        let log = self.progress.borrow().log_time;
         match self.time_after(log) {
             // A new cluster takes its first time from its voters.
             0 => Err(AttemptError::Retryable(
@@ -383,7 +383,7 @@ impl Driver {
         );
         telemetry::follow(&span, &origin.traceparent);
         let began = Instant::now();
-        let command = language::explained(&self.state(), command);
+        let command = language::attach_resolved_tags(&self.state(), command);
         // Boxed to keep the caller's future small: there is one per stream.
         let written = Box::pin(self.write_traced(&request, &actor, &origin, &command));
         let written = written.instrument(span).await;

@@ -1,6 +1,7 @@
-//! What a node takes from the world, given to it at assembly, so that a simulator can give something else:
-//! the clock, randomness, the network and storage. Nothing below `main` reaches for a global of these. Only
-//! the database is storage so far; snapshots and the small files beside it are files in the data directory.
+//! The injected dependencies of a node: clock, randomness, network and storage.
+//!
+//! The simulator replaces them, so code below `main` must not use global equivalents. Storage
+//! covers only the database. Snapshots and other small files go directly into the data directory.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -24,31 +25,31 @@ use tonic::transport::{Channel, Endpoint};
 use crate::storage::Rocks;
 use crate::storage::Storage;
 
-/// Tells the time.
+/// A wall clock.
 pub trait Clock: Send + Sync + 'static {
     /// UTC milliseconds since 1970.
     fn now(&self) -> Millis;
 }
 
-/// Makes numbers nobody can guess, or that a seed decides.
+/// A source of random numbers, either unpredictable or seeded.
 pub trait Random: Send + Sync + 'static {
     /// The next number.
     fn next(&self) -> u64;
 }
 
-/// Takes and makes connections.
+/// Accepts and opens connections.
 #[tonic::async_trait]
 pub trait Network: Send + Sync + 'static {
-    /// Listens, and gives the address in full: port 0 becomes the port chosen.
+    /// Listens on `address` and returns the bound address, with port 0 resolved.
     ///
     /// # Errors
-    /// The address cannot be listened on.
+    /// The address cannot be bound.
     async fn listen(&self, address: SocketAddr) -> io::Result<(Connections, SocketAddr)>;
 
-    /// Makes the channel to an endpoint; it connects when first used and again after every loss.
+    /// Returns a channel that connects on first use and reconnects after failures.
     fn connect(&self, endpoint: Endpoint) -> Channel;
 
-    /// Whether nobody else can hear what goes to a host or comes from it, so that it need not be encrypted.
+    /// Returns true if traffic with `host` cannot be intercepted and needs no encryption.
     fn is_private(&self, host: &str) -> bool {
         let bare = host.trim_matches(['[', ']']);
         let address: Option<IpAddr> = bare.parse().ok();
@@ -56,12 +57,12 @@ pub trait Network: Send + Sync + 'static {
     }
 }
 
-/// Connections as they come in.
-pub type Connections = Pin<Box<dyn Stream<Item = io::Result<Connection>> + Send>>;
+/// A stream of incoming connections.
+pub type Connections = Pin<Box<dyn Stream<Item = io::Result<IncomingConnection>> + Send>>;
 
-/// One connection, whatever carries it.
-pub struct Connection {
-    carrier: Pin<Box<dyn Duplex>>,
+/// An incoming connection over any transport.
+pub struct IncomingConnection {
+    transport: Pin<Box<dyn Duplex>>,
     address: Option<IpAddr>,
     identity: Option<Arc<Identity>>,
 }
@@ -69,109 +70,109 @@ pub struct Connection {
 trait Duplex: AsyncRead + AsyncWrite + Send {}
 impl<T: AsyncRead + AsyncWrite + Send> Duplex for T {}
 
-impl Connection {
-    /// Wraps what carries it.
-    pub fn new(carrier: impl AsyncRead + AsyncWrite + Send + 'static) -> Self {
+impl IncomingConnection {
+    /// Wraps a transport.
+    pub fn new(transport: impl AsyncRead + AsyncWrite + Send + 'static) -> Self {
         Self {
-            carrier: Box::pin(carrier),
+            transport: Box::pin(transport),
             address: None,
             identity: None,
         }
     }
 
-    /// The same, and where it comes from.
-    pub fn from(mut self, address: Option<IpAddr>) -> Self {
+    /// Sets the remote address.
+    pub fn with_address(mut self, address: Option<IpAddr>) -> Self {
         self.address = address;
         self
     }
 
-    /// The same, and who is at its other end.
-    pub fn by(mut self, identity: Option<Arc<Identity>>) -> Self {
+    /// Sets the identity from the remote certificate.
+    pub fn with_identity(mut self, identity: Option<Arc<Identity>>) -> Self {
         self.identity = identity;
         self
     }
 
-    /// Where it comes from, if there are addresses.
+    /// Returns the remote address, if the network has addresses.
     pub fn address(&self) -> Option<IpAddr> {
         self.address
     }
 
-    /// Who is at its other end, if they showed a certificate.
+    /// Returns the remote identity, if a certificate was presented.
     pub fn identity(&self) -> Option<Arc<Identity>> {
         self.identity.clone()
     }
 }
 
-// As other nodes' connections are served, of whom nothing but that is asked.
-impl Connected for Connection {
+// For the peer server, which needs only the identity.
+impl Connected for IncomingConnection {
     type ConnectInfo = Option<Arc<Identity>>;
     fn connect_info(&self) -> Self::ConnectInfo {
         self.identity()
     }
 }
 
-impl AsyncRead for Connection {
+impl AsyncRead for IncomingConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.carrier.as_mut().poll_read(cx, buf)
+        self.transport.as_mut().poll_read(cx, buf)
     }
 }
 
-impl AsyncWrite for Connection {
+impl AsyncWrite for IncomingConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.carrier.as_mut().poll_write(cx, buf)
+        self.transport.as_mut().poll_write(cx, buf)
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.carrier.as_mut().poll_flush(cx)
+        self.transport.as_mut().poll_flush(cx)
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.carrier.as_mut().poll_shutdown(cx)
+        self.transport.as_mut().poll_shutdown(cx)
     }
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.carrier.as_mut().poll_write_vectored(cx, bufs)
+        self.transport.as_mut().poll_write_vectored(cx, bufs)
     }
     fn is_write_vectored(&self) -> bool {
-        self.carrier.is_write_vectored()
+        self.transport.is_write_vectored()
     }
 }
 
-/// Sees every state a node comes to, under the lock that guards it; for checks.
-pub trait Witness: Send + Sync + 'static {
-    /// A command was applied, which made this the state.
+/// Observes every applied command while the state lock is held. Used for checks.
+pub trait ApplyObserver: Send + Sync + 'static {
+    /// Called after each command is applied.
     ///
     /// # Errors
-    /// What must not be; the node does not go on.
-    fn applied(&self, moment: Moment<'_>) -> Result<(), String>;
+    /// An invariant is broken. The node then aborts.
+    fn on_apply(&self, event: ApplyEvent<'_>) -> Result<(), String>;
 }
 
-/// A state just come to.
-pub struct Moment<'a> {
-    /// By which node.
+/// An applied command and the resulting state.
+pub struct ApplyEvent<'a> {
+    /// The node that applied the command.
     pub node: u64,
-    /// The command as the log holds it.
+    /// The encoded command from the log.
     pub entry: &'a [u8],
     /// The command.
     pub command: &'a meridian_routing::command::Stamped,
-    /// What came of it.
+    /// The command's outcome.
     pub outcome: &'a meridian_routing::apply::Outcome,
-    /// The state after it.
+    /// The state after the command.
     pub state: &'a meridian_routing::state::State,
-    /// Works out the state's hash after it, the one that replicas compare: that takes as long as the command.
+    /// Computes the state hash that replicas compare. Costs about as much as applying the command.
     pub hash: &'a mut dyn FnMut() -> u64,
 }
 
-/// The world a node lives in.
+/// The external dependencies of a node.
 #[derive(Clone)]
 pub struct Environment {
     /// The clock.
@@ -180,33 +181,34 @@ pub struct Environment {
     pub random: Arc<dyn Random>,
     /// The network.
     pub network: Arc<dyn Network>,
-    /// Where the database is kept.
+    /// The storage engine.
     pub storage: Arc<dyn Storage>,
-    /// Who sees every state; nobody in the real world, since it costs.
-    pub witness: Option<Arc<dyn Witness>>,
+    /// Observes every applied command. `None` in production because of its cost.
+    pub apply_observer: Option<Arc<dyn ApplyObserver>>,
 }
 
 impl Environment {
-    /// The real world.
+    /// Returns the production environment.
     #[cfg(feature = "rocks")]
     pub fn real() -> Self {
-        Self::with(Arc::new(Rocks))
+        Self::with_storage(Arc::new(Rocks))
     }
 
-    /// The real world, but for where the database is kept.
-    pub fn with(storage: Arc<dyn Storage>) -> Self {
+    /// Returns the production environment with the given storage engine.
+    pub fn with_storage(storage: Arc<dyn Storage>) -> Self {
         Self {
             clock: Arc::new(WallClock),
             random: Arc::new(ThreadRandom),
             network: Arc::new(Tcp),
             storage,
-            witness: None,
+            apply_observer: None,
         }
     }
 
-    /// A new id: the time first, so that ids sort by it, then 70 bits of randomness; 23 characters of a-z and 0-9,
-    /// which is the longest that the routing core keeps within its rows.
-    pub fn id(&self) -> String {
+    /// Generates an id that sorts by time: a time stamp, then 70 random bits.
+    ///
+    /// It has 23 characters of a-z and 0-9, the most that the routing core stores inline.
+    pub fn new_id(&self) -> String {
         let time = u128::from(self.clock.now().max(0).unsigned_abs()) & ((1 << 45) - 1);
         let bits = (time << 70)
             | (u128::from(self.random.next()) << 6)
@@ -231,9 +233,9 @@ impl Clock for WallClock {
     }
 }
 
-/// A connection ends when nothing that was sent has arrived for so long. Pings of HTTP/2 find that out as well; a browser that
-/// follows a stream over HTTP/1.1 is sent a few bytes now and then, and would be believed to be there for a quarter of an hour.
-const HEARD_WITHIN: Duration = Duration::from_secs(20);
+/// Closes a connection whose sent data stays unacknowledged this long. HTTP/2 pings also detect
+/// dead clients, but HTTP/1.1 streams would otherwise linger for 15 minutes.
+const TCP_USER_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Tcp;
 #[tonic::async_trait]
@@ -241,15 +243,15 @@ impl Network for Tcp {
     async fn listen(&self, address: SocketAddr) -> io::Result<(Connections, SocketAddr)> {
         let listener = TcpListener::bind(address).await?;
         let bound = listener.local_addr()?;
-        // Small messages both ways: waiting to fill a packet costs ten times the throughput.
+        // Messages are small, so Nagle's algorithm would greatly reduce throughput.
         let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-        let known = |stream: TcpStream| {
-            // Without it a connection is only slower to notice that the other end is gone.
-            let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(HEARD_WITHIN));
+        let wrap = |stream: TcpStream| {
+            // On failure, a dead client is only detected later.
+            let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(TCP_USER_TIMEOUT));
             let address = stream.peer_addr().ok().map(|peer| peer.ip());
-            Connection::new(stream).from(address)
+            IncomingConnection::new(stream).with_address(address)
         };
-        Ok((incoming.map(move |c| c.map(known)).boxed(), bound))
+        Ok((incoming.map(move |c| c.map(wrap)).boxed(), bound))
     }
 
     fn connect(&self, endpoint: Endpoint) -> Channel {
@@ -257,8 +259,9 @@ impl Network for Tcp {
     }
 }
 
-/// The address that stands for whoever has it: of IPv6 a network of 64 bits is one's, each address of which they may use.
-pub(crate) fn holder(address: IpAddr) -> IpAddr {
+/// Returns the address that limits apply to. For IPv6 this is the /64 prefix, because one client
+/// may use all of it.
+pub(crate) fn client_prefix(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() & !u128::from(u64::MAX)).into(),
         v4 => v4,
@@ -272,7 +275,7 @@ impl Random for ThreadRandom {
     }
 }
 
-/// Numbers a seed decides (splitmix64, by Steele, Lea and Flood 2014).
+/// A deterministic generator (splitmix64, by Steele, Lea and Flood 2014).
 pub struct SeededRandom(AtomicU64);
 
 impl SeededRandom {
@@ -297,8 +300,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_stands_for_whoever_may_use_it() {
-        let whose = |text: &str| holder(text.parse().unwrap()).to_string();
+    fn groups_ipv6_addresses_by_prefix() {
+        let whose = |text: &str| client_prefix(text.parse().unwrap()).to_string();
         assert_eq!(whose("10.0.0.7"), "10.0.0.7");
         assert_eq!(whose("::ffff:10.0.0.7"), "10.0.0.7");
         assert_eq!(whose("2001:db8:1:2:3:4:5:6"), "2001:db8:1:2::");
@@ -328,21 +331,21 @@ mod tests {
 
     #[test]
     fn ids_sort_by_time_and_a_seed_decides_the_rest() {
-        struct Fixed(Millis);
-        impl Clock for Fixed {
+        struct FixedClock(Millis);
+        impl Clock for FixedClock {
             fn now(&self) -> Millis {
                 self.0
             }
         }
         let at = |now, seed| {
             Environment {
-                clock: Arc::new(Fixed(now)),
+                clock: Arc::new(FixedClock(now)),
                 random: Arc::new(SeededRandom::new(seed)),
                 network: Arc::new(Tcp),
                 storage: Arc::new(Rocks),
-                witness: None,
+                apply_observer: None,
             }
-            .id()
+            .new_id()
         };
         assert_eq!(at(1_700_000_000_000, 7), at(1_700_000_000_000, 7));
         assert_ne!(at(1_700_000_000_000, 7), at(1_700_000_000_000, 8));

@@ -1,4 +1,5 @@
-//! What language tags mean, added to commands before they are proposed: the routing core reads no locale data.
+//! Resolves language tags before commands are proposed, because the routing core reads no locale
+//! data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,29 +10,30 @@ use meridian_routing::language::Resolved;
 use meridian_routing::state::State;
 use parking_lot::Mutex;
 
-/// Most tags explained in one command; the rest are learnt when schedules are looked after.
-pub const LEARNED_MAX: usize = 256;
+/// Maximum tags resolved in one command. The schedule refresh task resolves the rest.
+pub const TAGS_PER_COMMAND_MAX: usize = 256;
 
-/// So many tags' meanings are kept at hand; then all are forgotten, and found anew as they are asked for.
-const AT_HAND_MAX: usize = 1_024;
+/// Capacity of the cache of resolved tags. A full cache is cleared.
+const CACHE_CAPACITY: usize = 1_024;
 
-/// What a canonical tag means by the data in this program; `None` for one it does not know. To find it out takes longer
-/// than all else that a chat needs, and visitors of one language come one after the other.
-pub fn resolve(tag: &Language) -> Option<Resolved> {
-    static AT_HAND: Mutex<BTreeMap<Language, Option<Resolved>>> = Mutex::new(BTreeMap::new());
-    let mut at_hand = AT_HAND.lock();
-    if let Some(known) = at_hand.get(tag) {
+/// Resolves a canonical tag with the built-in locale data. Returns `None` for an unknown tag.
+///
+/// Cached, because resolving costs more than the rest of starting a chat and tags repeat often.
+pub fn resolve_tag(tag: &Language) -> Option<Resolved> {
+    static CACHE: Mutex<BTreeMap<Language, Option<Resolved>>> = Mutex::new(BTreeMap::new());
+    let mut cache = CACHE.lock();
+    if let Some(known) = cache.get(tag) {
         return known.clone();
     }
-    if at_hand.len() >= AT_HAND_MAX {
-        at_hand.clear();
+    if cache.len() >= CACHE_CAPACITY {
+        cache.clear();
     }
-    let found = find(tag);
-    at_hand.insert(tag.clone(), found.clone());
+    let found = resolve_uncached(tag);
+    cache.insert(tag.clone(), found.clone());
     found
 }
 
-fn find(tag: &Language) -> Option<Resolved> {
+fn resolve_uncached(tag: &Language) -> Option<Resolved> {
     let wanted = meridian_language::wanted(tag.as_str()).ok()?;
     let near = wanted
         .near
@@ -53,20 +55,21 @@ fn find(tag: &Language) -> Option<Resolved> {
     })
 }
 
-/// Tags that agents speak or fallbacks name and that the state does not know by data as new as this program's.
-pub fn missing(state: &State) -> Vec<Resolved> {
+/// Resolves the tags of agents and fallbacks that the state lacks, or knows only from older locale
+/// data.
+pub fn resolve_missing(state: &State) -> Vec<Resolved> {
     let spoken = state.languages_spoken().into_iter();
     let missing = spoken.filter(|tag| !state.language_known(tag, CLDR_VERSION));
-    missing.filter_map(resolve).collect()
+    missing.filter_map(resolve_tag).collect()
 }
 
-/// The command with the meaning of every tag it names that the state does not know yet.
-pub fn explained(state: &State, mut command: Command) -> Command {
+/// Adds to a command the resolved form of every tag that the state does not know yet.
+pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
     let unknown = |tag: &&Language| !state.language_known(tag, CLDR_VERSION);
     match &mut command {
         Command::StartChat(new) => {
             let tags = new.languages.iter().map(|w| &w.language);
-            new.resolved = tags.filter(unknown).filter_map(resolve).collect();
+            new.resolved = tags.filter(unknown).filter_map(resolve_tag).collect();
         }
         Command::Configure(changes) => {
             let mut tags = BTreeSet::new();
@@ -83,8 +86,8 @@ pub fn explained(state: &State, mut command: Command) -> Command {
                     _ => {}
                 }
             }
-            let learnt = tags.into_iter().filter(unknown).filter_map(resolve);
-            let learnt: Vec<_> = learnt.take(LEARNED_MAX).collect();
+            let learnt = tags.into_iter().filter(unknown).filter_map(resolve_tag);
+            let learnt: Vec<_> = learnt.take(TAGS_PER_COMMAND_MAX).collect();
             changes.extend(learnt.into_iter().map(ConfigChange::LearnLanguage));
         }
         _ => {}
@@ -98,7 +101,7 @@ mod tests {
     use meridian_routing::command::{NewChat, Stamped};
     use meridian_routing::model::{WantedLanguage, Workspace};
 
-    fn wanting(tag: &str) -> Command {
+    fn chat_in_language(tag: &str) -> Command {
         Command::StartChat(NewChat {
             chat: "c".into(),
             queue: "q".into(),
@@ -112,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_state_knows_is_not_told_again() {
+    fn known_tags_are_not_attached_again() {
         let mut state = State::default();
         let workspace = ConfigChange::PutWorkspace(Workspace {
             name: "w".into(),
@@ -120,8 +123,8 @@ mod tests {
             ..Workspace::default()
         });
         let plain = Command::Configure(vec![workspace]);
-        let told = explained(&state, plain.clone());
-        let Command::Configure(changes) = &told else {
+        let extended = attach_resolved_tags(&state, plain.clone());
+        let Command::Configure(changes) = &extended else {
             panic!("still a change of configuration");
         };
         assert_eq!(changes.len(), 3, "ca and es are explained");
@@ -131,16 +134,16 @@ mod tests {
             request_id: String::new(),
             request_digest: [0; 32],
             actor: String::new(),
-            command: told,
+            command: extended,
         });
         assert!(outcome.result.is_ok(), "{:?}", outcome.result);
-        assert_eq!(explained(&state, plain.clone()), plain);
-        assert_eq!(missing(&state), []);
+        assert_eq!(attach_resolved_tags(&state, plain.clone()), plain);
+        assert_eq!(resolve_missing(&state), []);
         let resolved = |command| match command {
             Command::StartChat(new) => new.resolved.len(),
             _ => 0,
         };
-        assert_eq!(resolved(explained(&state, wanting("es"))), 0);
-        assert_eq!(resolved(explained(&state, wanting("nb"))), 1);
+        assert_eq!(resolved(attach_resolved_tags(&state, chat_in_language("es"))), 0);
+        assert_eq!(resolved(attach_resolved_tags(&state, chat_in_language("nb"))), 1);
     }
 }

@@ -17,7 +17,7 @@ pub mod membership;
 pub mod language;
 pub mod leadership;
 pub mod logging;
-pub mod machine;
+pub mod replica;
 pub mod metrics;
 pub mod node;
 pub mod offline;
@@ -33,6 +33,6 @@ pub mod telemetry;
 pub mod timers;
 pub mod visitor_pages;
 pub mod web;
-pub mod witness;
+pub mod apply_observer;
 
 pub use meridian_calendar as calendar;

@@ -28,7 +28,7 @@ use crate::collector;
 use crate::delivery::Delivery;
 use crate::dial::Dial;
 use crate::driver::{WriteError, Driver, ForwardHandler, WriteOrigin};
-use crate::env::{Environment, Witness};
+use crate::env::{Environment, ApplyObserver};
 use crate::ingress::PerAddressLimit;
 use crate::ingress::calls::CallLimitLayer;
 use crate::ingress::connection_limiter::{self, ClientConnection};
@@ -36,7 +36,7 @@ use crate::ingress::proxies::TrustedProxies;
 use crate::ingress::serve::serve_http;
 use crate::membership::{self, JoinClient};
 use crate::leadership::{self, LeadershipTracker};
-use crate::machine::RoutingMachine;
+use crate::replica::RoutingStateMachine;
 use crate::metrics::{self, METRICS_CONNECTIONS_MAX};
 use crate::raft::{self, Group, GroupConfig, NodeId, Role, StartError, Timing, TimingError};
 use crate::secure::{Door, Tls};
@@ -48,7 +48,7 @@ use crate::settings::{Leading, Settings};
 use crate::tasks::Tasks;
 use crate::timers;
 use crate::web::{self, Web};
-use crate::witness::{Invariants, Written};
+use crate::apply_observer::{InvariantObserver, ApplyTraceWriter};
 
 /// Answers that may be on their way beside those of the calls that may be open: refusals, and pages.
 const ANSWERS_MORE: usize = 10_000;
@@ -120,14 +120,14 @@ pub struct Node {
 }
 
 /// Who sees what the node comes to, if anybody does.
-fn witness(settings: &Settings, env: &Environment) -> Result<Option<Arc<dyn Witness>>, NodeError> {
+fn witness(settings: &Settings, env: &Environment) -> Result<Option<Arc<dyn ApplyObserver>>, NodeError> {
     if let Some(path) = &settings.witness {
-        let written = Written::new(path).map_err(|why| NodeError::Witness(path.clone(), why))?;
+        let written = ApplyTraceWriter::new(path).map_err(|why| NodeError::Witness(path.clone(), why))?;
         return Ok(Some(Arc::new(written)));
     }
     let checks = settings.check_invariants;
-    let checks = checks.then(|| Arc::new(Invariants) as Arc<dyn Witness>);
-    Ok(env.witness.clone().or(checks))
+    let checks = checks.then(|| Arc::new(InvariantObserver) as Arc<dyn ApplyObserver>);
+    Ok(env.apply_observer.clone().or(checks))
 }
 
 impl Node {
@@ -177,7 +177,7 @@ impl Node {
 
         let delivery = Arc::new(Delivery::default());
         let witness = witness(settings, &env)?;
-        let (machine, shared, progress) = RoutingMachine::new(
+        let (machine, shared, progress) = RoutingStateMachine::new(
             (settings.node_id, settings.supported_feature_level),
             delivery.clone(),
             witness,

@@ -172,7 +172,7 @@ impl OfflineCommand {
     pub async fn execute(self, env: Environment) -> Result<String, OfflineError> {
         let (local, _temp_dir) = self.prepare_local_copy().await?;
         let now = env.clock.now();
-        let work = spawn_blocking(move || self.run_blocking(&*env.storage, env.id(), now, local));
+        let work = spawn_blocking(move || self.run_blocking(&*env.storage, env.new_id(), now, local));
         // Dropping `_temp_dir` afterwards removes the copy.
         work.await.map_err(OfflineError::TaskFailed)?
     }

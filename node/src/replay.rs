@@ -15,7 +15,7 @@ use meridian_routing::version::Version;
 
 use crate::convert::{command, entity, history};
 use crate::driver::{WriteError, Driver};
-use crate::machine::{hash_of, records};
+use crate::replica::{hash_records, encode_records};
 use crate::raft::PastError;
 use crate::raft::past::Past;
 
@@ -257,7 +257,7 @@ fn replay_and_compare(store: &Past, live: &State, time_limit: Duration) -> Resul
         }
     })?;
     check(&then);
-    let hash = |state: &State| hash_of(records(state));
+    let hash = |state: &State| hash_records(encode_records(state));
     let arrived = then.meta().index == index;
     Ok(ReplayCheck {
         since,

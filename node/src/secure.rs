@@ -21,7 +21,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
 
 use crate::blocking::spawn_blocking;
-use crate::env::{Connection, holder};
+use crate::env::{IncomingConnection, client_prefix};
 use crate::metrics;
 use crate::settings::Settings;
 
@@ -138,7 +138,7 @@ impl Tls {
     }
 
     /// Takes somebody's connection into TLS; `None` if that fails, which the log then tells.
-    pub async fn greet(self: Arc<Self>, door: Door, connection: Connection) -> Option<Connection> {
+    pub async fn greet(self: Arc<Self>, door: Door, connection: IncomingConnection) -> Option<IncomingConnection> {
         let (address, in_use) = (connection.address(), self.in_use());
         let config = match door {
             Door::Peers => &in_use.peers,
@@ -155,8 +155,8 @@ impl Tls {
                     .transpose()
                 {
                     Ok(identity) => {
-                        let connection = Connection::new(stream).from(address);
-                        return Some(connection.by(identity.map(Arc::new)));
+                        let connection = IncomingConnection::new(stream).with_address(address);
+                        return Some(connection.with_identity(identity.map(Arc::new)));
                     }
                     Err(why) => why,
                 }
@@ -168,7 +168,7 @@ impl Tls {
             }
         };
         metrics::observe_rejection("connection", "tls");
-        let address = address.map(holder);
+        let address = address.map(client_prefix);
         if self
             .complaints
             .is_news(format!("{door:?} {address:?} {why}"))

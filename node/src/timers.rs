@@ -183,8 +183,8 @@ async fn refresh_schedules(driver: &Driver) {
 
 /// Resolves the agents' language tags that are missing from the state or outdated.
 async fn refresh_languages(driver: &Driver) {
-    let missing = language::missing(&driver.state());
-    for chunk in missing.chunks(language::LEARNED_MAX) {
+    let missing = language::resolve_missing(&driver.state());
+    for chunk in missing.chunks(language::TAGS_PER_COMMAND_MAX) {
         let changes = chunk.iter().cloned().map(ConfigChange::LearnLanguage);
         match driver
             .propose_as_leader(Command::Configure(changes.collect()))

@@ -20,7 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::proxies::TrustedProxies;
 use super::{Caller, LimitExceeded, Permit, PerAddressLimit, CallSource};
-use crate::env::{Connection, Connections, holder};
+use crate::env::{IncomingConnection, Connections, client_prefix};
 use crate::metrics;
 use crate::secure::{Door, Tls};
 
@@ -35,7 +35,7 @@ const PEER_HANDSHAKES_MAX: usize = 512;
 
 /// An accepted client connection.
 pub struct ClientConnection {
-    connection: Connection,
+    connection: IncomingConnection,
     source: CallSource,
     /// Set if the connection comes from a trusted proxy.
     proxies: Option<TrustedProxies>,
@@ -77,7 +77,7 @@ pub fn accept_clients(
 pub fn accept_peers(
     connections: Connections,
     tls: Option<Arc<Tls>>,
-) -> BoxStream<'static, io::Result<Connection>> {
+) -> BoxStream<'static, io::Result<IncomingConnection>> {
     let connections = skip_accept_errors(connections);
     match tls {
         Some(tls) => limit_handshakes(connections, move |c| tls.clone().greet(Door::Peers, c))
@@ -88,13 +88,13 @@ pub fn accept_peers(
 }
 
 /// Limits concurrent handshakes and yields the connections that complete theirs.
-fn limit_handshakes<F: Future<Output = Option<Connection>> + Send + 'static>(
-    connections: impl Stream<Item = Connection> + Send + 'static,
-    mut handshake: impl FnMut(Connection) -> F + Send + 'static,
-) -> impl Stream<Item = Connection> + Send + 'static {
+fn limit_handshakes<F: Future<Output = Option<IncomingConnection>> + Send + 'static>(
+    connections: impl Stream<Item = IncomingConnection> + Send + 'static,
+    mut handshake: impl FnMut(IncomingConnection) -> F + Send + 'static,
+) -> impl Stream<Item = IncomingConnection> + Send + 'static {
     let limit = PerAddressLimit::new(PEER_HANDSHAKES_MAX);
     let admitted = connections.filter_map(move |connection| {
-        let permit = acquire_permit(&limit, connection.address().map(holder));
+        let permit = acquire_permit(&limit, connection.address().map(client_prefix));
         ready(permit.map(|permit| (connection, permit)))
     });
     spawn_handshakes(admitted, move |(connection, permit)| {
@@ -108,7 +108,7 @@ fn limit_handshakes<F: Future<Output = Option<Connection>> + Send + 'static>(
 }
 
 /// Yields accepted connections. Logs accept errors and backs off.
-fn skip_accept_errors(connections: Connections) -> impl Stream<Item = Connection> + Send + 'static {
+fn skip_accept_errors(connections: Connections) -> impl Stream<Item = IncomingConnection> + Send + 'static {
     connections.filter_map(|connection| async move {
         match connection {
             Ok(connection) => Some(connection),
@@ -141,9 +141,9 @@ fn acquire_permit(limit: &PerAddressLimit, address: Option<IpAddr>) -> Option<Pe
     limit.try_acquire(address).map_err(record_rejection).ok()
 }
 
-fn admit_client(connection: Connection, number: u64, limit: &PerAddressLimit, proxies: &TrustedProxies) -> Option<ClientConnection> {
+fn admit_client(connection: IncomingConnection, number: u64, limit: &PerAddressLimit, proxies: &TrustedProxies) -> Option<ClientConnection> {
     let exact = connection.address();
-    let address = exact.map(holder);
+    let address = exact.map(client_prefix);
     let permit = acquire_permit(limit, address)?;
     Some(ClientConnection {
         connection,
@@ -240,7 +240,7 @@ mod tests {
         let connect = |last: u8| {
             let (own, other) = duplex(1);
             let address = IpAddr::from([10, 0, 0, last]);
-            (own, Connection::new(other).from(Some(address)))
+            (own, IncomingConnection::new(other).with_address(Some(address)))
         };
         let half = PEER_HANDSHAKES_MAX / 2;
         let silent = (0..half + 1).map(|_| connect(1));
@@ -248,7 +248,7 @@ mod tests {
         let (_known, speaks) = connect(2);
         connections.push(speaks);
         let silent = Some(IpAddr::from([10, 0, 0, 1]));
-        let greet = move |connection: Connection| async move {
+        let greet = move |connection: IncomingConnection| async move {
             if connection.address() == silent {
                 std::future::pending::<()>().await;
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use tonic::codegen::http::HeaderMap;
 
-use crate::env::holder;
+use crate::env::client_prefix;
 
 /// Each proxy appends its client's address to this header. Few proxies write RFC 7239's
 /// `forwarded`.
@@ -43,7 +43,7 @@ impl TrustedProxies {
                 break;
             }
         }
-        farthest.map(holder)
+        farthest.map(client_prefix)
     }
 }
 

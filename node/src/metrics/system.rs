@@ -171,7 +171,7 @@ fn register_consistency(meter: &Meter, driver: &Arc<Driver>) {
          replicas. Absent until a minute has ended since startup.",
     );
     register_gauge(meter, driver, about, |d, emit| {
-        if let Some(sum) = d.progress().borrow().sum {
+        if let Some(sum) = d.progress().borrow().checkpoint {
             // The label ensures that only hashes of the same minute are compared.
             let minute = KeyValue::new("minute", sum.minute.rem_euclid(60));
             emit((sum.hash >> (u64::BITS - HASH_BITS)) as f64, &[minute]);

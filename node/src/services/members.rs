@@ -13,7 +13,7 @@ use super::status::{Reason, conflict, failed, invalid, plain};
 use crate::convert::view;
 use crate::dial::Dial;
 use crate::driver::{WriteError, Driver};
-use crate::machine;
+use crate::replica;
 use crate::raft::{self, Group, MemberError, Node};
 
 /// Longest wait for a leader, whatever the caller says.
@@ -43,7 +43,7 @@ pub(super) async fn found(
     };
     let mut marks: Vec<_> = voters.iter().map(place).collect();
     marks.push((Vec::new(), cluster_id.as_bytes().to_vec()));
-    let founded = format!("{:016x}", machine::hash_of(&marks));
+    let founded = format!("{:016x}", replica::hash_records(&marks));
     let mut status = group.watch();
     let initialized = async {
         if group.status().members.is_empty() {

@@ -230,7 +230,7 @@ impl VisitorService for Visitors {
         let (new, unreadable) = self.new_chat(asked)?;
         let command = Command::StartChat(new);
         command.check().map_err(|r| rejected(&r))?;
-        let Command::StartChat(new) = language::explained(&self.driver.state(), command) else {
+        let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command) else {
             return Err(Status::internal("a question changed under way"));
         };
         let state = self.driver.state();

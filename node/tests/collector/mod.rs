@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::StreamExt as _;
-use meridian_node::env::Connection;
+use meridian_node::env::IncomingConnection;
 use meridian_tls::{ServerConfig, TlsAcceptor};
 use prost::Message as _;
 use prost::bytes::Buf as _;
@@ -135,9 +135,9 @@ impl Collector {
                 match tls {
                     Some(tls) => {
                         let greeted = TlsAcceptor::from(tls).accept(stream).await;
-                        greeted.map(Connection::new)
+                        greeted.map(IncomingConnection::new)
                     }
-                    None => Ok(Connection::new(stream)),
+                    None => Ok(IncomingConnection::new(stream)),
                 }
             }
         });

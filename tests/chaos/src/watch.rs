@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use meridian_node::delivery::Delivery;
-use meridian_node::machine::RoutingMachine;
+use meridian_node::replica::RoutingStateMachine;
 use meridian_node::raft::Machine as _;
-use meridian_node::witness::Record;
+use meridian_node::apply_observer::ApplyTraceRecord;
 use meridian_people::ledger::Ledger;
 use meridian_routing::feature_level;
 use parking_lot::Mutex;
@@ -43,7 +43,7 @@ struct Life {
 
 /// Carries out the log as a node does; the ledger sees every state.
 struct Follower {
-    machine: RoutingMachine,
+    machine: RoutingStateMachine,
     index: u64,
 }
 
@@ -53,7 +53,7 @@ const NOBODY: u64 = 0;
 impl Watch {
     /// Says who is told.
     pub fn tells(&self, ledger: Arc<Ledger>) {
-        let (machine, ..) = RoutingMachine::new(
+        let (machine, ..) = RoutingStateMachine::new(
             (NOBODY, feature_level::SUPPORTED),
             Arc::new(Delivery::default()),
             Some(ledger.clone()),
@@ -137,7 +137,7 @@ impl Reading {
 
 impl Life {
     /// What it came to since the last look.
-    fn records(&mut self, ledger: &Ledger) -> Vec<Record> {
+    fn records(&mut self, ledger: &Ledger) -> Vec<ApplyTraceRecord> {
         if self.file.is_none() {
             match File::open(&self.path) {
                 Ok(file) => self.file = Some(file),
@@ -153,7 +153,7 @@ impl Life {
         }
         let (mut records, mut bytes) = (Vec::new(), self.rest.as_slice());
         loop {
-            match Record::take(&mut bytes) {
+            match ApplyTraceRecord::decode_next(&mut bytes) {
                 Ok(Some(record)) => records.push(record),
                 Ok(None) => break,
                 Err(error) => {

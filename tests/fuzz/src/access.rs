@@ -160,7 +160,7 @@ impl Company {
             role_claim: "realm.groups".to_owned(),
             roles: Vec::new(),
         };
-        let network = Environment::with(Arc::new(Memory::new())).network;
+        let network = Environment::with_storage(Arc::new(Memory::new())).network;
         let sign_on = OidcProvider::open(&settings, network, true).expect("good settings");
         Self {
             sign_on: sign_on.expect("a sign-on"),

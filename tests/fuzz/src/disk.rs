@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::executor::block_on;
 use meridian_node::backup::{VerifiedBackup, must_be_empty};
 use meridian_node::convert::entity;
-use meridian_node::machine;
+use meridian_node::replica;
 use meridian_node::raft::backup::RestoreError;
 use meridian_node::raft::convert;
 use meridian_node::raft::log_store::LogStore;
@@ -384,7 +384,7 @@ fn written(dir: &Path, source: &mut Source<'_>) {
     let header = pb::SnapshotHeader {
         group: GROUP,
         backup: Some(pb::Backup {
-            state_hash: machine::hash_of(&state),
+            state_hash: replica::hash_records(&state),
             ..Default::default()
         }),
         ..Default::default()

@@ -7,7 +7,7 @@ use meridian_node::delivery::Delivery;
 use meridian_node::driver::{Driver, ForwardHandler};
 use meridian_node::env::Environment;
 use meridian_node::leadership::LeadershipTracker;
-use meridian_node::machine::RoutingMachine;
+use meridian_node::replica::RoutingStateMachine;
 use meridian_node::raft::chunks::Transfer;
 use meridian_node::raft::{PeerHandler as _, Timing, convert, wire};
 use meridian_node::storage::Memory;
@@ -106,8 +106,8 @@ thread_local! {
     /// A node in its first moments: it reads what is handed to it, and can do nothing of it yet.
     static STARTING: ForwardHandler = {
         let delivery = Arc::new(Delivery::default());
-        let (_, state, progress) = RoutingMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
-        let env = Environment::with(Arc::new(Memory::new()));
+        let (_, state, progress) = RoutingStateMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
+        let env = Environment::with_storage(Arc::new(Memory::new()));
         let leadership = LeadershipTracker::new(false);
         let timing = Timing::derive(0, 0).expect("they fit");
         let driver = Driver::new(1, env, state, progress, delivery, leadership, &timing);

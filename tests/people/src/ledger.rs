@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_node::env::{Moment, Witness};
+use meridian_node::env::{ApplyEvent, ApplyObserver};
 use meridian_routing::invariants::{self, Seen};
 use meridian_routing::model::Page;
 use meridian_routing::state::{Chat, Key};
@@ -311,8 +311,8 @@ impl Kept {
     }
 }
 
-impl Witness for Ledger {
-    fn applied(&self, moment: Moment<'_>) -> Result<(), String> {
+impl ApplyObserver for Ledger {
+    fn on_apply(&self, moment: ApplyEvent<'_>) -> Result<(), String> {
         let mut kept = self.kept.lock();
         let index = moment.command.index;
         if index.is_multiple_of(HASHES_EVERY) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::env::{Clock, Environment, Network as _, SeededRandom, Witness};
+use meridian_node::env::{Clock, Environment, Network as _, SeededRandom, ApplyObserver};
 use meridian_node::membership::settings::JoinSettings;
 use meridian_node::node::Node;
 use meridian_node::raft::{Role, Status};
@@ -195,11 +195,11 @@ impl Machine {
             random: Arc::new(SeededRandom::new(self.seed ^ (self.lives << 32) ^ self.id)),
             network: Arc::new(self.ground.net.side(self.id, self.region)),
             storage: Arc::new(self.disk.clone()),
-            witness: self
+            apply_observer: self
                 .ground
                 .ledger
                 .clone()
-                .map(|ledger| ledger as Arc<dyn Witness>),
+                .map(|ledger| ledger as Arc<dyn ApplyObserver>),
         };
         let node = Node::start(&settings, env).await?;
         if let Ok(group) = node.driver().group() {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use meridian_node::env::{Connection, Connections, Network};
+use meridian_node::env::{IncomingConnection, Connections, Network};
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -40,7 +40,7 @@ pub struct Net(Arc<Mutex<Wires>>);
 
 struct Wires {
     random: ChaCha8Rng,
-    listeners: BTreeMap<SocketAddr, (Host, mpsc::UnboundedSender<io::Result<Connection>>)>,
+    listeners: BTreeMap<SocketAddr, (Host, mpsc::UnboundedSender<io::Result<IncomingConnection>>)>,
     regions: BTreeMap<Host, usize>,
     /// One way between two regions, at least and at most.
     delay: BTreeMap<(usize, usize), (Duration, Duration)>,
@@ -201,7 +201,7 @@ impl Net {
             Some((mixer, beside)) => {
                 tokio::spawn(relay(mixer, far, beside, address));
             }
-            None if listener.send(Ok(Connection::new(far))).is_err() => return Err(refused()),
+            None if listener.send(Ok(IncomingConnection::new(far))).is_err() => return Err(refused()),
             None => {}
         }
         let (near_read, near_write) = tokio::io::split(near_end);

@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http_body_util::{BodyExt as _, BodyStream, Full, StreamBody};
-use meridian_node::env::{Connection, Network as _};
+use meridian_node::env::{IncomingConnection, Network as _};
 use meridian_node::raft::peers;
 use parking_lot::Mutex;
 use rand::RngExt as _;
@@ -128,7 +128,7 @@ struct Relay {
 pub async fn relay(mixer: Mixer, from: DuplexStream, beside: Side, address: SocketAddr) {
     let endpoint = Endpoint::from_shared(format!("http://{address}"));
     let to = beside.connect(endpoint.expect("an address is a URI"));
-    let one = tokio_stream::once(Ok::<_, std::io::Error>(Connection::new(from)));
+    let one = tokio_stream::once(Ok::<_, std::io::Error>(IncomingConnection::new(from)));
     let server = peers::server().add_service(Relay { mixer, to });
     // A connection that breaks is no news here: whoever called hears of it.
     let _ = server.serve_with_incoming(one).await;

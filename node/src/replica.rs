@@ -1,4 +1,5 @@
-//! The routing core as the state machine Raft drives: bytes in, bytes out, and word of what changed.
+//! The routing core as a Raft state machine: decodes commands, applies them, and notifies
+//! subscribers.
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, HashMap};
@@ -15,50 +16,52 @@ use tokio::time::Instant;
 use crate::cluster_time::LogTime;
 use crate::convert::{command, entity, history};
 use crate::delivery::Delivery;
-use crate::env::{Moment, Witness};
+use crate::env::{ApplyEvent, ApplyObserver};
 use crate::raft::{Applied, Machine, Writes};
 
-/// The state every service reads; only the machine writes it.
-pub type Shared = Arc<RwLock<State>>;
+/// The state that services read. Only the state machine writes it.
+pub type SharedState = Arc<RwLock<State>>;
 
 /// Applies the log to the routing core.
-pub struct RoutingMachine {
-    shared: Shared,
-    delivery: Arc<Delivery>,
-    /// Where the state stands, for whoever waits for an index or the next deadline.
-    progress: watch::Sender<Progress>,
-    /// Hash of every entity by its key; their sum is the state's hash, kept up entry by entry.
+pub struct RoutingStateMachine {
+    shared: SharedState,
+    subscriptions: Arc<Delivery>,
+    /// Publishes the applied index and the next deadline.
+    progress: watch::Sender<ReplicaProgress>,
+    /// Hash of each entity by key. Their sum is the state hash, which is updated incrementally.
     hashes: HashMap<Vec<u8>, u64>,
     hash: u64,
-    /// What has changed since it was last asked for, and whether its hash is in the sum.
+    /// Keys changed since they were last persisted. The value is true if the state hash includes
+    /// the change.
     changed: BTreeMap<Key, bool>,
     pending: Vec<Effect>,
-    /// The minute of the last command, and the state's hash when an earlier one ended.
+    /// The minute of the last command.
     minute: i64,
-    sum: Option<Sum>,
+    checkpoint: Option<HashCheckpoint>,
     node: u64,
     /// The newest feature level it supports.
     supported_feature_level: u32,
-    witness: Option<Arc<dyn Witness>>,
+    apply_observer: Option<Arc<dyn ApplyObserver>>,
 }
 
-/// How far the state has come.
+/// The progress of the state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct ReplicaProgress {
     /// Last index applied.
     pub index: u64,
-    /// When the earliest deadline falls due.
+    /// Time of the earliest deadline.
     pub next_deadline: Option<i64>,
     /// The time of the last command.
-    pub logged: LogTime,
-    /// What to compare with other replicas; `None` until a minute has ended since this one started.
-    pub sum: Option<Sum>,
+    pub log_time: LogTime,
+    /// The hash to compare with other replicas. `None` until a minute has ended since this replica
+    /// started.
+    pub checkpoint: Option<HashCheckpoint>,
 }
 
-/// The state's hash at a moment that every replica comes to.
+/// The state hash at the end of a minute, which is the same on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sum {
-    /// The minute since 1970 after whose last command it was taken, by the time of the log.
+pub struct HashCheckpoint {
+    /// Minutes since 1970, by the stamps in the log. The hash follows that minute's last command.
     pub minute: i64,
     /// The hash.
     pub hash: u64,
@@ -66,30 +69,30 @@ pub struct Sum {
 
 const MINUTE_MS: i64 = 60_000;
 
-impl RoutingMachine {
-    /// An empty state of a node, which supports feature levels up to the one given; [`Machine::restore`] fills it.
+impl RoutingStateMachine {
+    /// Creates an empty state machine for a node that supports feature levels up to the given one.
     pub fn new(
         (node, supported_feature_level): (u64, u32),
-        delivery: Arc<Delivery>,
-        witness: Option<Arc<dyn Witness>>,
-    ) -> (Self, Shared, watch::Receiver<Progress>) {
-        let shared = Shared::default();
-        let (progress, seen) = watch::channel(Progress::default());
+        subscriptions: Arc<Delivery>,
+        apply_observer: Option<Arc<dyn ApplyObserver>>,
+    ) -> (Self, SharedState, watch::Receiver<ReplicaProgress>) {
+        let shared = SharedState::default();
+        let (progress, receiver) = watch::channel(ReplicaProgress::default());
         let machine = Self {
             shared: shared.clone(),
-            delivery,
+            subscriptions,
             progress,
             hashes: HashMap::new(),
             hash: 0,
             changed: BTreeMap::new(),
             pending: Vec::new(),
             minute: 0,
-            sum: None,
+            checkpoint: None,
             node,
             supported_feature_level,
-            witness,
+            apply_observer,
         };
-        (machine, shared, seen)
+        (machine, shared, receiver)
     }
 
     fn put_hash(&mut self, key: &[u8], value: Option<&[u8]>) {
@@ -104,8 +107,8 @@ impl RoutingMachine {
         self.hash = self.hash.wrapping_sub(old.unwrap_or(0));
     }
 
-    /// The hash of the state it has come to.
-    fn hash_now(&mut self, state: &State) -> u64 {
+    /// Brings the state hash up to date and returns it.
+    fn refresh_hash(&mut self, state: &State) -> u64 {
         let mut changed = std::mem::take(&mut self.changed);
         for (key, hashed) in &mut changed {
             if !std::mem::replace(hashed, true) {
@@ -117,15 +120,15 @@ impl RoutingMachine {
         self.hash
     }
 
-    /// Takes the hash before the first command of another minute.
-    fn sum_up(&mut self, at: i64) {
+    /// Records the hash before the first command of a new minute.
+    fn checkpoint_hash(&mut self, at: i64) {
         let minute = at.div_euclid(MINUTE_MS);
         if minute > self.minute {
             let ended = std::mem::replace(&mut self.minute, minute);
             // Before the first command there was no minute.
             if ended > 0 {
                 let hash = self.hash();
-                self.sum = Some(Sum {
+                self.checkpoint = Some(HashCheckpoint {
                     minute: ended,
                     hash,
                 });
@@ -134,38 +137,39 @@ impl RoutingMachine {
     }
 
     fn publish_progress(&self) {
-        let before = self.progress.borrow().logged;
+        let before = self.progress.borrow().log_time;
         let state = self.shared.read();
-        let mut logged = LogTime {
+        let mut log_time = LogTime {
             now: state.meta().now,
             correction: state.meta().correction,
             applied: before.applied,
         };
-        if logged != before || before.applied.is_none() {
-            logged.applied = Some(Instant::now());
+        if log_time != before || before.applied.is_none() {
+            log_time.applied = Some(Instant::now());
         }
-        let now = Progress {
+        let now = ReplicaProgress {
             index: state.meta().index,
             next_deadline: state.next_deadline(),
-            logged,
-            sum: self.sum,
+            log_time,
+            checkpoint: self.checkpoint,
         };
         let drain = state.meta().drains.get(&self.node);
-        self.delivery.drain(drain.map(|drain| drain.until));
+        self.subscriptions.drain(drain.map(|drain| drain.until));
         drop(state);
         self.progress
             .send_if_modified(|p| std::mem::replace(p, now) != now);
     }
 }
 
-/// Every part of a state, as it is kept, one after another: all at once take as much memory as the state.
-pub fn records(state: &State) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+/// Encodes the state as key-value records. Lazy, because all records together need as much memory
+/// as the state.
+pub fn encode_records(state: &State) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let part = move |key| Some((entity::key(&key), entity::encode(&state.entity(&key)?)));
     state.keys().into_iter().filter_map(part)
 }
 
-/// The hash of a state by its parts as they are kept, in any order.
-pub fn hash_of(records: impl IntoIterator<Item = impl Borrow<(Vec<u8>, Vec<u8>)>>) -> u64 {
+/// Computes the state hash from encoded records, in any order.
+pub fn hash_records(records: impl IntoIterator<Item = impl Borrow<(Vec<u8>, Vec<u8>)>>) -> u64 {
     let hashes = records.into_iter().map(|record| {
         let (key, value): &(Vec<u8>, Vec<u8>) = record.borrow();
         fingerprint(key, value)
@@ -173,7 +177,7 @@ pub fn hash_of(records: impl IntoIterator<Item = impl Borrow<(Vec<u8>, Vec<u8>)>
     hashes.fold(0, u64::wrapping_add)
 }
 
-/// FNV-1a over key and value, with the key's length between, then mixed so that sums do not cancel.
+/// FNV-1a over the key's length, the key and the value, then mixed so that sums do not cancel.
 fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
     let length = (key.len() as u64).to_be_bytes();
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
@@ -197,26 +201,26 @@ pub fn check_feature_level(supported: u32, level: u32) -> Result<(), String> {
     ))
 }
 
-impl Machine for RoutingMachine {
+impl Machine for RoutingStateMachine {
     fn apply(&mut self, index: u64, bytes: &[u8]) -> Applied {
         let (mut stamped, traceparent) = match command::decode(index, bytes) {
             Ok(decoded) => decoded,
-            // Going on would make this replica differ from those that know the command.
+            // Skipping the command would make this replica diverge.
             Err(e) => {
-                tracing::error!(index, error = %e, "a committed command cannot be read; this node must not go on");
+                tracing::error!(index, error = %e, "a committed command cannot be read; aborting");
                 std::process::abort();
             }
         };
         if let Command::SetFeatureLevel { level } = stamped.command
             && let Err(error) = check_feature_level(self.supported_feature_level, level)
         {
-            tracing::error!(index, error, "this node cannot go on");
+            tracing::error!(index, error, "unsupported feature level; aborting");
             std::process::abort();
         }
         if mutants::is(Mutant::ReplicasDiffer) {
             stamped.at += self.node as i64;
         }
-        self.sum_up(stamped.at);
+        self.checkpoint_hash(stamped.at);
         let began = std::time::Instant::now();
         let span = tracing::info_span!("apply", index, request_id = %stamped.request_id);
         crate::telemetry::follow(&span, &traceparent);
@@ -224,9 +228,9 @@ impl Machine for RoutingMachine {
         let shared = self.shared.clone();
         let mut state = shared.write();
         let outcome = state.apply(&stamped);
-        // Before anybody can see the chat, and tell of it.
+        // Record the trace before any stream can see the chat.
         if let (Command::StartChat(new), Ok(_)) = (&stamped.command, &outcome.result) {
-            self.delivery.traces().go_on(&new.chat, &span);
+            self.subscriptions.traces().go_on(&new.chat, &span);
         }
         crate::metrics::observe_answers(&state, &stamped, &outcome.dirty);
         for key in &outcome.dirty {
@@ -235,17 +239,17 @@ impl Machine for RoutingMachine {
                 None => drop(self.changed.insert(key.clone(), false)),
             }
         }
-        if let Some(witness) = self.witness.clone()
-            && let Err(broken) = witness.applied(Moment {
+        if let Some(observer) = self.apply_observer.clone()
+            && let Err(broken) = observer.on_apply(ApplyEvent {
                 node: self.node,
                 entry: bytes,
                 command: &stamped,
                 outcome: &outcome,
                 state: &state,
-                hash: &mut || self.hash_now(&state),
+                hash: &mut || self.refresh_hash(&state),
             })
         {
-            tracing::error!(index, command = ?stamped.command, broken, "an invariant is broken; this node must not go on");
+            tracing::error!(index, command = ?stamped.command, broken, "an invariant is broken; aborting");
             std::process::abort();
         }
         drop(state);
@@ -264,12 +268,12 @@ impl Machine for RoutingMachine {
         let state = shared.read();
         let changed = std::mem::take(&mut self.changed).into_iter();
         let writes = changed.map(|(key, hashed)| {
-            let own = entity::key(&key);
+            let encoded_key = entity::key(&key);
             let value = state.entity(&key).map(|e| entity::encode(&e));
             if !hashed {
-                self.put_hash(&own, value.as_deref());
+                self.put_hash(&encoded_key, value.as_deref());
             }
-            (own, value)
+            (encoded_key, value)
         });
         writes.collect()
     }
@@ -279,8 +283,8 @@ impl Machine for RoutingMachine {
         self.hashes.clear();
         self.hash = 0;
         self.changed.clear();
-        let lacks = usize::from(mutants::is(Mutant::RestartLacks));
-        let count = entries.len().saturating_sub(lacks);
+        let skipped = usize::from(mutants::is(Mutant::RestartLacks));
+        let count = entries.len().saturating_sub(skipped);
         for (key, value) in &entries[..count] {
             let entity = entity::decode(value)
                 .map_err(|e| format!("state entry {}: {e}", String::from_utf8_lossy(key)))?;
@@ -291,13 +295,13 @@ impl Machine for RoutingMachine {
             self.put_hash(key, Some(value));
         }
         let state = State::restore(entities);
-        // By the leaders' stamps, which a correction of the time does not set back.
+        // Use the leaders' stamps, which a time correction does not set back.
         let last = state.meta().stamp_of(state.meta().now);
         self.minute = last.div_euclid(MINUTE_MS);
-        self.sum = None;
+        self.checkpoint = None;
         *self.shared.write() = state;
         self.pending.clear();
-        self.delivery.everything_changed();
+        self.subscriptions.everything_changed();
         self.publish_progress();
         Ok(())
     }
@@ -309,11 +313,11 @@ impl Machine for RoutingMachine {
     fn hash(&mut self) -> u64 {
         let shared = self.shared.clone();
         let state = shared.read();
-        self.hash_now(&state)
+        self.refresh_hash(&state)
     }
 
     fn committed(&mut self) {
         self.publish_progress();
-        self.delivery.deliver(&std::mem::take(&mut self.pending));
+        self.subscriptions.deliver(&std::mem::take(&mut self.pending));
     }
 }
