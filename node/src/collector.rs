@@ -16,7 +16,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::blocking::block_in_place;
 use crate::env::Network;
-use crate::settings::Settings;
+use crate::settings::NodeSettings;
 
 /// How long a connection may take, and an answer.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
@@ -30,7 +30,7 @@ const IN_THE_CLEAR: &str = "is on another machine, and others on the way could r
 ///
 /// # Errors
 /// What is wrong with the address or the certificates, and the cure.
-pub fn open(settings: &Settings, network: &dyn Network) -> Result<Option<Channel>, String> {
+pub fn open(settings: &NodeSettings, network: &dyn Network) -> Result<Option<Channel>, String> {
     let address = settings.otlp.as_str();
     if address.is_empty() {
         return Ok(None);
@@ -93,7 +93,7 @@ mod tests {
         let opened = |otlp: &str| {
             let otlp = format!("--otlp={otlp}");
             let arguments = ["meridian-node", "--node-id=1", "--data=.", &otlp];
-            let settings: Settings = clap::Parser::parse_from(arguments);
+            let settings: NodeSettings = clap::Parser::parse_from(arguments);
             open(&settings, &*network).map(|way| way.is_some())
         };
         assert_eq!(opened(""), Ok(false));

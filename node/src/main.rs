@@ -9,34 +9,35 @@ use meridian_node::collector;
 use meridian_node::env::Environment;
 use meridian_node::node::Node;
 use meridian_node::offline::OfflineCommand;
-use meridian_node::settings::Settings;
+use meridian_node::settings::NodeSettings;
 use meridian_node::telemetry::Telemetry;
 use rustix::process::{Resource, Rlimit};
 use sd_notify::NotifyState;
 use tikv_jemallocator::Jemalloc;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Every call takes many small pieces of memory: with the system's allocator a write costs a tenth more processor time.
+/// Calls make many small allocations, for which jemalloc uses less CPU than the system allocator.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
-/// How long work in hand may take to end after everything else has.
-const STOPS_WITHIN: Duration = Duration::from_secs(5);
+/// Time that blocking tasks get to finish after the node has stopped.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
-    let asked = std::env::args().nth(1).unwrap_or_default();
-    let done = if OfflineCommand::NAMES.contains(&asked.as_str()) {
-        offline(OfflineCommand::parse())
+    let first_arg = std::env::args().nth(1).unwrap_or_default();
+    let done = if OfflineCommand::NAMES.contains(&first_arg.as_str()) {
+        run_offline(OfflineCommand::parse())
     } else {
-        let mut settings = Settings::parse();
-        files(&mut settings).and_then(|()| start(&settings))
+        let mut settings = NodeSettings::parse();
+        raise_file_limit(&mut settings).and_then(|()| start_runtime(&settings))
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
-            // One line for the operator; a backtrace would hide what to do. Some errors tell their cause themselves.
+            // Print one line: a backtrace would hide the fix. Some errors already include their
+            // cause.
             let causes = e.chain().skip(1).map(ToString::to_string);
-            let said = causes.fold(e.to_string(), |said, cause| match said.contains(&cause) {
+            let message = causes.fold(e.to_string(), |said, cause| match said.contains(&cause) {
                 true => said,
                 false => format!("{said}: {cause}"),
             });
@@ -46,11 +47,11 @@ fn main() -> ExitCode {
     }
 }
 
-/// What the database and the other nodes need of file descriptors.
-const OTHER_FILES: usize = 1_024;
+/// File descriptors reserved for the database and for peers.
+const RESERVED_FILES: usize = 1_024;
 
-/// As many files as the system lets this process open, and no more connections than fit.
-fn files(settings: &mut Settings) -> anyhow::Result<()> {
+/// Raises the open file limit to its maximum, and lowers `connections_max` to fit.
+fn raise_file_limit(settings: &mut NodeSettings) -> anyhow::Result<()> {
     let limit = rustix::process::getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: limit.maximum,
@@ -62,15 +63,17 @@ fn files(settings: &mut Settings) -> anyhow::Result<()> {
     };
     let Some(files) = files else { return Ok(()) };
     let files = usize::try_from(files).unwrap_or(usize::MAX);
-    let fit = files.saturating_sub(OTHER_FILES);
+    let fit = files.saturating_sub(RESERVED_FILES);
     if fit < 2 {
         return Err(anyhow!(
-            "{files} open files are too few; give the process more than {OTHER_FILES} (ulimit -n, LimitNOFILE)"
+            "the open file limit of {files} is too low; raise it above {RESERVED_FILES} (ulimit \
+             -n, LimitNOFILE)"
         ));
     }
     if settings.connections_max > fit {
         eprintln!(
-            "note: {fit} connections at most instead of {}, since {files} files may be open (ulimit -n, LimitNOFILE)",
+            "note: allowing {fit} connections instead of {}, because the open file limit is \
+             {files} (ulimit -n, LimitNOFILE)",
             settings.connections_max
         );
         settings.connections_max = fit;
@@ -78,22 +81,22 @@ fn files(settings: &mut Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn offline(task: OfflineCommand) -> anyhow::Result<()> {
+fn run_offline(task: OfflineCommand) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Runtime::new().context("the runtime did not start")?;
     let done = runtime.block_on(async {
         tokio::select! {
             done = task.execute(Environment::real()) => Ok(done?),
-            stopped = stopped() => stopped.and_then(|()| Err(anyhow!("stopped by a signal"))),
+            stopped = shutdown_signal() => stopped.and_then(|()| Err(anyhow!("stopped by a signal"))),
         }
     });
-    // What is cut short goes no further, as by any other end.
+    // Do not wait for interrupted work.
     runtime.shutdown_background();
     println!("{}", done?);
     Ok(())
 }
 
-/// Waits until somebody asks this process to stop.
-async fn stopped() -> anyhow::Result<()> {
+/// Waits for SIGTERM or SIGINT.
+async fn shutdown_signal() -> anyhow::Result<()> {
     let (mut term, mut int) = (
         signal(SignalKind::terminate())?,
         signal(SignalKind::interrupt())?,
@@ -105,24 +108,24 @@ async fn stopped() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn start(settings: &Settings) -> anyhow::Result<()> {
+fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        // One that applies a long command must not keep the others from being heard.
+        // Use at least two threads, so that a slow command does not stall the network.
         .worker_threads(processors.max(2))
         .enable_all()
         .build()
         .context("the runtime did not start")?;
-    // On a thread of the runtime's, as all else: this one would be woken and put to sleep whenever anything changes.
+    // Run on a worker thread. The main thread would be woken and parked on every change.
     let settings = settings.clone();
-    let ran = runtime.block_on(runtime.spawn(async move { run(&settings).await }));
+    let ran = runtime.block_on(runtime.spawn(async move { run_node(&settings).await }));
     let ran = ran.context("the node failed").and_then(|ran| ran);
-    // A backup or an examination that nobody waits for any more keeps nobody up.
-    runtime.shutdown_timeout(STOPS_WITHIN);
+    // An abandoned backup or diagnostic must not delay the exit.
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     ran
 }
 
-async fn run(settings: &Settings) -> anyhow::Result<()> {
+async fn run_node(settings: &NodeSettings) -> anyhow::Result<()> {
     let environment = Environment::real();
     let collector = collector::open(settings, &*environment.network);
     let telemetry = Telemetry {
@@ -134,25 +137,25 @@ async fn run(settings: &Settings) -> anyhow::Result<()> {
     };
     let telemetry = telemetry.start().map_err(|e| anyhow!("telemetry: {e}"))?;
     let node = Node::start(settings, environment).await?;
-    // Under systemd, what waits for this node goes on now; elsewhere nobody is told.
+    // Lets systemd start dependent units. Does nothing without systemd.
     if let Err(e) = sd_notify::notify(&[NotifyState::Ready]) {
-        tracing::warn!(error = %e, "systemd was not told that this node has started");
+        tracing::warn!(error = %e, "failed to notify systemd");
     }
     let failure = tokio::select! {
-        asked = stopped() => {
+        asked = shutdown_signal() => {
             asked?;
             None
         }
-        why = node.failed() => Some(why),
+        why = node.wait_failure() => Some(why),
     };
     if let Some(why) = &failure {
-        tracing::error!(why, "this node cannot go on");
+        tracing::error!(why, "this node cannot continue");
     }
     tracing::info!("stopping");
     node.stop().await;
     telemetry.stop();
     match failure {
         None => Ok(()),
-        Some(why) => Err(anyhow!("the node stopped by itself: {why}")),
+        Some(why) => Err(anyhow!("the node stopped unexpectedly: {why}")),
     }
 }

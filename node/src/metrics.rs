@@ -21,7 +21,7 @@ use crate::ingress::PerAddressLimit;
 use crate::ingress::connection_limiter::ClientConnection;
 use crate::ingress::serve::serve_http;
 use crate::secure::Tls;
-use crate::settings::Settings;
+use crate::settings::NodeSettings;
 use crate::telemetry::{self, Telemetry};
 
 mod calls;
@@ -43,7 +43,7 @@ pub use recorder::{
 /// An exporter cannot be built.
 pub fn start_exporters(
     driver: &Arc<Driver>,
-    settings: &Settings,
+    settings: &NodeSettings,
     (listener, tls): (Option<MetricsConnections>, Option<Arc<Tls>>),
     collector: Option<Channel>,
 ) -> Result<impl Future<Output = ()> + Send + use<>, String> {

@@ -1,4 +1,4 @@
-//! A node, put together; the binary and the tests start it the same way.
+//! Assembles a node. The binary and the tests start it the same way.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
@@ -44,86 +44,88 @@ use crate::services::{
     self, ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, admin, agent, supervisor, visitor,
 };
 use crate::sessions;
-use crate::settings::{Leading, Settings};
+use crate::settings::{LeadershipMode, NodeSettings};
 use crate::tasks::Tasks;
 use crate::timers;
 use crate::web::{self, Web};
 use crate::apply_observer::{InvariantObserver, ApplyTraceWriter};
 
-/// Answers that may be on their way beside those of the calls that may be open: refusals, and pages.
-const ANSWERS_MORE: usize = 10_000;
-/// How long a node that stops waits for its agents' sessions and its writes to be brought to an end.
-const STOP_WITHIN: Duration = Duration::from_secs(5);
-/// How long it then waits for its last figures to be taken; the exporter itself gives up after five seconds.
-const FIGURES_WITHIN: Duration = Duration::from_secs(6);
+/// Responses allowed in flight beyond the call limit, for rejections and pages.
+const EXTRA_RESPONSES: usize = 10_000;
+/// Time that shutdown waits for agent sessions and writes to finish.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time that shutdown waits for the last metrics. The exporter itself times out after five seconds.
+const METRICS_FLUSH_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Why a node did not start.
+/// An error starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The round trip given makes no working times.
+    /// No valid timing can be derived from the settings.
     #[error("round-trip-ms: {0}")]
     Timing(#[from] TimingError),
-    /// Raft or the data directory.
+    /// Raft or the data directory failed.
     #[error(transparent)]
     Raft(#[from] StartError),
     /// An address cannot be listened on.
     #[error("{flag} {address}: {why}")]
     Listen {
-        /// Which setting.
+        /// The flag.
         flag: &'static str,
         /// Its value.
         address: SocketAddr,
-        /// What the system says.
+        /// The cause.
         why: std::io::Error,
     },
     /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// Other machines could listen in.
+    /// A port would be reachable from other machines without TLS.
     #[error(
-        "{flag} {address}: other machines reach this, and there is no TLS. Give --cert, --key and --ca; these make them: meridian certs init && meridian certs node {id} --address HOST. Or listen on 127.0.0.1"
+        "{flag} {address}: other machines can reach this address, and there is no TLS. Listen on \
+         127.0.0.1, or set --cert, --key and --ca. To create them: meridian certs init && \
+         meridian certs node {id} --address HOST"
     )]
-    InTheClear {
-        /// Which setting.
+    TlsRequired {
+        /// The flag.
         flag: &'static str,
         /// Its value.
         address: SocketAddr,
         /// This node.
         id: NodeId,
     },
-    /// It cannot ask to be taken in as it is told to.
+    /// The join settings are invalid.
     #[error("{0}")]
     Join(String),
-    /// The company's sign-on cannot be believed as it is told to.
+    /// The OIDC settings are invalid.
     #[error("{0}")]
-    SignOn(String),
-    /// The witness's file cannot be made.
+    Oidc(String),
+    /// The apply trace file cannot be created.
     #[error("--witness {0}: {1}")]
-    Witness(std::path::PathBuf, std::io::Error),
+    ApplyTrace(std::path::PathBuf, std::io::Error),
     /// Metrics cannot be set up.
     #[error("metrics: {0}")]
     Metrics(String),
 }
 
-/// A node that runs.
+/// A running node.
 pub struct Node {
     driver: Arc<Driver>,
     group: Group,
-    /// Where clients connect.
+    /// The bound client address.
     pub listen: SocketAddr,
-    /// Where peers connect.
+    /// The bound peer address.
     pub peer_listen: SocketAddr,
-    /// Where metrics are served.
+    /// The bound metrics address, if any.
     pub metrics_listen: Option<SocketAddr>,
     tasks: Tasks,
-    figures: JoinHandle<()>,
+    metrics_task: JoinHandle<()>,
 }
 
-/// Who sees what the node comes to, if anybody does.
-fn witness(settings: &Settings, env: &Environment) -> Result<Option<Arc<dyn ApplyObserver>>, NodeError> {
+/// Returns the observer that the settings or the environment select, if any.
+fn select_apply_observer(settings: &NodeSettings, env: &Environment) -> Result<Option<Arc<dyn ApplyObserver>>, NodeError> {
     if let Some(path) = &settings.witness {
-        let written = ApplyTraceWriter::new(path).map_err(|why| NodeError::Witness(path.clone(), why))?;
-        return Ok(Some(Arc::new(written)));
+        let writer = ApplyTraceWriter::new(path).map_err(|why| NodeError::ApplyTrace(path.clone(), why))?;
+        return Ok(Some(Arc::new(writer)));
     }
     let checks = settings.check_invariants;
     let checks = checks.then(|| Arc::new(InvariantObserver) as Arc<dyn ApplyObserver>);
@@ -135,29 +137,29 @@ impl Node {
     ///
     /// # Errors
     /// [`NodeError`]; nothing is left running.
-    pub fn start(settings: &Settings, env: Environment) -> BoxFuture<'_, Result<Self, NodeError>> {
-        // Who polls a future has it compiled, with all that it calls: boxed here, a node is compiled once, with this
-        // library, and not for each program that starts one.
-        Self::open(settings, env).boxed()
+    pub fn start(settings: &NodeSettings, env: Environment) -> BoxFuture<'_, Result<Self, NodeError>> {
+        // A future is compiled in the crate that polls it. Boxing compiles the node once, not in
+        // every program.
+        Self::assemble(settings, env).boxed()
     }
 
-    async fn open(settings: &Settings, env: Environment) -> Result<Self, NodeError> {
+    async fn assemble(settings: &NodeSettings, env: Environment) -> Result<Self, NodeError> {
         let timing = Timing::derive(settings.round_trip_ms, settings.slowest_sync_ms)?;
         let tls = Tls::open(settings)?;
         let network = env.network.clone();
-        let asked = [
+        let listeners = [
             ("--listen", Some(settings.listen)),
             ("--peer-listen", Some(settings.peer_listen)),
             ("--metrics-listen", settings.metrics_listen),
         ];
-        let mut asked = asked.into_iter().filter_map(|(flag, at)| Some((flag, at?)));
-        let open = asked.find(|(_, address)| !network.is_private(&address.ip().to_string()));
-        if let Some((flag, address)) = open.filter(|_| tls.is_none()) {
+        let mut listeners = listeners.into_iter().filter_map(|(flag, at)| Some((flag, at?)));
+        let exposed = listeners.find(|(_, address)| !network.is_private(&address.ip().to_string()));
+        if let Some((flag, address)) = exposed.filter(|_| tls.is_none()) {
             let id = settings.node_id;
-            return Err(NodeError::InTheClear { flag, address, id });
+            return Err(NodeError::TlsRequired { flag, address, id });
         }
         let collector = collector::open(settings, &*network).map_err(NodeError::Metrics)?;
-        // Addresses first: a taken one is the commonest mistake and the cheapest to find.
+        // Bind first: an address in use is the most common mistake and the cheapest to detect.
         let storage = env.storage.clone();
         let listen = async |flag, address| {
             let listening = network.listen(address).await;
@@ -168,37 +170,37 @@ impl Node {
         let scrapes = match settings.metrics_listen {
             Some(address) => {
                 let (readers, address) = listen("--metrics-listen", address).await?;
-                let by = (Door::Pages, tls.clone());
-                let guests = connection_limiter::accept_clients(readers, METRICS_CONNECTIONS_MAX, TrustedProxies::new(&[]), by);
-                Some((guests, address))
+                let listener = (Door::Pages, tls.clone());
+                let connections = connection_limiter::accept_clients(readers, METRICS_CONNECTIONS_MAX, TrustedProxies::new(&[]), listener);
+                Some((connections, address))
             }
             None => None,
         };
 
-        let delivery = Arc::new(Delivery::default());
-        let witness = witness(settings, &env)?;
+        let subscriptions = Arc::new(Delivery::default());
+        let observer = select_apply_observer(settings, &env)?;
         let (machine, shared, progress) = RoutingStateMachine::new(
             (settings.node_id, settings.supported_feature_level),
-            delivery.clone(),
-            witness,
+            subscriptions.clone(),
+            observer,
         );
-        let leadership = LeadershipTracker::new(settings.leadership == Leading::Follow);
+        let leadership = LeadershipTracker::new(settings.leadership == LeadershipMode::Follow);
         let clock = env.clock.clone();
         let driver = Driver::new(
             settings.node_id,
             env,
             shared,
             progress,
-            delivery,
+            subscriptions,
             leadership,
             &timing,
         );
-        let asks = tls.is_some() || settings.access.check_access;
-        let web = Web::new(&settings.web, (!asks).then(|| network.clone()));
-        let sign_on = OidcProvider::open(&settings.access.sign_on, network.clone(), asks);
-        let sign_on = sign_on.map_err(NodeError::SignOn)?;
-        let dial = Arc::new(Dial::new(settings.dial_map(), network, tls.clone()));
-        let ask = JoinClient::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
+        let require_auth = tls.is_some() || settings.access.check_access;
+        let web = Web::new(&settings.web, (!require_auth).then(|| network.clone()));
+        let oidc = OidcProvider::open(&settings.access.sign_on, network.clone(), require_auth);
+        let oidc = oidc.map_err(NodeError::Oidc)?;
+        let dial = Arc::new(Dial::new(settings.peer_address_overrides(), network, tls.clone()));
+        let join_client = JoinClient::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
         let mut config = GroupConfig::new(
             settings.data.clone(),
             storage,
@@ -218,21 +220,21 @@ impl Node {
         let mut tasks = Tasks::default();
         let peer_server = raft::peers::server()
             .add_service(group.peer_service(Arc::new(ForwardHandler(driver.clone()))));
-        // It goes on until it is aborted, after Raft has stopped: peers' writes in hand are finished first.
+        // Runs until aborted after Raft stops, so that forwarded writes in flight can finish.
         let peers = connection_limiter::accept_peers(peers, tls.clone());
         tasks.spawn(async move {
             if let Err(e) = peer_server.serve_with_incoming(peers).await {
                 tracing::error!(error = %e, "the peer server failed");
             }
         });
-        if let Some(sign_on) = &sign_on {
-            tasks.spawn(sign_on.clone().run_key_refresh());
+        if let Some(oidc) = &oidc {
+            tasks.spawn(oidc.clone().run_key_refresh());
         }
-        let access = AccessLayer::new(driver.clone(), &settings.access, sign_on, asks);
-        let by = (Door::Clients, tls.clone());
+        let access = AccessLayer::new(driver.clone(), &settings.access, oidc, require_auth);
+        let listener = (Door::Clients, tls.clone());
         let proxies = TrustedProxies::new(&settings.trusted_proxies);
-        let guests = connection_limiter::accept_clients(clients, settings.connections_max, proxies, by);
-        let answers = PerAddressLimit::new(settings.calls_max.saturating_add(ANSWERS_MORE));
+        let connections = connection_limiter::accept_clients(clients, settings.connections_max, proxies, listener);
+        let response_limit = PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
         let places_max = settings.access.public_places_max;
         tasks.spawn(serve_clients(
             driver.clone(),
@@ -240,13 +242,13 @@ impl Node {
                 admin::Admins::new(driver.clone(), settings.cluster.clone(), dial),
                 visitor::Visitors::new(driver.clone(), places_max),
             ),
-            (guests, answers),
+            (connections, response_limit),
             (web, CallLimitLayer::new(settings.calls_max), access),
         ));
         let (readers, metrics_listen) = scrapes.unzip();
-        let measured = metrics::start_exporters(&driver, settings, (readers, tls.clone()), collector)
+        let exporters = metrics::start_exporters(&driver, settings, (readers, tls.clone()), collector)
             .map_err(NodeError::Metrics)?;
-        let figures = tokio::spawn(measured);
+        let metrics_task = tokio::spawn(exporters);
         tasks.spawn(timers::run_ticks(driver.clone()));
         tasks.spawn(timers::detect_lost_nodes(driver.clone(), timing.node_lost_after()));
         tasks.spawn(timers::run_schedule_refresh(driver.clone()));
@@ -258,17 +260,19 @@ impl Node {
             (timing.alone_after(), timing.agents_leave_after()),
         ));
         tasks.spawn(membership::run_promotions(driver.clone()));
-        if let Some(ask) = ask {
-            tasks.spawn(ask.run(driver.clone()));
+        if let Some(join_client) = join_client {
+            tasks.spawn(join_client.run(driver.clone()));
         }
-        tasks.spawn(begin(driver.clone()));
+        tasks.spawn(announce_start(driver.clone()));
         match tls {
             Some(tls) => tasks.spawn(tls.follow()),
             None if settings.access.check_access => tracing::warn!(
-                "there is no TLS: whoever is on this machine can listen in; --cert, --key and --ca switch it on"
+                "there is no TLS: local users can read the traffic; enable it with --cert, --key \
+                 and --ca"
             ),
             None => tracing::warn!(
-                "there is no TLS, and nobody is asked who they are: whoever is on this machine can listen in and do anything; --cert, --key and --ca switch it on"
+                "there is no TLS and no authentication: local users can read the traffic and have \
+                 full access; enable both with --cert, --key and --ca"
             ),
         }
         tracing::info!(node = settings.node_id, region = %settings.region, listen = %client_address, peers = %peer_address, failover_ms_max = timing.failover_bound().as_millis() as u64, "node started");
@@ -279,22 +283,22 @@ impl Node {
             peer_listen: peer_address,
             metrics_listen,
             tasks,
-            figures,
+            metrics_task,
         })
     }
 
-    /// The way in, for whoever runs the node in its own process.
+    /// Returns the driver, for programs that embed the node.
     pub fn driver(&self) -> &Arc<Driver> {
         &self.driver
     }
 
-    /// Returns, with the reason, when Raft or another part has ended by itself: the disk failed, or a fault of this program.
-    /// The node serves nobody any more and must be stopped.
-    pub fn failed(&self) -> BoxFuture<'_, String> {
+    /// Waits until Raft or a background task fails, and returns the reason: a disk error or a bug.
+    /// The node then serves no clients and must be stopped.
+    pub fn wait_failure(&self) -> BoxFuture<'_, String> {
         let failed = async {
             let why = tokio::select! {
                 why = self.group.stopped() => why,
-                () = self.tasks.wait_panic() => "a part of it panicked, as the log tells".to_owned(),
+                () = self.tasks.wait_panic() => "a background task panicked; see the log".to_owned(),
             };
             // Agents and visitors go to other nodes at once.
             self.driver.set_not_ready();
@@ -304,20 +308,23 @@ impl Node {
         failed.boxed()
     }
 
-    /// Stops in order: no new agents are let in, leadership is handed on, agents are sent to other nodes and
-    /// their sessions recorded as lost, writes in hand are finished, then Raft and the servers stop and the last figures are
-    /// sent.
+    /// Shuts down gracefully:
+    ///
+    /// 1. Stops accepting agents and transfers leadership.
+    /// 2. Sends agents to other nodes and marks their sessions lost.
+    /// 3. Finishes the writes in flight.
+    /// 4. Stops Raft and the servers, and flushes metrics.
     pub fn stop(self) -> BoxFuture<'static, ()> {
-        self.end().boxed()
+        self.shutdown().boxed()
     }
 
-    async fn end(self) {
+    async fn shutdown(self) {
         self.driver.set_not_ready();
         if self.group.status().role == Role::Leader {
             let drains = self.driver.state().meta().drains.clone();
             let stays = |id: NodeId| !drains.contains_key(&id);
             if let Err(e) = self.group.hand_over(stays).await {
-                tracing::warn!(error = %e, "leadership was not handed on");
+                tracing::warn!(error = %e, "leadership transfer failed");
             }
         }
         self.driver.stop();
@@ -327,73 +334,73 @@ impl Node {
             let _ = sessions.wait_for(|n| *n == 0).await;
             self.driver.wait_idle().await;
         };
-        if tokio::time::timeout(STOP_WITHIN, ended).await.is_err() {
-            tracing::warn!("sessions or writes in hand were cut off; other nodes find them");
+        if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
+            tracing::warn!("shutdown interrupted sessions or writes in flight; other nodes will recover them");
         }
         self.group.shutdown().await;
-        // A stream of a client that does not read may keep its server for long; it is cut.
+        // Abort the servers: a client that does not read could keep one running.
         self.tasks.shutdown().await;
-        let mut figures = self.figures;
-        if tokio::time::timeout(FIGURES_WITHIN, &mut figures)
+        let mut metrics_task = self.metrics_task;
+        if tokio::time::timeout(METRICS_FLUSH_TIMEOUT, &mut metrics_task)
             .await
             .is_err()
         {
-            tracing::warn!("a reader of metrics is slow and was cut off");
-            figures.abort();
+            tracing::warn!("timed out waiting for a metrics reader");
+            metrics_task.abort();
         }
     }
 }
 
 impl Node {
-    /// Leaves the node to its fate, as a simulated crash does once its disk and its network are gone: nothing of it is
-    /// brought to an end in good order.
+    /// Stops without a graceful shutdown. A simulated crash calls this after removing the disk and
+    /// the network.
     pub fn abandon(self) {
         self.tasks.abort();
-        self.figures.abort();
+        self.metrics_task.abort();
         self.driver.stop();
         tokio::spawn(async move { self.group.shutdown().await });
     }
 }
 
-/// Between two tries to tell that this node begins.
-const BEGIN_AGAIN: Duration = Duration::from_millis(200);
+/// Delay between attempts to announce this node's start.
+const ANNOUNCE_RETRY: Duration = Duration::from_millis(200);
 
-/// Sessions that an earlier run of this node held are over; told once, before agents are let in.
-async fn begin(driver: Arc<Driver>) {
+/// Marks the sessions of this node's previous run as lost, then marks the node ready.
+async fn announce_start(driver: Arc<Driver>) {
     let node = driver.node_id();
-    // One id for every try: one that was given up and committed late must not act on the agents let in since.
+    // All attempts share one id, so a late commit cannot affect agents who connected since.
     let id = driver.new_id();
-    let mut told_why = String::new();
+    let mut last_error = String::new();
     loop {
         let (id, actor) = (id.clone().into(), format!("node:{node}"));
         let told = driver.write(id, actor, WriteOrigin::default(), Command::NodeLost { node });
         tokio::select! {
             told = told => match told {
                 Ok(_) => return driver.set_ready(),
-                // Raft has ended by itself, and the node will.
+                // Raft has failed, and the node will stop.
                 Err(WriteError::Stopping) => return,
                 Err(e) => {
                     let why = e.to_string();
-                    // Once, and again when it is something else.
-                    if why != told_why {
+                    // Log only when the error changes.
+                    if why != last_error {
                         tracing::info!(error = why, "waiting to join a cluster");
-                        told_why = why;
+                        last_error = why;
                     }
                 }
             },
             () = driver.stopped() => return,
         }
-        // Most failures took their time; one that comes at once must not be asked for at once again.
-        tokio::time::sleep(BEGIN_AGAIN).await;
+        // Avoid a busy loop if the write fails immediately.
+        tokio::time::sleep(ANNOUNCE_RETRY).await;
     }
 }
 
-/// The header that says, in ms, since when no leader with a majority has answered the node: what an answer shows may be as
-/// old. Left out where one answers.
+/// Response header of an isolated node: the milliseconds since its last contact with a leader. The
+/// response may be that stale.
 pub(crate) const STALE_HEADER: &str = "meridian-stale-ms";
 
-/// Adds [`STALE_HEADER`] to the answers of a node that is cut off.
-fn tells_age(
+/// Adds [`STALE_HEADER`] to the responses of an isolated node.
+fn add_stale_header(
     driver: Arc<Driver>,
 ) -> impl Fn(http::Response<tonic::body::Body>) -> http::Response<tonic::body::Body> + Clone {
     move |mut response| {
@@ -405,9 +412,9 @@ fn tells_age(
     }
 }
 
-/// Says for each service whether it can be used, and again whenever that changes; ends when the node stops.
-async fn tell_health(driver: Arc<Driver>, health: HealthReporter) {
-    // A cluster is formed and looked at through nodes that are not ready yet.
+/// Keeps the gRPC health status of each service up to date. Runs until the node stops.
+async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
+    // Operators create and inspect a cluster through nodes that are not ready yet.
     let early = [admin_service_server::SERVICE_NAME];
     let late = [
         access_service_server::SERVICE_NAME,
@@ -420,8 +427,8 @@ async fn tell_health(driver: Arc<Driver>, health: HealthReporter) {
     let (mut ready, mut drained) = (driver.readiness(), driver.drain_deadline());
     loop {
         let mut stops = false;
-        let takes_in = drained.borrow_and_update().is_none();
-        let serving = *ready.borrow_and_update() && takes_in;
+        let not_drained = drained.borrow_and_update().is_none();
+        let serving = *ready.borrow_and_update() && not_drained;
         for (names, serving) in [(&early[..], true), (&late[..], serving)] {
             let status = if serving {
                 ServingStatus::Serving
@@ -447,8 +454,9 @@ async fn tell_health(driver: Arc<Driver>, health: HealthReporter) {
     }
 }
 
-/// Reflection of the public API and of health, in both versions that tools speak. Made once a process: taking the descriptors
-/// apart takes longer than most of a node's start, and simulated nodes start often.
+/// Reflection (v1 and v1alpha) of the public API and health.
+///
+/// Built once per process: parsing descriptors dominates startup, and simulated nodes start often.
 static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
     LazyLock::new(|| {
         let described = || {
@@ -462,15 +470,15 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 async fn serve_clients(
     driver: Arc<Driver>,
     (admins, visitors): (admin::Admins, visitor::Visitors),
-    (guests, answers): (BoxStream<'static, ClientConnection>, PerAddressLimit),
-    (web, guard, access): (Web, CallLimitLayer, AccessLayer),
+    (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
+    (web, call_limits, access): (Web, CallLimitLayer, AccessLayer),
 ) {
     let (health, health_service) = tonic_health::server::health_reporter();
     let reflection = match &*REFLECTION {
         Ok(reflection) => reflection.clone(),
         Err(e) => return tracing::error!(error = %e, "the descriptors in this program are broken"),
     };
-    let healthy = tell_health(driver.clone(), health);
+    let healthy = report_health(driver.clone(), health);
     let services = reflection
         .add_service(health_service)
         .add_service(
@@ -493,15 +501,15 @@ async fn serve_clients(
                 .max_decoding_message_size(ADMIN_BYTES_MAX)
                 .max_encoding_message_size(ADMIN_BYTES_MAX),
         );
-    // Whoever asks goes through these from the first to the last.
-    let asked = ServiceBuilder::new()
+    // Requests pass through the layers from top to bottom.
+    let stack = ServiceBuilder::new()
         .layer(web)
-        .layer(guard)
+        .layer(call_limits)
         .layer(MapRequestLayer::new(web::as_grpc))
         .layer(metrics::CallMetricsLayer)
-        .layer(MapResponseLayer::new(tells_age(driver.clone())))
+        .layer(MapResponseLayer::new(add_stale_header(driver.clone())))
         .layer(access)
         .service(services.prepare());
     let stopped = async move { driver.stopped().await };
-    tokio::join!(serve_http(asked, guests, answers, stopped), healthy);
+    tokio::join!(serve_http(stack, connections, response_limit, stopped), healthy);
 }

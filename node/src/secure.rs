@@ -23,7 +23,7 @@ use tower::Service as _;
 use crate::blocking::spawn_blocking;
 use crate::env::{IncomingConnection, client_prefix};
 use crate::metrics;
-use crate::settings::Settings;
+use crate::settings::NodeSettings;
 
 /// By when a handshake must be over.
 const GREETS_WITHIN: Duration = Duration::from_secs(10);
@@ -95,7 +95,7 @@ impl Tls {
     ///
     /// # Errors
     /// [`TlsError`] with the file and the cure.
-    pub fn open(settings: &Settings) -> Result<Option<Arc<Self>>, TlsError> {
+    pub fn open(settings: &NodeSettings) -> Result<Option<Arc<Self>>, TlsError> {
         let files = match (&settings.ca, &settings.cert, &settings.key) {
             (None, None, None) => return Ok(None),
             (Some(ca), Some(cert), Some(key)) => Files {

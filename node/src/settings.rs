@@ -1,4 +1,4 @@
-//! What the operator sets. Every flag also reads an environment variable; a flag goes first.
+//! The node's settings. Each flag has an environment variable; the flag takes precedence.
 
 #[cfg(test)]
 mod reference;
@@ -16,52 +16,53 @@ use crate::access::settings::AccessSettings;
 use crate::membership::settings::JoinSettings;
 use crate::web::settings::WebSettings;
 
-/// What a node does that has come to lead.
+/// The leader placement policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Leading {
-    /// Hands leadership on to the region where most writes begin, once that is clearly better for a while.
+pub enum LeadershipMode {
+    /// Move leadership to the region where most writes originate, if that is clearly and steadily
+    /// faster.
     Follow,
-    /// Leads on, wherever writes come from.
+    /// Keep leadership, wherever writes originate.
     Stay,
 }
 
-/// A Meridian node: takes chats, shares agents and queues with its peers, and finds each chat its agent.
+/// Run a Meridian node. Nodes form a replicated cluster that routes chats to agents.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "meridian-node", version)]
-pub struct Settings {
-    /// This node's number in the cluster, from 1; never used again for another.
+pub struct NodeSettings {
+    /// Unique id of this node in the cluster, 1 or higher. Never reuse an id for another node.
     #[arg(long, env = "MERIDIAN_NODE_ID", value_parser = clap::value_parser!(u64).range(1..))]
     pub node_id: u64,
-    /// Region this node stands in.
+    /// Region in which this node runs.
     #[arg(long, env = "MERIDIAN_REGION", default_value = "local")]
     pub region: String,
-    /// Name of the cluster; nodes of other clusters are refused.
+    /// Name of the cluster. Nodes of other clusters are rejected.
     #[arg(long, env = "MERIDIAN_CLUSTER", default_value = "meridian")]
     pub cluster: String,
-    /// Directory for everything this node keeps; made if absent.
+    /// Data directory. Created if it does not exist.
     #[arg(long, env = "MERIDIAN_DATA")]
     pub data: PathBuf,
-    /// Where clients connect.
-    #[arg(long, env = "MERIDIAN_LISTEN", default_value = "127.0.0.1:7001", value_parser = listen)]
+    /// Address to listen on for clients (gRPC, gRPC-web and JSON).
+    #[arg(long, env = "MERIDIAN_LISTEN", default_value = "127.0.0.1:7001", value_parser = parse_listen_address)]
     pub listen: SocketAddr,
-    /// Where other nodes connect.
-    #[arg(long, env = "MERIDIAN_PEER_LISTEN", default_value = "127.0.0.1:7101", value_parser = listen)]
+    /// Address to listen on for other nodes.
+    #[arg(long, env = "MERIDIAN_PEER_LISTEN", default_value = "127.0.0.1:7101", value_parser = parse_listen_address)]
     pub peer_listen: SocketAddr,
-    /// Where Prometheus metrics, /healthz and /readyz are served; left out = nowhere.
-    #[arg(long, env = "MERIDIAN_METRICS_LISTEN", value_parser = listen)]
+    /// Address on which to serve Prometheus metrics, /healthz and /readyz. Off by default.
+    #[arg(long, env = "MERIDIAN_METRICS_LISTEN", value_parser = parse_listen_address)]
     pub metrics_listen: Option<SocketAddr>,
-    /// Certificate of this node, which switches TLS on for every port; `meridian certs` makes one. New files are taken
-    /// while the node runs, at once on SIGHUP.
+    /// Certificate of this node, from `meridian certs`. Enables TLS on all ports; requires --key
+    /// and --ca. Reloaded on change and on SIGHUP.
     #[arg(long, env = "MERIDIAN_CERT", value_name = "FILE")]
     pub cert: Option<PathBuf>,
-    /// Private key of the certificate.
+    /// Private key for --cert.
     #[arg(long, env = "MERIDIAN_KEY", value_name = "FILE")]
     pub key: Option<PathBuf>,
-    /// Authorities that sign the certificates of this cluster's nodes and clients.
+    /// CA certificates used to verify nodes and clients.
     #[arg(long, env = "MERIDIAN_CA", value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// Certificate to show to browsers on the port of clients, from an authority that they trust, with the certificates that lead
-    /// to it. Nodes and `meridian` still see the one of --cert. New files are taken while the node runs, at once on SIGHUP.
+    /// Certificate chain for browsers on the client port, from a CA that they trust. Nodes and
+    /// `meridian` still get --cert. Reloaded on change and on SIGHUP.
     #[arg(
         long,
         env = "MERIDIAN_LISTEN_CERT",
@@ -69,7 +70,7 @@ pub struct Settings {
         requires_all = ["listen_key", "cert"]
     )]
     pub listen_cert: Option<PathBuf>,
-    /// Private key of the public certificate.
+    /// Private key for --listen-cert.
     #[arg(
         long,
         env = "MERIDIAN_LISTEN_KEY",
@@ -77,81 +78,85 @@ pub struct Settings {
         requires = "listen_cert"
     )]
     pub listen_key: Option<PathBuf>,
-    /// Refuse clients that show no certificate of these authorities.
+    /// Reject clients without a certificate signed by --ca.
     #[arg(long, env = "MERIDIAN_REQUIRE_CLIENT_CERTS")]
     pub require_client_certs: bool,
-    /// How it is found out who calls.
+    /// Authentication and rate limits.
     #[command(flatten)]
     pub access: AccessSettings,
-    /// Which web pages may call.
+    /// Access from web pages.
     #[command(flatten)]
     pub web: WebSettings,
-    /// How it comes into a cluster that is there.
+    /// Joining an existing cluster.
     #[command(flatten)]
     pub joining: JoinSettings,
-    /// Worst round trip between voters, in ms (its 99.9th percentile, at most 1000); heartbeats and elections
-    /// follow from it.
+    /// Worst round trip between voters, in ms (99.9th percentile, at most 1000). Determines
+    /// heartbeat and election timeouts.
     #[arg(long, env = "MERIDIAN_ROUND_TRIP_MS", default_value_t = 0)]
     pub round_trip_ms: u64,
-    /// Slowest sync of a voter's disk, in ms (its 99.9th percentile, at most 1000); elections wait for that long.
+    /// Worst fsync time of any voter, in ms (99.9th percentile, at most 1000). Election timeouts
+    /// allow for it.
     #[arg(long, env = "MERIDIAN_SLOWEST_SYNC_MS", default_value_t = 50)]
     pub slowest_sync_ms: u64,
-    /// What this node does when it leads; where an operator pins leadership counts either way.
+    /// Leader placement policy while this node leads. A pinned region overrides it.
     #[arg(
         long,
         env = "MERIDIAN_LEADERSHIP",
         value_enum,
         default_value = "follow"
     )]
-    pub leadership: Leading,
-    /// Most connections of clients, and half as many from one address; more are closed at once.
-    #[arg(long, env = "MERIDIAN_CONNECTIONS_MAX", default_value_t = 20_000, value_parser = at_least_two)]
+    pub leadership: LeadershipMode,
+    /// Maximum client connections. One address may use half. Further connections are closed
+    /// immediately.
+    #[arg(long, env = "MERIDIAN_CONNECTIONS_MAX", default_value_t = 20_000, value_parser = parse_limit)]
     pub connections_max: usize,
-    /// Most calls of clients that are open, streams included, and half as many from one address; more are refused.
-    #[arg(long, env = "MERIDIAN_CALLS_MAX", default_value_t = 50_000, value_parser = at_least_two)]
+    /// Maximum concurrent client calls, including streams. One address may use half. Further calls
+    /// are rejected.
+    #[arg(long, env = "MERIDIAN_CALLS_MAX", default_value_t = 50_000, value_parser = parse_limit)]
     pub calls_max: usize,
-    /// Proxies in front of this node, by address or network, such as 10.0.0.0/8; repeatable. Who asks through them is the last
-    /// address in `X-Forwarded-For` that is none of theirs, where without this all behind a proxy have its address. They must
-    /// add to it whoever asks them.
-    #[arg(long, env = "MERIDIAN_TRUSTED_PROXIES", value_name = "NETWORK", value_parser = network, value_delimiter = ',')]
+    /// Trust `X-Forwarded-For` from these proxy addresses or networks, such as 10.0.0.0/8.
+    /// Repeatable. Each proxy must append its client's address; the last untrusted address counts.
+    /// Without this, all clients behind a proxy share its limits.
+    #[arg(long, env = "MERIDIAN_TRUSTED_PROXIES", value_name = "NETWORK", value_parser = parse_network, value_delimiter = ',')]
     pub trusted_proxies: Vec<IpNet>,
-    /// Dial a peer elsewhere than the membership says, as ID=HOST:PORT; for tunnels and tests; repeatable.
-    #[arg(long = "dial", env = "MERIDIAN_DIAL", value_parser = dial, value_delimiter = ',')]
+    /// Override the address of a peer, as ID=HOST:PORT. Useful for tunnels and tests. Repeatable.
+    #[arg(long = "dial", env = "MERIDIAN_DIAL", value_parser = parse_address_override, value_delimiter = ',')]
     pub dial: Vec<(u64, String)>,
-    /// A snapshot is taken every so many log entries.
+    /// Number of log entries between snapshots, at least 100.
     #[arg(long, env = "MERIDIAN_SNAPSHOT_EVERY", default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(100..))]
     pub snapshot_every: u64,
-    /// Most MiB kept of the past (former states with the log since, beside what runs the node), so that decisions can
-    /// be explained as of then; 0 = none.
+    /// Extra disk space for old states and log entries, in MiB. They are replayed to explain past
+    /// routing decisions. 0 keeps none.
     #[arg(long, env = "MERIDIAN_PAST_MIB", default_value_t = 1_024)]
     pub past_mib: u64,
-    /// OTLP collector for traces and metrics, such as https://collector:4317, or http://127.0.0.1:4317 on this machine; left
-    /// out = none.
+    /// Send traces and metrics to this OTLP collector, such as https://collector:4317. Plain
+    /// http:// is allowed only on this machine. Off by default.
     #[arg(long, env = "MERIDIAN_OTLP", default_value = "")]
     pub otlp: String,
-    /// Check every invariant after every command and stop at the first broken one; slow, for tests.
+    /// Check all invariants after every command and abort on a violation. Slow; for tests.
     #[arg(long, env = "MERIDIAN_CHECK_INVARIANTS", hide = true)]
     pub check_invariants: bool,
-    /// Write every command and the hash of the state after it into this file, for a test that checks them from outside.
+    /// Write every applied command and the resulting state hash to this file. For tests.
     #[arg(long, env = "MERIDIAN_WITNESS", hide = true)]
     pub witness: Option<PathBuf>,
-    /// Newest feature level that the node claims to support. Tests of upgrades claim one more than there is, as the next version will.
+    /// Highest feature level that this node advertises. Upgrade tests add one to imitate the next
+    /// version.
     #[arg(long, env = "MERIDIAN_SUPPORTED_FEATURE_LEVEL", hide = true, default_value_t = feature_level::SUPPORTED, value_parser = clap::value_parser!(u32).range(1..=i64::from(feature_level::SUPPORTED) + 1))]
     pub supported_feature_level: u32,
-    /// Write logs as one JSON object a line.
+    /// Write logs as JSON, one object per line.
     #[arg(long, env = "MERIDIAN_LOG_JSON")]
     pub log_json: bool,
 }
 
-/// One for others than the first address.
-fn at_least_two(text: &str) -> Result<usize, String> {
+/// Parses a limit of at least 2, so that one address cannot use all of it.
+fn parse_limit(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(max) if max >= 2 => Ok(max),
-        _ => Err(format!("'{text}' is no number from 2 on")),
+        _ => Err(format!("'{text}' must be a whole number of at least 2")),
     }
 }
 
-fn network(text: &str) -> Result<IpNet, String> {
+fn parse_network(text: &str) -> Result<IpNet, String> {
     let one = || Some(text.parse::<IpAddr>().ok()?.to_canonical().into());
     let network = text.parse().ok().or_else(one);
     network.ok_or_else(|| {
@@ -159,7 +164,7 @@ fn network(text: &str) -> Result<IpNet, String> {
     })
 }
 
-fn dial(text: &str) -> Result<(u64, String), String> {
+fn parse_address_override(text: &str) -> Result<(u64, String), String> {
     let parsed = text
         .split_once('=')
         .and_then(|(id, address)| Some((id.parse().ok()?, address)));
@@ -168,7 +173,7 @@ fn dial(text: &str) -> Result<(u64, String), String> {
 }
 
 /// Parses an address of this machine to listen on.
-fn listen(text: &str) -> Result<SocketAddr, String> {
+fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|_| match parse_address(text) {
         // A name, or an IPv6 address without brackets.
         Ok(_) => "is a name; give the IP address to listen on, such as 0.0.0.0:7001".to_owned(),
@@ -176,9 +181,9 @@ fn listen(text: &str) -> Result<SocketAddr, String> {
     })
 }
 
-impl Settings {
-    /// Addresses dialled in place of the membership's.
-    pub fn dial_map(&self) -> BTreeMap<u64, String> {
+impl NodeSettings {
+    /// Returns the peer addresses that override those in the membership.
+    pub fn peer_address_overrides(&self) -> BTreeMap<u64, String> {
         self.dial.iter().cloned().collect()
     }
 }

@@ -14,7 +14,7 @@ use meridian_node::driver::WriteOrigin;
 use meridian_node::env::Environment;
 use meridian_node::node::{Node, NodeError};
 use meridian_node::raft::StartError;
-use meridian_node::settings::Settings;
+use meridian_node::settings::NodeSettings;
 use meridian_node::storage::StorageError;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
@@ -53,7 +53,7 @@ impl World {
             "--peer-listen=127.0.0.1:0",
             &data,
         ];
-        let settings = |more: &[&str]| -> Settings {
+        let settings = |more: &[&str]| -> NodeSettings {
             clap::Parser::parse_from(base.iter().chain(more).copied())
         };
         // The first key can only be made where nobody is asked.
@@ -126,7 +126,7 @@ impl World {
     }
 }
 
-async fn start(settings: &Settings) -> Node {
+async fn start(settings: &NodeSettings) -> Node {
     let started = async {
         loop {
             match Node::start(settings, Environment::real()).await {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use meridian_node::env::Environment;
 use meridian_node::node::Node;
-use meridian_node::settings::Settings;
+use meridian_node::settings::NodeSettings;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -35,7 +35,7 @@ impl Alone {
     async fn start() -> Self {
         let turn = TURN.lock().await;
         let dir = tempfile::tempdir().expect("a directory");
-        let settings = Settings {
+        let settings = NodeSettings {
             node_id: 1,
             region: "eu".into(),
             cluster: "test".into(),
@@ -43,7 +43,7 @@ impl Alone {
             listen: "127.0.0.1:0".parse().expect("an address"),
             peer_listen: "127.0.0.1:0".parse().expect("an address"),
             metrics_listen: Some("127.0.0.1:0".parse().expect("an address")),
-            ..<Settings as clap::Parser>::parse_from(["meridian-node", "--node-id=1", "--data=."])
+            ..<NodeSettings as clap::Parser>::parse_from(["meridian-node", "--node-id=1", "--data=."])
         };
         let node = Node::start(&settings, Environment::real())
             .await

@@ -16,7 +16,7 @@ use collector::{Collector, hex, otlp, spans, tell};
 use curl::curl;
 use meridian_node::env::Environment;
 use meridian_node::node::Node;
-use meridian_node::settings::Settings;
+use meridian_node::settings::NodeSettings;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -131,7 +131,7 @@ async fn a_collector_is_sent_to_over_tls_and_knows_which_nodes_send() {
     let collector = Collector::start(Some(tls.expect("TLS"))).await;
 
     let [ca, cert, key] = files.map(Some);
-    let settings = Settings {
+    let settings = NodeSettings {
         data: dir.path().join("data"),
         listen: "127.0.0.1:0".parse().expect("an address"),
         peer_listen: "127.0.0.1:0".parse().expect("an address"),
@@ -139,7 +139,7 @@ async fn a_collector_is_sent_to_over_tls_and_knows_which_nodes_send() {
         cert,
         key,
         otlp: collector.address.clone(),
-        ..<Settings as clap::Parser>::parse_from(["meridian-node", "--node-id=1", "--data=."])
+        ..<NodeSettings as clap::Parser>::parse_from(["meridian-node", "--node-id=1", "--data=."])
     };
     let node = Node::start(&settings, Environment::real()).await;
     node.expect("a node").stop().await;

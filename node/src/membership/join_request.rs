@@ -16,7 +16,7 @@ use crate::dial::Dial;
 use crate::driver::Driver;
 use crate::raft;
 use crate::secure::Complaints;
-use crate::settings::Settings;
+use crate::settings::NodeSettings;
 
 /// Timeout for one join request.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ impl JoinClient {
     /// # Errors
     /// An address is missing or unusable. The message names the flag and the fix.
     pub fn new(
-        settings: &Settings,
+        settings: &NodeSettings,
         peer_listen: SocketAddr,
         dial: &Dial,
     ) -> Result<Option<Self>, String> {

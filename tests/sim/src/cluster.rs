@@ -10,7 +10,7 @@ use meridian_node::env::{Clock, Environment, Network as _, SeededRandom, ApplyOb
 use meridian_node::membership::settings::JoinSettings;
 use meridian_node::node::Node;
 use meridian_node::raft::{Role, Status};
-use meridian_node::settings::Settings;
+use meridian_node::settings::NodeSettings;
 use meridian_node::storage::Memory;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::feature_level;
@@ -47,19 +47,19 @@ pub struct Ground {
     /// Where files are kept.
     pub dir: PathBuf,
     /// What they are set up with, apart from who each is and where it stands.
-    pub settings: Settings,
+    pub settings: NodeSettings,
     /// Who sees what they decide, if anybody does; it costs time with every command.
     pub ledger: Option<Arc<Ledger>>,
 }
 
 /// What nodes are set up with in a day of minutes: much of what is seldom in life happens in it.
-pub fn settings() -> Settings {
-    Settings {
+pub fn settings() -> NodeSettings {
+    NodeSettings {
         cluster: "sim".to_owned(),
         round_trip_ms: 200,
         snapshot_every: 100,
         past_mib: 1,
-        ..<Settings as clap::Parser>::parse_from(["sim", "--node-id=1", "--data=."])
+        ..<NodeSettings as clap::Parser>::parse_from(["sim", "--node-id=1", "--data=."])
     }
 }
 
@@ -180,7 +180,7 @@ impl Machine {
     /// It does not start.
     pub async fn start(&mut self) -> anyhow::Result<()> {
         self.lives += 1;
-        let settings = Settings {
+        let settings = NodeSettings {
             node_id: self.id,
             region: region_name(self.region),
             data: self.dir.clone(),
@@ -354,7 +354,7 @@ impl Machine {
     /// Returns once it has ended by itself, or after a while in which it did not.
     pub async fn ends(&self) {
         if let Some(node) = &self.running {
-            let _ = timeout(Duration::from_secs(5), node.failed()).await;
+            let _ = timeout(Duration::from_secs(5), node.wait_failure()).await;
         }
     }
 

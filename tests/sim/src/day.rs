@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::settings::Settings;
+use meridian_node::settings::NodeSettings;
 use meridian_people::ledger::Ledger;
 use meridian_people::stage::{Promises, Stage, Turn};
 use meridian_people::trace::Trace;
@@ -58,7 +58,7 @@ pub async fn live(plan: Plan, dir: &Path, trace: Trace) -> anyhow::Result<Report
         day,
         dir: dir.to_owned(),
         // Slow disks show who answers before the disk does.
-        settings: Settings {
+        settings: NodeSettings {
             slowest_sync_ms: if random.random_bool(0.3) { 500 } else { 30 },
             ..settings()
         },

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_node::settings::{Leading, Settings};
+use meridian_node::settings::{LeadershipMode, NodeSettings};
 use meridian_people::operator::{OPERATOR, form};
 use meridian_people::stage::{Person, Ways as _};
 use meridian_people::world::{Day, region_name};
@@ -231,12 +231,12 @@ impl Planet {
                 ends: dawn + plan.lasts,
             },
             dir,
-            settings: Settings {
+            settings: NodeSettings {
                 round_trip_ms: u64::try_from(farthest.as_millis())? + 1,
                 leadership: if follows {
-                    Leading::Follow
+                    LeadershipMode::Follow
                 } else {
-                    Leading::Stay
+                    LeadershipMode::Stay
                 },
                 // As rarely as nodes take them in life.
                 snapshot_every: 50_000,

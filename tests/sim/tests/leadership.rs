@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_node::raft::Timing;
-use meridian_node::settings::Settings;
+use meridian_node::settings::NodeSettings;
 use meridian_people::ledger::Ledger;
 use meridian_people::operator::{OPERATOR, form};
 use meridian_people::stage::{Person, Ways as _};
@@ -45,7 +45,7 @@ struct Planet {
 
 impl Planet {
     /// A node in each region of a planet, or all of them in one room; their disks take so long for a sync.
-    async fn quiet(told: Settings, sync_takes: Duration) -> Self {
+    async fn quiet(told: NodeSettings, sync_takes: Duration) -> Self {
         let net = Net::new(1);
         let near = told.round_trip_ms == 0;
         for (a, b, ms) in [(EU, US, 40), (US, AP, 75), (EU, AP, 100)] {
@@ -89,7 +89,7 @@ impl Planet {
 
     /// The same on fast disks, and visitors who come twice a second and go again at once.
     async fn start() -> Self {
-        let told = Settings {
+        let told = NodeSettings {
             slowest_sync_ms: 30,
             ..settings()
         };
@@ -291,7 +291,7 @@ async fn the_first_campaign_wins_however_slow_the_disks() {
     let busy = [1, 40, 60, 80, 100].map(|ms| (0, 50, ms));
     for (round_trip_ms, slowest_sync_ms, ms) in slow.into_iter().chain(busy) {
         let timing = Timing::derive(round_trip_ms, slowest_sync_ms).expect("it may be so slow");
-        let told = Settings {
+        let told = NodeSettings {
             round_trip_ms,
             slowest_sync_ms,
             ..settings()

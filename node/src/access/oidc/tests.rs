@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::keys::REFRESH_INTERVAL_MIN;
 use super::*;
 use crate::env::Environment;
-use crate::settings::Settings;
+use crate::settings::NodeSettings;
 
 const ISSUER: &str = "https://login.example.com/";
 const NOW: Millis = 1_800_000_000_000;
@@ -83,7 +83,7 @@ fn publish(file: &NamedTempFile, keys: Vec<Jwk>) {
 
 fn settings(more: &[&str]) -> Result<OidcSettings, clap::Error> {
     let base = ["meridian-node", "--node-id=1", "--data=."];
-    let read = Settings::try_parse_from(base.iter().chain(more).copied());
+    let read = NodeSettings::try_parse_from(base.iter().chain(more).copied());
     read.map(|settings| settings.access.sign_on)
 }
 
