@@ -1,6 +1,8 @@
-//! A node that is drained before it stops: it takes nobody in, and whoever works or waits through it is told to go on elsewhere
-//! while they have nothing in hand. That it is to be emptied is replicated ([`meridian_routing::nodes`]), so it survives whoever
-//! asked for it, and the node itself; its leadership goes by [`crate::leadership`].
+//! Ends the streams of a drained node.
+//!
+//! A drained node accepts no new agents or visitors. It sends connected ones to other nodes when
+//! they are idle. The drain is replicated ([`meridian_routing::nodes`]), so it outlives the
+//! operator's call and a restart. [`crate::leadership`] moves leadership away.
 
 use std::time::Duration;
 
@@ -10,36 +12,38 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::driver::Driver;
 
-/// They go one by one within this part of the time there is, and within so long: the others are not to be asked by all at once.
+/// Streams end at random within a window, so that they do not all reconnect at once. The values are
+/// the divisor of the remaining time and the maximum window.
 const SPREAD: (u32, Duration) = (10, Duration::from_secs(10));
 
-/// When one stream goes, once its node is drained.
-pub struct Leave {
+/// Decides when one stream ends on a drained node.
+pub struct DrainTimer {
     drained: watch::Receiver<Option<Millis>>,
-    /// From when on it goes as soon as nothing is in hand, and when it goes whatever is.
-    turn: Option<(Instant, Instant)>,
+    /// The time to end the stream if it is idle, and the time to end it regardless.
+    deadlines: Option<(Instant, Instant)>,
 }
 
-impl Leave {
-    /// Of a stream that begins.
+impl DrainTimer {
+    /// Creates the timer for a new stream.
     pub fn new(driver: &Driver) -> Self {
         let mut drained = driver.drain_deadline();
         // Its node may be drained already.
         drained.mark_changed();
         Self {
             drained,
-            turn: None,
+            deadlines: None,
         }
     }
 
-    /// Returns when the stream is to go, of which is told whether anything is `in_hand`. Can be given up and asked again.
-    pub async fn due(&mut self, driver: &Driver, in_hand: bool) {
+    /// Waits until the stream must end. A `busy` stream stays until the drain deadline. Cancel
+    /// safe.
+    pub async fn wait_due(&mut self, driver: &Driver, busy: bool) {
         loop {
-            let turn = self.turn;
-            let at = turn.map(|(first, last)| if in_hand { last } else { first });
-            let goes = async {
+            let deadlines = self.deadlines;
+            let at = deadlines.map(|(first, last)| if busy { last } else { first });
+            let expired = async {
                 match at {
-                    // Apart: there are as many of these as streams, and a node is seldom drained.
+                    // Boxed to keep every stream's future small: drains are rare.
                     Some(at) => Box::pin(sleep_until(at)).await,
                     None => std::future::pending().await,
                 }
@@ -48,16 +52,16 @@ impl Leave {
                 biased;
                 // Its sender lives as long as the driver.
                 _ = self.drained.changed() => {}
-                () = goes => return,
+                () = expired => return,
             }
             let until = *self.drained.borrow_and_update();
-            self.turn = until.map(|until| turn_until(driver, until));
+            self.deadlines = until.map(|until| pick_deadlines(driver, until));
         }
     }
 }
 
-/// The turn of one stream on a node that is to be empty by then.
-fn turn_until(driver: &Driver, until: Millis) -> (Instant, Instant) {
+/// Returns the idle and the final deadline of one stream, for a drain that ends at `until`.
+fn pick_deadlines(driver: &Driver, until: Millis) -> (Instant, Instant) {
     let left = u64::try_from(until - driver.now()).unwrap_or(0);
     let (left, now) = (Duration::from_millis(left), Instant::now());
     let (part, most) = SPREAD;

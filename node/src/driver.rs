@@ -26,7 +26,7 @@ use crate::blocking::block_in_place;
 use crate::cluster_time::clocks::ClockReading;
 use crate::cluster_time::{ClusterTime, LogTime};
 use crate::convert::command::{self, RequestKey};
-use crate::delivery::Delivery;
+use crate::subscriptions::Subscriptions;
 use crate::env::Environment;
 use crate::ingress::CallSource;
 use crate::ingress::write_queue::{QueueFull, FairWriteQueue};
@@ -60,7 +60,7 @@ const WAITING_MAX: usize = 4_096;
 /// Returns the maximum time from the last contact with a leader until writes and linearizable reads
 /// are rejected. This includes those already in flight.
 pub fn isolation_rejection_bound(timing: &Timing) -> Duration {
-    sessions::alone_within(timing.alone_after()) + ISOLATED_TIMEOUT
+    sessions::isolation_detection_bound(timing.alone_after()) + ISOLATED_TIMEOUT
 }
 
 /// An error of a write or a linearizable read.
@@ -132,7 +132,7 @@ pub struct Driver {
     env: Environment,
     shared: SharedState,
     progress: watch::Receiver<ReplicaProgress>,
-    subscriptions: Arc<Delivery>,
+    subscriptions: Arc<Subscriptions>,
     group: OnceLock<Group>,
     writes: FairWriteQueue,
     stop: watch::Sender<bool>,
@@ -152,7 +152,7 @@ impl Driver {
         env: Environment,
         shared: SharedState,
         progress: watch::Receiver<ReplicaProgress>,
-        subscriptions: Arc<Delivery>,
+        subscriptions: Arc<Subscriptions>,
         leadership: LeadershipTracker,
         timing: &Timing,
     ) -> Arc<Self> {
@@ -214,7 +214,7 @@ impl Driver {
         &self.leadership
     }
     /// Returns the subscriptions on this node.
-    pub fn subscriptions(&self) -> &Delivery {
+    pub fn subscriptions(&self) -> &Subscriptions {
         &self.subscriptions
     }
     /// Agents' sessions with a stream on this node.
@@ -334,7 +334,7 @@ impl Driver {
     }
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
     pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
-        self.subscriptions.drained()
+        self.subscriptions.drain_deadline()
     }
     /// Returns the number of writes in flight.
     pub fn writes_in_flight(&self) -> usize {

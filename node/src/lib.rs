@@ -6,7 +6,7 @@ pub mod backup;
 pub mod cluster_time;
 pub mod collector;
 pub mod convert;
-pub mod delivery;
+pub mod subscriptions;
 pub mod dial;
 pub mod drain;
 pub mod driver;
@@ -31,7 +31,7 @@ pub mod storage;
 mod tasks;
 pub mod telemetry;
 pub mod timers;
-pub mod visitor_pages;
+pub mod visitor_presence;
 pub mod web;
 pub mod apply_observer;
 

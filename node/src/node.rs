@@ -25,7 +25,7 @@ use tower::util::{MapRequestLayer, MapResponseLayer};
 use crate::access::AccessLayer;
 use crate::access::oidc::OidcProvider;
 use crate::collector;
-use crate::delivery::Delivery;
+use crate::subscriptions::Subscriptions;
 use crate::dial::Dial;
 use crate::driver::{WriteError, Driver, ForwardHandler, WriteOrigin};
 use crate::env::{Environment, ApplyObserver};
@@ -177,7 +177,7 @@ impl Node {
             None => None,
         };
 
-        let subscriptions = Arc::new(Delivery::default());
+        let subscriptions = Arc::new(Subscriptions::default());
         let observer = select_apply_observer(settings, &env)?;
         let (machine, shared, progress) = RoutingStateMachine::new(
             (settings.node_id, settings.supported_feature_level),
@@ -254,8 +254,8 @@ impl Node {
         tasks.spawn(timers::run_schedule_refresh(driver.clone()));
         tasks.spawn(timers::raise_feature_level(driver.clone()));
         tasks.spawn(leadership::run_placement(driver.clone()));
-        tasks.spawn(sessions::lose_orphans(driver.clone()));
-        tasks.spawn(sessions::keep_contact(
+        tasks.spawn(sessions::reap_orphans(driver.clone()));
+        tasks.spawn(sessions::monitor_isolation(
             driver.clone(),
             (timing.alone_after(), timing.agents_leave_after()),
         ));
@@ -328,7 +328,7 @@ impl Node {
             }
         }
         self.driver.stop();
-        let mut sessions = self.driver.sessions().count();
+        let mut sessions = self.driver.sessions().watch_count();
         let ended = async {
             // Its sender lives as long as the driver.
             let _ = sessions.wait_for(|n| *n == 0).await;

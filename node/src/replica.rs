@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::cluster_time::LogTime;
 use crate::convert::{command, entity, history};
-use crate::delivery::Delivery;
+use crate::subscriptions::Subscriptions;
 use crate::env::{ApplyEvent, ApplyObserver};
 use crate::raft::{Applied, Machine, Writes};
 
@@ -25,7 +25,7 @@ pub type SharedState = Arc<RwLock<State>>;
 /// Applies the log to the routing core.
 pub struct RoutingStateMachine {
     shared: SharedState,
-    subscriptions: Arc<Delivery>,
+    subscriptions: Arc<Subscriptions>,
     /// Publishes the applied index and the next deadline.
     progress: watch::Sender<ReplicaProgress>,
     /// Hash of each entity by key. Their sum is the state hash, which is updated incrementally.
@@ -73,7 +73,7 @@ impl RoutingStateMachine {
     /// Creates an empty state machine for a node that supports feature levels up to the given one.
     pub fn new(
         (node, supported_feature_level): (u64, u32),
-        subscriptions: Arc<Delivery>,
+        subscriptions: Arc<Subscriptions>,
         apply_observer: Option<Arc<dyn ApplyObserver>>,
     ) -> (Self, SharedState, watch::Receiver<ReplicaProgress>) {
         let shared = SharedState::default();
@@ -154,7 +154,7 @@ impl RoutingStateMachine {
             checkpoint: self.checkpoint,
         };
         let drain = state.meta().drains.get(&self.node);
-        self.subscriptions.drain(drain.map(|drain| drain.until));
+        self.subscriptions.set_drain_deadline(drain.map(|drain| drain.until));
         drop(state);
         self.progress
             .send_if_modified(|p| std::mem::replace(p, now) != now);
@@ -301,7 +301,7 @@ impl Machine for RoutingStateMachine {
         self.checkpoint = None;
         *self.shared.write() = state;
         self.pending.clear();
-        self.subscriptions.everything_changed();
+        self.subscriptions.notify_all();
         self.publish_progress();
         Ok(())
     }
@@ -318,6 +318,6 @@ impl Machine for RoutingStateMachine {
 
     fn committed(&mut self) {
         self.publish_progress();
-        self.subscriptions.deliver(&std::mem::take(&mut self.pending));
+        self.subscriptions.notify_effects(&std::mem::take(&mut self.pending));
     }
 }

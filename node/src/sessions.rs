@@ -1,4 +1,4 @@
-//! The agents' sessions whose streams this node holds, against those the cluster says it holds.
+//! Reconciles the agent streams on this node with the replicated sessions, and detects isolation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::driver::Driver;
 
-/// How often the two are compared. A session without a stream is lost after two rounds.
-const COMPARE_EVERY: Duration = Duration::from_secs(2);
+/// Interval between checks. A session without a stream is marked lost after two checks.
+const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Sessions with a stream here.
+/// The sessions that have a stream on this node.
 pub struct Sessions {
     live: Mutex<BTreeMap<AgentId, Vec<Epoch>>>,
     count: watch::Sender<usize>,
@@ -31,38 +31,38 @@ impl Default for Sessions {
     }
 }
 
-/// A session's entry; taken out when dropped.
-pub struct Held {
+/// Keeps a session registered until dropped.
+pub struct SessionGuard {
     sessions: Arc<Sessions>,
     agent: AgentId,
     epoch: Epoch,
 }
 
 impl Sessions {
-    /// Enters a session whose stream begins.
-    pub fn hold(self: &Arc<Self>, agent: AgentId, epoch: Epoch) -> Held {
+    /// Registers a session when its stream starts.
+    pub fn register(self: &Arc<Self>, agent: AgentId, epoch: Epoch) -> SessionGuard {
         let mut live = self.live.lock();
         live.entry(agent.clone()).or_default().push(epoch);
         self.count.send_modify(|n| *n += 1);
-        Held {
+        SessionGuard {
             sessions: self.clone(),
             agent,
             epoch,
         }
     }
 
-    /// How many there are; follow it to wait until all have ended.
-    pub fn count(&self) -> watch::Receiver<usize> {
+    /// Watches the number of registered sessions.
+    pub fn watch_count(&self) -> watch::Receiver<usize> {
         self.count.subscribe()
     }
 
-    fn holds(&self, agent: &AgentId, epoch: Epoch) -> bool {
+    fn contains(&self, agent: &AgentId, epoch: Epoch) -> bool {
         let live = self.live.lock();
         live.get(agent).is_some_and(|all| all.contains(&epoch))
     }
 }
 
-impl Drop for Held {
+impl Drop for SessionGuard {
     fn drop(&mut self) {
         let mut live = self.sessions.live.lock();
         if let Some(all) = live.get_mut(&self.agent) {
@@ -77,14 +77,15 @@ impl Drop for Held {
     }
 }
 
-/// Loses the sessions that the cluster says are held here and that have no stream: the desktop vanished while
-/// its session was being opened, or the loss could not be written when its stream broke. Ends when the node
-/// stops.
-pub async fn lose_orphans(driver: Arc<Driver>) {
+/// Marks this node's sessions as lost if they have no stream. Runs until the node stops.
+///
+/// Orphans arise if a client disconnects while its session opens, or if recording a disconnect
+/// fails.
+pub async fn reap_orphans(driver: Arc<Driver>) {
     let mut seen = BTreeSet::new();
     loop {
         tokio::select! {
-            () = sleep(COMPARE_EVERY) => {}
+            () = sleep(ORPHAN_CHECK_INTERVAL) => {}
             () = driver.stopped() => return,
         }
         let orphans: BTreeSet<(AgentId, Epoch)> = {
@@ -92,7 +93,7 @@ pub async fn lose_orphans(driver: Arc<Driver>) {
             let alive = state
                 .sessions_of(driver.node_id())
                 .filter(|a| !matches!(a.presence, Presence::Offline | Presence::Lost))
-                .filter(|a| !driver.sessions().holds(&a.config.id, a.epoch));
+                .filter(|a| !driver.sessions().contains(&a.config.id, a.epoch));
             alive.map(|a| (a.config.id.clone(), a.epoch)).collect()
         };
         // One that was just opened may not have its stream yet.
@@ -103,87 +104,90 @@ pub async fn lose_orphans(driver: Arc<Driver>) {
                 epoch: *epoch,
             };
             if let Err(e) = driver.write_as_node(lose).await {
-                tracing::debug!(%agent, epoch, error = %e, "it was not recorded; tried again");
+                tracing::debug!(%agent, epoch, error = %e, "failed to record the lost session; will retry");
             }
         }
         seen = orphans;
     }
 }
 
-/// The newest moment of which this replica surely knows everything that had been answered.
+/// Tracks the latest instant at which this replica is known to have had every acknowledged write.
 #[derive(Default)]
-struct Known {
-    sure: Option<Instant>,
-    /// The next one, once it has come to this log index.
+struct Freshness {
+    confirmed: Option<Instant>,
+    /// The next such instant, confirmed once this log index is applied.
     next: Option<(Instant, u64)>,
 }
 
-impl Known {
+impl Freshness {
     fn as_of(&mut self, applied: u64) -> Option<Instant> {
-        if let Some((asked, _)) = self.next.take_if(|(_, index)| *index <= applied) {
-            self.sure = Some(asked);
+        if let Some((probed_at, _)) = self.next.take_if(|(_, index)| *index <= applied) {
+            self.confirmed = Some(probed_at);
         }
-        self.sure
+        self.confirmed
     }
 }
 
-/// Between two questions of [`keep_contact`].
-fn step(alone_after: Duration) -> Duration {
-    alone_after / 5
+/// Returns the interval between the probes of [`monitor_isolation`].
+fn probe_interval(isolated_after: Duration) -> Duration {
+    isolated_after / 5
 }
 
-/// So long after a leader with a majority last answered, [`keep_contact`] has found it out.
-pub fn alone_within(alone_after: Duration) -> Duration {
-    alone_after + step(alone_after)
+/// Returns the maximum time that [`monitor_isolation`] needs to detect isolation after the last
+/// successful probe.
+pub fn isolation_detection_bound(isolated_after: Duration) -> Duration {
+    isolated_after + probe_interval(isolated_after)
 }
 
-/// Has writes refused when this node has had no leader with a majority for the first of these times. After the second it ends
-/// the agents' streams as well, because then the others declare its sessions lost, and their desktops must go to another node;
-/// lets agents in again once it has one. Ends when the node stops.
-pub async fn keep_contact(driver: Arc<Driver>, (alone_after, leave_after): (Duration, Duration)) {
-    let step = step(alone_after);
-    let (mut heard, mut known) = (Instant::now(), Known::default());
-    // How long nobody had answered when last asked.
+/// Probes for a leader with a majority. Runs until the node stops.
+///
+/// After `isolated_after` without one, writes are rejected. After `leave_after`, agent streams end
+/// too, because the other nodes then declare these sessions lost. Agents are accepted again once a
+/// leader responds.
+pub async fn monitor_isolation(driver: Arc<Driver>, (isolated_after, leave_after): (Duration, Duration)) {
+    let interval = probe_interval(isolated_after);
+    let (mut last_contact, mut freshness) = (Instant::now(), Freshness::default());
+    // Time without a response, as of the last probe.
     let mut silence = Duration::ZERO;
-    let mut cut_off = false;
+    let mut agents_evicted = false;
     let applied = driver.progress();
     loop {
-        let next = Instant::now() + step;
-        let mut ahead = [alone_after, leave_after].into_iter();
+        let next = Instant::now() + interval;
+        let mut ahead = [isolated_after, leave_after].into_iter();
         let due = ahead.find(|after| silence < *after);
-        let due = due.map(|after| heard + after);
+        let due = due.map(|after| last_contact + after);
         tokio::select! {
             () = sleep_until(due.map_or(next, |due| next.min(due))) => {}
             () = driver.stopped() => return,
         }
-        let asked = Instant::now();
-        // A busy leader gets its time, but the last one asked no more than is left.
-        let left = due.map_or(step, |due| due.saturating_duration_since(asked));
-        let patience = left.clamp(step, alone_after / 2);
-        if let Ok(Some(index)) = timeout(patience, driver.confirm_leader()).await {
-            heard = Instant::now();
-            known.as_of(applied.borrow().index);
-            known.next = Some((asked, index));
+        let probed_at = Instant::now();
+        // Give a busy leader time, but keep the last probe close to the deadline.
+        let left = due.map_or(interval, |due| due.saturating_duration_since(probed_at));
+        let probe_timeout = left.clamp(interval, isolated_after / 2);
+        if let Ok(Some(index)) = timeout(probe_timeout, driver.confirm_leader()).await {
+            last_contact = Instant::now();
+            freshness.as_of(applied.borrow().index);
+            freshness.next = Some((probed_at, index));
             silence = Duration::ZERO;
-            if std::mem::take(&mut cut_off) {
-                tracing::info!("a leader with a majority answers again; agents are let in");
+            if std::mem::take(&mut agents_evicted) {
+                tracing::info!("a leader with a majority is reachable again; accepting agents");
                 driver.set_ready();
             }
             continue;
         }
-        silence = heard.elapsed();
-        if silence < alone_after {
+        silence = last_contact.elapsed();
+        if silence < isolated_after {
             continue;
         }
-        // Before anybody answered, what it shows is as old as its last command may be.
-        let since = known.as_of(applied.borrow().index);
+        // If no probe ever succeeded, the state may be as old as its last command.
+        let since = freshness.as_of(applied.borrow().index);
         let last = || Instant::now().checked_sub(driver.last_command_age());
-        driver.set_isolated_since(since.or_else(last).or(Some(heard)));
-        if silence >= leave_after && !cut_off && *driver.readiness().borrow() {
-            cut_off = true;
+        driver.set_isolated_since(since.or_else(last).or(Some(last_contact)));
+        if silence >= leave_after && !agents_evicted && *driver.readiness().borrow() {
+            agents_evicted = true;
             tracing::warn!(
                 silence_ms = silence.as_millis() as u64,
-                "no leader with a majority answers; agents are sent to other nodes"
+                "no leader with a majority is reachable; sending agents to other nodes"
             );
             driver.set_not_ready();
         }

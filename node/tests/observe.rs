@@ -237,7 +237,7 @@ async fn everything_is_measured_under_the_names_dashboards_use() {
 
     drop(stream);
     let unwatched = async {
-        while alone.node.driver().subscriptions().watched().0 > 0 {
+        while alone.node.driver().subscriptions().counts().0 > 0 {
             tokio::task::yield_now().await;
         }
     };

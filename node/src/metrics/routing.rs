@@ -383,7 +383,7 @@ fn register_local(meter: &Meter, driver: &Arc<Driver>) {
         "Chats and agents with a subscription on this node.",
     );
     register_gauge(meter, driver, about, |d, emit| {
-        let (chats, agents) = d.subscriptions().watched();
+        let (chats, agents) = d.subscriptions().counts();
         emit(chats as f64, &[KeyValue::new("kind", "chat")]);
         emit(agents as f64, &[KeyValue::new("kind", "agent")]);
     });

@@ -26,8 +26,8 @@ use super::{Unboxed, actor, origin, request_key, unboxed, who};
 use crate::access::Principal;
 use crate::convert::command::RequestKey;
 use crate::convert::view;
-use crate::delivery::Wake;
-use crate::drain::Leave;
+use crate::subscriptions::ChangeSignal;
+use crate::drain::DrainTimer;
 use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::ingress::CallSource;
 use crate::telemetry;
@@ -172,7 +172,7 @@ async fn open(driver: Arc<Driver>, opening: Opening) {
         grace_ms,
     } = opening.hello;
     let agent = AgentId::from(agent_id);
-    let wake = driver.subscriptions().agent(agent.clone());
+    let wake = driver.subscriptions().subscribe_agent(agent.clone());
     let command = Command::OpenSession {
         agent: agent.clone(),
         node: driver.node_id(),
@@ -192,7 +192,7 @@ async fn open(driver: Arc<Driver>, opening: Opening) {
         // One whose outcome is open and that opens after all is found to have no stream, and lost.
         Err(e) => return drop(opening.opened.send(Err(failed(&e)))),
     };
-    let held = driver.sessions().hold(agent.clone(), epoch);
+    let held = driver.sessions().register(agent.clone(), epoch);
     // When nobody listens any more the session finds its stream closed.
     let _ = opening.opened.send(Ok(()));
     let session = Session {
@@ -217,7 +217,7 @@ struct Session {
     epoch: Epoch,
     source: Option<CallSource>,
     out: Out,
-    wake: Wake,
+    wake: ChangeSignal,
     shown: Shown,
     /// Whether the agent signs off: that the session is over then is no news.
     leaving: bool,
@@ -258,7 +258,7 @@ impl Session {
         } else {
             Some(End::Lost)
         };
-        let mut leave = Leave::new(&self.driver);
+        let mut leave = DrainTimer::new(&self.driver);
         while end.is_none() {
             let in_hand = self.in_hand > 0 || !self.shown.offers.is_empty();
             // The next message is taken only when there is room for its order, and replies go first: so a
@@ -281,7 +281,7 @@ impl Session {
                     }
                     None => Some(End::Over),
                 },
-                () = leave.due(&self.driver, in_hand) => {
+                () = leave.wait_due(&self.driver, in_hand) => {
                     self.send_away("the node is drained").await;
                     // Not lost: the desktop resumes it elsewhere as if nothing had been. One that does not is found to have no
                     // stream, see `sessions`.

@@ -12,9 +12,9 @@ use tonic::Status;
 
 use super::status::{ended, failed, not_found, rejected};
 use super::{Unboxed, unboxed};
-use crate::drain::Leave;
+use crate::drain::DrainTimer;
 use crate::driver::{WriteError, Driver};
-use crate::visitor_pages::VisitorPages;
+use crate::visitor_presence::VisitorPresence;
 
 /// Interval at which a waiting chat is looked at when nothing else changes: its place and wait do.
 const PLACE_EVERY: Duration = Duration::from_secs(2);
@@ -73,7 +73,7 @@ pub(super) async fn chat<T>(driver: &Driver, id: &ChatId, show: Show<T>) -> Resu
 /// UNKNOWN, STOPPING if the node is drained, or STARTING if this node has lost the cluster.
 pub(super) async fn watch<T>(
     driver: &Arc<Driver>,
-    pages: Option<&Arc<VisitorPages>>,
+    pages: Option<&Arc<VisitorPresence>>,
     id: ChatId,
     show: Show<T>,
 ) -> Result<Unboxed<Result<T, Status>>, Status>
@@ -87,7 +87,7 @@ where
         return Err(failed(&WriteError::Drained));
     }
     // Registered before the first look, so that no change falls between.
-    let wake = driver.subscriptions().chat(id.clone());
+    let wake = driver.subscriptions().subscribe_chat(id.clone());
     if !driver.state().chats().contains_key(&id) {
         // This replica may lag behind the one that took the chat.
         driver.wait_linearizable().await.map_err(|e| failed(&e))?;
@@ -98,11 +98,11 @@ where
         return Err(failed(&WriteError::Starting));
     }
     let pages = pages.filter(|_| first.live);
-    let page = pages.map(|pages| pages.follow(driver, id.clone()));
+    let page = pages.map(|pages| pages.register_page(driver, id.clone()));
     let (send, receive) = mpsc::channel(4);
     let driver = driver.clone();
     tokio::spawn(async move {
-        let (mut last, mut leave, _page) = (first, Leave::new(&driver), page);
+        let (mut last, mut leave, _page) = (first, DrainTimer::new(&driver), page);
         if send.send(Box::new(Ok(last.shown.clone()))).await.is_err() {
             return;
         }
@@ -115,7 +115,7 @@ where
                 () = driver.wait_not_ready(), if is_visitor => {
                     return send_away(&send, "the node has lost the cluster").await;
                 }
-                () = leave.due(&driver, false) => return send_away(&send, "the node is drained").await,
+                () = leave.wait_due(&driver, false) => return send_away(&send, "the node is drained").await,
             }
             let now = match look(&driver, &id, show) {
                 Some(now) => now,

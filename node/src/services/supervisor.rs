@@ -139,7 +139,7 @@ impl Supervisors {
     {
         let (send, receive) = mpsc::channel(16);
         let driver = self.driver.clone();
-        let mut changes = driver.subscriptions().all();
+        let mut changes = driver.subscriptions().subscribe_all();
         tokio::spawn(async move {
             let mut shown = BTreeMap::new();
             loop {

@@ -19,7 +19,7 @@ use crate::access::{Scope, AccessRole, Principal, tokens};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
 use crate::driver::{WriteError, Driver, WriteOrigin};
-use crate::visitor_pages::VisitorPages;
+use crate::visitor_presence::VisitorPresence;
 use crate::{calendar, language, metrics};
 
 /// Shortest request id that cannot be guessed, and the fewest different characters in it.
@@ -91,7 +91,7 @@ fn check_unguessable(id: &str) -> Result<(), Status> {
 /// Serves visitors.
 pub struct Visitors {
     driver: Arc<Driver>,
-    pages: Arc<VisitorPages>,
+    pages: Arc<VisitorPresence>,
     places: Arc<PlaceLimit>,
 }
 

@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Read as _};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use meridian_node::delivery::Delivery;
+use meridian_node::subscriptions::Subscriptions;
 use meridian_node::replica::RoutingStateMachine;
 use meridian_node::raft::Machine as _;
 use meridian_node::apply_observer::ApplyTraceRecord;
@@ -55,7 +55,7 @@ impl Watch {
     pub fn tells(&self, ledger: Arc<Ledger>) {
         let (machine, ..) = RoutingStateMachine::new(
             (NOBODY, feature_level::SUPPORTED),
-            Arc::new(Delivery::default()),
+            Arc::new(Subscriptions::default()),
             Some(ledger.clone()),
         );
         self.read.lock().follower = Some(Follower { machine, index: 0 });

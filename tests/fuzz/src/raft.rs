@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use meridian_node::delivery::Delivery;
+use meridian_node::subscriptions::Subscriptions;
 use meridian_node::driver::{Driver, ForwardHandler};
 use meridian_node::env::Environment;
 use meridian_node::leadership::LeadershipTracker;
@@ -105,7 +105,7 @@ pub fn raft(data: &[u8]) {
 thread_local! {
     /// A node in its first moments: it reads what is handed to it, and can do nothing of it yet.
     static STARTING: ForwardHandler = {
-        let delivery = Arc::new(Delivery::default());
+        let delivery = Arc::new(Subscriptions::default());
         let (_, state, progress) = RoutingStateMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
         let env = Environment::with_storage(Arc::new(Memory::new()));
         let leadership = LeadershipTracker::new(false);

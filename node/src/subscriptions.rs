@@ -1,7 +1,7 @@
-//! Wakes the streams this node holds when what they show has changed.
+//! Wakes this node's streams when their data changes.
 //!
-//! Nothing is queued: a stream that is woken compares the state with what it last sent. So a slow client
-//! costs no memory, and nothing can be missed: whatever was not sent is still in the state.
+//! Nothing is queued: a woken stream compares the state with what it last sent. So a slow client
+//! costs no memory and misses nothing.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -13,18 +13,18 @@ use tokio::sync::{Notify, watch};
 
 use crate::telemetry::ChatTraces;
 
-/// Everyone who watches something on this node.
-pub struct Delivery {
+/// All subscriptions on this node.
+pub struct Subscriptions {
     chats: Mutex<HashMap<ChatId, Vec<Weak<Notify>>>>,
     agents: Mutex<HashMap<AgentId, Vec<Weak<Notify>>>>,
-    /// Counts batches of changes, for those who watch everything.
+    /// Counts batches of changes, for subscribers to all changes.
     changes: watch::Sender<u64>,
-    /// By when all of them are to have gone, while this node is drained.
+    /// The deadline for streams to end, while this node is drained.
     drained: watch::Sender<Option<Millis>>,
     traces: ChatTraces,
 }
 
-impl Default for Delivery {
+impl Default for Subscriptions {
     fn default() -> Self {
         Self {
             chats: Mutex::default(),
@@ -36,10 +36,10 @@ impl Default for Delivery {
     }
 }
 
-/// Wakes when the thing watched may have changed; wake-ups before it is awaited are not lost.
-pub type Wake = Arc<Notify>;
+/// Signals that a subscribed object may have changed. A signal sent before the wait is not lost.
+pub type ChangeSignal = Arc<Notify>;
 
-fn register<K: std::hash::Hash + Eq>(map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>, key: K) -> Wake {
+fn register<K: std::hash::Hash + Eq>(map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>, key: K) -> ChangeSignal {
     let wake = Arc::new(Notify::new());
     let mut map = map.lock();
     let list = map.entry(key).or_default();
@@ -52,12 +52,12 @@ fn register<K: std::hash::Hash + Eq>(map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>,
     wake
 }
 
-fn live<K>(map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>) -> usize {
+fn count_subscribed<K>(map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>) -> usize {
     let alive = |list: &&Vec<Weak<Notify>>| list.iter().any(|w| w.strong_count() > 0);
     map.lock().values().filter(alive).count()
 }
 
-fn wake<K: std::hash::Hash + Eq>(map: &mut HashMap<K, Vec<Weak<Notify>>>, key: &K) {
+fn notify_key<K: std::hash::Hash + Eq>(map: &mut HashMap<K, Vec<Weak<Notify>>>, key: &K) {
     if let Some(list) = map.get_mut(key) {
         list.retain(|w| w.upgrade().inspect(|wake| wake.notify_one()).is_some());
         if list.is_empty() {
@@ -66,57 +66,57 @@ fn wake<K: std::hash::Hash + Eq>(map: &mut HashMap<K, Vec<Weak<Notify>>>, key: &
     }
 }
 
-impl Delivery {
+impl Subscriptions {
     /// Watches one chat.
-    pub fn chat(&self, id: ChatId) -> Wake {
+    pub fn subscribe_chat(&self, id: ChatId) -> ChangeSignal {
         register(&self.chats, id)
     }
     /// Watches one agent: presence, load, offers and chats held.
-    pub fn agent(&self, id: AgentId) -> Wake {
+    pub fn subscribe_agent(&self, id: AgentId) -> ChangeSignal {
         register(&self.agents, id)
     }
     /// Watches everything.
-    pub fn all(&self) -> watch::Receiver<u64> {
+    pub fn subscribe_all(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
-    /// Follows by when everybody is to have gone, in the time of the log; `None` = they may stay.
-    pub fn drained(&self) -> watch::Receiver<Option<Millis>> {
+    /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
+    pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
         self.drained.subscribe()
     }
-    /// Says so.
-    pub fn drain(&self, until: Option<Millis>) {
-        let told = |known: &mut _| std::mem::replace(known, until) != until;
-        if self.drained.send_if_modified(told) {
+    /// Sets or clears the drain deadline.
+    pub fn set_drain_deadline(&self, until: Option<Millis>) {
+        let update = |known: &mut _| std::mem::replace(known, until) != until;
+        if self.drained.send_if_modified(update) {
             match until {
                 Some(_) => {
-                    tracing::info!("this node is drained: agents and visitors go on by others")
+                    tracing::info!("this node is drained: moving agents and visitors to other nodes")
                 }
-                None => tracing::info!("this node takes people in again"),
+                None => tracing::info!("this node accepts agents and visitors again"),
             }
         }
     }
-    /// The traces that what is told of chats belongs to.
+    /// Returns the trace contexts of chats.
     pub fn traces(&self) -> &ChatTraces {
         &self.traces
     }
-    /// Streams held now: chats and agents.
-    pub fn watched(&self) -> (usize, usize) {
-        (live(&self.chats), live(&self.agents))
+    /// Returns the numbers of chats and of agents that have subscribers.
+    pub fn counts(&self) -> (usize, usize) {
+        (count_subscribed(&self.chats), count_subscribed(&self.agents))
     }
 
-    /// Wakes those whom the effects concern.
-    pub fn deliver(&self, effects: &[Effect]) {
+    /// Wakes the subscribers that the effects concern.
+    pub fn notify_effects(&self, effects: &[Effect]) {
         if effects.is_empty() {
             return;
         }
         let (mut chats, mut agents) = (self.chats.lock(), self.agents.lock());
         for effect in effects {
             match effect {
-                Effect::ChatChanged { chat } => wake(&mut chats, chat),
+                Effect::ChatChanged { chat } => notify_key(&mut chats, chat),
                 Effect::OfferMade { agent, .. }
                 | Effect::OfferWithdrawn { agent, .. }
                 | Effect::AgentChanged { agent }
-                | Effect::SessionFenced { agent, .. } => wake(&mut agents, agent),
+                | Effect::SessionFenced { agent, .. } => notify_key(&mut agents, agent),
                 Effect::ConfigChanged => agents
                     .values()
                     .flatten()
@@ -128,8 +128,8 @@ impl Delivery {
         self.changes.send_modify(|n| *n += 1);
     }
 
-    /// Wakes everybody: the state was replaced as a whole.
-    pub fn everything_changed(&self) {
+    /// Wakes all subscribers after the whole state was replaced.
+    pub fn notify_all(&self) {
         for list in self.chats.lock().values() {
             list.iter()
                 .filter_map(Weak::upgrade)
@@ -149,15 +149,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_change_before_the_wait_is_not_lost_and_the_dead_are_forgotten() {
-        let delivery = Delivery::default();
-        let wake = delivery.chat("c1".into());
-        let other = delivery.chat("c2".into());
-        delivery.deliver(&[Effect::ChatChanged { chat: "c1".into() }]);
+    async fn keeps_early_signals_and_removes_dropped_subscribers() {
+        let subscriptions = Subscriptions::default();
+        let wake = subscriptions.subscribe_chat("c1".into());
+        let other = subscriptions.subscribe_chat("c2".into());
+        subscriptions.notify_effects(&[Effect::ChatChanged { chat: "c1".into() }]);
         wake.notified().await;
         drop((wake, other));
         let changed = |id: &str| Effect::ChatChanged { chat: id.into() };
-        delivery.deliver(&[changed("c1"), changed("c2")]);
-        assert_eq!(delivery.watched(), (0, 0));
+        subscriptions.notify_effects(&[changed("c1"), changed("c2")]);
+        assert_eq!(subscriptions.counts(), (0, 0));
     }
 }
