@@ -381,7 +381,7 @@ impl Driver {
             actor,
             command = command.name()
         );
-        telemetry::follow(&span, &origin.traceparent);
+        telemetry::set_parent(&span, &origin.traceparent);
         let began = Instant::now();
         let command = language::attach_resolved_tags(&self.state(), command);
         // Boxed to keep the caller's future small: there is one per stream.
@@ -477,7 +477,7 @@ impl Driver {
     /// Stamps a command with this leader's time and commits it. Its trace continues through `span`,
     /// if that is traced.
     async fn propose(&self, bytes: &[u8], span: Span) -> Result<peer::Answered, AttemptError> {
-        let through = |trace| telemetry::through(&span, trace);
+        let through = |trace| telemetry::propagate_context(&span, trace);
         let stamped = command::stamp(bytes, self.next_stamp()?, through);
         let stamped = stamped.map_err(|e| AttemptError::Internal(e.to_string()))?;
         let proposed = self.group().map_err(retryable)?.propose(stamped);

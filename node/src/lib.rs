@@ -4,7 +4,7 @@ pub mod access;
 mod blocking;
 pub mod backup;
 pub mod cluster_time;
-pub mod collector;
+pub mod otlp;
 pub mod convert;
 pub mod subscriptions;
 pub mod dial;

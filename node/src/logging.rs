@@ -1,6 +1,6 @@
-//! What is logged, and how that is changed while the process runs.
+//! The log filter, which can be changed at run time.
 //!
-//! One set a process, as logs are; before [`filter`] was asked for there is none.
+//! It is global to the process and exists once [`init_filter`] has been called.
 
 use std::str::FromStr as _;
 use std::time::Duration;
@@ -11,139 +11,141 @@ use tracing_subscriber::filter::{FilterExt as _, LevelFilter, filter_fn};
 use tracing_subscriber::layer::Filter;
 use tracing_subscriber::{EnvFilter, Registry, reload};
 
-/// What is logged where nobody asked for anything else. The last repeats, with every try, what the log tells once.
-const USUAL: &str =
+/// The default filter. `rustls_platform_verifier` is off because it repeats, on every attempt, an
+/// error that we log once.
+const DEFAULT_FILTER: &str =
     "info,openraft=error,h2=warn,tower=warn,hyper=warn,rustls_platform_verifier=off";
-/// The variable by which it is asked for at the start.
-const ASKED: &str = "RUST_LOG";
+/// The environment variable that sets the initial filter.
+const FILTER_VARIABLE: &str = "RUST_LOG";
 /// Longest filter, in bytes.
 pub const FILTER_BYTES_MAX: usize = 1_024;
 
-type Chosen = Box<dyn Filter<Registry> + Send + Sync>;
+type BoxedFilter = Box<dyn Filter<Registry> + Send + Sync>;
 
-static LOGGED: Mutex<Option<Logged>> = Mutex::new(None);
+static FILTER_STATE: Mutex<Option<FilterState>> = Mutex::new(None);
 
-struct Logged {
-    handle: reload::Handle<Chosen, Registry>,
-    /// As it was started.
-    usual: String,
-    /// What was added since, and until when.
+struct FilterState {
+    handle: reload::Handle<BoxedFilter, Registry>,
+    /// The filter at startup.
+    initial: String,
+    /// Temporary extra directives and their expiry.
     added: Option<(String, Instant)>,
 }
 
-/// Why what is logged was not changed.
+/// An error reading or changing the log filter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LogError {
-    /// It cannot be read.
+    /// The filter does not parse.
     #[error("{0}")]
     Malformed(String),
-    /// The process was not started as one that logs, as a node within a test.
-    #[error("this process does not log by itself")]
-    NoLog,
+    /// Logging was not initialized, as for a node inside a test.
+    #[error("logging is not initialized in this process")]
+    NotInitialized,
 }
 
-/// What is logged.
+/// The current log filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogFilter {
-    /// As `RUST_LOG` would say it.
+    /// The filter in `RUST_LOG` syntax.
     pub filter: String,
-    /// When it goes back to what it was at the start; `None` = that is what it is.
-    pub lasts: Option<Duration>,
+    /// Time until the initial filter is restored. `None` if it is already in effect.
+    pub expires_in: Option<Duration>,
 }
 
-/// The filter of the process's log, which [`change`] changes.
-pub fn filter() -> reload::Layer<Chosen, Registry> {
-    let asked = std::env::var(ASKED).ok();
-    // What cannot be read is as if it was not asked for.
-    let asked = asked.filter(|asked| !asked.is_empty() && EnvFilter::try_new(asked).is_ok());
-    let chosen = chosen(asked.as_deref());
-    let (filter, handle) = reload::Layer::new(chosen);
-    *LOGGED.lock() = Some(Logged {
+/// Creates the reloadable filter that [`extend_filter`] changes.
+pub fn init_filter() -> reload::Layer<BoxedFilter, Registry> {
+    let requested = std::env::var(FILTER_VARIABLE).ok();
+    // Ignore an invalid value.
+    let requested = requested.filter(|asked| !asked.is_empty() && EnvFilter::try_new(asked).is_ok());
+    let initial = build_filter(requested.as_deref());
+    let (filter, handle) = reload::Layer::new(initial);
+    *FILTER_STATE.lock() = Some(FilterState {
         handle,
-        usual: asked.unwrap_or_else(|| USUAL.to_owned()),
+        initial: requested.unwrap_or_else(|| DEFAULT_FILTER.to_owned()),
         added: None,
     });
     filter
 }
 
-/// Lines tell by themselves what they are about; only who asks for more sees the spans they stand in: to write down each
-/// span, for lines that hardly ever come, is a good part of what a write takes.
-fn chosen(asked: Option<&str>) -> Chosen {
-    let events_only = asked.is_none().then(|| {
-        // The level is told as well, or every line of every level would be looked at.
-        filter_fn(|told| told.is_event()).with_max_level_hint(LevelFilter::INFO)
+/// Builds a filter. The default disables spans: recording them is a large part of a write's cost,
+/// and events stand alone.
+fn build_filter(requested: Option<&str>) -> BoxedFilter {
+    let events_only = requested.is_none().then(|| {
+        // Without the hint, events of every level would be evaluated.
+        filter_fn(|metadata| metadata.is_event()).with_max_level_hint(LevelFilter::INFO)
     });
-    Box::new(EnvFilter::new(asked.unwrap_or(USUAL)).and(events_only))
+    Box::new(EnvFilter::new(requested.unwrap_or(DEFAULT_FILTER)).and(events_only))
 }
 
-/// What is logged now.
+/// Returns the current filter.
 ///
 /// # Errors
-/// [`LogError::NoLog`].
-pub fn now() -> Result<LogFilter, LogError> {
-    LOGGED
+/// [`LogError::NotInitialized`].
+pub fn current_filter() -> Result<LogFilter, LogError> {
+    FILTER_STATE
         .lock()
         .as_ref()
-        .map(Logged::told)
-        .ok_or(LogError::NoLog)
+        .map(FilterState::current)
+        .ok_or(LogError::NotInitialized)
 }
 
-/// Adds to what is logged from the start, for so long; nothing = back to that at once.
+/// Adds directives to the initial filter for `duration`. An empty string restores the initial
+/// filter.
 ///
 /// # Errors
-/// [`LogError`]; nothing is changed then.
-pub fn change(add: &str, lasts: Duration) -> Result<LogFilter, LogError> {
-    check(add)?;
-    let mut logged = LOGGED.lock();
-    let logged = logged.as_mut().ok_or(LogError::NoLog)?;
+/// [`LogError`]. The filter is then unchanged.
+pub fn extend_filter(add: &str, duration: Duration) -> Result<LogFilter, LogError> {
+    validate_filter(add)?;
+    let mut logged = FILTER_STATE.lock();
+    let logged = logged.as_mut().ok_or(LogError::NotInitialized)?;
     if add.is_empty() {
-        logged.back();
-        return Ok(logged.told());
+        logged.reset();
+        return Ok(logged.current());
     }
-    let until = Instant::now() + lasts;
+    let until = Instant::now() + duration;
     logged.added = Some((add.to_owned(), until));
-    logged.put(Some(&logged.told().filter));
+    logged.reload(Some(&logged.current().filter));
     tokio::spawn(async move {
         tokio::time::sleep_until(until).await;
-        let mut logged = LOGGED.lock();
-        // Whoever changed it since has set another end.
-        let ours = |logged: &&mut Logged| logged.added.as_ref().is_some_and(|(_, at)| *at == until);
+        let mut logged = FILTER_STATE.lock();
+        // A later change has its own expiry.
+        let ours = |logged: &&mut FilterState| logged.added.as_ref().is_some_and(|(_, at)| *at == until);
         if let Some(logged) = logged.as_mut().filter(ours) {
-            logged.back();
+            logged.reset();
         }
     });
-    Ok(logged.told())
+    Ok(logged.current())
 }
 
-impl Logged {
-    fn told(&self) -> LogFilter {
+impl FilterState {
+    fn current(&self) -> LogFilter {
         match &self.added {
             None => LogFilter {
-                filter: self.usual.clone(),
-                lasts: None,
+                filter: self.initial.clone(),
+                expires_in: None,
             },
             Some((added, until)) => LogFilter {
-                // Of two for the same, the later counts.
-                filter: format!("{},{added}", self.usual),
-                lasts: Some(until.saturating_duration_since(Instant::now())),
+                // The later directive wins for the same target.
+                filter: format!("{},{added}", self.initial),
+                expires_in: Some(until.saturating_duration_since(Instant::now())),
             },
         }
     }
 
-    fn back(&mut self) {
+    fn reset(&mut self) {
         self.added = None;
-        let usual = (self.usual != USUAL).then(|| self.usual.clone());
-        self.put(usual.as_deref());
+        let usual = (self.initial != DEFAULT_FILTER).then(|| self.initial.clone());
+        self.reload(usual.as_deref());
     }
 
-    fn put(&self, asked: Option<&str>) {
-        // The log lives as long as the process.
-        let _ = self.handle.reload(chosen(asked));
+    fn reload(&self, requested: Option<&str>) {
+        // Cannot fail: the subscriber lives as long as the process.
+        let _ = self.handle.reload(build_filter(requested));
     }
 }
 
-/// Refuses what cannot be read, and a level that is misspelt, which would be taken for a part of the program.
-fn check(filter: &str) -> Result<(), LogError> {
+/// Rejects malformed filters and misspelt levels, which `EnvFilter` would take for targets.
+fn validate_filter(filter: &str) -> Result<(), LogError> {
     const LEVELS: &str = "error, warn, info, debug, trace or off";
     let malformed = |what: String| Err(LogError::Malformed(what));
     if filter.len() > FILTER_BYTES_MAX {
@@ -172,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_misspelt_level_is_refused_and_parts_are_not() {
+    fn rejects_misspelt_levels_and_accepts_targets() {
         for good in [
             "",
             "debug",
@@ -180,12 +182,12 @@ mod tests {
             "warn,meridian_node::raft=trace",
             "off",
         ] {
-            assert_eq!(check(good), Ok(()), "{good}");
+            assert_eq!(validate_filter(good), Ok(()), "{good}");
         }
         for bad in ["debugg", "openraft", "openraft=loud", "info,", "a=b=c"] {
-            let refused = check(bad).expect_err(bad).to_string();
+            let refused = validate_filter(bad).expect_err(bad).to_string();
             assert!(refused.contains("names no level"), "{refused}");
         }
-        assert!(check(&"x".repeat(FILTER_BYTES_MAX + 1)).is_err());
+        assert!(validate_filter(&"x".repeat(FILTER_BYTES_MAX + 1)).is_err());
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use clap::Parser as _;
-use meridian_node::collector;
+use meridian_node::otlp;
 use meridian_node::env::Environment;
 use meridian_node::node::Node;
 use meridian_node::offline::OfflineCommand;
@@ -127,7 +127,7 @@ fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
 
 async fn run_node(settings: &NodeSettings) -> anyhow::Result<()> {
     let environment = Environment::real();
-    let collector = collector::open(settings, &*environment.network);
+    let collector = otlp::open_channel(settings, &*environment.network);
     let telemetry = Telemetry {
         json: settings.log_json,
         collector: collector.map_err(anyhow::Error::msg)?,

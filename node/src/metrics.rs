@@ -62,7 +62,7 @@ pub fn start_exporters(
             .scope_info_enabled(false)
             // Label every series with its node and region, so that alerts need no join.
             .with_resource_selector(
-                telemetry::WHO
+                telemetry::NODE_LABELS
                     .map(Key::from_static_str)
                     .into_iter()
                     .collect::<HashSet<_>>(),

@@ -24,7 +24,7 @@ use tower::util::{MapRequestLayer, MapResponseLayer};
 
 use crate::access::AccessLayer;
 use crate::access::oidc::OidcProvider;
-use crate::collector;
+use crate::otlp;
 use crate::subscriptions::Subscriptions;
 use crate::dial::Dial;
 use crate::driver::{WriteError, Driver, ForwardHandler, WriteOrigin};
@@ -158,7 +158,7 @@ impl Node {
             let id = settings.node_id;
             return Err(NodeError::TlsRequired { flag, address, id });
         }
-        let collector = collector::open(settings, &*network).map_err(NodeError::Metrics)?;
+        let collector = otlp::open_channel(settings, &*network).map_err(NodeError::Metrics)?;
         // Bind first: an address in use is the most common mistake and the cheapest to detect.
         let storage = env.storage.clone();
         let listen = async |flag, address| {

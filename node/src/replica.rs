@@ -223,14 +223,14 @@ impl Machine for RoutingStateMachine {
         self.checkpoint_hash(stamped.at);
         let began = std::time::Instant::now();
         let span = tracing::info_span!("apply", index, request_id = %stamped.request_id);
-        crate::telemetry::follow(&span, &traceparent);
+        crate::telemetry::set_parent(&span, &traceparent);
         let _entered = span.enter();
         let shared = self.shared.clone();
         let mut state = shared.write();
         let outcome = state.apply(&stamped);
         // Record the trace before any stream can see the chat.
         if let (Command::StartChat(new), Ok(_)) = (&stamped.command, &outcome.result) {
-            self.subscriptions.traces().go_on(&new.chat, &span);
+            self.subscriptions.traces().record_span(&new.chat, &span);
         }
         crate::metrics::observe_answers(&state, &stamped, &outcome.dirty);
         for key in &outcome.dirty {

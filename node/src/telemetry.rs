@@ -20,55 +20,55 @@ use tracing_subscriber::prelude::*;
 
 use crate::logging;
 
-/// What tells a node from all others: labels of every metric.
-pub const WHO: [&str; 3] = ["meridian.cluster", "meridian.node", "meridian.region"];
+/// Resource attributes that identify a node. Every metric has them as labels.
+pub const NODE_LABELS: [&str; 3] = ["meridian.cluster", "meridian.node", "meridian.region"];
 
 const TRACEPARENT: &str = "traceparent";
 const TRACESTATE: &str = "tracestate";
 const TRACEPARENT_MAX: usize = 128;
 const TRACESTATE_MAX: usize = 512;
-/// So many chats have their trace known at a time: some 2 MB.
+/// Maximum number of chats with a stored trace context (about 2 MB).
 const CHATS_MAX: usize = 10_000;
 
-/// What is told, and where to.
+/// Configuration of logs and traces.
 #[derive(Clone, Debug, Default)]
 pub struct Telemetry {
-    /// One JSON object a line instead of text for people.
+    /// True to log JSON lines instead of text.
     pub json: bool,
-    /// The way to whoever collects traces, see [`crate::collector`]; `None` = nobody does.
+    /// Channel to the trace collector, if any. See [`crate::otlp`].
     pub collector: Option<Channel>,
     /// Name of the cluster, in every trace and metric.
     pub cluster: String,
-    /// Likewise.
+    /// Id of the node, in every trace and metric.
     pub node_id: u64,
-    /// Likewise.
+    /// Region of the node, in every trace and metric.
     pub region: String,
 }
 
 impl Telemetry {
-    /// Who speaks.
+    /// Returns the OpenTelemetry resource that identifies this node.
     pub fn resource(&self) -> Resource {
         Resource::builder()
             .with_service_name("meridian-node")
             .with_attributes([
                 KeyValue::new("service.instance.id", self.node_id.to_string()),
                 KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
-                KeyValue::new(WHO[0], self.cluster.clone()),
-                KeyValue::new(WHO[1], self.node_id as i64),
-                KeyValue::new(WHO[2], self.region.clone()),
+                KeyValue::new(NODE_LABELS[0], self.cluster.clone()),
+                KeyValue::new(NODE_LABELS[1], self.node_id as i64),
+                KeyValue::new(NODE_LABELS[2], self.region.clone()),
             ])
             .build()
     }
 
-    /// Starts logging for the process, and tracing where traces are collected. Keep the result until the end
-    /// and call [`Running::stop`], or the last spans are lost.
+    /// Starts logging, and tracing if there is a collector. Call [`TelemetryGuard::stop`] before
+    /// exiting, or the last spans are lost.
     ///
     /// # Errors
-    /// OpenTelemetry refuses what the environment tells it, or logging was started before.
-    pub fn start(&self) -> Result<Running, Box<dyn std::error::Error + Send + Sync>> {
+    /// The OpenTelemetry environment variables are invalid, or logging has already started.
+    pub fn start(&self) -> Result<TelemetryGuard, Box<dyn std::error::Error + Send + Sync>> {
         let mut lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
         if !std::io::stderr().is_terminal() {
-            // In a file or a journal colours stand between words that are searched for.
+            // Colour codes break searching in files and journals.
             lines.set_ansi(false);
         }
         let lines = match self.json {
@@ -92,27 +92,27 @@ impl Telemetry {
         };
         let spans = traces
             .as_ref()
-            // Whatever is logged, every span of this program is traced, and none of what sends them.
+            // Trace this crate regardless of the log filter, and never the exporter.
             .map(|t| {
                 tracing_opentelemetry::layer()
                     .with_tracer(t.tracer("meridian"))
                     .with_filter(EnvFilter::new("off,meridian_node=info"))
             });
         tracing_subscriber::registry()
-            .with(lines.with_filter(logging::filter()))
+            .with(lines.with_filter(logging::init_filter()))
             .with(spans)
             .try_init()?;
-        Ok(Running { traces })
+        Ok(TelemetryGuard { traces })
     }
 }
 
-/// Telemetry that runs.
-pub struct Running {
+/// A handle for flushing telemetry at exit.
+pub struct TelemetryGuard {
     traces: Option<SdkTracerProvider>,
 }
 
-impl Running {
-    /// Sends what is left.
+impl TelemetryGuard {
+    /// Flushes the remaining spans.
     pub fn stop(self) {
         if let Some(traces) = self.traces
             && let Err(e) = traces.shutdown()
@@ -122,10 +122,11 @@ impl Running {
     }
 }
 
-/// A caller's W3C trace context from its headers: the traceparent and, after a line feed, the tracestate where
-/// there is one; empty when there is none. It travels in the log, so what is longer than the standard asks to be
-/// carried is dropped.
-pub fn context<'a>(header: impl Fn(&'static str) -> Option<&'a str>) -> String {
+/// Extracts the W3C trace context from headers, or returns an empty string.
+///
+/// The result is the traceparent, optionally followed by a line feed and the tracestate. It is
+/// stored in the log, so values longer than the standard requires are dropped.
+pub fn extract_context<'a>(header: impl Fn(&'static str) -> Option<&'a str>) -> String {
     let short = |name, max| header(name).filter(|v| (1..=max).contains(&v.len()));
     let Some(parent) = short(TRACEPARENT, TRACEPARENT_MAX) else {
         return String::new();
@@ -136,8 +137,9 @@ pub fn context<'a>(header: impl Fn(&'static str) -> Option<&'a str>) -> String {
     }
 }
 
-/// Makes a span a child of the context given, as by [`context`]; an empty or malformed one is ignored.
-pub fn follow(span: &Span, context: &str) {
+/// Makes `span` a child of a context from [`extract_context`]. Ignores an empty or malformed
+/// context.
+pub fn set_parent(span: &Span, context: &str) {
     if context.is_empty() || span.is_disabled() {
         return;
     }
@@ -146,50 +148,50 @@ pub fn follow(span: &Span, context: &str) {
         (TRACEPARENT.to_owned(), parent.to_owned()),
         (TRACESTATE.to_owned(), state.to_owned()),
     ]);
-    // Refused only for a span that is not recorded, which then needs no parent.
+    // Fails only for a span that is not recorded and needs no parent.
     let _ = span.set_parent(TraceContextPropagator::new().extract(&carrier));
 }
 
-/// Makes a span a child of the context given, and gives the one that what comes of it goes on with: the span's own where it
-/// is traced.
-pub fn through(span: &Span, given: String) -> String {
-    follow(span, &given);
+/// Makes `span` a child of `given`. Returns the context to propagate: the span's if it is traced,
+/// otherwise `given`.
+pub fn propagate_context(span: &Span, given: String) -> String {
+    set_parent(span, &given);
     let own = traceparent(span);
     if own.is_empty() { given } else { own }
 }
 
-/// The W3C context of a span, as by [`context`]; empty when it is not traced.
+/// Returns a span's context in the format of [`extract_context`]. Empty if the span is not traced.
 pub fn traceparent(span: &Span) -> String {
     if span.is_disabled() {
         return String::new();
     }
     let mut carrier = HashMap::new();
     TraceContextPropagator::new().inject_context(&span.context(), &mut carrier);
-    context(|name| carrier.get(name).map(String::as_str))
+    extract_context(|name| carrier.get(name).map(String::as_str))
 }
 
-/// Where the trace of each chat goes on, as far as this node has seen; empty where nothing is traced. It is kept in memory
-/// alone: what comes of a chat whose trace is not known any more begins one of its own.
+/// The latest trace context of each traced chat on this node. Kept in memory only: without an
+/// entry, a new trace starts.
 #[derive(Default)]
 pub struct ChatTraces(Mutex<BTreeMap<ChatId, String>>);
 
 impl ChatTraces {
-    /// The context to go on with, as by [`context`]; empty when none is known.
-    pub fn of(&self, chat: &ChatId) -> String {
+    /// Returns the chat's trace context, or an empty string.
+    pub fn get(&self, chat: &ChatId) -> String {
         self.0.lock().get(chat).cloned().unwrap_or_default()
     }
 
-    /// Has what comes of a chat go on from this span, if that is traced.
-    pub fn go_on(&self, chat: &ChatId, span: &Span) {
+    /// Makes `span` the parent of the chat's later spans, if it is traced.
+    pub fn record_span(&self, chat: &ChatId, span: &Span) {
         let context = traceparent(span);
         if context.is_empty() {
             return;
         }
-        let mut known = self.0.lock();
-        known.insert(chat.clone(), context);
-        // Ids begin with the time, so the first is of the oldest chat.
-        if known.len() > CHATS_MAX {
-            known.pop_first();
+        let mut contexts = self.0.lock();
+        contexts.insert(chat.clone(), context);
+        // Ids sort by time, so the first is the oldest chat.
+        if contexts.len() > CHATS_MAX {
+            contexts.pop_first();
         }
     }
 }
@@ -205,16 +207,16 @@ mod tests {
         let tracer = SdkTracerProvider::builder().build();
         let spans = tracing_opentelemetry::layer().with_tracer(tracer.tracer("test"));
         tracing::subscriber::with_default(tracing_subscriber::registry().with(spans), || {
-            let given = context(|name| {
+            let given = extract_context(|name| {
                 Some(match name {
                     TRACEPARENT => PARENT,
                     _ => "vendor=1",
                 })
             });
             let span = tracing::info_span!("work");
-            follow(&span, &given);
-            let told = traceparent(&span);
-            let (parent, state) = told.split_once('\n').expect("a state");
+            set_parent(&span, &given);
+            let propagated = traceparent(&span);
+            let (parent, state) = propagated.split_once('\n').expect("a state");
             assert_eq!((&parent[..36], state), (&PARENT[..36], "vendor=1"));
             assert_ne!(parent, PARENT, "the span itself is the parent");
         });
@@ -228,24 +230,24 @@ mod tests {
             let (traces, span) = (ChatTraces::default(), tracing::info_span!("work"));
             let chat = |n: usize| ChatId::from(format!("{n:05}"));
             for n in 0..=CHATS_MAX {
-                traces.go_on(&chat(n), &span);
+                traces.record_span(&chat(n), &span);
             }
-            assert_eq!(traces.of(&chat(0)), "");
-            assert_eq!(traces.of(&chat(1)), traceparent(&span));
-            assert_eq!(traces.of(&chat(CHATS_MAX)), traceparent(&span));
+            assert_eq!(traces.get(&chat(0)), "");
+            assert_eq!(traces.get(&chat(1)), traceparent(&span));
+            assert_eq!(traces.get(&chat(CHATS_MAX)), traceparent(&span));
         });
     }
 
     #[test]
-    fn what_is_too_long_is_not_carried_and_nothing_is_made_up() {
+    fn drops_oversized_and_empty_contexts() {
         let long = "x".repeat(513);
         let header = |parent: &'static str| {
             let long = long.as_str();
-            context(move |name| Some(if name == TRACEPARENT { parent } else { long }))
+            extract_context(move |name| Some(if name == TRACEPARENT { parent } else { long }))
         };
         assert_eq!(header(PARENT), PARENT);
         assert_eq!(header(""), "");
-        assert_eq!(context(|_| None), "");
+        assert_eq!(extract_context(|_| None), "");
         // Without a subscriber no span is recorded.
         assert_eq!(traceparent(&tracing::info_span!("nobody records this")), "");
     }

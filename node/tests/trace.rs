@@ -2,7 +2,7 @@
 
 #[allow(dead_code)] // each test uses its part
 mod cluster;
-mod collector;
+mod otlp;
 #[allow(dead_code)]
 mod curl;
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 use cluster::desktop::{Desktop, start_chat};
 use cluster::world::{annas, leader};
 use cluster::{persist, until};
-use collector::{Collector, hex, otlp, spans, tell};
+use otlp::{Collector, hex, otlp, spans, tell};
 use curl::curl;
 use meridian_node::env::Environment;
 use meridian_node::node::Node;

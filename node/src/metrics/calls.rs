@@ -57,9 +57,9 @@ where
                 rpc.response.status_code = field::Empty,
             );
             let headers = request.headers();
-            telemetry::follow(
+            telemetry::set_parent(
                 &span,
-                &telemetry::context(|name| headers.get(name)?.to_str().ok()),
+                &telemetry::extract_context(|name| headers.get(name)?.to_str().ok()),
             );
             span
         } else {

@@ -149,9 +149,9 @@ impl Admins {
 fn logged(now: Result<logging::LogFilter, LogError>) -> Result<Option<LogFilter>, Status> {
     let now = now.map_err(|e| match e {
         LogError::Malformed(what) => invalid("filter", &what),
-        LogError::NoLog => conflict(e.to_string()),
+        LogError::NotInitialized => conflict(e.to_string()),
     })?;
-    let lasts = now.lasts.map_or(0, |lasts| lasts.as_millis() as u32);
+    let lasts = now.expires_in.map_or(0, |lasts| lasts.as_millis() as u32);
     Ok(Some(LogFilter {
         filter: now.filter,
         for_ms: lasts,
@@ -558,7 +558,7 @@ impl AdminService for Admins {
         &self,
         _: Request<GetLogFilterRequest>,
     ) -> Result<Response<GetLogFilterResponse>, Status> {
-        let logged = logged(logging::now())?;
+        let logged = logged(logging::current_filter())?;
         Ok(Response::new(GetLogFilterResponse { logged }))
     }
 
@@ -578,7 +578,7 @@ impl AdminService for Admins {
                 ));
             }
         };
-        let logged = logged(logging::change(&ask.filter, lasts))?;
+        let logged = logged(logging::extend_filter(&ask.filter, lasts))?;
         tracing::info!(
             filter = ask.filter,
             ?lasts,

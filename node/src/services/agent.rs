@@ -464,8 +464,8 @@ impl Session {
         let id = chat.chat_id.as_str();
         let span = tracing::info_span!("offer", chat = id, agent = %self.agent, assignment);
         let (traces, id) = (self.driver.subscriptions().traces(), ChatId::from(id));
-        telemetry::follow(&span, &traces.of(&id));
-        traces.go_on(&id, &span);
+        telemetry::set_parent(&span, &traces.get(&id));
+        traces.record_span(&id, &span);
         span
     }
 
@@ -497,7 +497,7 @@ impl Session {
 /// The answer to an offer goes on with the trace of its chat, where that is known.
 fn of_chat(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
     if let Command::AcceptOffer { chat, .. } | Command::DeclineOffer { chat, .. } = command {
-        let known = driver.subscriptions().traces().of(chat);
+        let known = driver.subscriptions().traces().get(chat);
         if !known.is_empty() {
             origin.traceparent = known;
         }

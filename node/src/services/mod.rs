@@ -106,7 +106,7 @@ fn signed(who: &Principal, given: String) -> Result<String, Status> {
 fn origin<T>(request: &Request<T>) -> WriteOrigin {
     let here = telemetry::traceparent(&tracing::Span::current());
     let traceparent = if here.is_empty() {
-        telemetry::context(|name| request.metadata().get(name)?.to_str().ok())
+        telemetry::extract_context(|name| request.metadata().get(name)?.to_str().ok())
     } else {
         here
     };

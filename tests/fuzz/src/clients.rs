@@ -153,14 +153,14 @@ pub fn trace(data: &[u8]) {
         (name, value)
     });
     let headers = BTreeMap::from(headers);
-    let carried = telemetry::context(|name| headers[name].as_ref()?.to_str().ok());
+    let carried = telemetry::extract_context(|name| headers[name].as_ref()?.to_str().ok());
     // It goes into the log with every command.
     assert!(carried.len() <= 128 + 1 + 512 && carried.lines().count() <= 2);
     let follows = |context: &str| {
         TRACED.with(|(dispatch, _)| {
             tracing::dispatcher::with_default(dispatch, || {
                 let span = tracing::info_span!("work");
-                telemetry::follow(&span, context);
+                telemetry::set_parent(&span, context);
                 telemetry::traceparent(&span)
             })
         })
