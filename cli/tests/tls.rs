@@ -304,7 +304,7 @@ async fn a_cluster_over_tls_routes_chats_while_all_certificates_are_replaced() {
         let (from, to) = pair(&key);
         node.reload(
             (&from, &to),
-            &["WARN", "do not fit", &key, "is not the key"],
+            &["WARN", "new certificates are invalid", &key, "is not the key"],
         )
         .await;
         let (from, to) = pair(&cert);

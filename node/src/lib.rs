@@ -23,7 +23,7 @@ pub mod node;
 pub mod offline;
 mod replay;
 pub mod raft;
-pub mod secure;
+pub mod tls;
 pub mod services;
 pub mod sessions;
 pub mod settings;

@@ -20,7 +20,7 @@ use crate::driver::Driver;
 use crate::ingress::PerAddressLimit;
 use crate::ingress::connection_limiter::ClientConnection;
 use crate::ingress::serve::serve_http;
-use crate::secure::Tls;
+use crate::tls::Tls;
 use crate::settings::NodeSettings;
 use crate::telemetry::{self, Telemetry};
 
@@ -165,8 +165,8 @@ fn register_certificate_expiry(meter: &Meter, tls: Arc<Tls>) {
         .with_unit("s")
         .with_description("Time until the node's certificate or its CA expires.")
         .with_callback(move |o| {
-            o.observe(tls.left().as_secs_f64(), &[]);
-            if let Some(left) = tls.public_left() {
+            o.observe(tls.expires_in().as_secs_f64(), &[]);
+            if let Some(left) = tls.public_expires_in() {
                 o.observe(
                     left.as_secs_f64(),
                     &[KeyValue::new("certificate", "public")],

@@ -26,7 +26,7 @@ use crate::access::AccessLayer;
 use crate::access::oidc::OidcProvider;
 use crate::otlp;
 use crate::subscriptions::Subscriptions;
-use crate::dial::Dial;
+use crate::dial::PeerDialer;
 use crate::driver::{WriteError, Driver, ForwardHandler, WriteOrigin};
 use crate::env::{Environment, ApplyObserver};
 use crate::ingress::PerAddressLimit;
@@ -39,7 +39,7 @@ use crate::leadership::{self, LeadershipTracker};
 use crate::replica::RoutingStateMachine;
 use crate::metrics::{self, METRICS_CONNECTIONS_MAX};
 use crate::raft::{self, Group, GroupConfig, NodeId, Role, StartError, Timing, TimingError};
-use crate::secure::{Door, Tls};
+use crate::tls::{ListenerKind, Tls};
 use crate::services::{
     self, ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, admin, agent, supervisor, visitor,
 };
@@ -170,7 +170,7 @@ impl Node {
         let scrapes = match settings.metrics_listen {
             Some(address) => {
                 let (readers, address) = listen("--metrics-listen", address).await?;
-                let listener = (Door::Pages, tls.clone());
+                let listener = (ListenerKind::Metrics, tls.clone());
                 let connections = connection_limiter::accept_clients(readers, METRICS_CONNECTIONS_MAX, TrustedProxies::new(&[]), listener);
                 Some((connections, address))
             }
@@ -199,7 +199,7 @@ impl Node {
         let web = Web::new(&settings.web, (!require_auth).then(|| network.clone()));
         let oidc = OidcProvider::open(&settings.access.sign_on, network.clone(), require_auth);
         let oidc = oidc.map_err(NodeError::Oidc)?;
-        let dial = Arc::new(Dial::new(settings.peer_address_overrides(), network, tls.clone()));
+        let dial = Arc::new(PeerDialer::new(settings.peer_address_overrides(), network, tls.clone()));
         let join_client = JoinClient::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
         let mut config = GroupConfig::new(
             settings.data.clone(),
@@ -231,7 +231,7 @@ impl Node {
             tasks.spawn(oidc.clone().run_key_refresh());
         }
         let access = AccessLayer::new(driver.clone(), &settings.access, oidc, require_auth);
-        let listener = (Door::Clients, tls.clone());
+        let listener = (ListenerKind::Clients, tls.clone());
         let proxies = TrustedProxies::new(&settings.trusted_proxies);
         let connections = connection_limiter::accept_clients(clients, settings.connections_max, proxies, listener);
         let response_limit = PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
@@ -265,7 +265,7 @@ impl Node {
         }
         tasks.spawn(announce_start(driver.clone()));
         match tls {
-            Some(tls) => tasks.spawn(tls.follow()),
+            Some(tls) => tasks.spawn(tls.run_reload()),
             None if settings.access.check_access => tracing::warn!(
                 "there is no TLS: local users can read the traffic; enable it with --cert, --key \
                  and --ca"

@@ -34,7 +34,7 @@ use self::tokens::Credential;
 use crate::driver::Driver;
 use crate::ingress::CallSource;
 use crate::metrics;
-use crate::secure::Complaints;
+use crate::tls::LogThrottle;
 use crate::services::{not_allowed, not_known, not_yet, overloaded, starting};
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
@@ -245,7 +245,7 @@ struct AccessControl {
     call_limits: [KeyedRateLimiter; 2],
     /// Limits the chats that anonymous visitors start, per address.
     anonymous_chat_limit: KeyedRateLimiter,
-    log_throttle: Complaints,
+    log_throttle: LogThrottle,
 }
 
 impl AccessLayer {
@@ -273,7 +273,7 @@ impl AccessLayer {
                 limiter(Quota::per_second, many),
             ],
             anonymous_chat_limit: limiter(Quota::per_minute, settings.public_chats_per_minute),
-            log_throttle: Complaints::default(),
+            log_throttle: LogThrottle::default(),
         }))
     }
 }
@@ -388,7 +388,7 @@ impl AccessControl {
     }
 
     fn log_rejection(&self, why: String) {
-        if self.log_throttle.is_news(why.clone()) {
+        if self.log_throttle.should_log(why.clone()) {
             tracing::warn!(why, "call rejected");
         }
     }

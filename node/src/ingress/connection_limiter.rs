@@ -22,7 +22,7 @@ use super::proxies::TrustedProxies;
 use super::{Caller, LimitExceeded, Permit, PerAddressLimit, CallSource};
 use crate::env::{IncomingConnection, Connections, client_prefix};
 use crate::metrics;
-use crate::secure::{Door, Tls};
+use crate::tls::{ListenerKind, Tls};
 
 /// Time to receive the first [`PREFACE_BYTES`].
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -52,7 +52,7 @@ pub fn accept_clients(
     connections: Connections,
     connections_max: usize,
     proxies: TrustedProxies,
-    (listener, tls): (Door, Option<Arc<Tls>>),
+    (listener, tls): (ListenerKind, Option<Arc<Tls>>),
 ) -> BoxStream<'static, ClientConnection> {
     let limit = PerAddressLimit::new(connections_max);
     let mut number = 0;
@@ -66,7 +66,7 @@ pub fn accept_clients(
     let handshake = move |mut client: ClientConnection| {
         let tls = tls.clone();
         async move {
-            client.connection = tls.greet(listener, client.connection).await?;
+            client.connection = tls.accept(listener, client.connection).await?;
             Some(client)
         }
     };
@@ -80,7 +80,7 @@ pub fn accept_peers(
 ) -> BoxStream<'static, io::Result<IncomingConnection>> {
     let connections = skip_accept_errors(connections);
     match tls {
-        Some(tls) => limit_handshakes(connections, move |c| tls.clone().greet(Door::Peers, c))
+        Some(tls) => limit_handshakes(connections, move |c| tls.clone().accept(ListenerKind::Peers, c))
             .map(Ok)
             .boxed(),
         None => connections.map(Ok).boxed(),

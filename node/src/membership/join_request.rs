@@ -12,10 +12,10 @@ use tonic::transport::Channel;
 
 use super::CHECK_INTERVAL;
 use super::settings::JoinToken;
-use crate::dial::Dial;
+use crate::dial::PeerDialer;
 use crate::driver::Driver;
 use crate::raft;
-use crate::secure::Complaints;
+use crate::tls::LogThrottle;
 use crate::settings::NodeSettings;
 
 /// Timeout for one join request.
@@ -42,7 +42,7 @@ impl JoinClient {
     pub fn new(
         settings: &NodeSettings,
         peer_listen: SocketAddr,
-        dial: &Dial,
+        dial: &PeerDialer,
     ) -> Result<Option<Self>, String> {
         let joining = &settings.joining;
         if joining.join.is_empty() {
@@ -59,7 +59,7 @@ impl JoinClient {
             None => peer_listen.to_string(),
         };
         let connect = |address: &String| {
-            let channel = dial.client(address);
+            let channel = dial.connect_as_client(address);
             channel.map(|channel| (address.clone(), channel))
                 .map_err(|why| format!("--join: {address} {why}"))
         };
@@ -91,7 +91,7 @@ impl JoinClient {
 
     async fn join_cluster(&self, driver: &Driver) {
         let Ok(group) = driver.group() else { return };
-        let (mut status, throttle) = (group.watch(), Complaints::default());
+        let (mut status, throttle) = (group.watch(), LogThrottle::default());
         for (address, channel) in self.nodes.iter().cycle() {
             // This node may see its membership before it is committed. A leader change could still
             // undo it.
@@ -103,10 +103,10 @@ impl JoinClient {
                 .await
                 .unwrap_or_else(|_| Err("the request timed out".to_owned()))
             {
-                Ok(()) if throttle.is_news(String::new()) => {
+                Ok(()) if throttle.should_log(String::new()) => {
                     tracing::info!(address, "join request accepted; catching up");
                 }
-                Err(why) if throttle.is_news(format!("{address} {why}")) => {
+                Err(why) if throttle.should_log(format!("{address} {why}")) => {
                     tracing::warn!(address, why, "join request failed; retrying");
                 }
                 _ => {}

@@ -23,7 +23,7 @@ use super::succession::Led;
 use super::types::{Config, LogId, NodeId, Vote};
 use super::wire;
 use crate::env::Clock;
-use crate::secure::Complaints;
+use crate::tls::LogThrottle;
 use crate::storage::StorageError;
 use crate::storage::snapshot::{SnapshotFile, Temporary};
 
@@ -62,7 +62,7 @@ pub struct PeerService {
     pub(super) supported_feature_level: u32,
     /// The clock that other nodes are shown.
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) complaints: Arc<Complaints>,
+    pub(super) complaints: Arc<LogThrottle>,
 }
 
 impl PeerService {
@@ -110,7 +110,7 @@ impl PeerService {
                 "the certificate is of {shown}, and who shows it claims to be node {}",
                 route.from
             );
-            if self.complaints.is_news(why.clone()) {
+            if self.complaints.should_log(why.clone()) {
                 tracing::warn!(why, "a node was refused");
             }
             return Err(Status::permission_denied(why));

@@ -28,7 +28,7 @@ use super::{fresh, origin, request_key, signed, who};
 use crate::access::Principal;
 use crate::blocking::{spawn_blocking, block_in_place};
 use crate::convert::{api, view};
-use crate::dial::Dial;
+use crate::dial::PeerDialer;
 use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::diagnostics::{NodeFacts, TimeFacts, diagnose};
 use crate::membership;
@@ -52,7 +52,7 @@ const SNAPSHOT_WAIT: Duration = Duration::from_secs(60);
 pub struct Admins {
     driver: Arc<Driver>,
     cluster_id: String,
-    dial: Arc<Dial>,
+    dial: Arc<PeerDialer>,
     /// The former configuration asked for last.
     former: Mutex<Option<Arc<State>>>,
     /// Held by whoever has the replica examined: it takes a copy of everything.
@@ -61,7 +61,7 @@ pub struct Admins {
 
 impl Admins {
     /// Serves from this node's driver.
-    pub fn new(driver: Arc<Driver>, cluster_id: String, dial: Arc<Dial>) -> Self {
+    pub fn new(driver: Arc<Driver>, cluster_id: String, dial: Arc<PeerDialer>) -> Self {
         Self {
             driver,
             cluster_id,
@@ -603,8 +603,8 @@ impl AdminService for Admins {
         let relived = self.driver.check_replay(copy.clone()).await;
         let relived = relived.map_err(|e| e.to_string()).transpose();
         let certificates = (
-            self.dial.certificate_left(),
-            self.dial.public_certificate_left(),
+            self.dial.certificate_expires_in(),
+            self.dial.public_certificate_expires_in(),
         );
         let times = TimeFacts {
             cluster: self.driver.now(),

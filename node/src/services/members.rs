@@ -11,7 +11,7 @@ use tonic::{Request, Status};
 
 use super::status::{Reason, conflict, failed, invalid, plain};
 use crate::convert::view;
-use crate::dial::Dial;
+use crate::dial::PeerDialer;
 use crate::driver::{WriteError, Driver};
 use crate::replica;
 use crate::raft::{self, Group, MemberError, Node};
@@ -28,7 +28,7 @@ const LED_WITHIN_MAX: Duration = Duration::from_secs(60);
 /// cluster.
 pub(super) async fn found(
     driver: &Driver,
-    (cluster_id, dial): (&str, &Dial),
+    (cluster_id, dial): (&str, &PeerDialer),
     request: Request<InitializeClusterRequest>,
 ) -> Result<InitializeClusterResponse, Status> {
     let group = driver.group().map_err(|e| failed(&e))?;
@@ -100,7 +100,7 @@ pub(super) async fn found(
 
 /// The voters of a new cluster, `this` node among them.
 fn founders(
-    dial: &Dial,
+    dial: &PeerDialer,
     members: Vec<Member>,
     this: NodeId,
 ) -> Result<BTreeMap<NodeId, Node>, Status> {
@@ -189,9 +189,9 @@ pub(super) fn check_address_free(group: &Group, id: NodeId, address: &str) -> Re
 ///
 /// # Errors
 /// INVALID_FIELD.
-pub(super) fn reached(dial: &Dial, field: &str, member: &Member) -> Result<Node, Status> {
+pub(super) fn reached(dial: &PeerDialer, field: &str, member: &Member) -> Result<Node, Status> {
     let node = node(field, member)?;
-    if dial.is_safe(member.node_id, &node.address) {
+    if dial.is_secure(member.node_id, &node.address) {
         return Ok(node);
     }
     Err(invalid(

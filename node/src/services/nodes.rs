@@ -15,7 +15,7 @@ use super::status::{conflict, failed, invalid, not_found, rejected};
 use super::{digest, origin, request_key, signed, who};
 use crate::access::Principal;
 use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
-use crate::dial::Dial;
+use crate::dial::PeerDialer;
 use crate::driver::Driver;
 use crate::raft;
 
@@ -64,7 +64,7 @@ pub(super) fn invite(
 /// INVALID_FIELD, NOT_ALLOWED for another than was invited, CONFLICT for one that has a vote or answers elsewhere.
 pub(super) fn joins(
     driver: &Driver,
-    (cluster_id, dial, who): (&str, &Dial, &Principal),
+    (cluster_id, dial, who): (&str, &PeerDialer, &Principal),
     ask: JoinRequest,
 ) -> Result<peer::handed::Node, Status> {
     if ask.cluster_id != cluster_id {

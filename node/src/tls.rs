@@ -1,0 +1,367 @@
+//! TLS for all connections of a node, with certificate reloading.
+//!
+//! Without certificates a node uses plaintext, and only on the local machine.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use meridian_tls::config::{check_node, client, server, show_public};
+use meridian_tls::dial::{Dialler, Distrust, told};
+use meridian_tls::files::Pem;
+use meridian_tls::identity::node_name;
+use meridian_tls::read::Facts;
+use meridian_tls::{ClientConfig, Identity, ServerConfig, ServerName, TlsAcceptor, TlsError};
+use parking_lot::{Mutex, RwLock};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::{Channel, Endpoint, Uri};
+use tower::Service as _;
+
+use crate::blocking::spawn_blocking;
+use crate::env::{IncomingConnection, client_prefix};
+use crate::metrics;
+use crate::settings::NodeSettings;
+
+/// Time limit for a TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Interval for rereading the certificate files, which are small.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval between warnings about an expiring certificate.
+const EXPIRY_WARNING_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+/// A throttled message is logged once in this period.
+const THROTTLE_PERIOD: Duration = Duration::from_secs(60);
+/// Maximum number of distinct messages in one [`THROTTLE_PERIOD`].
+const THROTTLE_KEYS_MAX: usize = 100;
+
+/// The port that accepted a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListenerKind {
+    /// The peer port. A certificate is required.
+    Peers,
+    /// The client port. A certificate is optional by default.
+    Clients,
+    /// The metrics and health port. A certificate is optional.
+    Metrics,
+}
+
+/// A node's certificates and the TLS configurations built from them.
+pub struct Tls {
+    files: NodePemFiles<PathBuf>,
+    cluster: String,
+    node_id: u64,
+    require_client_certs: bool,
+    configs: RwLock<Arc<TlsConfigs>>,
+    log_throttle: LogThrottle,
+}
+
+/// The configured PEM files, as paths or as contents.
+#[derive(Clone, PartialEq, Eq)]
+struct NodePemFiles<T> {
+    ca: T,
+    own: (T, T),
+    /// The certificate that browsers see on the client port, and its key.
+    public: Option<(T, T)>,
+}
+
+impl NodePemFiles<PathBuf> {
+    fn read(&self) -> Result<NodePemFiles<Pem>, TlsError> {
+        let pair = |(cert, key): &(PathBuf, PathBuf)| -> Result<_, TlsError> {
+            Ok((Pem::read(cert)?, Pem::read(key)?))
+        };
+        Ok(NodePemFiles {
+            ca: Pem::read(&self.ca)?,
+            own: pair(&self.own)?,
+            public: self.public.as_ref().map(pair).transpose()?,
+        })
+    }
+}
+
+struct TlsConfigs {
+    /// The file contents, for detecting changes.
+    files: NodePemFiles<Pem>,
+    peers: Arc<ServerConfig>,
+    clients: Arc<ServerConfig>,
+    metrics: Arc<ServerConfig>,
+    outgoing: Arc<ClientConfig>,
+    own: Validity,
+    public: Option<Validity>,
+}
+
+impl Tls {
+    /// Loads the certificates and checks that they belong to this node. Returns `None` if TLS is
+    /// off.
+    ///
+    /// # Errors
+    /// [`TlsError`] with the file and the fix.
+    pub fn open(settings: &NodeSettings) -> Result<Option<Arc<Self>>, TlsError> {
+        let files = match (&settings.ca, &settings.cert, &settings.key) {
+            (None, None, None) => return Ok(None),
+            (Some(ca), Some(cert), Some(key)) => NodePemFiles {
+                ca: ca.clone(),
+                own: (cert.clone(), key.clone()),
+                public: settings
+                    .listen_cert
+                    .clone()
+                    .zip(settings.listen_key.clone()),
+            },
+            _ => return Err(TlsError::Incomplete("--ca, --cert and --key")),
+        };
+        let (cluster, node_id) = (settings.cluster.clone(), settings.node_id);
+        let require_client_certs = settings.require_client_certs;
+        let in_use = TlsConfigs::load_if_changed(&files, (&cluster, node_id), require_client_certs, None)?;
+        Ok(in_use.map(|in_use| {
+            Arc::new(Self {
+                files,
+                cluster,
+                node_id,
+                require_client_certs,
+                configs: RwLock::new(Arc::new(in_use)),
+                log_throttle: LogThrottle::default(),
+            })
+        }))
+    }
+
+    fn configs(&self) -> Arc<TlsConfigs> {
+        self.configs.read().clone()
+    }
+
+    /// Returns the time until this node's certificate or its CA expires.
+    pub fn expires_in(&self) -> Duration {
+        self.configs().own.expires_in()
+    }
+
+    /// Time until the certificate that browsers see expires, if there is one.
+    pub fn public_expires_in(&self) -> Option<Duration> {
+        self.configs().public.as_ref().map(Validity::expires_in)
+    }
+
+    /// Performs the server handshake. Returns `None` on failure, and logs failures other than
+    /// timeouts.
+    pub async fn accept(self: Arc<Self>, door: ListenerKind, connection: IncomingConnection) -> Option<IncomingConnection> {
+        let (address, in_use) = (connection.address(), self.configs());
+        let config = match door {
+            ListenerKind::Peers => &in_use.peers,
+            ListenerKind::Clients => &in_use.clients,
+            ListenerKind::Metrics => &in_use.metrics,
+        };
+        let handshake = TlsAcceptor::from(config.clone()).accept(connection);
+        let why = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
+            Ok(Ok(stream)) => {
+                let chain = stream.get_ref().1.peer_certificates();
+                let leaf = chain.and_then(|shown| shown.first());
+                match leaf
+                    .map(|shown| Identity::of(shown, &self.cluster))
+                    .transpose()
+                {
+                    Ok(identity) => {
+                        let connection = IncomingConnection::new(stream).with_address(address);
+                        return Some(connection.with_identity(identity.map(Arc::new)));
+                    }
+                    Err(why) => why,
+                }
+            }
+            Ok(Err(error)) => told(&error),
+            Err(_) => {
+                metrics::observe_rejection("connection", "silent");
+                return None;
+            }
+        };
+        metrics::observe_rejection("connection", "tls");
+        let address = address.map(client_prefix);
+        if self
+            .log_throttle
+            .should_log(format!("{door:?} {address:?} {why}"))
+        {
+            tracing::warn!(?door, ?address, why, "TLS connection rejected");
+        }
+        None
+    }
+
+    /// Returns a channel to node `id`, which must present that node's certificate.
+    pub fn connect(self: &Arc<Self>, id: u64, endpoint: Endpoint) -> Channel {
+        let name = node_name(&self.cluster, id).ok();
+        self.dial(id.to_string(), name, endpoint)
+    }
+
+    /// Returns a channel to the client port of any node.
+    pub fn connect_as_client(self: &Arc<Self>, endpoint: Endpoint) -> Channel {
+        self.dial(endpoint.uri().to_string(), None, endpoint)
+    }
+
+    fn dial(
+        self: &Arc<Self>,
+        peer: String,
+        name: Option<ServerName<'static>>,
+        endpoint: Endpoint,
+    ) -> Channel {
+        let tls = self.clone();
+        let dialler = Dialler::new(move || tls.configs().outgoing.clone(), name);
+        let tls = self.clone();
+        endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
+            let (tls, peer) = (tls.clone(), peer.clone());
+            let dialled = dialler.clone().call(uri);
+            async move {
+                let dialled = dialled.await;
+                if let Err(error) = &dialled
+                    && let Some(Distrust(why)) = error.downcast_ref()
+                    && tls.log_throttle.should_log(format!("{peer} {why}"))
+                {
+                    tracing::warn!(node = %peer, why, "a node is not trusted");
+                }
+                dialled
+            }
+        }))
+    }
+
+    /// Reloads the certificates periodically and on SIGHUP, and warns before they expire. Open
+    /// connections are not affected.
+    pub async fn run_reload(self: Arc<Self>) {
+        let mut hangups = signal(SignalKind::hangup()).ok();
+        let (mut last_error, mut reminded) = (None, None::<Instant>);
+        loop {
+            let in_use = self.configs();
+            if reminded.is_none_or(|at| at.elapsed() >= EXPIRY_WARNING_INTERVAL) {
+                if in_use.own.expires_soon() {
+                    reminded = Some(Instant::now());
+                    tracing::warn!(until = %in_use.own.until, file = %self.files.own.0.display(), "the certificate of this node expires soon: renew it (meridian certs node), and put the new one in its place");
+                }
+                if let (Some(public), Some((file, _))) = (&in_use.public, &self.files.public)
+                    && public.expires_soon()
+                {
+                    reminded = Some(Instant::now());
+                    tracing::warn!(until = %public.until, file = %file.display(), "the certificate that browsers see expires soon: put a new one in its place");
+                }
+            }
+            let hangup = async {
+                match &mut hangups {
+                    Some(hangups) => hangups.recv().await,
+                    None => std::future::pending().await,
+                }
+            };
+            let on_sighup = tokio::select! {
+                _ = hangup => true,
+                () = sleep(RELOAD_INTERVAL) => false,
+            };
+            let tls = self.clone();
+            let reloaded = spawn_blocking(move || tls.reload()).await;
+            match reloaded.unwrap_or_else(|e| Err(TlsError::Library(e.to_string()))) {
+                Ok(true) => {
+                    (last_error, reminded) = (None, None);
+                    let until = self.configs().own.until;
+                    tracing::info!(%until, "new certificates are in use");
+                }
+                Ok(false) => {
+                    last_error = None;
+                    if on_sighup {
+                        tracing::info!("the certificates are the same as before");
+                    }
+                }
+                Err(error) => {
+                    let why = error.to_string();
+                    if on_sighup || last_error.as_ref() != Some(&why) {
+                        tracing::warn!(why, "new certificates are invalid; the previous ones stay in use");
+                    }
+                    last_error = Some(why);
+                }
+            }
+        }
+    }
+
+    /// Reloads the certificates. Returns true if they changed.
+    fn reload(&self) -> Result<bool, TlsError> {
+        let (owner, former) = ((self.cluster.as_str(), self.node_id), self.configs());
+        let new = TlsConfigs::load_if_changed(&self.files, owner, self.require_client_certs, Some(&former.files))?;
+        let Some(new) = new else { return Ok(false) };
+        *self.configs.write() = Arc::new(new);
+        Ok(true)
+    }
+}
+
+impl TlsConfigs {
+    /// Loads the files. Returns `None` if they are unchanged.
+    fn load_if_changed(
+        paths: &NodePemFiles<PathBuf>,
+        owner: (&str, u64),
+        require_client_certs: bool,
+        before: Option<&NodePemFiles<Pem>>,
+    ) -> Result<Option<Self>, TlsError> {
+        let files = paths.read()?;
+        if before == Some(&files) {
+            return Ok(None);
+        }
+        let (ca, (cert, key)) = (&files.ca, &files.own);
+        let (roots, own) = (ca.authorities()?, cert.with_key(key)?);
+        check_node(cert, &own, &roots, owner)?;
+        let listens =
+            |require_cert, protocols: &[&str]| server(own.clone(), roots.clone(), require_cert, protocols);
+        let mut clients = listens(require_client_certs, &["h2", "http/1.1"])?;
+        let mut public = None;
+        if let Some((cert, key)) = &files.public {
+            let shown = cert.with_key(key)?;
+            show_public(&mut clients, own.clone(), shown, &roots);
+            public = Some(Validity::new(&cert.facts()?, &[]));
+        }
+        Ok(Some(Self {
+            peers: listens(true, &["h2"])?,
+            clients,
+            metrics: listens(false, &["http/1.1"])?,
+            outgoing: client(Some(own.clone()), roots.clone())?,
+            own: Validity::new(&cert.facts()?, &ca.facts()?),
+            public,
+            files,
+        }))
+    }
+}
+
+/// The time in which a certificate can be used.
+struct Validity {
+    from: Timestamp,
+    until: Timestamp,
+}
+
+impl Validity {
+    /// Ends with the certificate, or with its CA if that is earlier.
+    fn new(own: &[Facts], cas: &[Facts]) -> Self {
+        let Some(first) = own.first() else {
+            let (from, until) = (Timestamp::MIN, Timestamp::MIN);
+            return Self { from, until };
+        };
+        let signed = cas.iter().filter(|a| a.subject == first.signed_by);
+        let most = signed.map(|a| a.until).max().unwrap_or(Timestamp::MAX);
+        Self {
+            from: first.from,
+            until: first.until.min(most),
+        }
+    }
+
+    fn expires_in(&self) -> Duration {
+        let left = Timestamp::now().duration_until(self.until);
+        left.try_into().unwrap_or_default()
+    }
+
+    /// Returns true if less than a tenth of the lifetime is left.
+    fn expires_soon(&self) -> bool {
+        let last_tenth = self.from.duration_until(self.until) / 10;
+        Timestamp::now().duration_until(self.until) < last_tenth
+    }
+}
+
+/// Keeps repeated messages from flooding the log.
+#[derive(Default)]
+pub struct LogThrottle(Mutex<BTreeMap<String, Instant>>);
+
+impl LogThrottle {
+    /// Returns true at most once a minute for each key.
+    pub fn should_log(&self, key: String) -> bool {
+        let mut logged = self.0.lock();
+        logged.retain(|_, at| at.elapsed() < THROTTLE_PERIOD);
+        let is_new = logged.len() < THROTTLE_KEYS_MAX && !logged.contains_key(&key);
+        if is_new {
+            logged.insert(key, Instant::now());
+        }
+        is_new
+    }
+}
