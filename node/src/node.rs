@@ -47,7 +47,7 @@ use crate::sessions;
 use crate::settings::{LeadershipMode, NodeSettings};
 use crate::tasks::Tasks;
 use crate::timers;
-use crate::web::{self, Web};
+use crate::web::{self, WebLayer};
 use crate::apply_observer::{InvariantObserver, ApplyTraceWriter};
 
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
@@ -196,7 +196,7 @@ impl Node {
             &timing,
         );
         let require_auth = tls.is_some() || settings.access.check_access;
-        let web = Web::new(&settings.web, (!require_auth).then(|| network.clone()));
+        let web = WebLayer::new(&settings.web, (!require_auth).then(|| network.clone()));
         let oidc = OidcProvider::open(&settings.access.sign_on, network.clone(), require_auth);
         let oidc = oidc.map_err(NodeError::Oidc)?;
         let dial = Arc::new(PeerDialer::new(settings.peer_address_overrides(), network, tls.clone()));
@@ -471,7 +471,7 @@ async fn serve_clients(
     driver: Arc<Driver>,
     (admins, visitors): (admin::Admins, visitor::Visitors),
     (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
-    (web, call_limits, access): (Web, CallLimitLayer, AccessLayer),
+    (web, call_limits, access): (WebLayer, CallLimitLayer, AccessLayer),
 ) {
     let (health, health_service) = tonic_health::server::health_reporter();
     let reflection = match &*REFLECTION {
@@ -505,7 +505,7 @@ async fn serve_clients(
     let stack = ServiceBuilder::new()
         .layer(web)
         .layer(call_limits)
-        .layer(MapRequestLayer::new(web::as_grpc))
+        .layer(MapRequestLayer::new(web::transcode_request))
         .layer(metrics::CallMetricsLayer)
         .layer(MapResponseLayer::new(add_stale_header(driver.clone())))
         .layer(access)

@@ -1,22 +1,22 @@
-//! The public API as its descriptors tell it: what JSON is read and written by, and what the documents are made of.
+//! Descriptors of the public API, used for JSON transcoding and generated documentation.
 
 use std::sync::LazyLock;
 
 use meridian_proto::FILE_DESCRIPTOR_SET;
 use prost_reflect::{DescriptorError, DescriptorPool, FileDescriptor, MethodDescriptor};
 
-/// The one package that is for clients.
+/// The package of the public API.
 pub(super) const PACKAGE: &str = "livechat.v1";
 
-/// Read when first asked for: many a node is never spoken to but in gRPC.
+/// Parsed lazily, because many nodes only serve gRPC.
 static DESCRIPTORS: LazyLock<Result<DescriptorPool, DescriptorError>> = LazyLock::new(|| {
     let mut all = DescriptorPool::decode(FILE_DESCRIPTOR_SET)?;
-    // What errors hold.
+    // The types of error details.
     all.decode_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)?;
     Ok(all)
 });
 
-/// All that is described; `None` if this program was built wrong.
+/// Returns all descriptors, or `None` if the embedded ones are corrupt.
 pub(super) fn descriptors() -> Option<&'static DescriptorPool> {
     let described = DESCRIPTORS.as_ref();
     described
@@ -24,29 +24,30 @@ pub(super) fn descriptors() -> Option<&'static DescriptorPool> {
         .ok()
 }
 
-/// The method that a path names, as `/livechat.v1.VisitorService/StartChat`.
-pub(super) fn method(path: &str) -> Option<MethodDescriptor> {
+/// Returns the method for a path such as `/livechat.v1.VisitorService/StartChat`.
+pub(super) fn find_method(path: &str) -> Option<MethodDescriptor> {
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
     let service = descriptors()?.get_service_by_name(service)?;
     service.methods().find(|m| m.name() == method)
 }
 
-/// Whether a method only watches, which its name tells: a mere link may ask for that, since nothing is done.
-pub(super) fn watches(method: &MethodDescriptor) -> bool {
+/// Returns true for `Watch*` streams. They only watch, so GET is allowed.
+pub(super) fn is_watch(method: &MethodDescriptor) -> bool {
     method.is_server_streaming() && method.name().starts_with("Watch")
 }
 
 /// The path of a method.
-pub(super) fn path(method: &MethodDescriptor) -> String {
+pub(super) fn method_path(method: &MethodDescriptor) -> String {
     let service = method.parent_service().full_name();
     format!("/{service}/{}", method.name())
 }
 
-/// What the protos say of the thing at that place (see `SourceCodeInfo` in descriptor.proto): its lines, without marks.
-pub(super) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
-    let told = file.file_descriptor_proto().source_code_info.as_ref();
-    let places = told
-        .map(|told| told.location.as_slice())
+/// Returns the leading comment of the proto element at `path`. See `SourceCodeInfo` in
+/// descriptor.proto.
+pub(super) fn proto_comment(file: &FileDescriptor, path: &[i32]) -> String {
+    let info = file.file_descriptor_proto().source_code_info.as_ref();
+    let places = info
+        .map(|info| info.location.as_slice())
         .unwrap_or_default();
     let place = places.iter().find(|place| place.path == path);
     let lines = place.map(|place| place.leading_comments().lines());
@@ -60,10 +61,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn methods_are_found_by_their_paths_and_say_what_they_do() {
-        let found = method("/livechat.v1.VisitorService/WatchChat").expect("a method");
-        assert_eq!(path(&found), "/livechat.v1.VisitorService/WatchChat");
-        assert!(comment(&found.parent_file(), found.path()).starts_with("Streams the chat's current state"));
+    fn finds_methods_and_comments_by_path() {
+        let found = find_method("/livechat.v1.VisitorService/WatchChat").expect("a method");
+        assert_eq!(method_path(&found), "/livechat.v1.VisitorService/WatchChat");
+        assert!(proto_comment(&found.parent_file(), found.path()).starts_with("Streams the chat's current state"));
         for wrong in [
             "",
             "/",
@@ -71,7 +72,7 @@ mod tests {
             "/livechat.v1.VisitorService/",
             "/x/WatchChat",
         ] {
-            assert!(method(wrong).is_none(), "{wrong}");
+            assert!(find_method(wrong).is_none(), "{wrong}");
         }
     }
 }

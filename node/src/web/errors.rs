@@ -1,4 +1,4 @@
-//! Errors as the Connect protocol has them for single calls: a JSON object, and the status of HTTP that comes nearest.
+//! Errors in the Connect protocol's unary format: a JSON object with the closest HTTP status.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -12,73 +12,73 @@ use tonic_types::StatusExt as _;
 
 use super::api;
 
-/// What kind of text all answers are but streams.
+/// The content type of all responses except streams.
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// An error, for programs and people.
+/// The JSON body of an error.
 #[derive(Serialize)]
-struct Told<'a> {
+struct ConnectErrorBody<'a> {
     code: &'static str,
     message: &'a str,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    details: Vec<Detail>,
+    details: Vec<ConnectErrorDetail>,
 }
 
 /// One of the messages that come with a status, such as a google.rpc.ErrorInfo.
 #[derive(Serialize)]
-struct Detail {
+struct ConnectErrorDetail {
     #[serde(rename = "type")]
     name: String,
-    /// Its bytes, which generated clients read.
+    /// The message in base64, for generated clients.
     value: String,
-    /// The same to be read as it is.
+    /// The message as readable JSON.
     #[serde(skip_serializing_if = "Option::is_none")]
     debug: Option<DynamicMessage>,
 }
 
-/// The error as an answer.
-pub(super) fn answer(status: &Status) -> Response<Body> {
-    let mut answer = Response::new(Body::new(json(status)));
-    let http = StatusCode::from_u16(named(status.code()).1);
-    *answer.status_mut() = http.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let headers = answer.headers_mut();
+/// Converts a status to an HTTP response.
+pub(super) fn error_response(status: &Status) -> Response<Body> {
+    let mut response = Response::new(Body::new(error_json(status)));
+    let http = StatusCode::from_u16(connect_code(status.code()).1);
+    *response.status_mut() = http.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, JSON);
     if let Some(after) = status
         .get_details_retry_info()
         .and_then(|info| info.retry_delay)
     {
-        // In whole seconds, and never sooner than asked.
+        // Round up to whole seconds.
         let seconds = after.as_secs() + u64::from(after.subsec_nanos() > 0);
         headers.insert(header::RETRY_AFTER, seconds.into());
     }
-    answer
+    response
 }
 
-/// The error as text.
-pub(super) fn json(status: &Status) -> String {
+/// Serializes a status as JSON.
+pub(super) fn error_json(status: &Status) -> String {
     let details = tonic_types::Status::decode(status.details()).unwrap_or_default();
     let details = details.details.into_iter().map(|any| {
         let name = any.type_url.rsplit('/').next().unwrap_or_default();
         let known = api::descriptors().and_then(|all| all.get_message_by_name(name));
-        Detail {
+        ConnectErrorDetail {
             name: name.to_owned(),
             value: STANDARD_NO_PAD.encode(&any.value),
             debug: known.and_then(|known| DynamicMessage::decode(known, &any.value[..]).ok()),
         }
     });
-    let told = Told {
-        code: named(status.code()).0,
+    let body = ConnectErrorBody {
+        code: connect_code(status.code()).0,
         message: status.message(),
         details: details.collect(),
     };
-    // Nothing in it can fail to be written.
-    serde_json::to_string(&told).unwrap_or_default()
+    // Serialization cannot fail.
+    serde_json::to_string(&body).unwrap_or_default()
 }
 
-/// How Connect names a code, and the status of HTTP for it.
-pub(super) fn named(code: Code) -> (&'static str, u16) {
+/// Returns the Connect name and the HTTP status of a gRPC code.
+pub(super) fn connect_code(code: Code) -> (&'static str, u16) {
     match code {
-        // No error, which is never told as one.
+        // Never sent as an error.
         Code::Ok => ("ok", 200),
         Code::Cancelled => ("canceled", 499),
         Code::Unknown => ("unknown", 500),
@@ -106,11 +106,11 @@ mod tests {
 
     #[test]
     fn an_error_names_its_reason_and_the_field_to_correct() {
-        let told = json(&invalid("queue_id", "is empty"));
-        let told: serde_json::Value = serde_json::from_str(&told).expect("JSON");
-        assert_eq!(told["code"], "invalid_argument");
-        assert_eq!(told["message"], "queue_id: is empty");
-        let details = told["details"].as_array().expect("details");
+        let body = error_json(&invalid("queue_id", "is empty"));
+        let body: serde_json::Value = serde_json::from_str(&body).expect("JSON");
+        assert_eq!(body["code"], "invalid_argument");
+        assert_eq!(body["message"], "queue_id: is empty");
+        let details = body["details"].as_array().expect("details");
         let debug = |name: &str| {
             let detail = details.iter().find(|d| d["type"] == name);
             detail.expect("it")["debug"].clone()
@@ -122,8 +122,8 @@ mod tests {
     }
 
     #[test]
-    fn whoever_comes_too_often_is_told_when_to_come_again() {
-        let answer = answer(&overloaded("too much"));
+    fn overload_sets_retry_after() {
+        let answer = error_response(&overloaded("too much"));
         assert_eq!(answer.status(), StatusCode::TOO_MANY_REQUESTS);
         assert_eq!(answer.headers()[header::RETRY_AFTER], "1");
     }

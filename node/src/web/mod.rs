@@ -1,15 +1,17 @@
-//! What browsers and curl speak, on the port of gRPC: calls in JSON by the Connect protocol, streams as server-sent events, and
-//! gRPC-web. All of it is made gRPC before a service hears of it, so that nothing is said twice and one set of rules holds.
+//! Serves browsers and curl on the gRPC port: JSON (Connect protocol), server-sent events and
+//! gRPC-web.
+//!
+//! Requests are converted to gRPC first, so all protocols share the same handlers and access rules.
 
 mod api;
-mod asked;
+mod json_request;
 mod errors;
 mod openapi;
 mod origins;
 #[cfg(test)]
 mod reference;
 pub mod settings;
-mod told;
+mod json_response;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -24,53 +26,54 @@ use tonic_web::GrpcWebLayer;
 use tower::{Layer, Service, ServiceExt as _, service_fn};
 use tower_http::cors::CorsLayer;
 
-pub use self::asked::as_grpc;
-pub(crate) use self::asked::is_json;
+pub use self::json_request::transcode_request;
+pub(crate) use self::json_request::is_json;
 use self::errors::JSON;
-use self::origins::Origins;
+use self::origins::OriginPolicy;
 use self::settings::WebSettings;
 use crate::env::Network;
 
-/// Where the description of the API in JSON is served.
+/// Path of the OpenAPI document.
 const OPENAPI: &str = "/openapi.json";
 
-/// Lets the services behind it be called from the web.
+/// A layer that makes gRPC services callable from the web.
 #[derive(Clone)]
-pub struct Web(Arc<Pages>);
+pub struct WebLayer(Arc<WebPolicy>);
 
-struct Pages {
-    origins: Origins,
+struct WebPolicy {
+    origins: OriginPolicy,
     cors: CorsLayer,
 }
 
-impl Web {
-    /// For a node; `unasked` is its network if nobody is asked there who they are.
-    pub fn new(settings: &WebSettings, unasked: Option<Arc<dyn Network>>) -> Self {
-        let origins = Origins::new(settings.web_origins.clone(), unasked);
-        let cors = origins.cors();
-        Self(Arc::new(Pages { origins, cors }))
+impl WebLayer {
+    /// Creates the layer. Pass `private_network` if authentication is off: only its private hosts
+    /// may then be addressed.
+    pub fn new(settings: &WebSettings, private_network: Option<Arc<dyn Network>>) -> Self {
+        let origins = OriginPolicy::new(settings.web_origins.clone(), private_network);
+        let cors = origins.cors_layer();
+        Self(Arc::new(WebPolicy { origins, cors }))
     }
 }
 
-impl<S> Layer<S> for Web {
-    type Service = Spoken<S>;
+impl<S> Layer<S> for WebLayer {
+    type Service = WebService<S>;
 
-    fn layer(&self, grpc: S) -> Spoken<S> {
-        Spoken {
+    fn layer(&self, grpc: S) -> WebService<S> {
+        WebService {
             grpc,
             web: self.clone(),
         }
     }
 }
 
-/// What [`Web`] makes of a service.
+/// The service that [`WebLayer`] produces.
 #[derive(Clone)]
-pub struct Spoken<S> {
+pub struct WebService<S> {
     grpc: S,
-    web: Web,
+    web: WebLayer,
 }
 
-impl<S> Service<Request<Body>> for Spoken<S>
+impl<S> Service<Request<Body>> for WebService<S>
 where
     S: Service<Request<Body>, Response = Response<Body>> + Clone + Send + 'static,
     S::Future: Send + 'static,
@@ -89,13 +92,15 @@ where
             return Either::Left(self.grpc.call(request));
         }
         let (web, grpc) = (self.web.clone(), self.grpc.clone());
-        let answers = service_fn(move |request| answer(web.clone(), grpc.clone(), request));
-        Either::Right(Box::pin(self.web.0.cors.layer(answers).oneshot(request)))
+        let handler = service_fn(move |request| handle_web_request(web.clone(), grpc.clone(), request));
+        Either::Right(Box::pin(self.web.0.cors.layer(handler).oneshot(request)))
     }
 }
 
-/// Whether a program sends gRPC. What names no type has always been taken for it; a page can have that sent as well, with the
-/// certificate of whoever sits before it, but then the browser tells where the page is from.
+/// Returns true for native gRPC, including requests without a content type.
+///
+/// A web page can send such a request with the user's certificate. The browser then adds `Origin`,
+/// which excludes it here.
 fn is_grpc(request: &Request<Body>) -> bool {
     let posts = request.version() == Version::HTTP_2 && request.method() == Method::POST;
     let headers = request.headers();
@@ -108,37 +113,37 @@ fn is_grpc_web(request: &Request<Body>) -> bool {
     kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc-web"))
 }
 
-async fn answer<S>(web: Web, grpc: S, request: Request<Body>) -> Result<Response<Body>, S::Error>
+async fn handle_web_request<S>(web: WebLayer, grpc: S, request: Request<Body>) -> Result<Response<Body>, S::Error>
 where
     S: Service<Request<Body>, Response = Response<Body>>,
 {
-    if let Err(refused) = web.0.origins.admit(&request) {
-        return Ok(errors::answer(&refused));
+    if let Err(status) = web.0.origins.check_origin(&request) {
+        return Ok(errors::error_response(&status));
     }
     if is_grpc_web(&request) {
         return GrpcWebLayer::new().layer(grpc).oneshot(request).await;
     }
     if request.method() == Method::GET && request.uri().path() == OPENAPI {
-        let mut page = Response::new(Body::new(axum::body::Body::from(openapi::text())));
+        let mut page = Response::new(Body::new(axum::body::Body::from(openapi::document_json())));
         page.headers_mut().insert(header::CONTENT_TYPE, JSON);
         return Ok(page);
     }
-    let (request, call) = match asked::call(request) {
-        Ok(asked) => asked,
-        Err(refused) => return Ok(errors::answer(&refused)),
+    let (request, call) = match json_request::parse_call(request) {
+        Ok(parsed) => parsed,
+        Err(status) => return Ok(errors::error_response(&status)),
     };
-    let told = async {
-        let answer = grpc.oneshot(request).await?;
-        Ok(told::answer(answer, &call.method).await)
+    let respond = async {
+        let response = grpc.oneshot(request).await?;
+        Ok(json_response::transcode_response(response, &call.method).await)
     };
-    match call.within {
-        Some(within) => timeout(within, told).await.unwrap_or_else(|_| {
+    match call.timeout {
+        Some(within) => timeout(within, respond).await.unwrap_or_else(|_| {
             let late = Status::deadline_exceeded(
-                "there was no answer in the time that you gave; it may be done all the same",
+                "the call timed out; it may still take effect",
             );
-            Ok(errors::answer(&late))
+            Ok(errors::error_response(&late))
         }),
-        None => told.await,
+        None => respond.await,
     }
 }
 
@@ -147,17 +152,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_page_passes_for_a_program() {
-        let asked = |name: &str, value: &str| {
+    fn browser_requests_are_not_native_grpc() {
+        let is_native = |name: &str, value: &str| {
             let request = Request::post("/livechat.v1.AdminService/Apply").version(Version::HTTP_2);
             let request = request.header(name, value).body(Body::empty());
             is_grpc(&request.expect("a request"))
         };
-        assert!(asked("content-type", "application/grpc"));
-        assert!(asked("te", "trailers"), "no type is gRPC");
-        assert!(!asked("origin", "https://evil.example"));
-        assert!(!asked("origin", "null"));
-        assert!(!asked("content-type", "application/json"));
-        assert!(!asked("content-type", "application/grpc-web+proto"));
+        assert!(is_native("content-type", "application/grpc"));
+        assert!(is_native("te", "trailers"), "no type is gRPC");
+        assert!(!is_native("origin", "https://evil.example"));
+        assert!(!is_native("origin", "null"));
+        assert!(!is_native("content-type", "application/json"));
+        assert!(!is_native("content-type", "application/grpc-web+proto"));
     }
 }

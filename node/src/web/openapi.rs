@@ -1,4 +1,4 @@
-//! The API in JSON as OpenAPI 3.1, made of the protos and their comments.
+//! Generates the OpenAPI 3.1 document of the JSON API from the protos and their comments.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -7,37 +7,38 @@ use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, Me
 use serde_json::{Map, Value, json};
 use tonic::Code;
 
-use super::api::{PACKAGE, comment, descriptors, path, watches};
-use super::errors::named;
+use super::api::{PACKAGE, proto_comment, descriptors, method_path, is_watch};
+use super::errors::connect_code;
 
-const ABOUT: &str = "What Meridian does for visitors, supervisors and operators, in JSON over HTTP. Each call is a method of its \
-    gRPC services and does the same. Requests are sent by POST; what only watches may be asked by GET as well, as a browser's \
-    EventSource does. 64-bit integers are strings, in answers always; what is left out has its default. AgentService.Work \
-    needs a stream both ways and is spoken in gRPC alone: Attend and Act do the same.";
+const ABOUT: &str = "The Meridian API as JSON over HTTP. Each call maps to a gRPC method. Send requests with \
+     POST. Watch methods also accept GET, for a browser's EventSource. Responses encode 64-bit \
+     integers as strings. Omitted fields have their default value. AgentService.Work is a \
+     bidirectional stream and requires gRPC; over HTTP, use AgentService.Attend and \
+     AgentService.Act.";
 
-/// The document, as it is served.
-pub(super) fn text() -> &'static str {
-    static TEXT: LazyLock<String> = LazyLock::new(|| document().to_string());
+/// Returns the serialized document.
+pub(super) fn document_json() -> &'static str {
+    static TEXT: LazyLock<String> = LazyLock::new(|| build_document().to_string());
     &TEXT
 }
 
-fn document() -> Value {
+fn build_document() -> Value {
     let (mut paths, mut tags, mut schemas) = (Map::new(), Vec::new(), Schemas::default());
     let files = descriptors().into_iter().flat_map(|all| all.files());
     for file in files.filter(|file| file.package_name() == PACKAGE) {
         for service in file.services() {
             let methods = service.methods().filter(|m| !m.is_client_streaming());
             let before = paths.len();
-            paths.extend(methods.map(|method| (path(&method), operations(&method, &mut schemas))));
+            paths.extend(methods.map(|method| (method_path(&method), operations(&method, &mut schemas))));
             if paths.len() > before {
                 tags.push(
-                    json!({"name": service.name(), "description": comment(&file, service.path())}),
+                    json!({"name": service.name(), "description": proto_comment(&file, service.path())}),
                 );
             }
         }
     }
     let mut schemas = schemas.0;
-    schemas.insert("Error".to_owned(), error());
+    schemas.insert("Error".to_owned(), error_schema());
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -53,8 +54,8 @@ fn document() -> Value {
         "components": {
             "schemas": schemas,
             "responses": {"Error": {
-                "description": "It was refused, or went wrong.",
-                "content": {"application/json": {"schema": reference("Error")}},
+                "description": "The request was rejected or failed.",
+                "content": {"application/json": {"schema": schema_ref("Error")}},
             }},
             "securitySchemes": {
                 "bearer": {"type": "http", "scheme": "bearer", "description": "An API key, or the token of a chat."},
@@ -70,23 +71,23 @@ fn document() -> Value {
     })
 }
 
-/// What may be done at the path of a method.
+/// Returns the OpenAPI operations of a method.
 fn operations(method: &MethodDescriptor, schemas: &mut Schemas) -> Value {
     let (service, about) = (
         method.parent_service(),
-        comment(&method.parent_file(), method.path()),
+        proto_comment(&method.parent_file(), method.path()),
     );
     let (input, output) = (
-        schemas.message(&method.input()),
-        schemas.message(&method.output()),
+        schemas.message_schema(&method.input()),
+        schemas.message_schema(&method.output()),
     );
-    let told = match method.is_server_streaming() {
+    let response = match method.is_server_streaming() {
         true => json!({
             "description": "Server-sent events: one with the data of this schema for each message, then `end`, or `error` with an Error.",
             "content": {"text/event-stream": {"schema": output}},
         }),
         false => {
-            json!({"description": "Done.", "content": {"application/json": {"schema": output}}})
+            json!({"description": "Success.", "content": {"application/json": {"schema": output}}})
         }
     };
     let operation = |verb: &str| {
@@ -95,13 +96,13 @@ fn operations(method: &MethodDescriptor, schemas: &mut Schemas) -> Value {
             "tags": [service.name()],
             "summary": first_sentence(&about),
             "description": about,
-            "responses": {"200": told, "default": {"$ref": "#/components/responses/Error"}},
+            "responses": {"200": response, "default": {"$ref": "#/components/responses/Error"}},
         })
     };
     let mut post = operation("");
     post["requestBody"] =
         json!({"required": true, "content": {"application/json": {"schema": input}}});
-    if !watches(method) {
+    if !is_watch(method) {
         return json!({"post": post});
     }
     let mut get = operation("_get");
@@ -121,24 +122,24 @@ fn first_sentence(text: &str) -> String {
     line[..end].to_owned()
 }
 
-/// Messages and enums that operations speak of, by name.
+/// Schemas of the referenced messages and enums, by name.
 #[derive(Default)]
 struct Schemas(BTreeMap<String, Value>);
 
-fn reference(name: &str) -> Value {
+fn schema_ref(name: &str) -> Value {
     json!({"$ref": format!("#/components/schemas/{name}")})
 }
 
 impl Schemas {
-    fn message(&mut self, message: &MessageDescriptor) -> Value {
+    fn message_schema(&mut self, message: &MessageDescriptor) -> Value {
         let name = message.name();
         if !self.0.contains_key(name) {
-            // At once, as messages may hold others of their kind.
+            // Insert a placeholder first, because messages may be recursive.
             self.0.insert(name.to_owned(), Value::Null);
             let fields = message.fields();
-            let fields = fields.map(|field| (field.json_name().to_owned(), self.field(&field)));
+            let fields = fields.map(|field| (field.json_name().to_owned(), self.field_schema(&field)));
             let properties: Map<String, Value> = fields.collect();
-            let mut about = comment(&message.parent_file(), message.path());
+            let mut about = proto_comment(&message.parent_file(), message.path());
             for choice in message.oneofs().filter(|choice| !choice.is_synthetic()) {
                 let names: Vec<_> = choice.fields().map(|f| f.json_name().to_owned()).collect();
                 about += &format!("\nAt most one of: {}.", names.join(", "));
@@ -146,45 +147,45 @@ impl Schemas {
             let schema = json!({"type": "object", "description": about, "properties": properties});
             self.0.insert(name.to_owned(), schema);
         }
-        reference(name)
+        schema_ref(name)
     }
 
-    fn enumeration(&mut self, choices: &EnumDescriptor) -> Value {
+    fn enum_schema(&mut self, choices: &EnumDescriptor) -> Value {
         let (name, file) = (choices.name(), choices.parent_file());
         if !self.0.contains_key(name) {
             let values = choices.values().map(|value| value.name().to_owned());
             let values: Vec<_> = values.collect();
             let each = choices.values();
             let each = each
-                .map(|value| format!("\n- `{}`: {}", value.name(), comment(&file, value.path())));
-            let about = comment(&file, choices.path()) + "\n" + &each.collect::<String>();
+                .map(|value| format!("\n- `{}`: {}", value.name(), proto_comment(&file, value.path())));
+            let about = proto_comment(&file, choices.path()) + "\n" + &each.collect::<String>();
             let schema = json!({"type": "string", "enum": values, "description": about});
             self.0.insert(name.to_owned(), schema);
         }
-        reference(name)
+        schema_ref(name)
     }
 
-    fn field(&mut self, field: &FieldDescriptor) -> Value {
+    fn field_schema(&mut self, field: &FieldDescriptor) -> Value {
         let one = match field.kind() {
             Kind::Message(entry) if field.is_map() => {
-                self.kind(&entry.map_entry_value_field().kind())
+                self.kind_schema(&entry.map_entry_value_field().kind())
             }
-            kind => self.kind(&kind),
+            kind => self.kind_schema(&kind),
         };
         let mut schema = match (field.is_map(), field.is_list()) {
             (true, _) => json!({"type": "object", "additionalProperties": one}),
             (_, true) => json!({"type": "array", "items": one}),
             _ => one,
         };
-        schema["description"] = comment(&field.parent_file(), field.path()).into();
+        schema["description"] = proto_comment(&field.parent_file(), field.path()).into();
         schema
     }
 
-    /// As the JSON of protobuf has each kind of value.
-    fn kind(&mut self, kind: &Kind) -> Value {
+    /// Returns the schema of a type in the protobuf JSON mapping.
+    fn kind_schema(&mut self, kind: &Kind) -> Value {
         match kind {
-            Kind::Message(message) => self.message(message),
-            Kind::Enum(choices) => self.enumeration(choices),
+            Kind::Message(message) => self.message_schema(message),
+            Kind::Enum(choices) => self.enum_schema(choices),
             Kind::Bool => json!({"type": "boolean"}),
             Kind::String => json!({"type": "string"}),
             Kind::Bytes => json!({"type": "string", "contentEncoding": "base64"}),
@@ -203,24 +204,24 @@ impl Schemas {
     }
 }
 
-fn error() -> Value {
-    let codes = (1..=16).map(|code| named(Code::from_i32(code)).0);
+fn error_schema() -> Value {
+    let codes = (1..=16).map(|code| connect_code(Code::from_i32(code)).0);
     let codes: Vec<_> = codes.collect();
     json!({
         "type": "object",
-        "description": "An error. Of `details`, google.rpc.ErrorInfo has the reason for programs to match on, google.rpc.BadRequest the \
-            field to correct.",
+        "description": "An error. In `details`, google.rpc.ErrorInfo has a machine-readable reason, and \
+         google.rpc.BadRequest names the invalid field.",
         "required": ["code"],
         "properties": {
-            "code": {"type": "string", "enum": codes, "description": "The kind of error, as gRPC has them."},
-            "message": {"type": "string", "description": "For people."},
-            "details": {"type": "array", "description": "For programs.", "items": {
+            "code": {"type": "string", "enum": codes, "description": "The gRPC status code."},
+            "message": {"type": "string", "description": "A human-readable description."},
+            "details": {"type": "array", "description": "Machine-readable details.", "items": {
                 "type": "object",
                 "required": ["type", "value"],
                 "properties": {
                     "type": {"type": "string", "description": "The message, such as `google.rpc.ErrorInfo`."},
-                    "value": {"type": "string", "contentEncoding": "base64", "description": "Its bytes."},
-                    "debug": {"type": "object", "description": "The same as JSON."},
+                    "value": {"type": "string", "contentEncoding": "base64", "description": "The encoded message."},
+                    "debug": {"type": "object", "description": "The message as JSON."},
                 },
             }},
         },
@@ -232,8 +233,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_method_but_work_is_described_and_nothing_is_named_that_is_not_there() {
-        let text = text();
+    fn describes_all_methods_without_dangling_references() {
+        let text = document_json();
         let document: Value = serde_json::from_str(text).expect("JSON");
         let services = descriptors().expect("descriptors").services();
         let methods = services.filter(|s| s.full_name().starts_with(PACKAGE));
@@ -242,12 +243,12 @@ mod tests {
             .collect();
         assert!(methods.len() > 40);
         for method in methods {
-            let described = &document["paths"][path(&method)]["post"];
+            let described = &document["paths"][method_path(&method)]["post"];
             assert_eq!(
                 described.is_object(),
                 method.name() != "Work",
                 "{}",
-                path(&method)
+                method_path(&method)
             );
         }
         let schemas = &document["components"]["schemas"];
@@ -255,11 +256,11 @@ mod tests {
             let name = named.split('"').next().unwrap_or_default();
             assert!(schemas[name].is_object(), "{name}");
         }
-        let asked = &schemas["StartChatRequest"]["properties"];
-        assert_eq!(asked["languages"]["items"]["type"], "string");
+        let properties = &schemas["StartChatRequest"]["properties"];
+        assert_eq!(properties["languages"]["items"]["type"], "string");
         assert_eq!(schemas["Chat"]["properties"]["arrivedMs"]["type"], "string");
         assert!(
-            asked["queueId"]["description"]
+            properties["queueId"]["description"]
                 .as_str()
                 .is_some_and(|d| !d.is_empty())
         );

@@ -1,5 +1,7 @@
-//! What keeps pages of others out. A browser sends what any page tells it to, with the certificate of whoever sits before it, and
-//! only hides the answer; so pages that may not call are refused, before anything is asked of anybody.
+//! Checks request origins to prevent cross-site request forgery.
+//!
+//! A browser sends any page's request with the user's certificate, and only hides the response. So
+//! disallowed origins are rejected before any other processing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,37 +17,37 @@ use crate::env::Network;
 use crate::metrics;
 use crate::services::not_allowed;
 
-/// What a page may read beside the message: how a call of gRPC-web ended, when to try again, and how old an answer is.
-const SHOWN: [HeaderName; 5] = [
+/// Response headers that pages may read: the gRPC-web status, the retry delay and the staleness.
+const EXPOSED_HEADERS: [HeaderName; 5] = [
     Status::GRPC_STATUS,
     Status::GRPC_MESSAGE,
     Status::GRPC_STATUS_DETAILS,
     header::RETRY_AFTER,
     HeaderName::from_static(crate::node::STALE_HEADER),
 ];
-/// How long a browser need not ask again whether a page may call.
-const ASKED_EVERY: Duration = Duration::from_secs(2 * 60 * 60);
+/// Time for which browsers may cache a preflight response.
+const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(2 * 60 * 60);
 
-/// Which pages may call.
-pub(super) struct Origins {
+/// The origins that may call this node.
+pub(super) struct OriginPolicy {
     allowed: Vec<HeaderValue>,
-    /// There where nobody is asked who they are.
-    unasked: Option<Arc<dyn Network>>,
+    /// Set if authentication is off. Requests must then address a private host of this network.
+    private_network: Option<Arc<dyn Network>>,
 }
 
-impl Origins {
-    pub(super) fn new(allowed: Vec<HeaderValue>, unasked: Option<Arc<dyn Network>>) -> Self {
-        Self { allowed, unasked }
+impl OriginPolicy {
+    pub(super) fn new(allowed: Vec<HeaderValue>, private_network: Option<Arc<dyn Network>>) -> Self {
+        Self { allowed, private_network }
     }
 
-    fn any(&self) -> bool {
+    fn allows_any(&self) -> bool {
         self.allowed.iter().any(|allowed| allowed == ANY)
     }
 
-    /// Tells browsers which pages may call and read the answer. Nothing that a browser has of its own accord counts for a page of
-    /// another origin, neither a certificate nor a cookie: it shows a token.
-    pub(super) fn cors(&self) -> CorsLayer {
-        let allowed = match self.any() {
+    /// Returns the CORS layer. It allows no cookies or certificates, so cross-origin pages must
+    /// send a token.
+    pub(super) fn cors_layer(&self) -> CorsLayer {
+        let allowed = match self.allows_any() {
             true => AllowOrigin::any(),
             false => AllowOrigin::list(self.allowed.iter().cloned()),
         };
@@ -53,23 +55,24 @@ impl Origins {
             .allow_origin(allowed)
             .allow_methods([Method::GET, Method::POST])
             .allow_headers(AllowHeaders::mirror_request())
-            .expose_headers(SHOWN)
-            .max_age(ASKED_EVERY)
+            .expose_headers(EXPOSED_HEADERS)
+            .max_age(PREFLIGHT_MAX_AGE)
     }
 
-    /// Refuses pages that may not call.
-    pub(super) fn admit(&self, request: &Request<Body>) -> Result<(), Status> {
+    /// Rejects requests from disallowed origins.
+    pub(super) fn check_origin(&self, request: &Request<Body>) -> Result<(), Status> {
         let text = |name| request.headers().get(name)?.to_str().ok();
         let called = request.uri().authority().map(Authority::as_str);
         let called = called.or_else(|| text(header::HOST)).unwrap_or_default();
-        // Where nobody is asked, the node is reached from its own machine alone. A page could have its own name lead there, and
-        // would then be of the node's own address; but not by the machine's.
+        // Prevent DNS rebinding. Without authentication, a page could point its own name at this
+        // machine and pass as same-origin.
         let host = called.parse::<Authority>();
-        if let (Some(network), Ok(host)) = (&self.unasked, &host)
+        if let (Some(network), Ok(host)) = (&self.private_network, &host)
             && !network.is_private(host.host())
         {
-            return Err(refused(format!(
-                "nobody is asked here who they are, so call 127.0.0.1 or localhost and not '{}'; or have the node ask (--check-access)",
+            return Err(reject_origin(format!(
+                "authentication is off, so use 127.0.0.1 or localhost instead of '{}', or enable \
+                 it (--check-access)",
                 host.host()
             )));
         }
@@ -80,12 +83,12 @@ impl Origins {
                     .is_some_and(|(_, own)| own == called);
                 !own && !self.allowed.iter().any(|allowed| allowed == origin)
             }
-            // A picture or a link has no origin, but browsers tell of the page it is in.
+            // Images and links send no `Origin`, but browsers add `Sec-Fetch-Site`.
             None => matches!(text(SITE), Some("cross-site" | "same-site")),
         };
-        if foreign && !self.any() {
-            return Err(refused(
-                "this page may not call the node: start it with the page's origin (--web-origins)",
+        if foreign && !self.allows_any() {
+            return Err(reject_origin(
+                "this origin is not allowed; add it to the node's --web-origins",
             ));
         }
         Ok(())
@@ -95,7 +98,7 @@ impl Origins {
 /// See Fetch Metadata, section 2.3.
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-fn refused(why: impl Into<String>) -> Status {
+fn reject_origin(why: impl Into<String>) -> Status {
     metrics::observe_rejection("call", "origin");
     not_allowed(why)
 }
@@ -105,19 +108,19 @@ mod tests {
     use super::*;
     use crate::env::Environment;
 
-    fn admits(origins: &Origins, headers: &[(&str, &str)]) -> bool {
+    fn admits(origins: &OriginPolicy, headers: &[(&str, &str)]) -> bool {
         let mut request = Request::post("/livechat.v1.VisitorService/StartChat");
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
         let request = request.body(Body::empty()).expect("a request");
-        origins.admit(&request).is_ok()
+        origins.check_origin(&request).is_ok()
     }
 
     #[test]
-    fn only_pages_that_were_named_and_its_own_may_call() {
+    fn allows_only_listed_origins_and_its_own() {
         let (host, page) = (("host", "chat.example.com"), "https://www.example.com");
-        let named = Origins::new(vec![HeaderValue::from_static(page)], None);
+        let named = OriginPolicy::new(vec![HeaderValue::from_static(page)], None);
         assert!(admits(&named, &[host]), "no browser");
         assert!(admits(&named, &[host, ("origin", page)]));
         assert!(admits(
@@ -131,14 +134,14 @@ mod tests {
             ("sec-fetch-site", "cross-site"),
         ] {
             assert!(!admits(&named, &[host, foreign]), "{foreign:?}");
-            let any = Origins::new(vec![HeaderValue::from_static(ANY)], None);
+            let any = OriginPolicy::new(vec![HeaderValue::from_static(ANY)], None);
             assert!(admits(&any, &[host, foreign]), "{foreign:?}");
         }
     }
 
     #[test]
-    fn where_nobody_is_asked_no_name_of_others_leads_in() {
-        let here = Origins::new(Vec::new(), Some(Environment::real().network));
+    fn rejects_dns_rebinding_without_authentication() {
+        let here = OriginPolicy::new(Vec::new(), Some(Environment::real().network));
         for host in ["127.0.0.1:7001", "localhost:7001", "[::1]:7001"] {
             assert!(admits(&here, &[("host", host)]), "{host}");
         }

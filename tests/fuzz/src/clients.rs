@@ -13,7 +13,7 @@ use meridian_node::ingress::calls::CallLimitLayer;
 use meridian_node::services::pages::{self, Listing};
 use meridian_node::telemetry;
 use meridian_node::web::settings::WebSettings;
-use meridian_node::web::{Web, as_grpc};
+use meridian_node::web::{WebLayer, transcode_request};
 use meridian_proto::livechat::v1::{ApplyRequest, StartChatRequest, WatchChatRequest};
 use meridian_routing::model::{Region, Workspace};
 use meridian_routing::state::{Entity, State};
@@ -281,7 +281,7 @@ fn asks<T: Message + Default>(method: &str, json: &[u8]) {
 }
 
 fn reads<T: Message + Default>(request: Request<Body>) {
-    let read = whole(as_grpc(request).into_body()).now_or_never();
+    let read = whole(transcode_request(request).into_body()).now_or_never();
     match read.expect("nothing is waited for") {
         Ok(frame) => {
             assert_eq!(complete(&frame), 1);
@@ -313,7 +313,7 @@ pub fn address(data: &[u8]) {
             Status::aborted("it came so far").into_http(),
         ))
     });
-    let mut web = Web::new(&WebSettings::default(), None).layer(behind);
+    let mut web = WebLayer::new(&WebSettings::default(), None).layer(behind);
     let answer = web.call(asked).now_or_never();
     let Ok(answer) = answer.expect("nothing is waited for");
     let status = answer.status();

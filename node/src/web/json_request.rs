@@ -1,5 +1,7 @@
-//! What is asked in JSON, made gRPC. That takes two steps, since what comes in between, the gate, counts and times what is asked
-//! as it comes ([`crate::gate::calls`]): first the call is told from the address and the headers, then its message is read.
+//! Converts JSON requests to gRPC, in two steps.
+//!
+//! [`parse_call`] reads the URL and headers, and [`transcode_request`] converts the body. In
+//! between, [`crate::ingress::calls`] limits the body as it arrives.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -21,63 +23,64 @@ use super::errors::JSON;
 use crate::access::tokens;
 use crate::services::{ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, invalid};
 
-/// How long a caller waits, in ms, as the Connect protocol has it.
-const PATIENCE: HeaderName = HeaderName::from_static("connect-timeout-ms");
+/// The Connect protocol's timeout header, in ms.
+const TIMEOUT_HEADER: HeaderName = HeaderName::from_static("connect-timeout-ms");
 
-/// A call that was asked in JSON.
-pub(super) struct Call {
-    /// Of which method.
+/// A call made in JSON.
+pub(super) struct JsonCall {
+    /// The called method.
     pub(super) method: MethodDescriptor,
-    /// The answer must come within that time, where a time was given.
-    pub(super) within: Option<Duration>,
+    /// The client's timeout, if any.
+    pub(super) timeout: Option<Duration>,
 }
 
-/// Whether a message comes as JSON.
+/// Returns true if the content type is JSON.
 pub(crate) fn is_json(headers: &HeaderMap) -> bool {
     let kind = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
     let kind = kind.and_then(|kind| kind.split(|b| *b == b';').next());
     kind.is_some_and(|kind| kind.trim_ascii().eq_ignore_ascii_case(JSON.as_bytes()))
 }
 
-/// Finds out what is asked. From then on the request has its JSON as its body, wherever that was.
-pub(super) fn call(mut request: Request<Body>) -> Result<(Request<Body>, Call), Status> {
+/// Identifies the call. The returned request has its JSON in the body, even for GET.
+pub(super) fn parse_call(mut request: Request<Body>) -> Result<(Request<Body>, JsonCall), Status> {
     let path = request.uri().path();
-    let Some(method) = api::method(path) else {
+    let Some(method) = api::find_method(path) else {
         return Err(Status::unimplemented(format!(
             "there is no method '{path}': /openapi.json lists them"
         )));
     };
     if method.is_client_streaming() {
         return Err(Status::unimplemented(format!(
-            "{} takes a stream of messages, which JSON and browsers have no way to send: call it by gRPC",
+            "{} takes a stream of messages, which JSON and browsers cannot send; use gRPC",
             method.name()
         )));
     }
     match *request.method() {
         Method::POST if is_json(request.headers()) => {}
         Method::POST => return Err(invalid("content-type", "must be application/json")),
-        Method::GET if api::watches(&method) => request = in_address(request)?,
+        Method::GET if api::is_watch(&method) => request = parse_query(request)?,
         _ => {
             return Err(Status::unimplemented(
-                "send the request as the body of a POST; GET only watches",
+                "use POST with the request as the body; GET is only for Watch methods",
             ));
         }
     }
-    let within = match request.headers().get(PATIENCE) {
+    let timeout = match request.headers().get(TIMEOUT_HEADER) {
         Some(ms) => {
             let ms = ms.to_str().ok().and_then(|ms| ms.parse().ok());
             let ms = ms.ok_or_else(|| {
-                invalid(PATIENCE.as_str(), "must be a whole number of milliseconds")
+                invalid(TIMEOUT_HEADER.as_str(), "must be a whole number of milliseconds")
             })?;
             Some(Duration::from_millis(ms))
         }
         None => None,
     };
-    Ok((request, Call { method, within }))
+    Ok((request, JsonCall { method, timeout }))
 }
 
-/// Reads what a browser's `EventSource` can only put into the address: the message, and the token of a visitor.
-fn in_address(request: Request<Body>) -> Result<Request<Body>, Status> {
+/// Reads the message and the chat token from the query. A browser's `EventSource` can send no body
+/// or headers.
+fn parse_query(request: Request<Body>) -> Result<Request<Body>, Status> {
     let (mut parts, _) = request.into_parts();
     let mut message = String::new();
     let query = parts.uri.query().unwrap_or_default();
@@ -91,10 +94,10 @@ fn in_address(request: Request<Body>) -> Result<Request<Body>, Status> {
                 if parts.headers.contains_key(header::AUTHORIZATION) {
                     return Err(invalid(
                         "access_token",
-                        "came beside an authorization header; send one of them",
+                        "conflicts with the authorization header; send only one",
                     ));
                 }
-                // Addresses are written into logs on their way. What such a token opens is one chat, for a day.
+                // URLs end up in logs, so accept only tokens that are limited to one chat.
                 if !tokens::is_chat_token(&value) {
                     return Err(invalid(
                         "access_token",
@@ -103,17 +106,17 @@ fn in_address(request: Request<Body>) -> Result<Request<Body>, Status> {
                 }
                 let bearer = HeaderValue::try_from(format!("Bearer {value}"));
                 let mut bearer =
-                    bearer.map_err(|_| invalid("access_token", "has letters that no token has"))?;
+                    bearer.map_err(|_| invalid("access_token", "contains invalid characters"))?;
                 bearer.set_sensitive(true);
                 parts.headers.insert(header::AUTHORIZATION, bearer);
             }
             other => {
-                let problem = "is not known here; give the request as message={...}";
+                let problem = "is not a known parameter; pass the request as message={...}";
                 return Err(invalid(other, problem));
             }
         }
     }
-    // Nobody behind this needs the rest of the address, and nobody is to write it down.
+    // Strip the query, so that inner layers cannot log it.
     if let Ok(bare) = parts.uri.path().parse() {
         parts.uri = bare;
     }
@@ -121,12 +124,12 @@ fn in_address(request: Request<Body>) -> Result<Request<Body>, Status> {
     Ok(Request::from_parts(parts, Body::new(message)))
 }
 
-/// Makes gRPC of a request in JSON; any other stays as it is.
-pub fn as_grpc(mut request: Request<Body>) -> Request<Body> {
+/// Converts a JSON request to gRPC. Leaves other requests unchanged.
+pub fn transcode_request(mut request: Request<Body>) -> Request<Body> {
     if !is_json(request.headers()) {
         return request;
     }
-    let Some(method) = api::method(request.uri().path()) else {
+    let Some(method) = api::find_method(request.uri().path()) else {
         return request;
     };
     let headers = request.headers_mut();
@@ -137,25 +140,25 @@ pub fn as_grpc(mut request: Request<Body>) -> Request<Body> {
         _ => MESSAGE_BYTES_MAX,
     };
     request.map(|json| {
-        Body::new(Question {
+        Body::new(JsonToGrpcBody {
             json,
-            read: Vec::new(),
+            buffer: Vec::new(),
             bytes_max,
             input: Some(method.input()),
         })
     })
 }
 
-/// One message of gRPC, as soon as all of its JSON has come.
-struct Question {
+/// A body that yields one gRPC message once all JSON has arrived.
+struct JsonToGrpcBody {
     json: Body,
-    read: Vec<u8>,
+    buffer: Vec<u8>,
     bytes_max: usize,
-    /// What it is to become, until it has.
+    /// The message type. `None` after the conversion.
     input: Option<MessageDescriptor>,
 }
 
-impl http_body::Body for Question {
+impl http_body::Body for JsonToGrpcBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -167,21 +170,21 @@ impl http_body::Body for Question {
             return Poll::Ready(None);
         }
         while let Some(frame) = ready!(Pin::new(&mut self.json).poll_frame(cx)).transpose()? {
-            let came = frame.into_data().unwrap_or_default();
-            if self.read.len() + came.len() > self.bytes_max {
+            let chunk = frame.into_data().unwrap_or_default();
+            if self.buffer.len() + chunk.len() > self.bytes_max {
                 let problem = format!("is longer than {} bytes", self.bytes_max);
                 return Poll::Ready(Some(Err(Status::out_of_range(problem))));
             }
-            self.read.extend_from_slice(&came);
+            self.buffer.extend_from_slice(&chunk);
         }
-        let read = std::mem::take(&mut self.read);
-        let message = self.input.take().map(|input| message(&read, input));
-        Poll::Ready(message.map(|message| Ok(Frame::data(framed(&message?)))))
+        let read = std::mem::take(&mut self.buffer);
+        let message = self.input.take().map(|input| parse_message(&read, input));
+        Poll::Ready(message.map(|message| Ok(Frame::data(encode_frame(&message?)))))
     }
 }
 
-/// Reads a message; nothing at all is one of which nothing is said.
-fn message(json: &[u8], input: MessageDescriptor) -> Result<DynamicMessage, Status> {
+/// Parses a JSON message. Empty input gives the default message.
+fn parse_message(json: &[u8], input: MessageDescriptor) -> Result<DynamicMessage, Status> {
     if json.is_empty() {
         return Ok(DynamicMessage::new(input));
     }
@@ -190,7 +193,7 @@ fn message(json: &[u8], input: MessageDescriptor) -> Result<DynamicMessage, Stat
     read.and_then(|read| text.end().map(|()| read))
         .map_err(|error| {
             let field = match track.path().to_string() {
-                // The whole of it, a field that there is not, or where the text breaks off.
+                // The error is at the top level, an unknown field, or truncated input.
                 whole if whole == "." || whole == "?" => "message".to_owned(),
                 field => field,
             };
@@ -198,12 +201,12 @@ fn message(json: &[u8], input: MessageDescriptor) -> Result<DynamicMessage, Stat
         })
 }
 
-/// As gRPC sends a message: behind a flag, which says that it is not compressed, and its length.
-fn framed(message: &DynamicMessage) -> Bytes {
+/// Encodes a message as an uncompressed, length-prefixed gRPC frame.
+fn encode_frame(message: &DynamicMessage) -> Bytes {
     let length = message.encoded_len();
     let mut frame = Vec::with_capacity(length + 5);
     frame.push(0);
-    // Its JSON was far shorter than that, and so is it.
+    // The size limit on the JSON keeps this far below `u32::MAX`.
     frame.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
     message.encode_raw(&mut frame);
     frame.into()
@@ -226,12 +229,12 @@ mod tests {
     }
 
     async fn grpc(request: Request<Body>) -> Result<Vec<u8>, Status> {
-        read(call(request)?.0).await
+        read_grpc_body(parse_call(request)?.0).await
     }
 
-    /// The gRPC that a request becomes whose call is known.
-    async fn read(request: Request<Body>) -> Result<Vec<u8>, Status> {
-        let mut body = as_grpc(request).into_body();
+    /// Returns the gRPC bytes of a request that has passed `parse_call`.
+    async fn read_grpc_body(request: Request<Body>) -> Result<Vec<u8>, Status> {
+        let mut body = transcode_request(request).into_body();
         let mut bytes = Vec::new();
         while let Some(frame) = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await
         {
@@ -247,20 +250,20 @@ mod tests {
         let bytes = grpc(post(START, json)).await.expect("gRPC");
         let (head, message) = bytes.split_at(5);
         assert_eq!(head, [0, 0, 0, 0, message.len() as u8]);
-        let asked = StartChatRequest {
+        let expected = StartChatRequest {
             request_id: "a".into(),
             queue_id: "support".into(),
             languages: vec!["en".into()],
             lease_ms: 5_000,
             ..Default::default()
         };
-        assert_eq!(StartChatRequest::decode(message), Ok(asked));
+        assert_eq!(StartChatRequest::decode(message), Ok(expected));
         let nothing = grpc(post(START, "")).await.expect("gRPC");
         assert_eq!(nothing, [0; 5], "all that is left out has its default");
     }
 
     #[tokio::test]
-    async fn what_is_wrong_is_named() {
+    async fn errors_name_the_invalid_field() {
         for (json, field) in [
             ("{", "message"),
             ("[]", "message"),
@@ -281,24 +284,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_may_be_asked_for_in_the_address() {
+    async fn watch_accepts_query_parameters() {
         let get = |query: &str| {
             let request = Request::get(format!("{WATCH}?{query}")).body(Body::empty());
-            call(request.expect("a request"))
+            parse_call(request.expect("a request"))
         };
-        let asked = get("message=%7B%22chatId%22%3A%22c1%22%7D&access_token=mchat.c1.5.aa");
-        let (request, _) = asked.expect("a call");
-        assert_eq!(request.uri(), WATCH, "nobody behind this sees the token");
+        let parsed = get("message=%7B%22chatId%22%3A%22c1%22%7D&access_token=mchat.c1.5.aa");
+        let (request, _) = parsed.expect("a call");
+        assert_eq!(request.uri(), WATCH, "the token is stripped");
         assert_eq!(
             request.headers()[header::AUTHORIZATION],
             "Bearer mchat.c1.5.aa"
         );
-        let bytes = read(request).await.map_err(|refused| refused.to_string());
+        let bytes = read_grpc_body(request).await.map_err(|refused| refused.to_string());
         assert_eq!(bytes.as_deref(), Ok(&b"\0\0\0\0\x04\x0a\x02c1"[..]));
         for wrong in ["access_token=mkey.a.b", "chatId=c1", "encoding=proto"] {
             assert!(get(wrong).is_err(), "{wrong}");
         }
         let single = Request::get(START).body(Body::empty()).expect("a request");
-        assert!(call(single).is_err(), "a link must start nothing");
+        assert!(parse_call(single).is_err(), "a link must start nothing");
     }
 }
