@@ -148,7 +148,7 @@ async fn a_cluster_comes_back_from_a_store() {
     let differs = meridian(&store, &create).await;
     assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
     assert!(
-        err(&differs).contains("is there already and differs"),
+        err(&differs).contains("already exists and differs"),
         "{}",
         err(&differs)
     );
@@ -223,7 +223,7 @@ async fn a_long_backup_goes_in_parts_and_is_written_once() {
     let other = with_backup(other, |_| {}).await;
     let differs = create(&store, &other).await;
     assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
-    let named = format!("s3://{BUCKET}/{KEY} is there already and differs");
+    let named = format!("s3://{BUCKET}/{KEY} already exists and differs");
     assert!(err(&differs).contains(&named), "{}", err(&differs));
     assert_eq!(store.holds().objects[KEY], long());
 }
@@ -234,9 +234,9 @@ async fn what_does_not_arrive_whole_leaves_nothing() {
     let lost = tonic::Status::unavailable("the node is gone");
     type Change = Box<dyn FnOnce(&mut Script)>;
     let changes: [(&str, Change); 4] = [
-        ("did not arrive whole", Box::new(|s| s.backup.crc32c ^= 1)),
-        ("did not arrive whole", Box::new(|s| s.backup.bytes += 1)),
-        ("did not arrive whole", Box::new(|s| s.backup.bytes -= 1)),
+        ("is incomplete or corrupt", Box::new(|s| s.backup.crc32c ^= 1)),
+        ("is incomplete or corrupt", Box::new(|s| s.backup.bytes += 1)),
+        ("is incomplete or corrupt", Box::new(|s| s.backup.bytes -= 1)),
         ("the node is gone", Box::new(|s| s.backup_end = Some(lost))),
     ];
     for (told, change) in changes {
@@ -300,7 +300,7 @@ async fn a_store_that_refuses_or_is_gone_is_named_with_the_way_out() {
             KEY_ID,
             SECRET,
             2,
-            "AWS_ENDPOINT_URL is no URL",
+            "AWS_ENDPOINT_URL is not a URL",
         ),
         ("s3://", &url, KEY_ID, SECRET, 2, "names no bucket"),
         (

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
-use meridian_places::{PlaceError, fetch, is_store};
+use meridian_places::{BackupStoreError, download, is_s3_url};
 use meridian_proto::log::v1 as log;
 use meridian_routing::ids::Millis;
 use meridian_routing::limits;
@@ -117,7 +117,7 @@ pub enum OfflineError {
     },
     /// The backup store failed.
     #[error(transparent)]
-    Store(#[from] PlaceError),
+    Store(#[from] BackupStoreError),
     /// The downloaded backup is invalid.
     #[error("{}: {why}", given.display())]
     InvalidDownload {
@@ -190,7 +190,7 @@ impl OfflineCommand {
             } => return Err(OfflineError::LossNotAccepted),
             Self::Recover { from, first, .. } => (from, first.temp_parent()?, true),
         };
-        let stored = !is_salvage && is_store(from);
+        let stored = !is_salvage && is_s3_url(from);
         if !is_salvage && !stored {
             return Ok((from.clone(), None));
         }
@@ -201,7 +201,7 @@ impl OfflineCommand {
         let temp_dir = temp_dir.map_err(|why| OfflineError::Directory { dir: parent, why })?;
         let local = temp_dir.path().join("copy");
         if stored {
-            fetch(from, &local).await?;
+            download(from, &local).await?;
         }
         Ok((local, Some(temp_dir)))
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
-use meridian_places::{Place, PlaceError, Whole, Writer, name_of};
+use meridian_places::{BackupStore, BackupStoreError, BackupDigest, BackupWriter, backup_name};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::backup_request::Then;
@@ -103,10 +103,10 @@ impl Tabular for BackupRow {
     }
 }
 
-impl From<PlaceError> for CliError {
-    fn from(error: PlaceError) -> Self {
+impl From<BackupStoreError> for CliError {
+    fn from(error: BackupStoreError) -> Self {
         match error {
-            PlaceError::Address { .. } | PlaceError::Environment { .. } => {
+            BackupStoreError::Address { .. } | BackupStoreError::Environment { .. } => {
                 CliError::Usage(error.to_string())
             }
             _ => CliError::Failed(error.to_string()),
@@ -125,7 +125,7 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<(), CliErr
             context.output.print_document(&written, || format_backup(&written))
         }
         BackupCommand::List(list) => {
-            let store = Place::at(&list.place)?;
+            let store = BackupStore::new(&list.place)?;
             let kept = store.list().await?.into_iter().map(|kept| BackupRow {
                 file: store.full_name(&kept.name),
                 log_index: kept.log_index,
@@ -156,7 +156,7 @@ fn format_backup(written: &BackupOutput) -> String {
 }
 
 async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<BackupOutput, CliError> {
-    let store = Place::at(&create.place)?;
+    let store = BackupStore::new(&create.place)?;
     // Check the store first, so that the node does not build a backup that cannot be saved.
     store.prepare().await?;
     let request = api::BackupRequest {
@@ -175,12 +175,12 @@ async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<B
             "the node sent no backup header; try another node".to_owned(),
         ));
     };
-    let name = name_of(&head.cluster_id, head.log_index);
-    let whole = Whole {
+    let name = backup_name(&head.cluster_id, head.log_index);
+    let whole = BackupDigest {
         bytes: head.bytes,
         crc32c: head.crc32c,
     };
-    let writer = store.write(&name, whole).await?;
+    let writer = store.start_backup(&name, whole).await?;
     let new = writer.is_some();
     if let Some(mut writer) = writer {
         let bar = "{bar:30} {bytes}/{total_bytes}, {eta} to go";
@@ -194,7 +194,7 @@ async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<B
             Ok(()) => writer.finish().await?,
             Err(failure) => {
                 // Return the original error. A failed cleanup is only a note.
-                if let Err(left) = writer.abandon().await {
+                if let Err(left) = writer.abort().await {
                     context
                         .output
                         .print_note(&format!("a partial upload may be left in the store: {left}"));
@@ -219,7 +219,7 @@ async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<B
 
 /// Copies the backup data from the stream to the writer.
 async fn download_backup(
-    writer: &mut Writer<'_>,
+    writer: &mut BackupWriter<'_>,
     stream: &mut Streaming<api::BackupResponse>,
     endpoint: &str,
     bar: &ProgressBar,
@@ -229,7 +229,7 @@ async fn download_backup(
             Ok(None) => return Ok(()),
             Ok(Some(response)) => {
                 if let Some(Part::Data(data)) = response.part {
-                    writer.put(&data).await?;
+                    writer.write_chunk(&data).await?;
                     bar.inc(data.len() as u64);
                 }
             }

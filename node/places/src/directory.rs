@@ -6,34 +6,34 @@ use std::time::UNIX_EPOCH;
 
 use tempfile::NamedTempFile;
 
-use crate::{Check, EXTENSION, Kept, PlaceError, There, index_in};
+use crate::{DigestBuilder, EXTENSION, StoredBackup, BackupStoreError, ExistingBackup, parse_log_index};
 
 /// Bytes read at a time.
 const READ_BYTES: usize = 256 << 10;
 
 /// A directory of backups.
 #[derive(Debug)]
-pub(crate) struct Directory {
+pub(crate) struct DirectoryStore {
     path: PathBuf,
 }
 
-/// A backup on its way into one: a file of another name, which goes if it is not finished.
-pub(crate) struct File<'a> {
-    directory: &'a Directory,
+/// A backup being written to a temporary file, which is removed unless it is finished.
+pub(crate) struct FileUpload<'a> {
+    directory: &'a DirectoryStore,
     name: String,
     /// `None` = finished.
     file: Option<NamedTempFile>,
 }
 
-fn failed(path: &Path, why: std::io::Error) -> PlaceError {
-    PlaceError::File {
+fn io_error(path: &Path, why: std::io::Error) -> BackupStoreError {
+    BackupStoreError::File {
         path: path.to_owned(),
         why,
     }
 }
 
-impl Directory {
-    pub(crate) fn of(path: &Path) -> Self {
+impl DirectoryStore {
+    pub(crate) fn new(path: &Path) -> Self {
         Self {
             path: path.to_owned(),
         }
@@ -43,99 +43,99 @@ impl Directory {
         self.path.join(name)
     }
 
-    fn temporary(&self) -> Result<NamedTempFile, PlaceError> {
-        NamedTempFile::new_in(&self.path).map_err(|why| failed(&self.path, why))
+    fn create_temp_file(&self) -> Result<NamedTempFile, BackupStoreError> {
+        NamedTempFile::new_in(&self.path).map_err(|why| io_error(&self.path, why))
     }
 
-    pub(crate) fn prepare(&self) -> Result<(), PlaceError> {
-        std::fs::create_dir_all(&self.path).map_err(|why| failed(&self.path, why))?;
-        // Whether files can be made in it is known soonest by making one.
-        self.temporary().map(drop)
+    pub(crate) fn prepare(&self) -> Result<(), BackupStoreError> {
+        std::fs::create_dir_all(&self.path).map_err(|why| io_error(&self.path, why))?;
+        // Creating a file is the simplest check that the directory is writable.
+        self.create_temp_file().map(drop)
     }
 
-    pub(crate) fn check_of(&self, name: &str, bytes: u64) -> Result<There, PlaceError> {
+    pub(crate) fn find_existing(&self, name: &str, bytes: u64) -> Result<ExistingBackup, BackupStoreError> {
         let path = self.path(name);
         let mut file = match std::fs::File::open(&path) {
             Ok(file) => file,
-            Err(why) if why.kind() == ErrorKind::NotFound => return Ok(There::Nothing),
-            Err(why) => return Err(failed(&path, why)),
+            Err(why) if why.kind() == ErrorKind::NotFound => return Ok(ExistingBackup::Absent),
+            Err(why) => return Err(io_error(&path, why)),
         };
         let mut read = || {
             if file.metadata()?.len() != bytes {
-                return Ok(There::Other);
+                return Ok(ExistingBackup::OtherLength);
             }
-            let (mut check, mut buffer) = (Check::default(), vec![0; READ_BYTES]);
+            let (mut check, mut buffer) = (DigestBuilder::default(), vec![0; READ_BYTES]);
             loop {
                 match file.read(&mut buffer)? {
-                    0 => return Ok(There::Whole(check.whole())),
-                    some => check.add(&buffer[..some]),
+                    0 => return Ok(ExistingBackup::SameLength(check.digest())),
+                    some => check.update(&buffer[..some]),
                 }
             }
         };
-        read().map_err(|why| failed(&path, why))
+        read().map_err(|why| io_error(&path, why))
     }
 
-    pub(crate) fn begin(&self, name: &str) -> Result<File<'_>, PlaceError> {
-        Ok(File {
+    pub(crate) fn start_upload(&self, name: &str) -> Result<FileUpload<'_>, BackupStoreError> {
+        Ok(FileUpload {
             directory: self,
             name: name.to_owned(),
-            file: Some(self.temporary()?),
+            file: Some(self.create_temp_file()?),
         })
     }
 
-    pub(crate) fn list(&self) -> Result<Vec<Kept>, PlaceError> {
-        let failed = |why| failed(&self.path, why);
-        let mut kept = Vec::new();
+    pub(crate) fn list(&self) -> Result<Vec<StoredBackup>, BackupStoreError> {
+        let failed = |why| io_error(&self.path, why);
+        let mut backups = Vec::new();
         for entry in std::fs::read_dir(&self.path).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let Ok(name) = entry.file_name().into_string() else {
                 continue;
             };
-            let about = entry.metadata().map_err(failed)?;
-            if !name.ends_with(EXTENSION) || !about.is_file() {
+            let metadata = entry.metadata().map_err(failed)?;
+            if !name.ends_with(EXTENSION) || !metadata.is_file() {
                 continue;
             }
-            let written = about.modified().map_err(failed)?;
+            let written = metadata.modified().map_err(failed)?;
             let written = written.duration_since(UNIX_EPOCH).unwrap_or_default();
-            kept.push(Kept {
-                log_index: index_in(&name),
-                bytes: about.len(),
+            backups.push(StoredBackup {
+                log_index: parse_log_index(&name),
+                bytes: metadata.len(),
                 written_ms: written.as_millis() as i64,
                 name,
             });
         }
-        Ok(kept)
+        Ok(backups)
     }
 }
 
-impl File<'_> {
-    pub(crate) fn put(&mut self, data: &[u8]) -> Result<(), PlaceError> {
+impl FileUpload<'_> {
+    pub(crate) fn write_chunk(&mut self, data: &[u8]) -> Result<(), BackupStoreError> {
         match &mut self.file {
             Some(file) => {
                 let written = file.write_all(data);
-                written.map_err(|why| failed(file.path(), why))
+                written.map_err(|why| io_error(file.path(), why))
             }
             None => Ok(()),
         }
     }
 
-    pub(crate) fn finish(&mut self) -> Result<(), PlaceError> {
+    pub(crate) fn finish(&mut self) -> Result<(), BackupStoreError> {
         let Some(file) = self.file.take() else {
             return Ok(());
         };
         let synced = file.as_file().sync_all();
-        synced.map_err(|why| failed(file.path(), why))?;
+        synced.map_err(|why| io_error(file.path(), why))?;
         let target = self.directory.path(&self.name);
         file.persist_noclobber(&target).map_err(|e| match e.error {
-            // It came after we looked.
+            // The file was created after the initial check.
             why if why.kind() == ErrorKind::AlreadyExists => {
-                PlaceError::Differs(target.display().to_string())
+                BackupStoreError::Conflict(target.display().to_string())
             }
-            why => failed(&target, why),
+            why => io_error(&target, why),
         })?;
-        // Until the directory is on disk, so is not the name.
+        // The new name is durable only after an fsync of the directory.
         let dir = &self.directory.path;
         let synced = std::fs::File::open(dir).and_then(|dir| dir.sync_all());
-        synced.map_err(|why| failed(dir, why))
+        synced.map_err(|why| io_error(dir, why))
     }
 }

@@ -1,7 +1,7 @@
-//! Where backups are kept: a directory, or a store that speaks the S3 protocol. One grammar for both, for the command
-//! line that writes them and for the node that reads them.
+//! Stores backups in a directory or an S3-compatible object store. The command line, which writes
+//! backups, and the node, which reads them, share this location syntax.
 //!
-//! A backup is put whole or not at all, and never takes the place of another that differs.
+//! Writes are atomic and never overwrite a different backup.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -9,54 +9,55 @@ use std::path::{Path, PathBuf};
 
 mod directory;
 mod settings;
-mod store;
+mod s3;
 
-use directory::Directory;
-use store::Store;
+use directory::DirectoryStore;
+use s3::S3Store;
 
-/// How the name of every backup ends.
+/// File name suffix of backups.
 pub const EXTENSION: &str = ".backup";
 
-/// Why a place cannot be used.
+/// An error of a backup store.
 #[derive(Debug, thiserror::Error)]
-pub enum PlaceError {
-    /// It is spelled wrongly.
+pub enum BackupStoreError {
+    /// The location is malformed.
     #[error("{given}: {problem}")]
     Address {
-        /// As it was given.
+        /// The location as given.
         given: String,
-        /// What is wrong, and what to give.
+        /// The problem and its fix.
         problem: String,
     },
-    /// The environment lacks what a store needs, or says it wrongly.
+    /// An environment variable for S3 is missing or invalid.
     #[error("{variable} {problem}")]
     Environment {
         /// The variable.
         variable: &'static str,
-        /// What is wrong, and what to give. Never a secret.
+        /// The problem and its fix. Never contains a secret.
         problem: String,
     },
     /// The store has no such bucket.
     #[error("there is no bucket '{bucket}' at {endpoint}: make it first, or name another")]
     NoBucket {
-        /// Which.
+        /// The bucket name.
         bucket: String,
-        /// Which store.
+        /// The S3 endpoint.
         endpoint: String,
     },
-    /// Nothing of that name is kept there.
-    #[error("{0} does not exist: `meridian backup list` tells what does")]
+    /// The backup does not exist.
+    #[error("{0} does not exist: list the backups with `meridian backup list`")]
     Missing(String),
-    /// The store does not let us.
+    /// The store denied access.
     #[error(
-        "{endpoint} refuses {place}: {why}; check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and that they may list, get and put there"
+        "{endpoint} denied access to {place}: {why}; check AWS_ACCESS_KEY_ID, \
+         AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and their list, get and put permissions"
     )]
-    Refused {
-        /// Which store.
+    AccessDenied {
+        /// The S3 endpoint.
         endpoint: String,
-        /// What was asked for.
+        /// The requested URL.
         place: String,
-        /// What it says.
+        /// The store's error message.
         why: String,
     },
     /// The store does not answer.
@@ -64,75 +65,76 @@ pub enum PlaceError {
         "{endpoint} cannot be reached: {why}; check AWS_ENDPOINT_URL and the network, then try again"
     )]
     Unreachable {
-        /// Which store.
+        /// The S3 endpoint.
         endpoint: String,
-        /// What happened.
+        /// The network error.
         why: String,
     },
-    /// Something else is kept under that name.
-    #[error("{0} is there already and differs: move it away, or name another place")]
-    Differs(String),
-    /// What arrived is not what was announced.
-    #[error("the backup did not arrive whole: {arrived} bytes of {announced}; try again")]
-    NotWhole {
+    /// A different backup has the same name.
+    #[error("{0} already exists and differs: move it away, or use another location")]
+    Conflict(String),
+    /// The received data does not match the announced length or checksum.
+    #[error("the backup is incomplete or corrupt: received {arrived} bytes of {announced}; try again")]
+    Incomplete {
         /// Bytes that arrived.
         arrived: u64,
         /// Bytes that were announced.
         announced: u64,
     },
-    /// A file or directory is at fault.
+    /// A file operation failed.
     #[error("{}: {why}", path.display())]
     File {
-        /// Which.
+        /// The file or directory.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         why: std::io::Error,
     },
-    /// The store answers with something else.
+    /// Any other error response of the store.
     #[error("{place}: {why}")]
     Store {
-        /// What was asked for.
+        /// The requested URL.
         place: String,
-        /// What it says.
+        /// The store's error message.
         why: String,
     },
-    /// Parts of an upload may still lie in the store.
+    /// A failed upload could not be aborted, so its parts may remain in the store.
     #[error(
-        "{failed}; parts that were uploaded could not be taken back ({why}): no backup shows them, but the store keeps them until the upload is aborted there"
+        "{failed}; the multipart upload could not be aborted ({why}): abort it in the store to \
+         free its parts"
     )]
-    PartsLeft {
-        /// Why the upload failed.
-        failed: Box<PlaceError>,
-        /// Why it was not taken back.
-        why: Box<PlaceError>,
+    AbortFailed {
+        /// The error of the upload.
+        failed: Box<BackupStoreError>,
+        /// The error of the abort.
+        why: Box<BackupStoreError>,
     },
 }
 
-/// What a backup must come to.
+/// Length and checksum of a complete backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Whole {
+pub struct BackupDigest {
     /// Its length in bytes.
     pub bytes: u64,
-    /// The CRC-32C of all of it.
+    /// CRC-32C of the content.
     pub crc32c: u32,
 }
 
-/// A backup that is kept.
+/// A backup in a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kept {
-    /// Its name in the place.
+pub struct StoredBackup {
+    /// The name within the store.
     pub name: String,
-    /// The last log entry in it, as its name tells; `None` = it was named otherwise.
+    /// Index of the last log entry, parsed from the name. `None` if the name has another format.
     pub log_index: Option<u64>,
     /// Its length in bytes.
     pub bytes: u64,
-    /// When it was written, in UTC milliseconds.
+    /// Modification time in UTC milliseconds.
     pub written_ms: i64,
 }
 
-/// The name of a backup: of which cluster, up to which log index. Whatever is no letter, digit, `-`, `_` or `.` in the
-/// cluster's name becomes a `_`, so that it names one file everywhere.
-pub fn name_of(cluster_id: &str, log_index: u64) -> String {
+/// Returns the file name for a backup of `cluster_id` at `log_index`. For portability, characters
+/// other than ASCII letters, digits, `-`, `_` and `.` become `_`.
+pub fn backup_name(cluster_id: &str, log_index: u64) -> String {
     let plain = |c: char| match c {
         '-' | '_' | '.' => c,
         c if c.is_ascii_alphanumeric() => c,
@@ -142,221 +144,222 @@ pub fn name_of(cluster_id: &str, log_index: u64) -> String {
     format!("{cluster}-{log_index:012}{EXTENSION}")
 }
 
-fn index_in(name: &str) -> Option<u64> {
+fn parse_log_index(name: &str) -> Option<u64> {
     let (_, index) = name.strip_suffix(EXTENSION)?.rsplit_once('-')?;
     index.parse().ok()
 }
 
-/// Whether what was given names an object or a prefix of a store, rather than a file or a directory.
-pub fn is_store(given: &Path) -> bool {
-    given.to_str().is_some_and(|text| text.starts_with("s3://"))
+/// True if `location` is an S3 URL rather than a local path.
+pub fn is_s3_url(location: &Path) -> bool {
+    location.to_str().is_some_and(|text| text.starts_with("s3://"))
 }
 
-/// Where backups are kept.
+/// A directory or S3 prefix that holds backups.
 #[derive(Debug)]
-pub struct Place(Kind);
+pub struct BackupStore(StoreBackend);
 
 #[derive(Debug)]
-enum Kind {
-    Directory(Directory),
-    Store(Store),
+enum StoreBackend {
+    Directory(DirectoryStore),
+    Store(S3Store),
 }
 
-impl Place {
-    /// A directory, or `s3://BUCKET/PREFIX`. For a store, the environment says where it is and who asks:
-    /// `AWS_ENDPOINT_URL`, `AWS_REGION`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`.
+impl BackupStore {
+    /// Parses a directory path or `s3://BUCKET/PREFIX`, without any I/O. S3 is configured by
+    /// `AWS_ENDPOINT_URL`, `AWS_REGION`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and
+    /// `AWS_SESSION_TOKEN`.
     ///
     /// # Errors
-    /// [`PlaceError::Address`] and [`PlaceError::Environment`]; nothing was asked yet.
-    pub fn at(given: &Path) -> Result<Self, PlaceError> {
-        Ok(Self(match is_store(given) {
-            true => Kind::Store(Store::of(&given.display().to_string())?),
-            false => Kind::Directory(Directory::of(given)),
+    /// [`BackupStoreError::Address`] or [`BackupStoreError::Environment`].
+    pub fn new(location: &Path) -> Result<Self, BackupStoreError> {
+        Ok(Self(match is_s3_url(location) {
+            true => StoreBackend::Store(S3Store::from_url(&location.display().to_string())?),
+            false => StoreBackend::Directory(DirectoryStore::new(location)),
         }))
     }
 
-    /// Finds out that backups can be written here before any is made; makes a directory that is not there.
+    /// Checks that the store is usable before a backup is taken. Creates a missing directory.
     ///
     /// # Errors
-    /// Whatever stands against it.
-    pub async fn prepare(&self) -> Result<(), PlaceError> {
+    /// Fails if the directory is not writable or the bucket cannot be listed.
+    pub async fn prepare(&self) -> Result<(), BackupStoreError> {
         match &self.0 {
-            Kind::Directory(directory) => directory.prepare(),
-            Kind::Store(store) => store.check().await,
+            StoreBackend::Directory(directory) => directory.prepare(),
+            StoreBackend::Store(store) => store.check_access().await,
         }
     }
 
-    /// Every backup that is kept here, by log index and name.
+    /// Lists all backups, sorted by log index and name.
     ///
     /// # Errors
-    /// Whatever stands against looking.
-    pub async fn list(&self) -> Result<Vec<Kept>, PlaceError> {
-        let mut kept = match &self.0 {
-            Kind::Directory(directory) => directory.list()?,
-            Kind::Store(store) => store.list().await?,
+    /// Fails if the store cannot be read.
+    pub async fn list(&self) -> Result<Vec<StoredBackup>, BackupStoreError> {
+        let mut backups = match &self.0 {
+            StoreBackend::Directory(directory) => directory.list()?,
+            StoreBackend::Store(store) => store.list().await?,
         };
-        kept.sort_by(|a, b| (a.log_index, &a.name).cmp(&(b.log_index, &b.name)));
-        Ok(kept)
+        backups.sort_by(|a, b| (a.log_index, &a.name).cmp(&(b.log_index, &b.name)));
+        Ok(backups)
     }
 
-    /// How a backup of this name is called from outside.
+    /// Returns the full path or URL of the backup `name`.
     pub fn full_name(&self, name: &str) -> String {
         match &self.0 {
-            Kind::Directory(directory) => directory.path(name).display().to_string(),
-            Kind::Store(store) => store.full_name(name),
+            StoreBackend::Directory(directory) => directory.path(name).display().to_string(),
+            StoreBackend::Store(store) => store.full_name(name),
         }
     }
 
-    /// Begins a backup of this name; `None` = the very same is there already.
+    /// Starts writing the backup `name`. Returns `None` if an identical one exists.
     ///
     /// # Errors
-    /// [`PlaceError::Differs`] if another is there; otherwise whatever stands against writing.
-    pub async fn write(&self, name: &str, whole: Whole) -> Result<Option<Writer<'_>>, PlaceError> {
-        let there = match &self.0 {
-            Kind::Directory(directory) => directory.check_of(name, whole.bytes)?,
-            Kind::Store(store) => store.check_of(name, whole.bytes).await?,
+    /// [`BackupStoreError::Conflict`] if a different one exists, or any error of the store.
+    pub async fn start_backup(&self, name: &str, expected: BackupDigest) -> Result<Option<BackupWriter<'_>>, BackupStoreError> {
+        let existing = match &self.0 {
+            StoreBackend::Directory(directory) => directory.find_existing(name, expected.bytes)?,
+            StoreBackend::Store(store) => store.find_existing(name, expected.bytes).await?,
         };
-        match there {
-            There::Nothing => {}
-            There::Whole(there) if there == whole => return Ok(None),
-            There::Whole(_) | There::Other => {
-                return Err(PlaceError::Differs(self.full_name(name)));
+        match existing {
+            ExistingBackup::Absent => {}
+            ExistingBackup::SameLength(digest) if digest == expected => return Ok(None),
+            ExistingBackup::SameLength(_) | ExistingBackup::OtherLength => {
+                return Err(BackupStoreError::Conflict(self.full_name(name)));
             }
         }
         let target = match &self.0 {
-            Kind::Directory(directory) => Target::File(directory.begin(name)?),
-            Kind::Store(store) => Target::Object(store.begin(name, whole).await?),
+            StoreBackend::Directory(directory) => UploadTarget::File(directory.start_upload(name)?),
+            StoreBackend::Store(store) => UploadTarget::Object(store.start_upload(name, expected).await?),
         };
-        Ok(Some(Writer {
+        Ok(Some(BackupWriter {
             target,
-            whole,
-            arrived: Check::default(),
+            expected,
+            received: DigestBuilder::default(),
         }))
     }
 }
 
-/// What is kept under a name.
-enum There {
-    Nothing,
-    /// Of the length that was asked about.
-    Whole(Whole),
-    /// Of another length.
-    Other,
+/// The result of looking up a backup name.
+enum ExistingBackup {
+    Absent,
+    /// A backup of the expected length exists.
+    SameLength(BackupDigest),
+    /// A backup of another length exists.
+    OtherLength,
 }
 
-/// Length and CRC of what went by.
+/// Running length and CRC of a byte stream.
 #[derive(Clone, Copy, Debug, Default)]
-struct Check {
+struct DigestBuilder {
     bytes: u64,
     crc: u32,
 }
 
-impl Check {
-    fn add(&mut self, data: &[u8]) {
+impl DigestBuilder {
+    fn update(&mut self, data: &[u8]) {
         self.bytes += data.len() as u64;
         self.crc = crc32c::crc32c_append(self.crc, data);
     }
 
-    fn whole(self) -> Whole {
-        Whole {
+    fn digest(self) -> BackupDigest {
+        BackupDigest {
             bytes: self.bytes,
             crc32c: self.crc,
         }
     }
 }
 
-/// A backup that is being written. Nothing of it is to be seen until [`Writer::finish`] said so.
-pub struct Writer<'a> {
-    target: Target<'a>,
-    whole: Whole,
-    arrived: Check,
+/// Writes one backup, which stays invisible until [`BackupWriter::finish`] succeeds.
+pub struct BackupWriter<'a> {
+    target: UploadTarget<'a>,
+    expected: BackupDigest,
+    received: DigestBuilder,
 }
 
-enum Target<'a> {
-    File(directory::File<'a>),
-    Object(store::Object<'a>),
+enum UploadTarget<'a> {
+    File(directory::FileUpload<'a>),
+    Object(s3::S3Upload<'a>),
 }
 
-impl Writer<'_> {
-    /// Takes its next bytes.
+impl BackupWriter<'_> {
+    /// Appends `data`.
     ///
     /// # Errors
-    /// They cannot be written. The backup must be given up then.
-    pub async fn put(&mut self, data: &[u8]) -> Result<(), PlaceError> {
-        self.arrived.add(data);
-        // A sender who says more than announced fills up nobody's store.
-        if self.arrived.bytes > self.whole.bytes {
-            return Err(self.not_whole());
+    /// Fails if the write fails or exceeds the announced length. The caller must then abort.
+    pub async fn write_chunk(&mut self, data: &[u8]) -> Result<(), BackupStoreError> {
+        self.received.update(data);
+        // Keeps a faulty sender from filling the store.
+        if self.received.bytes > self.expected.bytes {
+            return Err(self.incomplete_error());
         }
         match &mut self.target {
-            Target::File(file) => file.put(data),
-            Target::Object(object) => object.put(data).await,
+            UploadTarget::File(file) => file.write_chunk(data),
+            UploadTarget::Object(object) => object.write_chunk(data).await,
         }
     }
 
-    fn not_whole(&self) -> PlaceError {
-        PlaceError::NotWhole {
-            arrived: self.arrived.bytes,
-            announced: self.whole.bytes,
+    fn incomplete_error(&self) -> BackupStoreError {
+        BackupStoreError::Incomplete {
+            arrived: self.received.bytes,
+            announced: self.expected.bytes,
         }
     }
 
-    /// Makes it seen, if what arrived is what was announced; otherwise nothing is left of it.
+    /// Publishes the backup if it matches the expected digest. Otherwise discards it.
     ///
     /// # Errors
-    /// [`PlaceError::NotWhole`], or whatever stands against writing.
-    pub async fn finish(mut self) -> Result<(), PlaceError> {
-        if self.arrived.whole() != self.whole || self.whole.bytes == 0 {
-            let error = self.not_whole();
-            return Err(self.give_up(error).await);
+    /// [`BackupStoreError::Incomplete`], or any error of the store.
+    pub async fn finish(mut self) -> Result<(), BackupStoreError> {
+        if self.received.digest() != self.expected || self.expected.bytes == 0 {
+            let error = self.incomplete_error();
+            return Err(self.abort_with(error).await);
         }
         let finished = match &mut self.target {
-            Target::File(file) => file.finish(),
-            Target::Object(object) => object.finish().await,
+            UploadTarget::File(file) => file.finish(),
+            UploadTarget::Object(object) => object.finish().await,
         };
         match finished {
             Ok(()) => Ok(()),
-            Err(error) => Err(self.give_up(error).await),
+            Err(error) => Err(self.abort_with(error).await),
         }
     }
 
-    /// Leaves nothing of it. Returns why it was given up, with what could not be undone.
-    pub async fn give_up(self, failed: PlaceError) -> PlaceError {
-        match self.abandon().await {
+    /// Discards the backup and returns `failed`, together with any error of the cleanup.
+    pub async fn abort_with(self, failed: BackupStoreError) -> BackupStoreError {
+        match self.abort().await {
             Ok(()) => failed,
-            Err(why) => PlaceError::PartsLeft {
+            Err(why) => BackupStoreError::AbortFailed {
                 failed: Box::new(failed),
                 why: Box::new(why),
             },
         }
     }
 
-    /// Leaves nothing of it.
+    /// Discards the backup.
     ///
     /// # Errors
-    /// The store does not take back the parts that it has.
-    pub async fn abandon(self) -> Result<(), PlaceError> {
+    /// Fails if the multipart upload cannot be aborted.
+    pub async fn abort(self) -> Result<(), BackupStoreError> {
         match self.target {
-            // A file under another name, which goes with it.
-            Target::File(_) => Ok(()),
-            Target::Object(object) => object.abort().await,
+            // The temporary file is removed on drop.
+            UploadTarget::File(_) => Ok(()),
+            UploadTarget::Object(object) => object.abort().await,
         }
     }
 }
 
-/// Brings `s3://BUCKET/KEY` into a new file.
+/// Downloads `s3://BUCKET/KEY` to a new file.
 ///
 /// # Errors
-/// Whatever stands against it; the file may be there then, and is not whole.
-pub async fn fetch(given: &Path, to: &Path) -> Result<(), PlaceError> {
-    let store = Store::of(&given.display().to_string())?;
-    let failed = |why| PlaceError::File {
+/// Any error of the store or the file. A partial file may remain.
+pub async fn download(location: &Path, to: &Path) -> Result<(), BackupStoreError> {
+    let store = S3Store::from_url(&location.display().to_string())?;
+    let failed = |why| BackupStoreError::File {
         path: to.to_owned(),
         why,
     };
     let mut file = File::create_new(to).map_err(failed)?;
     store
-        .read(&mut |data| file.write_all(data).map_err(failed))
+        .read_object(&mut |data| file.write_all(data).map_err(failed))
         .await
 }
 
@@ -365,72 +368,72 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_tells_the_log_index_and_is_one_file_everywhere() {
-        let name = name_of("a/b c", 7);
+    fn backup_name_is_portable_and_has_the_log_index() {
+        let name = backup_name("a/b c", 7);
         assert_eq!(name, "a_b_c-000000000007.backup");
-        assert_eq!(index_in(&name), Some(7));
-        assert_eq!(index_in("mine.backup"), None);
-        assert_eq!(index_in("a-7.txt"), None);
+        assert_eq!(parse_log_index(&name), Some(7));
+        assert_eq!(parse_log_index("mine.backup"), None);
+        assert_eq!(parse_log_index("a-7.txt"), None);
     }
 
-    fn whole(data: &[u8]) -> Whole {
-        let mut check = Check::default();
-        check.add(data);
-        check.whole()
+    fn digest(data: &[u8]) -> BackupDigest {
+        let mut check = DigestBuilder::default();
+        check.update(data);
+        check.digest()
     }
 
     #[tokio::test]
-    async fn a_directory_shows_whole_backups_only_and_keeps_those_that_differ() {
+    async fn directory_rejects_incomplete_and_conflicting_backups() {
         let dir = tempfile::tempdir().unwrap();
         let backups = dir.path().join("new").join("backups");
-        let place = Place::at(&backups).unwrap();
+        let place = BackupStore::new(&backups).unwrap();
         place.prepare().await.unwrap();
-        let name = name_of("meridian", 12);
+        let name = backup_name("meridian", 12);
 
-        // What does not come to what was announced is not there.
-        let mut short = place.write(&name, whole(b"abc")).await.unwrap().unwrap();
-        short.put(b"ab").await.unwrap();
+        // A backup that does not match its digest leaves no file.
+        let mut short = place.start_backup(&name, digest(b"abc")).await.unwrap().unwrap();
+        short.write_chunk(b"ab").await.unwrap();
         let refused = short.finish().await.unwrap_err().to_string();
         assert!(refused.contains("2 bytes of 3"), "{refused}");
-        let mut wrong = place.write(&name, whole(b"abc")).await.unwrap().unwrap();
-        wrong.put(b"abd").await.unwrap();
+        let mut wrong = place.start_backup(&name, digest(b"abc")).await.unwrap().unwrap();
+        wrong.write_chunk(b"abd").await.unwrap();
         assert!(wrong.finish().await.is_err());
-        let mut long = place.write(&name, whole(b"abc")).await.unwrap().unwrap();
-        assert!(long.put(b"abcd").await.is_err());
+        let mut long = place.start_backup(&name, digest(b"abc")).await.unwrap().unwrap();
+        assert!(long.write_chunk(b"abcd").await.is_err());
         drop(long);
         assert_eq!(std::fs::read_dir(&backups).unwrap().count(), 0);
 
-        let mut writer = place.write(&name, whole(b"abc")).await.unwrap().unwrap();
-        writer.put(b"a").await.unwrap();
-        writer.put(b"bc").await.unwrap();
+        let mut writer = place.start_backup(&name, digest(b"abc")).await.unwrap().unwrap();
+        writer.write_chunk(b"a").await.unwrap();
+        writer.write_chunk(b"bc").await.unwrap();
         writer.finish().await.unwrap();
         assert_eq!(std::fs::read(backups.join(&name)).unwrap(), b"abc");
         let kept = place.list().await.unwrap();
         assert_eq!((kept.len(), kept[0].log_index), (1, Some(12)));
         assert_eq!((kept[0].bytes, &kept[0].name), (3, &name));
 
-        // The same again is there already; what differs stays.
-        assert!(place.write(&name, whole(b"abc")).await.unwrap().is_none());
+        // An identical backup is skipped, and a different one is rejected.
+        assert!(place.start_backup(&name, digest(b"abc")).await.unwrap().is_none());
         for other in [&b"abd"[..], b"abcd"] {
-            let differs = place.write(&name, whole(other)).await.err().unwrap();
-            assert!(matches!(differs, PlaceError::Differs(_)), "{differs}");
+            let differs = place.start_backup(&name, digest(other)).await.err().unwrap();
+            assert!(matches!(differs, BackupStoreError::Conflict(_)), "{differs}");
         }
         assert_eq!(std::fs::read(backups.join(&name)).unwrap(), b"abc");
     }
 
     #[tokio::test]
-    async fn what_appears_meanwhile_is_not_overwritten() {
+    async fn concurrently_created_file_is_not_overwritten() {
         let dir = tempfile::tempdir().unwrap();
-        let place = Place::at(dir.path()).unwrap();
+        let place = BackupStore::new(dir.path()).unwrap();
         let mut writer = place
-            .write("a.backup", whole(b"abc"))
+            .start_backup("a.backup", digest(b"abc"))
             .await
             .unwrap()
             .unwrap();
-        writer.put(b"abc").await.unwrap();
+        writer.write_chunk(b"abc").await.unwrap();
         std::fs::write(dir.path().join("a.backup"), b"other").unwrap();
         let refused = writer.finish().await.unwrap_err();
-        assert!(matches!(refused, PlaceError::Differs(_)), "{refused}");
+        assert!(matches!(refused, BackupStoreError::Conflict(_)), "{refused}");
         assert_eq!(
             std::fs::read(dir.path().join("a.backup")).unwrap(),
             b"other"

@@ -12,27 +12,27 @@ use object_store::{
     PutMode, RetryConfig,
 };
 
-use crate::settings::Settings;
-use crate::{Check, EXTENSION, Kept, PlaceError, There, Whole, index_in};
+use crate::settings::S3Settings;
+use crate::{DigestBuilder, EXTENSION, StoredBackup, BackupStoreError, ExistingBackup, BackupDigest, parse_log_index};
 
-/// Bytes of a part; what is no longer goes in one piece. The protocol wants at least 5 MiB.
+/// Part size in bytes; S3 requires at least 5 MiB. Backups up to this size use a single request.
 const PART_BYTES: u64 = 8 << 20;
 
-/// Parts that an upload may have by the protocol.
+/// Maximum number of parts in an S3 upload.
 const PARTS_MAX: u64 = 10_000;
 
-/// A store that says nothing for so long is taken for gone; a part must have gone up by then.
-const STALLS_AFTER: Duration = Duration::from_secs(60);
+/// Timeout for a silent store. One part must upload within this time.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A question that failed by the network, or by the store's own fault, is asked again for so long.
-const RETRIED_FOR: Duration = Duration::from_secs(30);
+/// Time limit for retries after network or server errors.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How often it is asked again.
+/// Maximum number of retries.
 const RETRIES: usize = 4;
 
-/// A bucket, and what of it is meant.
+/// A prefix or object in an S3 bucket.
 #[derive(Debug)]
-pub(crate) struct Store {
+pub(crate) struct S3Store {
     s3: AmazonS3,
     bucket: String,
     /// A prefix, or the key of one object.
@@ -40,21 +40,21 @@ pub(crate) struct Store {
     endpoint: String,
 }
 
-/// A backup on its way into one. The store shows nothing of it before it is complete.
-pub(crate) struct Object<'a> {
-    store: &'a Store,
+/// An upload in progress. The object is invisible until it is complete.
+pub(crate) struct S3Upload<'a> {
+    store: &'a S3Store,
     path: Path,
-    whole: Whole,
+    expected: BackupDigest,
     part_bytes: usize,
     buffer: Vec<u8>,
-    /// `None` = it goes in one piece.
+    /// `None` for a single-request upload.
     upload: Option<Box<dyn MultipartUpload>>,
 }
 
-impl Store {
-    /// What `s3://BUCKET/PATH` means, by the environment.
-    pub(crate) fn of(given: &str) -> Result<Self, PlaceError> {
-        let wrong = |problem: String| PlaceError::Address {
+impl S3Store {
+    /// Parses `s3://BUCKET/PATH` and configures the client from the environment.
+    pub(crate) fn from_url(given: &str) -> Result<Self, BackupStoreError> {
+        let wrong = |problem: String| BackupStoreError::Address {
             given: given.to_owned(),
             problem,
         };
@@ -66,20 +66,20 @@ impl Store {
         }
         let path = Path::parse(path)
             .map_err(|e| wrong(format!("{e}: give s3://BUCKET/PREFIX with a plain path")))?;
-        let settings = Settings::read(|name| std::env::var(name).ok())?;
+        let settings = S3Settings::from_env(|name| std::env::var(name).ok())?;
         let retry = RetryConfig {
             backoff: BackoffConfig {
                 max_backoff: Duration::from_secs(3),
                 ..BackoffConfig::default()
             },
             max_retries: RETRIES,
-            retry_timeout: RETRIED_FOR,
+            retry_timeout: RETRY_TIMEOUT,
         };
-        // A backup takes as long as it takes; what may not last is silence.
+        // A large backup may take any time, so only inactivity times out.
         let client = ClientOptions::new()
             .with_timeout_disabled()
-            .with_read_timeout(STALLS_AFTER)
-            .with_allow_http(settings.in_the_clear());
+            .with_read_timeout(READ_TIMEOUT)
+            .with_allow_http(settings.allows_http());
         let mut builder = AmazonS3Builder::new()
             .with_client_options(client)
             .with_retry(retry)
@@ -93,75 +93,75 @@ impl Store {
         if let Some(endpoint) = &settings.endpoint {
             builder = builder.with_endpoint(endpoint);
         }
-        let s3 = builder.build().map_err(|e| wrong(deepest(&e)))?;
+        let s3 = builder.build().map_err(|e| wrong(root_cause(&e)))?;
         Ok(Self {
             s3,
             bucket: bucket.to_owned(),
             path,
-            endpoint: settings.name(),
+            endpoint: settings.display_name(),
         })
     }
 
-    fn address(&self, path: &Path) -> String {
+    fn url(&self, path: &Path) -> String {
         format!("s3://{}/{path}", self.bucket)
     }
 
     pub(crate) fn full_name(&self, name: &str) -> String {
-        self.address(&self.path.clone().join(name))
+        self.url(&self.path.clone().join(name))
     }
 
-    /// That the bucket is there and lets us look.
-    pub(crate) async fn check(&self) -> Result<(), PlaceError> {
+    /// Checks that the bucket exists and can be listed.
+    pub(crate) async fn check_access(&self) -> Result<(), BackupStoreError> {
         let mut listed = self.s3.list(Some(&self.path));
         match listed.next().await {
             None | Some(Ok(_)) => Ok(()),
-            Some(Err(error)) => Err(self.error(&self.path, &error)),
+            Some(Err(error)) => Err(self.convert_error(&self.path, &error)),
         }
     }
 
-    pub(crate) async fn list(&self) -> Result<Vec<Kept>, PlaceError> {
+    pub(crate) async fn list(&self) -> Result<Vec<StoredBackup>, BackupStoreError> {
         let listed = self.s3.list_with_delimiter(Some(&self.path)).await;
-        let listed = listed.map_err(|e| self.error(&self.path, &e))?;
-        let kept = listed.objects.into_iter().filter_map(|object| {
+        let listed = listed.map_err(|e| self.convert_error(&self.path, &e))?;
+        let backups = listed.objects.into_iter().filter_map(|object| {
             let name = object.location.filename()?.to_owned();
-            name.ends_with(EXTENSION).then(|| Kept {
-                log_index: index_in(&name),
+            name.ends_with(EXTENSION).then(|| StoredBackup {
+                log_index: parse_log_index(&name),
                 bytes: object.size,
                 written_ms: object.last_modified.timestamp_millis(),
                 name,
             })
         });
-        Ok(kept.collect())
+        Ok(backups.collect())
     }
 
-    pub(crate) async fn check_of(&self, name: &str, bytes: u64) -> Result<There, PlaceError> {
-        self.there(&self.path.clone().join(name), bytes).await
+    pub(crate) async fn find_existing(&self, name: &str, bytes: u64) -> Result<ExistingBackup, BackupStoreError> {
+        self.find_existing_at(&self.path.clone().join(name), bytes).await
     }
 
-    async fn there(&self, path: &Path, bytes: u64) -> Result<There, PlaceError> {
+    async fn find_existing_at(&self, path: &Path, bytes: u64) -> Result<ExistingBackup, BackupStoreError> {
         match self.s3.head(path).await {
-            Err(Error::NotFound { .. }) => return Ok(There::Nothing),
-            Err(error) => return Err(self.error(path, &error)),
-            Ok(about) if about.size != bytes => return Ok(There::Other),
+            Err(Error::NotFound { .. }) => return Ok(ExistingBackup::Absent),
+            Err(error) => return Err(self.convert_error(path, &error)),
+            Ok(metadata) if metadata.size != bytes => return Ok(ExistingBackup::OtherLength),
             Ok(_) => {}
         }
-        let mut check = Check::default();
+        let mut check = DigestBuilder::default();
         let add = &mut |data: &[u8]| {
-            check.add(data);
+            check.update(data);
             Ok(())
         };
         self.read_at(path, add).await?;
-        Ok(There::Whole(check.whole()))
+        Ok(ExistingBackup::SameLength(check.digest()))
     }
 
-    /// Shows all bytes of the object that the address names.
-    pub(crate) async fn read(
+    /// Passes the object's content to `each`, chunk by chunk.
+    pub(crate) async fn read_object(
         &self,
-        each: &mut impl FnMut(&[u8]) -> Result<(), PlaceError>,
-    ) -> Result<(), PlaceError> {
+        each: &mut impl FnMut(&[u8]) -> Result<(), BackupStoreError>,
+    ) -> Result<(), BackupStoreError> {
         if self.path.as_ref().is_empty() {
-            return Err(PlaceError::Address {
-                given: self.address(&self.path),
+            return Err(BackupStoreError::Address {
+                given: self.url(&self.path),
                 problem: "names no backup: give s3://BUCKET/PREFIX/NAME.backup".to_owned(),
             });
         }
@@ -171,9 +171,9 @@ impl Store {
     async fn read_at(
         &self,
         path: &Path,
-        each: &mut impl FnMut(&[u8]) -> Result<(), PlaceError>,
-    ) -> Result<(), PlaceError> {
-        let failed = |e: Error| self.error(path, &e);
+        each: &mut impl FnMut(&[u8]) -> Result<(), BackupStoreError>,
+    ) -> Result<(), BackupStoreError> {
+        let failed = |e: Error| self.convert_error(path, &e);
         let got = self.s3.get(path).await.map_err(failed)?;
         let (announced, mut arrived) = (got.meta.size, 0);
         let mut parts = got.into_stream();
@@ -183,84 +183,85 @@ impl Store {
         }
         match arrived == announced {
             true => Ok(()),
-            false => Err(PlaceError::NotWhole { arrived, announced }),
+            false => Err(BackupStoreError::Incomplete { arrived, announced }),
         }
     }
 
-    pub(crate) async fn begin(&self, name: &str, whole: Whole) -> Result<Object<'_>, PlaceError> {
+    pub(crate) async fn start_upload(&self, name: &str, expected: BackupDigest) -> Result<S3Upload<'_>, BackupStoreError> {
         let path = self.path.clone().join(name);
-        let part_bytes = PART_BYTES.max(whole.bytes.div_ceil(PARTS_MAX));
-        let upload = match whole.bytes > part_bytes {
+        let part_bytes = PART_BYTES.max(expected.bytes.div_ceil(PARTS_MAX));
+        let upload = match expected.bytes > part_bytes {
             true => {
                 let begun = self.s3.put_multipart(&path).await;
-                Some(begun.map_err(|e| self.error(&path, &e))?)
+                Some(begun.map_err(|e| self.convert_error(&path, &e))?)
             }
             false => None,
         };
-        Ok(Object {
+        Ok(S3Upload {
             store: self,
             path,
-            whole,
+            expected,
             part_bytes: part_bytes as usize,
             buffer: Vec::new(),
             upload,
         })
     }
 
-    fn error(&self, path: &Path, error: &Error) -> PlaceError {
-        let (place, endpoint) = (self.address(path), self.endpoint.clone());
-        let (code, why) = said(error);
+    fn convert_error(&self, path: &Path, error: &Error) -> BackupStoreError {
+        let (place, endpoint) = (self.url(path), self.endpoint.clone());
+        let (code, why) = parse_s3_error(error);
         match (error, code.as_deref()) {
-            (_, Some("NoSuchBucket")) => PlaceError::NoBucket {
+            (_, Some("NoSuchBucket")) => BackupStoreError::NoBucket {
                 bucket: self.bucket.clone(),
                 endpoint,
             },
-            (Error::NotFound { .. }, _) => PlaceError::Missing(place),
+            (Error::NotFound { .. }, _) => BackupStoreError::Missing(place),
             (Error::AlreadyExists { .. } | Error::Precondition { .. }, _) => {
-                PlaceError::Differs(place)
+                BackupStoreError::Conflict(place)
             }
             (Error::Unauthenticated { .. } | Error::PermissionDenied { .. }, _)
-            | (_, Some("ExpiredToken" | "InvalidToken")) => PlaceError::Refused {
+            | (_, Some("ExpiredToken" | "InvalidToken")) => BackupStoreError::AccessDenied {
                 endpoint,
                 place,
                 why,
             },
-            _ if by_network(error) => PlaceError::Unreachable { endpoint, why },
-            _ => PlaceError::Store { place, why },
+            _ if is_network_error(error) => BackupStoreError::Unreachable { endpoint, why },
+            _ => BackupStoreError::Store { place, why },
         }
     }
 }
 
-impl Object<'_> {
-    pub(crate) async fn put(&mut self, data: &[u8]) -> Result<(), PlaceError> {
+impl S3Upload<'_> {
+    pub(crate) async fn write_chunk(&mut self, data: &[u8]) -> Result<(), BackupStoreError> {
         self.buffer.extend_from_slice(data);
         while self.upload.is_some() && self.buffer.len() >= self.part_bytes {
             let rest = self.buffer.split_off(self.part_bytes);
             let part = std::mem::replace(&mut self.buffer, rest);
-            self.send(part).await?;
+            self.upload_part(part).await?;
         }
         Ok(())
     }
 
-    async fn send(&mut self, part: Vec<u8>) -> Result<(), PlaceError> {
+    async fn upload_part(&mut self, part: Vec<u8>) -> Result<(), BackupStoreError> {
         match &mut self.upload {
             Some(upload) => {
                 let sent = upload.put_part(part.into()).await;
-                sent.map_err(|e| self.store.error(&self.path, &e))
+                sent.map_err(|e| self.store.convert_error(&self.path, &e))
             }
             None => Ok(()),
         }
     }
 
-    pub(crate) async fn finish(&mut self) -> Result<(), PlaceError> {
+    pub(crate) async fn finish(&mut self) -> Result<(), BackupStoreError> {
         let rest = std::mem::take(&mut self.buffer);
         let failed = if self.upload.is_some() {
             if !rest.is_empty() {
-                self.send(rest).await?;
+                self.upload_part(rest).await?;
             }
-            // The protocol can say "unless it is there" only of what goes in one piece, so look once more.
-            if !matches!(self.there().await?, There::Nothing) {
-                return Err(PlaceError::Differs(self.store.address(&self.path)));
+            // Only single-request uploads are conditional here, so check again that the name is
+            // free.
+            if !matches!(self.find_existing().await?, ExistingBackup::Absent) {
+                return Err(BackupStoreError::Conflict(self.store.url(&self.path)));
             }
             match &mut self.upload {
                 Some(upload) => upload.complete().await.err(),
@@ -276,38 +277,38 @@ impl Object<'_> {
         let Some(error) = failed else {
             return Ok(());
         };
-        let asked_twice = matches!(
+        let maybe_retried = matches!(
             error,
             Error::AlreadyExists { .. } | Error::Precondition { .. } | Error::NotFound { .. }
         );
-        // Where the answer to the first try was lost, the second finds the work done.
-        if asked_twice && matches!(self.there().await?, There::Whole(there) if there == self.whole)
+        // If the first response was lost, the retry finds the upload already complete.
+        if maybe_retried && matches!(self.find_existing().await?, ExistingBackup::SameLength(digest) if digest == self.expected)
         {
             return Ok(());
         }
-        Err(self.store.error(&self.path, &error))
+        Err(self.store.convert_error(&self.path, &error))
     }
 
-    async fn there(&self) -> Result<There, PlaceError> {
-        self.store.there(&self.path, self.whole.bytes).await
+    async fn find_existing(&self) -> Result<ExistingBackup, BackupStoreError> {
+        self.store.find_existing_at(&self.path, self.expected.bytes).await
     }
 
-    /// Takes back the parts that were sent.
-    pub(crate) async fn abort(self) -> Result<(), PlaceError> {
+    /// Aborts the upload, deleting its parts.
+    pub(crate) async fn abort(self) -> Result<(), BackupStoreError> {
         match self.upload {
             Some(mut upload) => match upload.abort().await {
                 // It is gone already.
                 Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-                Err(error) => Err(self.store.error(&self.path, &error)),
+                Err(error) => Err(self.store.convert_error(&self.path, &error)),
             },
             None => Ok(()),
         }
     }
 }
 
-/// The code of the protocol that an error carries, and what it says for people.
-fn said(error: &Error) -> (Option<String>, String) {
-    let why = deepest(error);
+/// Returns the S3 error code, if any, and a readable message.
+fn parse_s3_error(error: &Error) -> (Option<String>, String) {
+    let why = root_cause(error);
     let within = |tag: &str| {
         let (_, rest) = why.split_once(&format!("<{tag}>"))?;
         let (text, _) = rest.split_once(&format!("</{tag}>"))?;
@@ -315,16 +316,16 @@ fn said(error: &Error) -> (Option<String>, String) {
     };
     match (within("Code"), within("Message")) {
         (Some(code), Some(message)) if !message.is_empty() => {
-            let told = format!("{code}, {}", message.trim_end_matches('.'));
-            (Some(code), told)
+            let text = format!("{code}, {}", message.trim_end_matches('.'));
+            (Some(code), text)
         }
         (Some(code), _) => (Some(code.clone()), code),
         (None, _) => (None, why),
     }
 }
 
-/// What is at the bottom of an error.
-fn deepest(error: &Error) -> String {
+/// Returns the message of the innermost error.
+fn root_cause(error: &Error) -> String {
     let mut at: &dyn std::error::Error = error;
     while let Some(source) = at.source() {
         at = source;
@@ -332,8 +333,8 @@ fn deepest(error: &Error) -> String {
     at.to_string()
 }
 
-/// Whether there was no answer at all.
-fn by_network(error: &Error) -> bool {
+/// True if the request got no response.
+fn is_network_error(error: &Error) -> bool {
     let mut at = error.source();
     while let Some(source) = at {
         if source.is::<HttpError>() {
