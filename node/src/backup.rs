@@ -13,9 +13,9 @@ use crate::convert::{command, entity, history};
 use crate::driver::Driver;
 use crate::replica::{self, encode_records};
 use crate::replay::{ReplayPoint, state_at};
-use crate::raft::PastError;
-pub use crate::raft::backup::must_be_empty;
-use crate::raft::backup::{self, First, Former, Record, Remains, RestoreError};
+use crate::raft::ReplayError;
+pub use crate::raft::backup::ensure_empty;
+use crate::raft::backup::{self, SeedNode, ReplayedState, StateRecord, OfflineStore, RestoreError};
 use crate::storage::Storage;
 use crate::storage::snapshot::{SnapshotFile, Temporary};
 
@@ -68,13 +68,13 @@ impl Driver {
     ///
     /// # Errors
     /// The requested point is not retained, or storage fails.
-    pub async fn create_backup(&self, moment: Option<ReplayPoint>) -> Result<Backup, PastError> {
+    pub async fn create_backup(&self, moment: Option<ReplayPoint>) -> Result<Backup, ReplayError> {
         let group = self.group();
-        let group = group.map_err(|e| PastError::Refused(e.to_string()))?;
+        let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
         let lock = self.lock_backup().await;
         let newest = *group.applied().borrow();
         if newest == 0 {
-            return Err(PastError::Nothing);
+            return Err(ReplayError::NoState);
         }
         let Some(moment) = moment else {
             let now = self.state().meta().now;
@@ -88,18 +88,18 @@ impl Driver {
             // Before the first command there is nothing to be backed up.
             let position = match index {
                 0 => None,
-                index => past.position(index)?,
+                index => past.log_id_at(index)?,
             };
             let Some(last_applied) = position else {
-                return Err(PastError::NotKept(past.oldest()?));
+                return Err(ReplayError::NotRetained(past.oldest_index()?));
             };
-            let state: Vec<Record> = encode_records(&then).collect();
+            let state: Vec<StateRecord> = encode_records(&then).collect();
             let now = then.meta().now;
-            let former = Former {
+            let former = ReplayedState {
                 last_applied,
                 hash: replica::hash_records(&state),
                 state,
-                as_then: Box::new(move |key, value| history_value_at(&then, key, value)),
+                history_filter: Box::new(move |key, value| history_value_at(&then, key, value)),
                 history: Vec::new(),
             };
             Ok((former, now))
@@ -138,7 +138,7 @@ fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Checks that every record decodes, and returns the state hash.
-fn validate_and_hash(records: &[Record]) -> Result<u64, String> {
+fn validate_and_hash(records: &[StateRecord]) -> Result<u64, String> {
     for (key, value) in records {
         let name = || format!("state entry {}", String::from_utf8_lossy(key));
         entity::decode(value).map_err(|e| format!("{}: {e}", name()))?;
@@ -176,7 +176,7 @@ impl VerifiedBackup {
         let count = &mut |key: &[u8]| {
             origin_count += u64::from(key.first() == Some(&history::FOUNDINGS));
         };
-        let (file, _) = backup::verify(path, validate_and_hash, count)?;
+        let (file, _) = backup::verify_backup(path, validate_and_hash, count)?;
         Ok(Self { file, origin_count })
     }
 
@@ -194,7 +194,7 @@ impl VerifiedBackup {
         &self,
         storage: &dyn Storage,
         data: &Path,
-        first: &First,
+        first: &SeedNode,
         audit: &RestoreAudit,
     ) -> Result<(), RestoreError> {
         let origin = log::Founding {
@@ -208,7 +208,7 @@ impl VerifiedBackup {
             log_index: last_applied_index(self.header()),
         };
         let record = history::encode_founding(self.origin_count + 1, &origin);
-        backup::restore(storage, &self.file, data, first, &record)
+        backup::restore_backup(storage, &self.file, data, first, &record)
     }
 }
 
@@ -223,17 +223,17 @@ pub fn salvage(
     data: &Path,
     into: PathBuf,
 ) -> Result<SnapshotFile, RestoreError> {
-    let reject = |what: String| RestoreError::Refused {
+    let reject = |what: String| RestoreError::Invalid {
         path: data.to_owned(),
         what,
     };
-    let remains = Remains::open(storage, data)?;
-    let entities = remains.state()?;
+    let remains = OfflineStore::open(storage, data)?;
+    let entities = remains.read_state()?;
     let entities = entities.iter().map(|(_, value)| entity::decode(value));
     let entities: Result<Vec<_>, _> = entities.collect();
     let mut state = State::restore(entities.map_err(|e| reject(e.to_string()))?);
     let (mut added, mut decode_error) = (Vec::new(), None);
-    remains.since(&mut |index, bytes| match command::decode(index, bytes) {
+    remains.visit_unapplied(&mut |index, bytes| match command::decode(index, bytes) {
         Ok((stamped, _)) => added.extend(history::encode_outcome(&state.apply(&stamped))),
         Err(error) => {
             decode_error = decode_error
@@ -249,24 +249,24 @@ pub fn salvage(
     }
     // The last value of a key wins, as on disk.
     let added: std::collections::BTreeMap<_, _> = added.into_iter().collect();
-    let records: Vec<Record> = encode_records(&state).collect();
+    let records: Vec<StateRecord> = encode_records(&state).collect();
     let known = added.clone();
     let now: Millis = state.meta().now;
-    let whole = Former {
-        last_applied: remains.end(),
+    let whole = ReplayedState {
+        last_applied: remains.last_log_id(),
         hash: replica::hash_records(&records),
         state: records,
-        as_then: Box::new(move |key, value| (!known.contains_key(key)).then(|| value.to_vec())),
+        history_filter: Box::new(move |key, value| (!known.contains_key(key)).then(|| value.to_vec())),
         history: added.into_iter().collect(),
     };
     let identity = remains.identity();
     let backup = log::Backup {
         cluster_id: identity.cluster_id.clone(),
-        founded: remains.founded(),
+        founded: remains.cluster_uuid(),
         node_id: identity.node_id,
         at_ms: now,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         state_hash: 0,
     };
-    Ok(remains.backup(whole, backup, Temporary::new(into))?)
+    Ok(remains.write_backup(whole, backup, Temporary::new(into))?)
 }

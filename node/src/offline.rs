@@ -16,7 +16,7 @@ use crate::blocking::spawn_blocking;
 use crate::backup::{self, RestoreAudit, VerifiedBackup, last_applied_index};
 use crate::env::Environment;
 use crate::raft::Node;
-use crate::raft::backup::{First, RestoreError};
+use crate::raft::backup::{SeedNode, RestoreError};
 use crate::storage::Storage;
 
 /// Maximum length of an operator's name, as elsewhere in the audit log.
@@ -294,7 +294,7 @@ impl NewClusterArgs {
     /// Validates the arguments first, so that nothing is copied in vain.
     fn temp_parent(&self) -> Result<PathBuf, OfflineError> {
         self.validate()?;
-        backup::must_be_empty(&self.data)?;
+        backup::ensure_empty(&self.data)?;
         let data = self.data.canonicalize();
         let data = data.or_else(|_| std::path::absolute(&self.data));
         let data = data.unwrap_or_default();
@@ -311,9 +311,9 @@ impl NewClusterArgs {
         }
     }
 
-    fn first_node(&self, header: &log::SnapshotHeader, cluster_uuid: String) -> First {
+    fn first_node(&self, header: &log::SnapshotHeader, cluster_uuid: String) -> SeedNode {
         let metadata = header.backup.clone().unwrap_or_default();
-        First {
+        SeedNode {
             cluster_id: self.cluster.clone().unwrap_or(metadata.cluster_id),
             node_id: self.node_id,
             node: Node {
@@ -324,7 +324,7 @@ impl NewClusterArgs {
         }
     }
 
-    fn describe_next_steps(&self, header: &log::SnapshotHeader, first: &First) -> String {
+    fn describe_next_steps(&self, header: &log::SnapshotHeader, first: &SeedNode) -> String {
         let (data, id) = (self.data.display(), self.node_id);
         let (cluster, region) = (&first.cluster_id, &self.region);
         format!(

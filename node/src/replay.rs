@@ -16,8 +16,8 @@ use meridian_routing::version::Version;
 use crate::convert::{command, entity, history};
 use crate::driver::{WriteError, Driver};
 use crate::replica::{hash_records, encode_records};
-use crate::raft::PastError;
-use crate::raft::past::Past;
+use crate::raft::ReplayError;
+use crate::raft::past::ReplayLog;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -175,9 +175,9 @@ impl Driver {
         moment: ReplayPoint,
         chat: ChatId,
         inspect: impl FnOnce(&State, Option<u64>) -> T + Send + 'static,
-    ) -> Result<T, PastError> {
+    ) -> Result<T, ReplayError> {
         let group = self.group();
-        let group = group.map_err(|e| PastError::Refused(e.to_string()))?;
+        let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
         let newest = *group.applied().borrow();
         let moment = self.to_stamp_time(moment);
         group
@@ -216,21 +216,21 @@ impl Driver {
     ///
     /// # Errors
     /// The retained data cannot be read.
-    pub async fn check_replay(&self, live: Arc<State>) -> Result<Option<ReplayCheck>, PastError> {
+    pub async fn check_replay(&self, live: Arc<State>) -> Result<Option<ReplayCheck>, ReplayError> {
         let Ok(group) = self.group() else {
             return Ok(None);
         };
         let check = group.past(move |past| replay_and_compare(past, &live, REPLAY_CHECK_TIMEOUT));
         match check.await {
             Ok(check) => Ok(Some(check)),
-            Err(PastError::NotKept(_) | PastError::Nothing) => Ok(None),
+            Err(ReplayError::NotRetained(_) | ReplayError::NoState) => Ok(None),
             Err(error) => Err(error),
         }
     }
 }
 
 /// Replays for up to `time_limit`, but always at least one command.
-fn replay_and_compare(store: &Past, live: &State, time_limit: Duration) -> Result<ReplayCheck, PastError> {
+fn replay_and_compare(store: &ReplayLog, live: &State, time_limit: Duration) -> Result<ReplayCheck, ReplayError> {
     let index = live.meta().index;
     let object_count = live.chats().len() + live.agents().len() + live.queues().len();
     // Number of final commands to check the invariants for.
@@ -267,7 +267,7 @@ fn replay_and_compare(store: &Past, live: &State, time_limit: Duration) -> Resul
 }
 
 /// Returns the state at a point from [`Driver::to_stamp_time`]. A future point means `newest`.
-pub(crate) fn state_at(store: &Past, moment: ReplayPoint, newest: u64) -> Result<State, PastError> {
+pub(crate) fn state_at(store: &ReplayLog, moment: ReplayPoint, newest: u64) -> Result<State, ReplayError> {
     match moment {
         ReplayPoint::Index(index) => {
             let index = index.min(newest);
@@ -282,11 +282,11 @@ pub(crate) fn state_at(store: &Past, moment: ReplayPoint, newest: u64) -> Result
 ///
 /// Calls `before` ahead of each command, and stops if it returns false.
 fn replay_range(
-    store: &Past,
+    store: &ReplayLog,
     from: u64,
     to: u64,
     mut before: impl FnMut(&Stamped, &mut State) -> bool,
-) -> Result<(State, u64), PastError> {
+) -> Result<(State, u64), ReplayError> {
     let state = RefCell::new(State::default());
     let restore = |entries: Vec<(Vec<u8>, Vec<u8>)>| {
         let entities = entries.iter().map(|(_, value)| entity::decode(value));
@@ -303,7 +303,7 @@ fn replay_range(
         }
         Ok(proceed)
     };
-    let base = store.relive(from, to, restore, apply)?;
+    let base = store.replay(from, to, restore, apply)?;
     Ok((state.into_inner(), base))
 }
 
@@ -311,17 +311,17 @@ fn replay_range(
 ///
 /// A binary search finds a nearby base state. A linear replay follows, because stamps may be
 /// slightly out of order.
-fn state_at_time(store: &Past, at: Millis, newest: u64) -> Result<State, PastError> {
-    let Some(oldest) = store.oldest()? else {
-        return Err(PastError::NotKept(None));
+fn state_at_time(store: &ReplayLog, at: Millis, newest: u64) -> Result<State, ReplayError> {
+    let Some(oldest) = store.oldest_index()? else {
+        return Err(ReplayError::NotRetained(None));
     };
     let (mut low, mut high) = (oldest, newest + 1);
     while low < high {
         let middle = low + (high - low) / 2;
-        let earlier = match store.command(middle, newest)? {
+        let earlier = match store.first_command(middle, newest)? {
             Some((index, bytes)) => {
                 let read = command::decode(index, &bytes);
-                read.map_err(|e| PastError::Refused(e.to_string()))?.0.at <= at
+                read.map_err(|e| ReplayError::Failed(e.to_string()))?.0.at <= at
             }
             None => false,
         };
@@ -338,7 +338,7 @@ fn state_at_time(store: &Past, at: Millis, newest: u64) -> Result<State, PastErr
             return Ok(then);
         }
         if base <= oldest {
-            return Err(PastError::NotKept(Some(oldest)));
+            return Err(ReplayError::NotRetained(Some(oldest)));
         }
         from = base - 1;
     }

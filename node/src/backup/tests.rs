@@ -17,7 +17,7 @@ fn commands() -> Vec<Command> {
 
 /// Creates a data directory with only a log. Returns the state and the new history records after
 /// each command.
-async fn write_log_only_node(data: &Path, commands: Vec<Command>) -> Vec<(State, Vec<Record>)> {
+async fn write_log_only_node(data: &Path, commands: Vec<Command>) -> Vec<(State, Vec<StateRecord>)> {
     let db = Db::open(&Rocks, data).expect("a database");
     let identity = log::Identity {
         cluster_id: "test".to_owned(),
@@ -37,7 +37,7 @@ async fn write_log_only_node(data: &Path, commands: Vec<Command>) -> Vec<(State,
 }
 
 /// The history after these commands.
-fn history_of(lived: &[(State, Vec<Record>)]) -> BTreeMap<Vec<u8>, Vec<u8>> {
+fn history_of(lived: &[(State, Vec<StateRecord>)]) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let added = lived.iter().flat_map(|(_, added)| added.clone());
     added.collect()
 }

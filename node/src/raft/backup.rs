@@ -1,5 +1,5 @@
-//! Backups: a state and its history in one file, whose own checks tell whether it is whole, and the data directory of a
-//! new cluster made of one.
+//! Writes, verifies and restores backups. A backup is one checksummed file with the state and its
+//! history. Restoring it creates the data directory of a new cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -15,31 +15,31 @@ use crate::storage::keys::Meta;
 use crate::storage::snapshot::{SnapshotFile, SnapshotWriter, Temporary};
 use crate::storage::{Batch, Db, HALF_MADE, Storage, StorageError, View};
 
-/// The group of every cluster so far.
+/// Every cluster currently has this one Raft group.
 const GROUP: u32 = 1;
 
-/// A key of the machine, and its value.
-pub type Record = (Vec<u8>, Vec<u8>);
+/// A key and value of the state machine.
+pub type StateRecord = (Vec<u8>, Vec<u8>);
 
-/// What the history shows of a record at a former moment; `None` = it was not there yet.
-pub type AsThen = Box<dyn Fn(&[u8], &[u8]) -> Option<Vec<u8>> + Send + Sync>;
+/// Maps a history record to its value at an earlier time, or to `None` if it did not exist yet.
+pub type HistoryFilter = Box<dyn Fn(&[u8], &[u8]) -> Option<Vec<u8>> + Send + Sync>;
 
-/// A state of a former moment, or one that the disk does not show yet.
-pub struct Former {
+/// A state rebuilt by replay, older or newer than the state on disk.
+pub struct ReplayedState {
     /// The last entry in it.
     pub last_applied: LogId,
     /// Every record of the state.
-    pub state: Vec<Record>,
+    pub state: Vec<StateRecord>,
     /// Its hash.
     pub hash: u64,
-    /// What of the history was there already.
-    pub as_then: AsThen,
-    /// Records of the history that the disk does not show.
-    pub history: Vec<Record>,
+    /// Selects the history on disk that existed at that point.
+    pub history_filter: HistoryFilter,
+    /// History records that are not on disk.
+    pub history: Vec<StateRecord>,
 }
 
-/// What a backup is written from.
-pub(super) struct Source<'a> {
+/// The database view that a backup is written from.
+pub(super) struct BackupView<'a> {
     pub db: &'a Db,
     pub view: &'a dyn View,
     pub group: u32,
@@ -48,40 +48,40 @@ pub(super) struct Source<'a> {
     pub hash: u64,
 }
 
-/// Why nothing can be made of a backup, or of what a node left.
+/// An error while restoring a backup or recovering a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The directory is in use.
     #[error("{} is not empty: give a directory that is new, or clear this one", .0.display())]
     NotEmpty(PathBuf),
-    /// The file is a snapshot, but no backup.
-    #[error("{} is no backup: give a file that `meridian backup create` wrote", .0.display())]
-    NoBackup(PathBuf),
+    /// The file is a snapshot, not a backup.
+    #[error("{} is not a backup: use a file written by `meridian backup create`", .0.display())]
+    NotABackup(PathBuf),
     /// The directory holds no state.
     #[error("{} holds nothing to recover: no entry was ever applied there", .0.display())]
-    Nothing(PathBuf),
-    /// It does not read back as written.
+    NoState(PathBuf),
+    /// The data is corrupt, or I/O failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The machine cannot read it.
+    /// The state or membership is invalid.
     #[error("{}: {what}", path.display())]
-    Refused {
+    Invalid {
         /// The file or directory.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The problem.
         what: String,
     },
 }
 
 /// Writes a backup under `temporary`.
-pub(super) fn write(
-    source: &Source,
-    former: Option<&Former>,
+pub(super) fn write_backup(
+    source: &BackupView,
+    replayed: Option<&ReplayedState>,
     backup: pb::Backup,
     temporary: Temporary,
 ) -> Result<SnapshotFile, StorageError> {
-    let (last_applied, state_hash) = match former {
-        Some(former) => (Some(former.last_applied), former.hash),
+    let (last_applied, state_hash) = match replayed {
+        Some(replayed) => (Some(replayed.last_applied), replayed.hash),
         None => (source.last_applied, source.hash),
     };
     let header = pb::SnapshotHeader {
@@ -96,57 +96,57 @@ pub(super) fn write(
     };
     let target = temporary.path().with_extension("backup.tmp");
     let mut writer = SnapshotWriter::create(&target, temporary, &header)?;
-    let Source {
+    let BackupView {
         db, view, group, ..
     } = source;
-    for (key, value) in former.iter().flat_map(|f| &f.state) {
+    for (key, value) in replayed.iter().flat_map(|f| &f.state) {
         writer.add(pb::Family::State, key, value)?;
     }
     snapshots::each(
         db,
         *view,
         *group,
-        &mut |family, key, value| match (former, family) {
+        &mut |family, key, value| match (replayed, family) {
             (Some(_), pb::Family::State) => Ok(()),
-            (Some(former), _) => match (former.as_then)(key, value) {
+            (Some(replayed), _) => match (replayed.history_filter)(key, value) {
                 Some(value) => writer.add(family, key, &value),
                 None => Ok(()),
             },
             (None, _) => writer.add(family, key, value),
         },
     )?;
-    for (key, value) in former.iter().flat_map(|f| &f.history) {
+    for (key, value) in replayed.iter().flat_map(|f| &f.history) {
         writer.add(pb::Family::History, key, value)?;
     }
     writer.finish()?;
     SnapshotFile::open_temporary(Temporary::new(target))
 }
 
-/// The first node of a cluster to be made.
+/// The first node of a restored cluster.
 #[derive(Clone, Debug)]
-pub struct First {
+pub struct SeedNode {
     /// The cluster's name.
     pub cluster_id: String,
     /// The node's number.
     pub node_id: NodeId,
-    /// Where it is reached, where it stands, and the mark of the founding.
+    /// The node's address, region and cluster UUID.
     pub node: Node,
 }
 
-/// What a backup holds, once all of it was read and found whole: `hash` is given the state's records, `history` each key of
-/// the history.
+/// Reads and verifies an entire backup. `hash` computes the hash of the state records. `history` is
+/// called with each history key.
 ///
 /// # Errors
 /// [`RestoreError`].
-pub fn verify(
+pub fn verify_backup(
     path: &Path,
-    hash: impl FnOnce(&[Record]) -> Result<u64, String>,
+    hash: impl FnOnce(&[StateRecord]) -> Result<u64, String>,
     history: &mut dyn FnMut(&[u8]),
 ) -> Result<(SnapshotFile, pb::Backup), RestoreError> {
     let file = SnapshotFile::open(path)?;
-    let no_backup = || RestoreError::NoBackup(path.to_owned());
+    let no_backup = || RestoreError::NotABackup(path.to_owned());
     let backup = file.header().backup.clone().ok_or_else(no_backup)?;
-    let refused = |what: String| RestoreError::Refused {
+    let invalid = |what: String| RestoreError::Invalid {
         path: path.to_owned(),
         what,
     };
@@ -160,40 +160,40 @@ pub fn verify(
         }
         Ok(())
     })?;
-    let found = hash(&state).map_err(refused)?;
+    let found = hash(&state).map_err(invalid)?;
     if found != backup.state_hash {
-        return Err(refused(format!(
-            "its state has the hash {found:016x}, and {:016x} was written down with it",
+        return Err(invalid(format!(
+            "its state has the hash {found:016x}, but its header records {:016x}",
             backup.state_hash
         )));
     }
     Ok((file, backup))
 }
 
-/// Makes the data directory of the first node of a new cluster from a backup that was found whole, with a record more in
-/// its history. Others are added to it as to any cluster.
+/// Creates the seed node's data directory from a verified backup, and adds one history record.
+/// Other nodes join as usual.
 ///
 /// # Errors
-/// [`RestoreError`]; what was made of the directory so far is of no use then, and no node starts on it.
-pub fn restore(
+/// [`RestoreError`]. The partial directory is then unusable, and no node starts on it.
+pub fn restore_backup(
     storage: &dyn Storage,
     backup: &SnapshotFile,
     data_dir: &Path,
-    first: &First,
-    (key, value): &Record,
+    seed: &SeedNode,
+    (key, value): &StateRecord,
 ) -> Result<(), RestoreError> {
-    must_be_empty(data_dir)?;
+    ensure_empty(data_dir)?;
     let last_applied = backup.header().last_applied;
-    let alone = Membership::new(
-        vec![BTreeSet::from([first.node_id])],
-        BTreeMap::from([(first.node_id, first.node.clone())]),
+    let membership = Membership::new(
+        vec![BTreeSet::from([seed.node_id])],
+        BTreeMap::from([(seed.node_id, seed.node.clone())]),
     );
-    let alone = alone.map_err(|error| RestoreError::Refused {
+    let membership = membership.map_err(|error| RestoreError::Invalid {
         path: data_dir.to_owned(),
         what: error.to_string(),
     })?;
     let log_id = convert::log_id_opt_in(last_applied.as_ref());
-    let stored = StoredMembership::new(log_id, alone);
+    let stored = StoredMembership::new(log_id, membership);
     let header = pb::SnapshotHeader {
         group: GROUP,
         last_applied,
@@ -203,10 +203,10 @@ pub fn restore(
     };
     let db = Db::open(storage, data_dir)?;
     let dir = SnapshotDir::new(data_dir.join("snapshots"), GROUP, db.files().clone());
-    // What is not finished is refused by every node.
+    // This marker keeps nodes from starting on an incomplete directory.
     let unfinished = data_dir.join(HALF_MADE);
     std::fs::File::create(&unfinished).map_err(StorageError::io(&unfinished))?;
-    // Its name is all there is to it.
+    // The marker is empty, so syncing the directory is enough.
     db.files().sync_names(data_dir)?;
     db.files().make_dir(dir.path())?;
     let target = dir.target(last_applied.map_or(0, |id| id.index));
@@ -222,14 +222,14 @@ pub fn restore(
     let file = writer.finish()?;
     snapshots::load(&db, &file, GROUP, 1)?;
     // Its first term must come after that of the last entry.
-    let vote = Vote::new(last_applied.map_or(0, |id| id.term), first.node_id);
+    let vote = Vote::new(last_applied.map_or(0, |id| id.term), seed.node_id);
     let mut batch = Batch::default();
     db.put_meta(&mut batch, GROUP, Meta::Vote, &convert::vote_out(&vote));
     db.write(batch)?;
     snapshots::switch(&db, &file, GROUP, 1)?;
     let identity = pb::Identity {
-        cluster_id: first.cluster_id.clone(),
-        node_id: first.node_id,
+        cluster_id: seed.cluster_id.clone(),
+        node_id: seed.node_id,
         group: GROUP,
     };
     db.claim(&identity)?;
@@ -237,11 +237,11 @@ pub fn restore(
     Ok(db.files().sync_names(data_dir)?)
 }
 
-/// Refuses a directory that holds anything; a file system mounted there has a `lost+found` of its own.
+/// Rejects a non-empty directory. Ignores the `lost+found` of a mounted file system.
 ///
 /// # Errors
 /// [`RestoreError::NotEmpty`].
-pub fn must_be_empty(data_dir: &Path) -> Result<(), RestoreError> {
+pub fn ensure_empty(data_dir: &Path) -> Result<(), RestoreError> {
     let Ok(files) = std::fs::read_dir(data_dir) else {
         return Ok(());
     };
@@ -252,21 +252,21 @@ pub fn must_be_empty(data_dir: &Path) -> Result<(), RestoreError> {
     }
 }
 
-/// What a node left that does not run: its state with everything in its log, decided or not.
-pub struct Remains {
+/// The state and log of a stopped node, including uncommitted entries.
+pub struct OfflineStore {
     db: std::sync::Arc<Db>,
     identity: pb::Identity,
     applied: pb::Applied,
     end: LogId,
 }
 
-impl Remains {
-    /// Opens the data directory of a node that does not run, and reads all of it once.
+impl OfflineStore {
+    /// Opens a stopped node's data directory and checks its log.
     ///
     /// # Errors
     /// [`RestoreError`].
     pub fn open(storage: &dyn Storage, data_dir: &Path) -> Result<Self, RestoreError> {
-        let nothing = || RestoreError::Nothing(data_dir.to_owned());
+        let nothing = || RestoreError::NoState(data_dir.to_owned());
         let db = Db::open_existing(storage, data_dir)?.ok_or_else(nothing)?;
         let identity = db.owner()?.ok_or_else(nothing)?;
         let applied: pb::Applied = db.meta(GROUP, Meta::Applied)?.unwrap_or_default();
@@ -282,28 +282,28 @@ impl Remains {
     }
 
     /// The last entry.
-    pub fn end(&self) -> LogId {
+    pub fn last_log_id(&self) -> LogId {
         self.end
     }
 
-    /// Whose they are.
+    /// Returns the owner of the directory.
     pub fn identity(&self) -> &pb::Identity {
         &self.identity
     }
 
-    /// The mark of the cluster's founding.
-    pub fn founded(&self) -> String {
+    /// Returns the cluster UUID.
+    pub fn cluster_uuid(&self) -> String {
         let stored = self.applied.membership.as_ref();
         let members = stored.and_then(|s| s.membership.as_ref());
         let mut nodes = members.into_iter().flat_map(|m| m.nodes.values());
         nodes.next().map_or(String::new(), |n| n.founded.clone())
     }
 
-    /// The records of the state that is on disk.
+    /// Returns the state records on disk.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if one does not read back.
-    pub fn state(&self) -> Result<Vec<Record>, StorageError> {
+    /// [`StorageError::Corrupt`] if a record is damaged.
+    pub fn read_state(&self) -> Result<Vec<StateRecord>, StorageError> {
         let mut state = Vec::new();
         let view = self.db.view();
         snapshots::each(&self.db, &*view, GROUP, &mut |family, key, value| {
@@ -315,11 +315,11 @@ impl Remains {
         Ok(state)
     }
 
-    /// Shows every command in the log that is not in that state, in order.
+    /// Calls `each`, in order, for every logged command that the state on disk lacks.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if one does not read back.
-    pub fn since(&self, each: &mut dyn FnMut(u64, &[u8])) -> Result<(), StorageError> {
+    /// [`StorageError::Corrupt`] if an entry is damaged.
+    pub fn visit_unapplied(&self, each: &mut dyn FnMut(u64, &[u8])) -> Result<(), StorageError> {
         let from = self.applied.last_applied.map_or(0, |id| id.index + 1);
         let log = LogStore::new(self.db.clone(), GROUP);
         log.visit(from, self.end.index, &mut |entry, _| {
@@ -330,18 +330,18 @@ impl Remains {
         })
     }
 
-    /// Writes a backup of it.
+    /// Writes a backup of the replayed state and this node's history.
     ///
     /// # Errors
     /// [`StorageError`].
-    pub fn backup(
+    pub fn write_backup(
         &self,
-        whole: Former,
+        replayed: ReplayedState,
         backup: pb::Backup,
         temporary: Temporary,
     ) -> Result<SnapshotFile, StorageError> {
         let view = self.db.view();
-        let source = Source {
+        let source = BackupView {
             db: &self.db,
             view: &*view,
             group: GROUP,
@@ -349,6 +349,6 @@ impl Remains {
             membership: self.applied.membership.clone(),
             hash: 0,
         };
-        write(&source, Some(&whole), backup, temporary)
+        write_backup(&source, Some(&replayed), backup, temporary)
     }
 }

@@ -17,14 +17,14 @@ use rustix::fs::StatVfs;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::backup::Former;
+use super::backup::ReplayedState;
 use super::errands::Errands;
 use super::error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
 use super::log_store::LogStore;
 use super::machine::Machine;
 use super::members;
 use super::network::Network;
-use super::past::{Past, PastError};
+use super::past::{ReplayLog, ReplayError};
 use super::peers::{Connector, Lane, MESSAGE_BYTES_MAX, Peers};
 use super::probe::{Unreached, probe_members};
 use super::service::{PeerHandler, PeerService};
@@ -406,17 +406,17 @@ impl Group {
     /// [`PastError::NotKept`] where nothing is kept, or what `look` fails with.
     pub async fn past<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&Past) -> Result<T, PastError> + Send + 'static,
-    ) -> Result<T, PastError> {
+        look: impl FnOnce(&ReplayLog) -> Result<T, ReplayError> + Send + 'static,
+    ) -> Result<T, ReplayError> {
         let turn = self.looking.clone().lock_owned().await;
         let reader = self.reader.clone();
         let looked = spawn_blocking(move || {
             let _turn = turn;
-            look(reader.past().ok_or(PastError::NotKept(None))?)
+            look(reader.past().ok_or(ReplayError::NotRetained(None))?)
         });
         looked
             .await
-            .unwrap_or_else(|e| Err(PastError::Refused(e.to_string())))
+            .unwrap_or_else(|e| Err(ReplayError::Failed(e.to_string())))
     }
 
     /// Writes a backup of this moment, or of a former one, away from the threads that serve. The file is removed when
@@ -426,7 +426,7 @@ impl Group {
     /// [`StorageError`]; nothing is left of it then.
     pub async fn backup(
         &self,
-        former: Option<Former>,
+        former: Option<ReplayedState>,
         at_ms: i64,
     ) -> Result<SnapshotFile, StorageError> {
         let (status, reader) = (self.status(), self.reader.clone());

@@ -36,7 +36,7 @@ mod tests;
 pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
 pub use group::{Group, GroupConfig};
 pub use machine::{Applied, Machine, Writes};
-pub use past::PastError;
+pub use past::ReplayError;
 pub use peers::{Connector, Direct};
 pub use probe::Unreached;
 pub use service::PeerHandler;

@@ -1,8 +1,10 @@
-//! The past: states of former moments with the log since, so that any moment in between can be lived through again.
+//! Retains checkpoints and log entries, so that the state at an earlier index can be replayed.
 //!
-//! Each snapshot leaves a base: its state family alone, beside the snapshots. The entries since the oldest base stay in
-//! the log although Raft has done with them. Both are kept up to a number of bytes; the oldest base goes first, and
-//! with it the entries up to the next. Nothing here is needed to run: what goes wrong is told and costs the past alone.
+//! Each snapshot leaves a checkpoint in the snapshot directory: a copy of its state family. Entries
+//! after the oldest checkpoint stay on disk after Raft purges them. Above a byte limit, the oldest
+//! checkpoint and the entries up to the next are deleted.
+//!
+//! The node runs without this data. Failures are logged and lose only replay data.
 
 use std::path::{Path, PathBuf};
 
@@ -19,91 +21,92 @@ use crate::storage::snapshot::{SnapshotFile, SnapshotWriter};
 
 const EXTENSION: &str = "past";
 
-/// Why a moment cannot be lived through again.
+/// An error during replay.
 #[derive(Debug, thiserror::Error)]
-pub enum PastError {
-    /// It is not kept here.
-    #[error("this node does not keep that moment; {}", oldest(*.0))]
-    NotKept(
-        /// The oldest that is kept, as a log index; `None` = nothing is.
+pub enum ReplayError {
+    /// The requested index is not retained on this node.
+    #[error("this node does not keep that moment; {}", describe_oldest(*.0))]
+    NotRetained(
+        /// The oldest retained log index, if any.
         Option<u64>,
     ),
     /// The node has no state yet.
-    #[error("this node has joined no cluster yet and holds nothing: ask another")]
-    Nothing,
-    /// What is kept does not read back as written.
+    #[error("this node has not joined a cluster and has no state: use another node")]
+    NoState,
+    /// The retained data is corrupt or unreadable.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The machine cannot read it.
+    /// The state machine rejected the data, or the replay panicked.
     #[error("{0}")]
-    Refused(String),
+    Failed(String),
 }
 
-fn oldest(index: Option<u64>) -> String {
+fn describe_oldest(index: Option<u64>) -> String {
     match index {
         Some(index) => format!("the oldest it keeps is log index {index}"),
-        None => "it keeps nothing of the past".to_owned(),
+        None => "it keeps no replay data".to_owned(),
     }
 }
 
-/// What one node keeps of the past.
-pub struct Past {
+/// The checkpoints and log entries that one node retains for replay.
+pub struct ReplayLog {
     log: LogStore,
     group: u32,
     dir: PathBuf,
     bytes_max: u64,
-    /// Held by whoever adds to what is kept, or takes away.
-    changing: Mutex<()>,
+    /// Serializes adding and pruning checkpoints.
+    change_lock: Mutex<()>,
 }
 
-/// A state of a former moment.
-struct Base {
+/// A file with the state at an earlier index.
+struct Checkpoint {
     index: u64,
     path: PathBuf,
     bytes: u64,
 }
 
-impl Past {
-    /// What `dir` has of the past of `group`, for at most `bytes_max` bytes; 0 = none is kept.
+impl ReplayLog {
+    /// Opens the replay data of `group` in `dir`, limited to `bytes_max`. A limit of 0 disables
+    /// retention.
     pub fn open(log: LogStore, group: u32, dir: &Path, bytes_max: u64) -> Self {
-        let past = Self {
+        let replay_log = Self {
             log,
             group,
             dir: dir.to_owned(),
             bytes_max,
-            changing: Mutex::new(()),
+            change_lock: Mutex::new(()),
         };
-        past.or_nothing(past.forget());
-        past
+        replay_log.clear_on_error(replay_log.prune());
+        replay_log
     }
 
-    /// Keeps the state of a snapshot, and the log since the one before. Where that fails the whole past is given up: to
-    /// go on beside it would keep ever more of the log for a past that has a hole.
-    pub fn remember(&self, snapshot: &SnapshotFile, dir: &SnapshotDir) {
-        let _changing = self.changing.lock();
-        self.or_nothing(self.add(snapshot, dir));
+    /// Retains a snapshot's state and the log since the previous checkpoint. Discards all replay
+    /// data on failure, because the retained log would otherwise grow without bound.
+    pub fn retain_snapshot(&self, snapshot: &SnapshotFile, dir: &SnapshotDir) {
+        let _changing = self.change_lock.lock();
+        self.clear_on_error(self.add_checkpoint(snapshot, dir));
     }
 
-    fn or_nothing(&self, kept: Result<(), StorageError>) {
-        let Err(error) = kept else { return };
-        tracing::warn!(%error, "the past is given up, and begins anew with the next snapshot");
-        let given_up = self.bases().and_then(|bases| {
+    fn clear_on_error(&self, result: Result<(), StorageError>) {
+        let Err(error) = result else { return };
+        tracing::warn!(%error, "discarding replay data; retention restarts with the next snapshot");
+        let removed = self.checkpoints().and_then(|bases| {
             for base in bases {
                 std::fs::remove_file(&base.path).map_err(StorageError::io(&base.path))?;
             }
             Ok(())
         });
-        // The log goes even if a file does not.
-        if let Err(error) = self.log.keep_after(u64::MAX).and(given_up) {
-            tracing::warn!(%error, "some of the past stays on disk");
+        // Release the log even if a file could not be removed.
+        if let Err(error) = self.log.keep_after(u64::MAX).and(removed) {
+            tracing::warn!(%error, "could not delete all replay data");
         }
     }
 
-    fn add(&self, snapshot: &SnapshotFile, dir: &SnapshotDir) -> Result<(), StorageError> {
-        // First, so that there is room.
-        self.forget()?;
+    fn add_checkpoint(&self, snapshot: &SnapshotFile, dir: &SnapshotDir) -> Result<(), StorageError> {
+        // Prune first to free disk space.
+        self.prune()?;
         let index = snapshot.header().last_applied.map_or(0, |id| id.index);
-        let bases = self.bases()?;
+        let bases = self.checkpoints()?;
         if self.bytes_max == 0 || index == 0 || bases.iter().any(|b| b.index >= index) {
             return Ok(());
         }
@@ -130,32 +133,32 @@ impl Past {
             Ok(())
         })?;
         writer.finish()?;
-        self.forget()
+        self.prune()
     }
 
-    /// Takes away what is past the bytes that may be kept, and tells the log what must stay.
-    fn forget(&self) -> Result<(), StorageError> {
-        let mut bases = self.bases()?;
+    /// Deletes checkpoints beyond the byte limit and updates the log's retention point.
+    fn prune(&self) -> Result<(), StorageError> {
+        let mut bases = self.checkpoints()?;
         let trimmed = self.log.trimmed()?;
-        // A base is of no use but for its own moment when the log since is gone; all the older ones go.
+        // A checkpoint is useless once the entries after it are trimmed.
         let useless = bases.partition_point(|b| b.index < trimmed);
-        let mut gone = useless;
+        let mut expired = useless;
         let mut bytes = 0;
         for (n, base) in bases.iter().enumerate().skip(useless).rev() {
-            // With the entries from it up to the next base.
-            bytes += base.bytes + bases.get(n + 1).map_or(Ok(0), Base::log_bytes)?;
+            // Includes the entries up to the next checkpoint.
+            bytes += base.bytes + bases.get(n + 1).map_or(Ok(0), Checkpoint::log_bytes)?;
             if bytes > self.bytes_max && n + 1 < bases.len() {
-                gone = n + 1;
+                expired = n + 1;
                 break;
             }
         }
         if self.bytes_max == 0 {
-            gone = bases.len();
+            expired = bases.len();
         }
-        let beginning = bases.first().map_or(Ok(0), Base::log_bytes)? + bytes;
+        let beginning = bases.first().map_or(Ok(0), Checkpoint::log_bytes)? + bytes;
         let from_the_start =
-            trimmed == 0 && gone == 0 && self.bytes_max > 0 && beginning <= self.bytes_max;
-        for base in bases.drain(..gone) {
+            trimmed == 0 && expired == 0 && self.bytes_max > 0 && beginning <= self.bytes_max;
+        for base in bases.drain(..expired) {
             std::fs::remove_file(&base.path).map_err(StorageError::io(&base.path))?;
         }
         let keep_after = match bases.first() {
@@ -166,7 +169,7 @@ impl Past {
         self.log.keep_after(keep_after)
     }
 
-    fn bases(&self) -> Result<Vec<Base>, StorageError> {
+    fn checkpoints(&self) -> Result<Vec<Checkpoint>, StorageError> {
         let io = || StorageError::io(&self.dir);
         let prefix = format!("{}-", self.group);
         let mut bases = Vec::new();
@@ -179,7 +182,7 @@ impl Past {
             let Some(index) = index.and_then(|index| index.parse().ok()) else {
                 continue;
             };
-            bases.push(Base {
+            bases.push(Checkpoint {
                 index,
                 path: entry.path(),
                 bytes: entry.metadata().map_err(io())?.len(),
@@ -189,45 +192,46 @@ impl Past {
         Ok(bases)
     }
 
-    /// The oldest moment that can be lived through again, as a log index; `None` = none can.
+    /// Returns the oldest log index that can be replayed, if any.
     ///
     /// # Errors
     /// [`StorageError`].
-    pub fn oldest(&self) -> Result<Option<u64>, StorageError> {
+    pub fn oldest_index(&self) -> Result<Option<u64>, StorageError> {
         let trimmed = self.log.trimmed()?;
         if self.bytes_max > 0 && trimmed == 0 {
             return Ok(Some(1));
         }
-        let bases = self.bases()?;
-        let mut of_use = bases.iter().filter(|b| b.index >= trimmed);
-        Ok(of_use.next().map(|b| b.index))
+        let bases = self.checkpoints()?;
+        let mut usable = bases.iter().filter(|b| b.index >= trimmed);
+        Ok(usable.next().map(|b| b.index))
     }
 
-    /// How many bytes the bases take, and the log kept for them.
+    /// Returns the size of the checkpoints and the entries between them.
     ///
     /// # Errors
     /// [`StorageError`].
     pub fn bytes(&self) -> Result<u64, StorageError> {
-        let bases = self.bases()?;
-        let log: Result<Vec<u64>, _> = bases.iter().skip(1).map(Base::log_bytes).collect();
+        let bases = self.checkpoints()?;
+        let log: Result<Vec<u64>, _> = bases.iter().skip(1).map(Checkpoint::log_bytes).collect();
         Ok(bases.iter().map(|b| b.bytes).sum::<u64>() + log?.iter().sum::<u64>())
     }
 
-    /// Lives through the past up to and with the entry at `to`, which must be applied here: the state family of a former
-    /// moment at or before `from` goes to `restore`, then every command since to `apply`, until that says no. Gives the
-    /// index of the former moment. Blocks for as long as that takes.
+    /// Replays the log through `to`, which this node must have applied. Blocks until done.
+    ///
+    /// Passes the newest checkpoint at or before `from` to `restore`. Then passes each later
+    /// command to `apply` until it returns `false`. Returns the checkpoint's index.
     ///
     /// # Errors
-    /// [`PastError`].
-    pub fn relive(
+    /// [`ReplayError`].
+    pub fn replay(
         &self,
         from: u64,
         to: u64,
         restore: impl FnOnce(Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), String>,
         mut apply: impl FnMut(u64, &[u8]) -> Result<bool, String>,
-    ) -> Result<u64, PastError> {
-        let base = self.bases()?.into_iter().rfind(|b| b.index <= from);
-        let begun = match base {
+    ) -> Result<u64, ReplayError> {
+        let base = self.checkpoints()?.into_iter().rfind(|b| b.index <= from);
+        let start = match base {
             Some(base) => {
                 let mut entries = Vec::new();
                 SnapshotFile::open(&base.path)?.read(|records| {
@@ -235,13 +239,13 @@ impl Past {
                     entries.extend(records.map(|r| (r.key, r.value)));
                     Ok(())
                 })?;
-                restore(entries).map_err(PastError::Refused)?;
+                restore(entries).map_err(ReplayError::Failed)?;
                 base.index
             }
             None if self.bytes_max > 0 && self.log.trimmed()? == 0 => 0,
-            None => return Err(PastError::NotKept(self.oldest()?)),
+            None => return Err(ReplayError::NotRetained(self.oldest_index()?)),
         };
-        let mut next = begun + 1;
+        let mut next = start + 1;
         let mut enough = Ok(false);
         self.log.visit(next, to, &mut |entry: Entry, _| {
             if entry.log_id.index != next {
@@ -253,24 +257,24 @@ impl Past {
             }
             enough == Ok(false)
         })?;
-        if !enough.map_err(PastError::Refused)? && next != to + 1 {
-            return Err(PastError::NotKept(self.oldest()?));
+        if !enough.map_err(ReplayError::Failed)? && next != to + 1 {
+            return Err(ReplayError::NotRetained(self.oldest_index()?));
         }
-        Ok(begun)
+        Ok(start)
     }
 
-    /// The position of an entry by its index, where it or the base of its moment is kept.
+    /// Returns the log ID at `index`, if that entry or a checkpoint at it is retained.
     ///
     /// # Errors
     /// [`StorageError`].
-    pub fn position(&self, index: u64) -> Result<Option<LogId>, StorageError> {
+    pub fn log_id_at(&self, index: u64) -> Result<Option<LogId>, StorageError> {
         let mut found = None;
         self.log.visit(index, index, &mut |entry: Entry, _| {
             found = Some(entry.log_id);
             false
         })?;
         if found.is_none()
-            && let Some(base) = self.bases()?.into_iter().find(|b| b.index == index)
+            && let Some(base) = self.checkpoints()?.into_iter().find(|b| b.index == index)
         {
             let header = SnapshotFile::open(&base.path)?.header().clone();
             found = convert::log_id_opt_in(header.last_applied.as_ref());
@@ -278,11 +282,11 @@ impl Past {
         Ok(found)
     }
 
-    /// The first command from `from` up to and with `to`, as it is in the log.
+    /// Returns the index and bytes of the first command in `from..=to`.
     ///
     /// # Errors
     /// [`StorageError`].
-    pub fn command(&self, from: u64, to: u64) -> Result<Option<(u64, Vec<u8>)>, StorageError> {
+    pub fn first_command(&self, from: u64, to: u64) -> Result<Option<(u64, Vec<u8>)>, StorageError> {
         let mut found = None;
         self.log.visit(from, to, &mut |entry: Entry, _| {
             if let EntryPayload::Normal(command) = entry.payload {
@@ -294,8 +298,8 @@ impl Past {
     }
 }
 
-impl Base {
-    /// Bytes of the entries since the base before.
+impl Checkpoint {
+    /// Returns the size of the entries since the previous checkpoint.
     fn log_bytes(&self) -> Result<u64, StorageError> {
         Ok(SnapshotFile::open(&self.path)?.header().log_bytes)
     }

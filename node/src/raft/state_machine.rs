@@ -14,11 +14,11 @@ use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::backup::{self, Former, Source};
+use super::backup::{self, ReplayedState, BackupView};
 use super::convert::{self, Malformed};
 use super::log_store::LogStore;
 use super::machine::{Machine, Writes};
-use super::past::Past;
+use super::past::ReplayLog;
 use super::reached::Reached;
 use super::recent::bytes_of;
 use super::snapshots::{self, SnapshotBuilder, SnapshotDir};
@@ -82,7 +82,7 @@ struct Shared {
     /// Why the last snapshot that failed was not written.
     snapshot_failure: watch::Sender<String>,
     applied: Reached,
-    past: OnceLock<Past>,
+    past: OnceLock<ReplayLog>,
 }
 
 /// The state of one group, as openraft drives it.
@@ -166,7 +166,7 @@ impl StateReader {
     }
 
     /// What this node keeps of the past; `None` = it was never asked to.
-    pub fn past(&self) -> Option<&Past> {
+    pub fn past(&self) -> Option<&ReplayLog> {
         self.0.past.get()
     }
 
@@ -177,7 +177,7 @@ impl StateReader {
     /// [`StorageError`]; nothing is left of it then.
     pub fn backup(
         &self,
-        former: Option<&Former>,
+        former: Option<&ReplayedState>,
         backup: pb::Backup,
     ) -> Result<Option<SnapshotFile>, StorageError> {
         let Shared { db, group, .. } = &*self.0;
@@ -191,7 +191,7 @@ impl StateReader {
             return Ok(None);
         }
         let membership = applied.membership;
-        let source = Source {
+        let source = BackupView {
             db,
             view: &*view,
             group: *group,
@@ -199,7 +199,7 @@ impl StateReader {
             membership,
             hash,
         };
-        backup::write(&source, former, backup, self.0.dir.incoming()).map(Some)
+        backup::write_backup(&source, former, backup, self.0.dir.incoming()).map(Some)
     }
 
     /// The members, as far as the state says.
@@ -280,10 +280,10 @@ impl StateMachine {
     /// Keeps at most so many bytes of the past, with what Raft has done with in `log`; 0 = nothing.
     pub fn keep_past(&self, log: &LogStore, bytes_max: u64) {
         let shared = &self.shared;
-        let past = Past::open(log.clone(), shared.group, shared.dir.path(), bytes_max);
+        let past = ReplayLog::open(log.clone(), shared.group, shared.dir.path(), bytes_max);
         let current = shared.current.lock().clone();
         if let Some(current) = current {
-            past.remember(&current, &shared.dir);
+            past.retain_snapshot(&current, &shared.dir);
         }
         drop(shared.past.set(past));
     }
@@ -500,7 +500,7 @@ impl Shared {
     /// Makes `file` the snapshot others are given, unless a newer one is in place already.
     fn publish(&self, file: &SnapshotFile) {
         if let Some(past) = self.past.get() {
-            past.remember(file, &self.dir);
+            past.retain_snapshot(file, &self.dir);
         }
         let mut current = self.current.lock();
         let index = |file: &SnapshotFile| file.header().last_applied.map_or(0, |id| id.index);

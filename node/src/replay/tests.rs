@@ -55,14 +55,14 @@ pub(crate) async fn write_log(db: Arc<Db>, commands: Vec<Command>) -> (LogStore,
 }
 
 /// Returns a replay store with these commands, and the resulting state.
-async fn store_with(dir: &Path, commands: Vec<Command>) -> (Past, State) {
+async fn store_with(dir: &Path, commands: Vec<Command>) -> (ReplayLog, State) {
     let db = Db::open(&Rocks, dir).expect("a database");
     let (log, commands) = write_log(db, commands).await;
     let mut state = State::default();
     for command in &commands {
         state.apply(command).result.expect("applied");
     }
-    (Past::open(log, 1, dir, 1 << 30), state)
+    (ReplayLog::open(log, 1, dir, 1 << 30), state)
 }
 
 /// Returns commands that create a queue and start ten chats.

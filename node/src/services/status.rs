@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::driver::WriteError;
-use crate::raft::PastError;
+use crate::raft::ReplayError;
 
 const DOMAIN: &str = "meridian";
 
@@ -124,11 +124,11 @@ pub(crate) fn plain(reason: Reason, message: impl Into<String>) -> Status {
 }
 
 /// A former moment that cannot be told of.
-pub(crate) fn past_failed(error: &PastError) -> Status {
+pub(crate) fn past_failed(error: &ReplayError) -> Status {
     let reason = match error {
-        PastError::NotKept(_) => Reason::NotKept,
-        PastError::Nothing => Reason::Starting,
-        PastError::Storage(_) | PastError::Refused(_) => Reason::Internal,
+        ReplayError::NotRetained(_) => Reason::NotKept,
+        ReplayError::NoState => Reason::Starting,
+        ReplayError::Storage(_) | ReplayError::Failed(_) => Reason::Internal,
     };
     plain(reason, error.to_string())
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures::executor::block_on;
-use meridian_node::backup::{VerifiedBackup, must_be_empty};
+use meridian_node::backup::{VerifiedBackup, ensure_empty};
 use meridian_node::convert::entity;
 use meridian_node::replica;
 use meridian_node::raft::backup::RestoreError;
@@ -412,5 +412,5 @@ fn written(dir: &Path, source: &mut Source<'_>) {
     let damaged = dir.join("damaged");
     std::fs::write(&damaged, bytes).expect("a file");
     assert!(read(&damaged).is_none(), "damage at {at} goes unnoticed");
-    assert!(must_be_empty(dir).is_err());
+    assert!(ensure_empty(dir).is_err());
 }

@@ -10,7 +10,7 @@ use super::store::{append, apply, entry, open};
 use super::{Counter, add};
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::Machine;
-use crate::raft::past::{Past, PastError};
+use crate::raft::past::{ReplayLog, ReplayError};
 use crate::raft::state_machine::StateMachine;
 use crate::storage::{Db, keys};
 
@@ -42,10 +42,10 @@ async fn two_snapshots(dir: &Path) -> (Arc<Db>, StateMachine, LogStore) {
 }
 
 /// The hash that the state had at an index, as the past tells it.
-fn hash_then(past: &Past, index: u64) -> Result<u64, PastError> {
+fn hash_then(past: &ReplayLog, index: u64) -> Result<u64, ReplayError> {
     let mut state = Counter::default();
     let mut commands = Vec::new();
-    past.relive(
+    past.replay(
         index,
         index,
         |entries| state.restore(entries),
@@ -77,13 +77,13 @@ async fn every_moment_since_the_beginning_can_be_lived_through_again() {
     let check = |machine: &StateMachine| {
         let reader = machine.reader();
         let past = reader.past().unwrap();
-        assert_eq!(past.oldest().unwrap(), Some(1));
+        assert_eq!(past.oldest_index().unwrap(), Some(1));
         for index in [1, 7, 199, 200, 201, 399, 400, 401, 449] {
             assert_eq!(hash_then(past, index).unwrap(), hash_of(1..=index, "a"));
         }
         let beyond = hash_then(past, 450);
-        assert!(matches!(beyond, Err(PastError::NotKept(_))), "{beyond:?}");
-        let (index, _) = past.command(150, 449).unwrap().unwrap();
+        assert!(matches!(beyond, Err(ReplayError::NotRetained(_))), "{beyond:?}");
+        let (index, _) = past.first_command(150, 449).unwrap().unwrap();
         assert_eq!(index, 150);
     };
     check(&machine);
@@ -110,7 +110,7 @@ async fn the_oldest_goes_first_and_without_room_nothing_is_kept() {
     let (db, machine, log) = keeping(dir.path(), whole / 2);
     let reader = machine.reader();
     let past = reader.past().unwrap();
-    let oldest = past.oldest().unwrap().unwrap();
+    let oldest = past.oldest_index().unwrap().unwrap();
     assert!((400..1200).contains(&oldest), "{oldest}");
     assert!(past.bytes().unwrap() <= whole / 2);
     assert_eq!(log.trimmed().unwrap(), oldest);
@@ -121,7 +121,7 @@ async fn the_oldest_goes_first_and_without_room_nothing_is_kept() {
     drop((db, machine, reader, log));
 
     let (_db, machine, log) = keeping(dir.path(), 0);
-    assert_eq!(machine.reader().past().unwrap().oldest().unwrap(), None);
+    assert_eq!(machine.reader().past().unwrap().oldest_index().unwrap(), None);
     assert_eq!(log.trimmed().unwrap(), 1200);
     let left = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
     let left = left.filter(|f| f.as_ref().unwrap().path().extension().unwrap() == "past");
@@ -150,10 +150,10 @@ async fn entries_that_were_never_applied_are_no_past() {
     log.purge(meta.last_log_id.unwrap()).await.unwrap();
     let reader = machine.reader();
     let past = reader.past().unwrap();
-    assert_eq!(past.oldest().unwrap(), Some(500));
+    assert_eq!(past.oldest_index().unwrap(), Some(500));
     assert_eq!(hash_then(past, 500).unwrap(), hash_of(1..=500, "b"));
     let lost = hash_then(past, 100);
-    assert!(matches!(lost, Err(PastError::NotKept(_))), "{lost:?}");
+    assert!(matches!(lost, Err(ReplayError::NotRetained(_))), "{lost:?}");
     apply(&db, &mut machine, 501..510, "b").await;
     assert_eq!(hash_then(past, 505).unwrap(), hash_of(1..=505, "b"));
 }
@@ -177,7 +177,7 @@ async fn damage_costs_the_past_alone_and_it_begins_anew() {
     let (db, mut machine, mut log) = keeping(dir.path(), PLENTY);
     let reader = machine.reader();
     let past = reader.past().unwrap();
-    assert_eq!(past.oldest().unwrap(), Some(400));
+    assert_eq!(past.oldest_index().unwrap(), Some(400));
     assert_eq!(log.trimmed().unwrap(), 400);
     assert_eq!(hash_then(past, 400).unwrap(), hash_of(1..=400, "a"));
     apply(&db, &mut machine, 401..601, "a").await;
@@ -192,7 +192,7 @@ async fn damage_costs_the_past_alone_and_it_begins_anew() {
     db.write(batch).unwrap();
     snapshot(&mut machine, &mut log).await;
     let lost = hash_then(past, 555);
-    assert!(matches!(lost, Err(PastError::NotKept(_))), "{lost:?}");
+    assert!(matches!(lost, Err(ReplayError::NotRetained(_))), "{lost:?}");
     assert_eq!(
         log.trimmed().unwrap(),
         650,
