@@ -72,17 +72,17 @@ impl Driver {
         let group = self.group();
         let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
         let lock = self.lock_backup().await;
-        let newest = *group.applied().borrow();
+        let newest = *group.watch_applied().borrow();
         if newest == 0 {
             return Err(ReplayError::NoState);
         }
         let Some(moment) = moment else {
             let now = self.state().meta().now;
-            let file = group.backup(None, now).await?;
+            let file = group.write_backup(None, now).await?;
             return Ok(Backup { file, _lock: lock });
         };
         let moment = self.to_stamp_time(moment);
-        let then = group.past(move |past| {
+        let then = group.with_replay_log(move |past| {
             let then = state_at(past, moment, newest)?;
             let index = then.meta().index;
             // Before the first command there is nothing to be backed up.
@@ -105,7 +105,7 @@ impl Driver {
             Ok((former, now))
         });
         let (former, now) = then.await?;
-        let file = group.backup(Some(former), now).await?;
+        let file = group.write_backup(Some(former), now).await?;
         Ok(Backup { file, _lock: lock })
     }
 }

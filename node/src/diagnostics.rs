@@ -12,7 +12,7 @@ use meridian_routing::model::{Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
 
 use crate::replay::ReplayCheck;
-use crate::raft::{Group, Timing, Unreached};
+use crate::raft::{RaftGroup, Timing, Unreached};
 use crate::timers::days_left;
 use crate::{language, metrics};
 
@@ -72,21 +72,21 @@ pub struct NodeFacts {
 impl NodeFacts {
     /// Collects the current facts.
     pub fn collect(
-        group: &Group,
+        group: &RaftGroup,
         (certificate_left, public_certificate_left): (Option<Duration>, Option<Duration>),
         replay_check: Option<Result<ReplayCheck, String>>,
         times: TimeFacts,
     ) -> Self {
         let status = group.status();
         let members = status.members.into_iter();
-        let disk = group.disk().filter(|disk| disk.f_blocks > 0);
+        let disk = group.disk_stats().filter(|disk| disk.f_blocks > 0);
         Self {
             node_id: status.node_id,
             members: members
                 .map(|(id, member)| (id, (member.node.region, member.voter)))
                 .collect(),
-            unreached: group.unreached(),
-            round_trips: group.ways(),
+            unreached: group.ping_failures(),
+            round_trips: group.round_trip_matrix(),
             timing: group.timing().clone(),
             certificate_left,
             public_certificate_left,

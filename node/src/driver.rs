@@ -36,7 +36,7 @@ use crate::leadership::LeadershipTracker;
 use crate::replica::{ReplicaProgress, SharedState};
 use crate::metrics;
 use crate::raft::{
-    Group, MemberError, Node, NodeId as Peer, PeerHandler, ProposeError, ReadError, Role, Timing,
+    RaftGroup, MemberError, Node, NodeId as Peer, PeerHandler, ProposeError, ReadError, RaftRole, Timing,
 };
 use crate::sessions::{self, Sessions};
 use crate::telemetry;
@@ -133,7 +133,7 @@ pub struct Driver {
     shared: SharedState,
     progress: watch::Receiver<ReplicaProgress>,
     subscriptions: Arc<Subscriptions>,
-    group: OnceLock<Group>,
+    group: OnceLock<RaftGroup>,
     writes: FairWriteQueue,
     stop: watch::Sender<bool>,
     ready: watch::Sender<bool>,
@@ -175,7 +175,7 @@ impl Driver {
     }
 
     /// Attaches the Raft group. Call it once, right after the group starts. Peers may call earlier.
-    pub fn attach_group(&self, group: Group) {
+    pub fn attach_group(&self, group: RaftGroup) {
         // A second call would be a bug. The first group stays.
         drop(self.group.set(group));
     }
@@ -184,7 +184,7 @@ impl Driver {
     ///
     /// # Errors
     /// [`WriteError::Starting`] until the group is attached.
-    pub fn group(&self) -> Result<&Group, WriteError> {
+    pub fn group(&self) -> Result<&RaftGroup, WriteError> {
         self.group.get().ok_or(WriteError::Starting)
     }
 
@@ -235,8 +235,8 @@ impl Driver {
     }
     fn time_after(&self, log: LogTime) -> Millis {
         let group = self.group.get();
-        let leads = group.and_then(Group::leads);
-        let clocks = group.and_then(Group::agreed_time);
+        let leads = group.and_then(RaftGroup::leader_term);
+        let clocks = group.and_then(RaftGroup::agreed_time);
         self.time.now(leads, Instant::now(), log, clocks)
     }
     /// Returns how far cluster time is ahead of a majority of the voters' clocks, if they are
@@ -510,7 +510,7 @@ impl Driver {
             }
             Handed::Leadership(_) => {
                 let status = group.status();
-                if status.role != Role::Leader {
+                if status.role != RaftRole::Leader {
                     return Err(AttemptError::NotLeader(status.leader));
                 }
                 return Ok(peer::Answered {
@@ -534,7 +534,7 @@ impl Driver {
             Handed::Spare(spare) => group.spares(&spare.nodes.into_iter().collect()).await?,
             Handed::WaitsFor(id) => {
                 let status = group.status();
-                if status.role != Role::Leader {
+                if status.role != RaftRole::Leader {
                     return Err(AttemptError::NotLeader(status.leader));
                 }
                 let mut blockers = membership::promotion_blockers(self, group, &status);
@@ -605,7 +605,7 @@ impl Driver {
                 }
                 .encode_to_vec();
                 let reply = group
-                    .forward(&to, bytes)
+                    .forward_command(&to, bytes)
                     .await
                     .map_err(|status| AttemptError::from_status(&status))?;
                 peer::Answered::decode(&reply[..])
@@ -618,7 +618,7 @@ impl Driver {
     /// Asks the known leader once to confirm its majority. Returns the read index, which covers all
     /// writes acknowledged before the call.
     pub async fn confirm_leader(&self) -> Option<u64> {
-        let leader = self.group().ok()?.watch().borrow().leader;
+        let leader = self.group().ok()?.watch_status().borrow().leader;
         self.read_index(leader?).await.ok()
     }
 
@@ -642,9 +642,9 @@ impl Driver {
         let group = self
             .group()
             .map_err(|e| Status::unavailable(e.to_string()))?;
-        let status = group.watch();
+        let status = group.watch_status();
         let status = status.borrow();
-        if status.role != Role::Leader || status.members.contains_key(&id) {
+        if status.role != RaftRole::Leader || status.members.contains_key(&id) {
             return Ok(());
         }
         Err(Status::unavailable(format!(
@@ -655,7 +655,7 @@ impl Driver {
     fn find_member(&self, id: Peer) -> Result<(Peer, Node), AttemptError> {
         let group = self.group().map_err(retryable)?;
         let known = group
-            .watch()
+            .watch_status()
             .borrow()
             .members
             .get(&id)
@@ -736,7 +736,7 @@ impl Driver {
         loop {
             let leader = match hint.take() {
                 Some(leader) => Some(leader),
-                None => self.group()?.watch().borrow().leader,
+                None => self.group()?.watch_status().borrow().leader,
             };
             if let Some(leader) = leader {
                 match timeout_at(until, attempt(leader)).await {
@@ -765,11 +765,11 @@ impl Driver {
                 return Err(self.no_leader_error(why));
             }
             // A change of leader ends the pause early.
-            let mut status = self.group()?.watch();
+            let mut status = self.group()?.watch_status();
             tokio::select! {
                 () = sleep_until(next) => {}
-                changed = status.wait_for(|s| s.role == Role::Stopped || s.leader.is_some() && s.leader != leader) => {
-                    if changed.is_err() || changed.is_ok_and(|s| s.role == Role::Stopped) {
+                changed = status.wait_for(|s| s.role == RaftRole::Stopped || s.leader.is_some() && s.leader != leader) => {
+                    if changed.is_err() || changed.is_ok_and(|s| s.role == RaftRole::Stopped) {
                         return Err(WriteError::Stopping);
                     }
                 }
@@ -841,8 +841,8 @@ impl From<MemberError> for AttemptError {
             MemberError::NotLeader { leader } => Self::NotLeader(leader.map(|(id, _)| id)),
             MemberError::Stopped(_) => Self::Retryable(error.to_string()),
             MemberError::Lagging { .. }
-            | MemberError::Silent { .. }
-            | MemberError::Stranded { .. }
+            | MemberError::Unresponsive { .. }
+            | MemberError::WouldLoseQuorum { .. }
             | MemberError::Stalled { .. } => Self::NotYet(error.to_string()),
             refused => Self::Rejected(refused.to_string()),
         }

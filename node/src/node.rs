@@ -38,7 +38,7 @@ use crate::membership::{self, JoinClient};
 use crate::leadership::{self, LeadershipTracker};
 use crate::replica::RoutingStateMachine;
 use crate::metrics::{self, METRICS_CONNECTIONS_MAX};
-use crate::raft::{self, Group, GroupConfig, NodeId, Role, StartError, Timing, TimingError};
+use crate::raft::{self, RaftGroup, GroupConfig, NodeId, RaftRole, StartError, Timing, TimingError};
 use crate::tls::{ListenerKind, Tls};
 use crate::services::{
     self, ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, admin, agent, supervisor, visitor,
@@ -110,7 +110,7 @@ pub enum NodeError {
 /// A running node.
 pub struct Node {
     driver: Arc<Driver>,
-    group: Group,
+    group: RaftGroup,
     /// The bound client address.
     pub listen: SocketAddr,
     /// The bound peer address.
@@ -213,8 +213,8 @@ impl Node {
         config.log_to_keep = settings.snapshot_every / 2;
         config.supported_feature_level = settings.supported_feature_level;
         config.clock = clock;
-        config.past_bytes = settings.past_mib.saturating_mul(1 << 20);
-        let group = Group::start(config, machine).await?;
+        config.replay_bytes = settings.past_mib.saturating_mul(1 << 20);
+        let group = RaftGroup::start(config, machine).await?;
         driver.attach_group(group.clone());
 
         let mut tasks = Tasks::default();
@@ -297,7 +297,7 @@ impl Node {
     pub fn wait_failure(&self) -> BoxFuture<'_, String> {
         let failed = async {
             let why = tokio::select! {
-                why = self.group.stopped() => why,
+                why = self.group.wait_stopped() => why,
                 () = self.tasks.wait_panic() => "a background task panicked; see the log".to_owned(),
             };
             // Agents and visitors go to other nodes at once.
@@ -320,7 +320,7 @@ impl Node {
 
     async fn shutdown(self) {
         self.driver.set_not_ready();
-        if self.group.status().role == Role::Leader {
+        if self.group.status().role == RaftRole::Leader {
             let drains = self.driver.state().meta().drains.clone();
             let stays = |id: NodeId| !drains.contains_key(&id);
             if let Err(e) = self.group.hand_over(stays).await {

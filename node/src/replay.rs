@@ -17,7 +17,7 @@ use crate::convert::{command, entity, history};
 use crate::driver::{WriteError, Driver};
 use crate::replica::{hash_records, encode_records};
 use crate::raft::ReplayError;
-use crate::raft::past::ReplayLog;
+use crate::raft::replay::ReplayLog;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -54,7 +54,7 @@ impl Driver {
     /// # Errors
     /// [`WriteError::Internal`] if reading or decoding fails.
     pub async fn read_closed_chat(&self, id: &ChatId) -> Result<Option<Chat>, WriteError> {
-        let found = self.group()?.history(history::chat_key(id)).await;
+        let found = self.group()?.read_history(history::chat_key(id)).await;
         let found = found.map_err(WriteError::internal)?;
         let chat = found.map(|bytes| history::decode_chat(&bytes));
         chat.transpose().map_err(WriteError::internal)
@@ -178,10 +178,10 @@ impl Driver {
     ) -> Result<T, ReplayError> {
         let group = self.group();
         let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
-        let newest = *group.applied().borrow();
+        let newest = *group.watch_applied().borrow();
         let moment = self.to_stamp_time(moment);
         group
-            .past(move |past| {
+            .with_replay_log(move |past| {
                 let mut then = state_at(past, moment, newest)?;
                 let decided = then.chats().get(&chat).and_then(|chat| {
                     let mut events = chat.events.iter();
@@ -220,7 +220,7 @@ impl Driver {
         let Ok(group) = self.group() else {
             return Ok(None);
         };
-        let check = group.past(move |past| replay_and_compare(past, &live, REPLAY_CHECK_TIMEOUT));
+        let check = group.with_replay_log(move |past| replay_and_compare(past, &live, REPLAY_CHECK_TIMEOUT));
         match check.await {
             Ok(check) => Ok(Some(check)),
             Err(ReplayError::NotRetained(_) | ReplayError::NoState) => Ok(None),

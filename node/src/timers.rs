@@ -17,7 +17,7 @@ use crate::calendar;
 use crate::convert::{api, command};
 use crate::driver::Driver;
 use crate::language;
-use crate::raft::{Member, Role};
+use crate::raft::{RaftMember, RaftRole};
 
 /// Interval for checking whether every member supports a newer feature level.
 const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -57,11 +57,11 @@ pub async fn run_ticks(driver: Arc<Driver>) {
                 if !is_leader(&driver) {
                     // Only the leader ticks. Wait for progress or for leadership.
                     let Ok(group) = driver.group() else { sleep(Duration::from_millis(50)).await; continue };
-                    let mut leading = group.watch();
+                    let mut leading = group.watch_status();
                     tokio::select! {
                         changed = progress.changed() => if changed.is_err() { return },
                         // An error means that Raft has stopped. Continuing would busy-loop.
-                        led = leading.wait_for(|s| s.role == Role::Leader) => if led.is_err() { return },
+                        led = leading.wait_for(|s| s.role == RaftRole::Leader) => if led.is_err() { return },
                         () = driver.stopped() => return,
                     }
                 } else if let Err(e) = driver.propose_as_leader(Command::Tick).await {
@@ -80,7 +80,7 @@ fn is_leader(driver: &Driver) -> bool {
     // spin if the two disagreed.
     driver
         .group()
-        .is_ok_and(|g| g.watch().borrow().role == Role::Leader)
+        .is_ok_and(|g| g.watch_status().borrow().role == RaftRole::Leader)
 }
 
 /// Declares nodes with sessions lost after `silence` without contact, which requeues their agents'
@@ -95,7 +95,7 @@ pub async fn detect_lost_nodes(driver: Arc<Driver>, silence: Duration) {
         }
         let Ok(group) = driver.group() else { continue };
         let status = group.status();
-        if status.role != Role::Leader {
+        if status.role != RaftRole::Leader {
             leading = None;
             continue;
         }
@@ -110,7 +110,7 @@ pub async fn detect_lost_nodes(driver: Arc<Driver>, silence: Duration) {
             .filter(|n| *n != driver.node_id())
             .collect();
         for node in nodes {
-            let heard = status.members.get(&node).and_then(|m| m.heard);
+            let heard = status.members.get(&node).and_then(|m| m.last_ack);
             let quiet = heard.map_or(since.elapsed(), |at| at.elapsed().min(since.elapsed()));
             if quiet < silence {
                 continue;
@@ -217,7 +217,7 @@ pub async fn raise_feature_level(driver: Arc<Driver>) {
         let status = group.status();
         ensure_token_secret(&driver).await;
         // A member that has not said what it supports holds the level back.
-        let supported = |(id, member): (&NodeId, &Member)| match *id == status.node_id {
+        let supported = |(id, member): (&NodeId, &RaftMember)| match *id == status.node_id {
             true => group.supported_feature_level(),
             false => member.supported_feature_level.unwrap_or(0),
         };

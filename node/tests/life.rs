@@ -203,7 +203,7 @@ async fn a_node_is_replaced_and_another_is_emptied_while_a_chat_goes_on() {
     });
     let refused = remove.await.map(drop).expect_err("refused");
     assert_eq!(refused.code(), Code::FailedPrecondition, "{refused:?}");
-    assert!(refused.message().contains("are needed"), "{refused:?}");
+    assert!(refused.message().contains("a majority needs"), "{refused:?}");
     nodes[..2].iter_mut().for_each(Process::assert_alive);
 }
 

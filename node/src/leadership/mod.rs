@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::driver::Driver;
 use crate::metrics;
-use crate::raft::{Group, Member, NodeId, Role, Status};
+use crate::raft::{RaftGroup, RaftMember, NodeId, RaftRole, RaftStatus};
 use policy::{TransferCooldown, PlacementView, Hysteresis, Voter};
 use writes::WriteCounts;
 
@@ -71,7 +71,7 @@ impl LeadershipTracker {
     }
 
     /// Returns the time as leader in this term, and the recent writes by member.
-    fn tenure_and_writes(&self, status: &Status) -> (Duration, BTreeMap<NodeId, u64>) {
+    fn tenure_and_writes(&self, status: &RaftStatus) -> (Duration, BTreeMap<NodeId, u64>) {
         let mut leads = self.term_stats.lock();
         let Some(leads) = leads.as_mut().filter(|leads| leads.term == status.term) else {
             return Default::default();
@@ -84,7 +84,7 @@ impl LeadershipTracker {
     }
 
     /// Returns the leader's placement statistics.
-    pub fn placement_report(&self, group: &Group, status: &Status) -> peer::Leadership {
+    pub fn placement_report(&self, group: &RaftGroup, status: &RaftStatus) -> peer::Leadership {
         let (led, writes) = self.tenure_and_writes(status);
         let view = placement_view(group, status, writes);
         let weighed = |id: &NodeId| peer::leadership::Weighed {
@@ -104,11 +104,11 @@ impl LeadershipTracker {
 }
 
 /// The voters as this leader sees them.
-fn placement_view(group: &Group, status: &Status, writes: BTreeMap<NodeId, u64>) -> PlacementView {
+fn placement_view(group: &RaftGroup, status: &RaftStatus, writes: BTreeMap<NodeId, u64>) -> PlacementView {
     let (fit, silence_max) = (group.heirs(), group.timing().silence_max());
     let voters = status.members.iter().filter(|(_, member)| member.voter);
-    let voter = |(id, member): (&NodeId, &Member)| {
-        let heard = member.heard.is_some_and(|at| at.elapsed() <= silence_max);
+    let voter = |(id, member): (&NodeId, &RaftMember)| {
+        let heard = member.last_ack.is_some_and(|at| at.elapsed() <= silence_max);
         let voter = Voter {
             region: member.node.region.clone(),
             responsive: heard || *id == status.node_id,
@@ -120,22 +120,22 @@ fn placement_view(group: &Group, status: &Status, writes: BTreeMap<NodeId, u64>)
         leader: status.node_id,
         voters: voters.map(voter).collect(),
         writes,
-        round_trips: group.ways(),
+        round_trips: group.round_trip_matrix(),
     }
 }
 
 /// Checks placement periodically while this node is the leader. Runs until the node stops.
 pub async fn run_placement(driver: Arc<Driver>) {
     let Ok(group) = driver.group() else { return };
-    let (mut status, mut hysteresis) = (group.watch(), Hysteresis::default());
+    let (mut status, mut hysteresis) = (group.watch_status(), Hysteresis::default());
     let cooldown = TransferCooldown::from_timing(group.timing());
     let mut term = None;
     loop {
         let turned = async {
-            let seen = |now: &Status| (now.role == Role::Leader).then_some(now.term);
-            let turned = status.wait_for(|now| seen(now) != term || now.role == Role::Stopped);
+            let seen = |now: &RaftStatus| (now.role == RaftRole::Leader).then_some(now.term);
+            let turned = status.wait_for(|now| seen(now) != term || now.role == RaftRole::Stopped);
             match turned.await {
-                Ok(now) if now.role != Role::Stopped => Some(seen(&now)),
+                Ok(now) if now.role != RaftRole::Stopped => Some(seen(&now)),
                 _ => None,
             }
         };
@@ -153,10 +153,10 @@ pub async fn run_placement(driver: Arc<Driver>) {
 }
 
 /// Transfers leadership if another voter should lead.
-async fn check_placement(driver: &Driver, group: &Group, hysteresis: &mut Hysteresis, cooldown: TransferCooldown) {
+async fn check_placement(driver: &Driver, group: &RaftGroup, hysteresis: &mut Hysteresis, cooldown: TransferCooldown) {
     let status = group.status();
     // Skip a node that is starting or stopping. Shutdown transfers leadership itself.
-    if status.role != Role::Leader || status.joint || !*driver.readiness().borrow() {
+    if status.role != RaftRole::Leader || status.joint || !*driver.readiness().borrow() {
         return;
     }
     let leadership = driver.leadership();
@@ -168,7 +168,7 @@ async fn check_placement(driver: &Driver, group: &Group, hysteresis: &mut Hyster
     };
     // A drained node is about to stop, and one with a wrong clock would step down immediately.
     let voters = view.voters.iter_mut();
-    let wrong_clocks = group.wrong_clocks();
+    let wrong_clocks = group.skewed_clocks();
     let unfit = voters.filter(|(id, _)| drains.contains_key(*id) || wrong_clocks.contains(*id));
     unfit.for_each(|(_, voter)| voter.eligible = false);
     let (drained, wrong_clock) = (
@@ -233,7 +233,7 @@ async fn check_placement(driver: &Driver, group: &Group, hysteresis: &mut Hyster
     transfer_leadership(group, better.to, "sun").await;
 }
 
-async fn transfer_leadership(group: &Group, to: NodeId, reason: &'static str) {
+async fn transfer_leadership(group: &RaftGroup, to: NodeId, reason: &'static str) {
     match group.transfer_leader(to).await {
         Ok(()) => metrics::observe_leader_transfer(reason),
         // Nothing changed, or another node leads now. The next check decides again.

@@ -91,11 +91,11 @@ impl JoinClient {
 
     async fn join_cluster(&self, driver: &Driver) {
         let Ok(group) = driver.group() else { return };
-        let (mut status, throttle) = (group.watch(), LogThrottle::default());
+        let (mut status, throttle) = (group.watch_status(), LogThrottle::default());
         for (address, channel) in self.nodes.iter().cycle() {
             // This node may see its membership before it is committed. A leader change could still
             // undo it.
-            if status.borrow().belongs() {
+            if status.borrow().is_confirmed_member() {
                 break;
             }
             let attempt = timeout(JOIN_TIMEOUT, self.send_join_request(channel, driver.wall_clock()));
@@ -111,7 +111,7 @@ impl JoinClient {
                 }
                 _ => {}
             }
-            let belongs = status.wait_for(raft::Status::belongs);
+            let belongs = status.wait_for(raft::RaftStatus::is_confirmed_member);
             drop(timeout(CHECK_INTERVAL, belongs).await);
         }
         // Once ready, this replica has its invitation, if there is one.
@@ -119,7 +119,7 @@ impl JoinClient {
         let (id, mut last_reason) = (driver.node_id(), String::new());
         loop {
             let invited = driver.state().meta().invited.contains_key(&id);
-            if group.status().votes(id) {
+            if group.status().is_voter(id) {
                 break;
             }
             if !invited {

@@ -20,7 +20,7 @@ use tokio::time::sleep;
 pub use self::join_request::JoinClient;
 use self::policy::{MembershipView, MemberView};
 use crate::driver::Driver;
-use crate::raft::{Group, Member, NodeId, Role, Status};
+use crate::raft::{RaftGroup, RaftMember, NodeId, RaftRole, RaftStatus};
 
 /// Interval at which the leader checks invitations and joining nodes poll their status.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,14 +34,14 @@ pub async fn run_promotions(driver: Arc<Driver>) {
         }
         let Ok(group) = driver.group() else { continue };
         let status = group.status();
-        if status.role == Role::Leader && !status.joint {
+        if status.role == RaftRole::Leader && !status.joint {
             reconcile_members(&driver, group, &status).await;
         }
     }
 }
 
 /// Removes obsolete drains and invitations, then makes the next promotion, if any.
-async fn reconcile_members(driver: &Driver, group: &Group, status: &Status) {
+async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStatus) {
     let (invited, drains) = {
         let state = driver.state();
         (state.meta().invited.clone(), state.meta().drains.clone())
@@ -83,7 +83,7 @@ async fn try_propose(driver: &Driver, command: Command) {
 
 /// Returns the reason to end an invitation, if there is one.
 fn invitation_end_reason(
-    status: &Status,
+    status: &RaftStatus,
     node: NodeId,
     invitation: &Invitation,
     now: Millis,
@@ -98,28 +98,28 @@ fn invitation_end_reason(
 
 /// Returns the reason why each invited node is not promoted yet. Empty unless this node is the
 /// leader.
-pub fn promotion_blockers(driver: &Driver, group: &Group, status: &Status) -> BTreeMap<NodeId, String> {
+pub fn promotion_blockers(driver: &Driver, group: &RaftGroup, status: &RaftStatus) -> BTreeMap<NodeId, String> {
     match status.role {
-        Role::Leader => membership_view(driver, group, status).plan_promotion().1,
+        RaftRole::Leader => membership_view(driver, group, status).plan_promotion().1,
         _ => BTreeMap::new(),
     }
 }
 
 /// Collects the leader's view of members and invitations.
-fn membership_view(driver: &Driver, group: &Group, status: &Status) -> MembershipView {
+fn membership_view(driver: &Driver, group: &RaftGroup, status: &RaftStatus) -> MembershipView {
     let (invited, drains, level) = {
         let state = driver.state();
         let meta = state.meta();
         let invited = meta.invited.iter().map(|(id, i)| (*id, i.replaces));
         (invited.collect(), meta.drains.clone(), meta.feature_level)
     };
-    let (round_trips, lost_after) = (group.ways(), group.timing().node_lost_after());
-    let is_live_voter = |(id, member): &(&NodeId, &Member)| {
-        let heard = member.heard.is_some_and(|at| at.elapsed() <= lost_after);
+    let (round_trips, lost_after) = (group.round_trip_matrix(), group.timing().node_lost_after());
+    let is_live_voter = |(id, member): &(&NodeId, &RaftMember)| {
+        let heard = member.last_ack.is_some_and(|at| at.elapsed() <= lost_after);
         member.voter && (heard || **id == status.node_id)
     };
     let voters: Vec<_> = status.members.iter().filter(is_live_voter).collect();
-    let blocker = |id: NodeId, member: &Member| {
+    let blocker = |id: NodeId, member: &RaftMember| {
         if drains.contains_key(&id) {
             return Some("it is drained".to_owned());
         }
@@ -140,7 +140,7 @@ fn membership_view(driver: &Driver, group: &Group, status: &Status) -> Membershi
              the other's peer address"
         ))
     };
-    let describe = |(id, member): (&NodeId, &Member)| {
+    let describe = |(id, member): (&NodeId, &RaftMember)| {
         let view = MemberView {
             region: member.node.region.clone(),
             voter: member.voter,

@@ -9,7 +9,7 @@ use opentelemetry::metrics::Meter;
 
 use super::{MetricInfo, register_gauge};
 use crate::driver::Driver;
-use crate::raft::{Member, NodeId, Role, Status};
+use crate::raft::{RaftMember, NodeId, RaftRole, RaftStatus};
 
 /// A member that has not responded to the leader for this long counts as down.
 const RESPONSIVE_WITHIN: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ fn group_label() -> KeyValue {
 
 fn register_status(meter: &Meter, driver: &Arc<Driver>) {
     /// Returns `None` to omit the series.
-    type StatusReader = fn(&Status) -> Option<f64>;
+    type StatusReader = fn(&RaftStatus) -> Option<f64>;
     let gauges: [(MetricInfo, StatusReader); 8] = [
         (("meridian.raft.term", "", "The Raft term."), |s| {
             Some(s.term as f64)
@@ -87,7 +87,7 @@ fn register_status(meter: &Meter, driver: &Arc<Driver>) {
                 "On the leader: number of further voters that can fail without losing the \
                  majority.",
             ),
-            |s| (s.role == Role::Leader).then(|| fault_tolerance(s) as f64),
+            |s| (s.role == RaftRole::Leader).then(|| fault_tolerance(s) as f64),
         ),
     ];
     for (about, read) in gauges {
@@ -106,11 +106,11 @@ fn register_status(meter: &Meter, driver: &Arc<Driver>) {
         let Ok(raft) = d.group() else { return };
         let now = raft.status().role;
         for (role, name) in [
-            (Role::Learner, "learner"),
-            (Role::Follower, "follower"),
-            (Role::Candidate, "candidate"),
-            (Role::Leader, "leader"),
-            (Role::Stopped, "stopped"),
+            (RaftRole::Learner, "learner"),
+            (RaftRole::Follower, "follower"),
+            (RaftRole::Candidate, "candidate"),
+            (RaftRole::Leader, "leader"),
+            (RaftRole::Stopped, "stopped"),
         ] {
             emit(
                 f64::from(u8::from(role == now)),
@@ -131,16 +131,16 @@ fn register_status(meter: &Meter, driver: &Arc<Driver>) {
     });
 }
 
-fn voters(status: &Status) -> impl Iterator<Item = (&NodeId, &Member)> {
+fn voters(status: &RaftStatus) -> impl Iterator<Item = (&NodeId, &RaftMember)> {
     status.members.iter().filter(|(_, m)| m.voter)
 }
 
-fn is_responsive(status: &Status, id: NodeId, member: &Member) -> bool {
-    let heard = member.heard.is_some_and(|at| at.elapsed() < RESPONSIVE_WITHIN);
+fn is_responsive(status: &RaftStatus, id: NodeId, member: &RaftMember) -> bool {
+    let heard = member.last_ack.is_some_and(|at| at.elapsed() < RESPONSIVE_WITHIN);
     heard || id == status.node_id
 }
 
-fn fault_tolerance(status: &Status) -> i64 {
+fn fault_tolerance(status: &RaftStatus) -> i64 {
     let answering = voters(status).filter(|(id, m)| is_responsive(status, **id, m));
     let majority = voters(status).count() / 2 + 1;
     answering.count() as i64 - majority as i64
@@ -148,7 +148,7 @@ fn fault_tolerance(status: &Status) -> i64 {
 
 /// Registers lag, liveness and round trip for each member.
 fn register_members(meter: &Meter, driver: &Arc<Driver>) {
-    type StatusReader = fn(&Status, NodeId, &Member) -> Option<f64>;
+    type StatusReader = fn(&RaftStatus, NodeId, &RaftMember) -> Option<f64>;
     let gauges: [(MetricInfo, StatusReader); 3] = [
         (
             (
@@ -158,7 +158,7 @@ fn register_members(meter: &Meter, driver: &Arc<Driver>) {
             ),
             |s, _, m| {
                 let held = m.matched.unwrap_or(0);
-                (s.role == Role::Leader).then(|| s.last_log.saturating_sub(held) as f64)
+                (s.role == RaftRole::Leader).then(|| s.last_log.saturating_sub(held) as f64)
             },
         ),
         (
@@ -169,7 +169,7 @@ fn register_members(meter: &Meter, driver: &Arc<Driver>) {
             ),
             |s, id, m| {
                 let answers = || f64::from(u8::from(is_responsive(s, id, m)));
-                (s.role == Role::Leader).then(answers)
+                (s.role == RaftRole::Leader).then(answers)
             },
         ),
         (
@@ -208,7 +208,7 @@ fn register_members(meter: &Meter, driver: &Arc<Driver>) {
     });
 }
 
-fn member_labels(id: NodeId, member: &Member) -> [KeyValue; 4] {
+fn member_labels(id: NodeId, member: &RaftMember) -> [KeyValue; 4] {
     [
         group_label(),
         KeyValue::new("member", id as i64),
@@ -243,7 +243,7 @@ fn register_placement(meter: &Meter, driver: &Arc<Driver>) {
         register_gauge(meter, driver, about, move |d, emit| {
             let Ok(raft) = d.group() else { return };
             let status = raft.status();
-            if status.role != Role::Leader {
+            if status.role != RaftRole::Leader {
                 return;
             }
             for weighed in d.leadership().placement_report(raft, &status).nodes {
@@ -273,7 +273,7 @@ pub(super) fn count_leader_changes(
     let driver = driver.clone();
     async move {
         let Ok(raft) = driver.group() else { return };
-        let (mut status, mut seen) = (raft.watch(), None);
+        let (mut status, mut seen) = (raft.watch_status(), None);
         loop {
             let leads = {
                 let now = status.borrow_and_update();

@@ -35,7 +35,7 @@ fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
         "Database size by part: write-ahead log, tables, and data buffered in memory.",
     );
     register_gauge(meter, driver, about, move |d, emit| {
-        let Some(stats) = d.group().ok().and_then(|g| g.storage()) else {
+        let Some(stats) = d.group().ok().and_then(|g| g.storage_stats()) else {
             return;
         };
         for (part, read) in sizes {
@@ -48,7 +48,7 @@ fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
         "Bytes waiting for compaction.",
     );
     register_gauge(meter, driver, about, |d, emit| {
-        if let Some(stats) = d.group().ok().and_then(|g| g.storage()) {
+        if let Some(stats) = d.group().ok().and_then(|g| g.storage_stats()) {
             emit(stats.compaction_bytes as f64, &[]);
         }
     });
@@ -59,7 +59,7 @@ fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
         "Times the database slowed writes down or stopped them, because it could not keep up.",
     );
     register_counter(meter, driver, about, move |d, emit| {
-        let Some(stats) = d.group().ok().and_then(|g| g.storage()) else {
+        let Some(stats) = d.group().ok().and_then(|g| g.storage_stats()) else {
             return;
         };
         for (kind, read) in stalls {
@@ -93,7 +93,7 @@ fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
     for (about, read) in disk {
         register_gauge(meter, driver, about, move |d, emit| {
             let Ok(raft) = d.group() else { return };
-            if let Some(disk) = raft.disk() {
+            if let Some(disk) = raft.disk_stats() {
                 emit(read(&disk) as f64, &[]);
             }
         });

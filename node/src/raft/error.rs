@@ -1,4 +1,4 @@
-//! Why a group could not be started, or could not do what it was asked to.
+//! Errors of a Raft group.
 
 use std::time::Duration;
 
@@ -9,48 +9,47 @@ use openraft::errors::{
 use super::types::{Config, Node, NodeId};
 use crate::storage::StorageError;
 
-/// Why a group did not start.
+/// An error while starting a group.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The data directory cannot be used; the error says what to do.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The configuration makes no sense.
+    /// The configuration is invalid.
     #[error("configuration: {0}")]
     Config(String),
-    /// openraft refused what it read from the directory.
+    /// openraft rejected the stored state.
     #[error("Raft did not start: {0}")]
     Raft(#[from] Fatal<Config>),
 }
 
-/// Why a command was not applied.
+/// An error while proposing a command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// This node does not lead; nothing happened. Ask the leader, if one is known.
-    #[error("this node is not the leader{}", named(leader.as_ref()))]
+    /// This node is not the leader, and the command had no effect. Retry on the leader.
+    #[error("this node is not the leader{}", leader_hint(leader.as_ref()))]
     NotLeader {
         /// The leader this node knows of.
         leader: Option<(NodeId, Node)>,
     },
-    /// The leader changed before the outcome was known: the command may have been applied or may be
-    /// applied yet. Ask again with the same request id.
-    #[error("leadership changed, the outcome is not known{}", named(leader.as_ref()))]
+    /// The leader changed, and the command may or may not be applied. Retry with the same request
+    /// ID.
+    #[error("leadership changed, the outcome is not known{}", leader_hint(leader.as_ref()))]
     Unknown {
         /// The leader this node knows of.
         leader: Option<(NodeId, Node)>,
     },
-    /// This node was elected, but no majority has answered it lately: at the start of its term, or
-    /// because it is cut off. Nothing happened. Ask again after a heartbeat or so.
-    #[error("no majority has answered this leader lately")]
+    /// No majority has responded recently: this leader is new or isolated. The command had no
+    /// effect. Retry after about one heartbeat.
+    #[error("no majority has responded to this leader recently")]
     NoQuorum,
-    /// Too many commands are under way, or too many entries of the log are not committed yet;
-    /// nothing happened. Ask again a little later.
-    #[error("{in_flight_max} commands are under way, no more are taken: ask again a little later")]
+    /// Too many commands are in flight or uncommitted. The command had no effect. Retry later.
+    #[error("the limit of {in_flight_max} commands in flight is reached: retry later")]
     Busy {
         /// The bound.
         in_flight_max: usize,
     },
-    /// No command may be that long; nothing happened.
+    /// The command exceeds the size limit and had no effect.
     #[error("a command of {bytes} bytes is longer than {max}")]
     TooLarge {
         /// Its length.
@@ -63,16 +62,16 @@ pub enum ProposeError {
     Stopped(String),
 }
 
-/// Why a linearizable read is not possible here and now.
+/// An error of a linearizable read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// This node does not lead. Ask the leader, if one is known.
-    #[error("this node is not the leader{}", named(leader.as_ref()))]
+    /// This node is not the leader. Retry on the leader.
+    #[error("this node is not the leader{}", leader_hint(leader.as_ref()))]
     NotLeader {
         /// The leader this node knows of.
         leader: Option<(NodeId, Node)>,
     },
-    /// No majority answers: whether this node still leads is not known.
+    /// No majority confirmed this node's leadership.
     #[error("no majority answers: {0}")]
     NoQuorum(String),
     /// The group has stopped on this node.
@@ -80,7 +79,7 @@ pub enum ReadError {
     Stopped(String),
 }
 
-/// Why no snapshot was written.
+/// An error while writing a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The disk is full, or another failure of storage. The node goes on, and its log grows.
@@ -91,36 +90,37 @@ pub enum SnapshotError {
     Stopped(String),
 }
 
-/// Why a change of members or leader failed.
+/// An error of a membership change or leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MemberError {
-    /// This node does not lead. Ask the leader, if one is known.
-    #[error("this node is not the leader{}", named(leader.as_ref()))]
+    /// This node is not the leader. Retry on the leader.
+    #[error("this node is not the leader{}", leader_hint(leader.as_ref()))]
     NotLeader {
         /// The leader this node knows of.
         leader: Option<(NodeId, Node)>,
     },
-    /// There is no such member, or it is no voter where one is needed.
+    /// The node is not a member, or is a learner where a voter is required.
     #[error("node {id} is {what}")]
     Unsuitable {
         /// The node.
         id: NodeId,
-        /// What it is instead.
+        /// The node's actual state and the fix.
         what: &'static str,
     },
     /// The node lags too far behind.
-    #[error("node {id} lags {lag} entries behind, at most {max} are allowed: wait and ask again")]
+    #[error("node {id} lags {lag} entries behind, at most {max} are allowed: wait and retry")]
     Lagging {
         /// The node.
         id: NodeId,
-        /// By how many entries.
+        /// The lag in entries.
         lag: u64,
-        /// How many are allowed.
+        /// The maximum lag.
         max: u64,
     },
-    /// The node is further away than a voter may be.
+    /// The node's round-trip time is too long for a voter.
     #[error(
-        "node {id} is {measured:?} away, there and back; with the times in force a voter may be {max:?} away: place it closer, or give every node a greater round-trip-ms"
+        "node {id} has a round trip of {measured:?}, and the limit for voters is {max:?}: place \
+         it closer, or raise round-trip-ms on every node"
     )]
     TooFar {
         /// The node.
@@ -130,33 +130,35 @@ pub enum MemberError {
         /// The longest allowed.
         max: Duration,
     },
-    /// The node has not answered lately.
+    /// The node has not responded recently.
     #[error(
-        "node {id} has not answered a heartbeat for more than {max:?}: see that it runs and is reached, or choose another"
+        "node {id} has not answered a heartbeat for more than {max:?}: check that it is running \
+         and reachable, or choose another node"
     )]
-    Silent {
+    Unresponsive {
         /// The node.
         id: NodeId,
-        /// How long it may be silent.
+        /// The maximum time without a response.
         max: Duration,
     },
-    /// The voter does not answer at the address that it is to have.
+    /// The voter does not respond at its new address.
     #[error(
         "node {id} does not answer at {address} ({why}): start it there first, or correct the address"
     )]
-    NotThere {
+    AddressUnreachable {
         /// The node.
         id: NodeId,
         /// The new address.
         address: String,
-        /// Why it does not answer.
+        /// The ping error.
         why: String,
     },
     /// The node belongs to another cluster.
     #[error(
-        "node {id} refuses this cluster: {why}. To bring it in, start it on an empty data directory, with the name of this cluster"
+        "node {id} rejects this cluster: {why}. To add it, start it with an empty data directory \
+         and this cluster's name"
     )]
-    Foreign {
+    WrongCluster {
         /// The node.
         id: NodeId,
         /// Its answer.
@@ -168,52 +170,55 @@ pub enum MemberError {
         /// The node.
         id: NodeId,
     },
-    /// Too few voters would be left, whether they answer or not. Only an operator can change that.
+    /// Too few voters would remain, even if all respond. Only an operator can fix this.
     #[error(
-        "of {voters} voters {left} would be left, and {needed} are needed to decide anything: undo another drain first, or add voters"
+        "only {left} of {voters} voters would remain, and a majority needs {needed}: undo another \
+         drain first, or add voters"
     )]
     TooFewVoters {
-        /// How many there would be.
+        /// Number of voters after the change.
         voters: usize,
-        /// How many of them would not be drained.
+        /// Number of voters that would not be drained.
         left: usize,
-        /// How many must be left.
+        /// Size of a majority.
         needed: usize,
     },
-    /// A founder of a new cluster does not answer.
+    /// An initial voter of a new cluster does not respond.
     #[error(
-        "a founding member does not answer, so nothing was changed: start it, correct its address, or leave it out and invite it later ({0})"
+        "an initial voter does not answer, so nothing was changed: start it, correct its address, \
+         or leave it out and invite it later ({0})"
     )]
-    Unanswered(String),
-    /// Too few voters that answer would be left.
+    InitialVoterUnreachable(String),
+    /// Too few reachable voters would remain.
     #[error(
-        "of {voters} voters {left} would be left that answer, and {needed} are needed to decide anything: bring others back first, or add some"
+        "only {left} of {voters} voters would be reachable, and a majority needs {needed}: bring \
+         others back first, or add voters"
     )]
-    Stranded {
-        /// How many there would be.
+    WouldLoseQuorum {
+        /// Number of voters after the change.
         voters: usize,
-        /// How many of them would answer.
+        /// Number of voters that would be reachable.
         left: usize,
-        /// How many must.
+        /// Size of a majority.
         needed: usize,
     },
-    /// The hand-over did not come about in time; another node may lead by now.
-    #[error("leadership did not reach node {to} in time{}", named(leader.as_ref()))]
+    /// The leadership transfer timed out. Another node may be the leader by now.
+    #[error("leadership did not reach node {to} in time{}", leader_hint(leader.as_ref()))]
     Stalled {
-        /// Who was to lead.
+        /// The transfer target.
         to: NodeId,
-        /// Who leads now, as far as known.
+        /// The current leader, if known.
         leader: Option<(NodeId, Node)>,
     },
-    /// openraft refused the change; for example because another one is under way.
-    #[error("the change was refused: {0}")]
-    Refused(String),
+    /// The change was rejected, for example because another is in progress.
+    #[error("the change was rejected: {0}")]
+    Rejected(String),
     /// The group has stopped on this node.
     #[error("Raft has stopped on this node: {0}")]
     Stopped(String),
 }
 
-fn named(leader: Option<&(NodeId, Node)>) -> String {
+fn leader_hint(leader: Option<&(NodeId, Node)>) -> String {
     match leader {
         Some((id, node)) => format!("; node {id} at {} is", node.address),
         None => String::new(),
@@ -241,7 +246,7 @@ impl From<RaftError<Config, ClientWriteError<Config>>> for ProposeError {
             RaftError::APIError(ClientWriteError::LogEntryDiscarded(forward)) => Self::Unknown {
                 leader: leader_of(forward),
             },
-            // Neither is about a plain command; if it comes, nothing can be said of the outcome.
+            // Neither is expected for a plain command, so the outcome is unknown.
             RaftError::APIError(
                 ClientWriteError::ChangeMembershipError(_)
                 | ClientWriteError::PreconditionFailed(_),
@@ -273,7 +278,7 @@ impl From<RaftError<Config, ClientWriteError<Config>>> for MemberError {
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => Self::NotLeader {
                 leader: leader_of(forward),
             },
-            RaftError::APIError(other) => Self::Refused(other.to_string()),
+            RaftError::APIError(other) => Self::Rejected(other.to_string()),
         }
     }
 }

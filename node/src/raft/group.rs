@@ -1,4 +1,4 @@
-//! One Raft group on this node, put together.
+//! Assembles and runs one Raft group on this node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -18,19 +18,19 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::backup::ReplayedState;
-use super::errands::Errands;
+use super::forwarder::Errands;
 use super::error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
 use super::log_store::LogStore;
 use super::machine::Machine;
 use super::members;
 use super::network::Network;
-use super::past::{ReplayLog, ReplayError};
+use super::replay::{ReplayLog, ReplayError};
 use super::peers::{Connector, Lane, MESSAGE_BYTES_MAX, Peers};
 use super::probe::{Unreached, probe_members};
 use super::service::{PeerHandler, PeerService};
 use super::state_machine::{StateMachine, StateReader};
-use super::status::{self, Role, Status};
-use super::succession::{self, Led};
+use super::status::{self, RaftRole, RaftStatus};
+use super::campaign::{self, Led};
 use super::timing::Timing;
 use super::types::{Config, Node, NodeId, Proposal};
 use crate::blocking::spawn_blocking;
@@ -42,49 +42,51 @@ use crate::storage::{Db, Figures, Storage, StorageError};
 /// The longest command, in bytes. One must always fit into a message between nodes.
 pub const COMMAND_BYTES_MAX: usize = 8 << 20;
 
-/// A longer command is handed on beside the entries, not beside the heartbeats.
+/// Larger commands are forwarded on the bulk lane, so that they do not delay heartbeats.
 const CONTROL_BYTES_MAX: usize = 64 << 10;
 
-/// How long a snapshot that came in may take to be read, before a backup is given up.
-const SETTLES_WITHIN: Duration = Duration::from_secs(60);
+/// Maximum time that a backup waits for a snapshot installation.
+const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Pause before a snapshot is requested again. While one is written, openraft ignores the request.
-const SNAPSHOT_AGAIN: Duration = Duration::from_millis(500);
+const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What a group needs to know at start.
+/// Startup configuration of a group.
 #[derive(Clone)]
 pub struct GroupConfig {
-    /// Where this node keeps everything; made if absent.
+    /// The data directory, created if absent.
     pub data_dir: PathBuf,
-    /// What keeps the database in it.
+    /// The storage backend.
     pub storage: Arc<dyn Storage>,
-    /// The cluster's name, printable ASCII; nodes of other clusters are refused.
+    /// The cluster name, in printable ASCII. Nodes of other clusters are rejected.
     pub cluster_id: String,
-    /// This node; never reused for another or an emptied one that was a voter.
+    /// This node's ID. Never reused for another node, or for a voter that lost its data.
     pub node_id: NodeId,
     /// The group's number.
     pub group: u32,
-    /// The times; see [`Timing::derive`].
+    /// The timeouts; see [`Timing::derive`].
     pub timing: Timing,
-    /// How to reach the other nodes.
+    /// Connects to other nodes.
     pub connector: Arc<dyn Connector>,
-    /// A snapshot is taken every so many entries, at least 1.
+    /// Number of entries between snapshots, at least 1.
     pub snapshot_every: u64,
-    /// So many entries before a snapshot stay in the log.
+    /// Number of entries kept in the log before a snapshot.
     pub log_to_keep: u64,
-    /// So many bytes of the past are kept; 0 = nothing.
-    pub past_bytes: u64,
-    /// The newest feature level that the machine supports, which other members are told.
+    /// Bytes retained for replay. 0 disables retention.
+    pub replay_bytes: u64,
+    /// The highest feature level that the state machine supports, reported to peers.
     pub supported_feature_level: u32,
-    /// The clock that other members are shown.
+    /// The clock reported to peers.
     pub clock: Arc<dyn Clock>,
-    /// So many commands may be under way at once; more are refused as [`ProposeError::Busy`].
+    /// Maximum number of commands in flight. More are rejected with [`ProposeError::Busy`].
     pub in_flight_max: usize,
 }
 
 impl GroupConfig {
-    /// A configuration with the defaults for what is not given: a snapshot every 50,000 entries,
-    /// 20,000 kept before it, nothing of the past, 10,000 commands under way.
+    /// Creates a configuration with these defaults:
+    /// - a snapshot every 50,000 entries, with 20,000 entries kept before it
+    /// - no replay retention
+    /// - at most 10,000 commands in flight
     pub fn new(
         data_dir: PathBuf,
         storage: Arc<dyn Storage>,
@@ -103,7 +105,7 @@ impl GroupConfig {
             connector,
             snapshot_every: 50_000,
             log_to_keep: 20_000,
-            past_bytes: 0,
+            replay_bytes: 0,
             supported_feature_level: 0,
             clock: Arc::new(WallClock),
             in_flight_max: 10_000,
@@ -113,22 +115,22 @@ impl GroupConfig {
 
 /// A running group. Clones are handles to the same one.
 #[derive(Clone)]
-pub struct Group {
+pub struct RaftGroup {
     pub(super) raft: Raft<Config, StateMachine>,
     pub(super) timing: Timing,
     pub(super) peers: Peers,
-    errands: Errands,
-    /// Held by whoever changes the members.
-    pub(super) changing: Arc<tokio::sync::Mutex<()>>,
-    /// Both end with the last handle.
-    _finisher: Arc<AbortOnDropHandle<()>>,
-    _successor: Arc<AbortOnDropHandle<Infallible>>,
-    led: Led,
+    forwarder: Errands,
+    /// Serializes membership changes.
+    pub(super) membership_lock: Arc<tokio::sync::Mutex<()>>,
+    /// Both background tasks are aborted when the last handle is dropped.
+    _membership_task: Arc<AbortOnDropHandle<()>>,
+    _campaign_task: Arc<AbortOnDropHandle<Infallible>>,
+    leader_contact: Led,
     cluster: String,
     reader: StateReader,
-    /// Held by whoever looks at the past.
-    looking: Arc<tokio::sync::Mutex<()>>,
-    status: watch::Receiver<Status>,
+    /// Serializes replays.
+    replay_lock: Arc<tokio::sync::Mutex<()>>,
+    status: watch::Receiver<RaftStatus>,
     closed: watch::Receiver<()>,
     supported_feature_level: u32,
     clock: Arc<dyn Clock>,
@@ -136,7 +138,7 @@ pub struct Group {
     in_flight_max: usize,
 }
 
-impl Group {
+impl RaftGroup {
     /// Opens the data directory and starts Raft on it. A new node waits to be initialized or to be
     /// added by a leader.
     ///
@@ -168,21 +170,22 @@ impl Group {
             group: config.group,
         };
         let (data_dir, group) = (config.data_dir.clone(), config.group);
-        let (storage, past_bytes) = (config.storage.clone(), config.past_bytes);
+        let (storage, replay_bytes) = (config.storage.clone(), config.replay_bytes);
         let opened = spawn_blocking(move || {
             let snapshots = data_dir.join("snapshots");
             let db = Db::open(&*storage, &data_dir)?;
             db.claim(&identity)?;
             let machine = StateMachine::open(db.clone(), group, snapshots, Box::new(machine))?;
             let log = LogStore::new(db.clone(), group);
-            machine.keep_past(&log, past_bytes);
+            machine.keep_past(&log, replay_bytes);
             Ok::<_, StorageError>((db, log, machine))
         });
         let (db, log, machine) = opened
             .await
             .map_err(|error| StartError::Config(format!("the machine panicked: {error}")))??;
         let (closed, reader) = (db.closed(), machine.reader());
-        // Before anybody calls: a node that knows its cluster takes nothing of another, from the first moment on.
+        // Set the cluster UUID before serving, so that no request from another cluster is ever
+        // accepted.
         peers.members_are(reader.members());
 
         let raft = Raft::new(
@@ -193,34 +196,34 @@ impl Group {
             machine,
         )
         .await?;
-        let status = status::follow(raft.metrics(), peers.clone(), config.timing.clone());
+        let status = status::spawn_watcher(raft.metrics(), peers.clone(), config.timing.clone());
         tokio::spawn(probe_members(
             peers.clone(),
             status.clone(),
             config.timing.clone(),
         ));
-        let changing = Arc::new(tokio::sync::Mutex::new(()));
-        let finisher = members::finish_changes(raft.clone(), status.clone(), changing.clone());
-        let led = Led::default();
-        let successor = succession::take_turns(
+        let membership_lock = Arc::new(tokio::sync::Mutex::new(()));
+        let finisher = members::finish_changes(raft.clone(), status.clone(), membership_lock.clone());
+        let leader_contact = Led::default();
+        let campaigns = campaign::take_turns(
             raft.clone(),
             peers.clone(),
-            led.clone(),
+            leader_contact.clone(),
             status.clone(),
             config.timing.clone(),
         );
         Ok(Self {
             raft,
-            changing,
-            _finisher: Arc::new(AbortOnDropHandle::new(tokio::spawn(finisher))),
-            _successor: Arc::new(AbortOnDropHandle::new(tokio::spawn(successor))),
-            led,
+            membership_lock,
+            _membership_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(finisher))),
+            _campaign_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(campaigns))),
+            leader_contact,
             timing: config.timing,
-            errands: Errands::new(peers.clone()),
+            forwarder: Errands::new(peers.clone()),
             peers,
             cluster: config.cluster_id,
             reader,
-            looking: Arc::default(),
+            replay_lock: Arc::default(),
             status,
             closed,
             supported_feature_level: config.supported_feature_level,
@@ -230,8 +233,8 @@ impl Group {
         })
     }
 
-    /// The service other nodes call; mount it on [`super::peers::server`], with `TCP_NODELAY` set on
-    /// the connections accepted: without it a commit on a LAN takes ten times as long.
+    /// Returns the gRPC service for peers. Mount it on [`super::peers::server`]. Set `TCP_NODELAY`
+    /// on accepted connections, or commits on a LAN are much slower.
     pub fn peer_service(&self, handler: Arc<dyn PeerHandler>) -> PeerServer<PeerService> {
         let service = PeerService {
             raft: self.raft.clone(),
@@ -239,7 +242,7 @@ impl Group {
             peers: self.peers.clone(),
             reader: self.reader.clone(),
             handler,
-            led: self.led.clone(),
+            led: self.leader_contact.clone(),
             supported_feature_level: self.supported_feature_level,
             clock: self.clock.clone(),
             complaints: Arc::default(),
@@ -249,32 +252,34 @@ impl Group {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Makes a new cluster of these voters, once, on one of them, all of them empty; `founded` marks it.
+    /// Initializes a new cluster. Call it once, on one of `voters`, while all of them are empty.
     ///
     /// # Errors
-    /// [`MemberError::Refused`] if this node already has a log or is not among them.
+    /// [`MemberError::Rejected`] if this node already has a log or is not among the voters.
     pub async fn initialize(
         &self,
         mut voters: BTreeMap<NodeId, Node>,
-        founded: &str,
+        cluster_uuid: &str,
     ) -> Result<(), MemberError> {
         for node in voters.values_mut() {
-            node.founded = founded.to_owned();
+            node.founded = cluster_uuid.to_owned();
         }
         self.raft.initialize(voters).await.map_err(
             |error: RaftError<Config, InitializeError<Config>>| match error {
                 RaftError::Fatal(fatal) => fatal.into(),
-                RaftError::APIError(error) => MemberError::Refused(error.to_string()),
+                RaftError::APIError(error) => MemberError::Rejected(error.to_string()),
             },
         )
     }
 
-    /// Proposes a command and waits until it is committed and applied here. Returns its index and
-    /// the machine's reply. If the majority is lost meanwhile this waits until there is one again or
-    /// the leader changes: set a deadline, and on passing it treat the outcome as unknown.
+    /// Proposes a command and waits until it is applied locally. Returns its index and the
+    /// response.
+    ///
+    /// Without a majority, this waits until one returns or the leader changes. Set a deadline, and
+    /// treat a timeout as an unknown outcome.
     ///
     /// # Errors
-    /// [`ProposeError`]; all but `Unknown` and `Stopped` mean that nothing happened.
+    /// [`ProposeError`]. Except for `Unknown` and `Stopped`, the command had no effect.
     pub async fn propose(&self, command: Vec<u8>) -> Result<(u64, Vec<u8>), ProposeError> {
         if command.len() > COMMAND_BYTES_MAX {
             return Err(ProposeError::TooLarge {
@@ -289,7 +294,7 @@ impl Group {
         let uncommitted = {
             let status = self.status.borrow();
             match status.role {
-                Role::Leader => status.last_log.saturating_sub(status.committed),
+                RaftRole::Leader => status.last_log.saturating_sub(status.committed),
                 _ => 0,
             }
         };
@@ -297,8 +302,8 @@ impl Group {
         let (Ok(permit), true) = (permit, uncommitted < self.in_flight_max as u64) else {
             return Err(busy);
         };
-        // A caller that gives up takes nothing back: its command stays under way, and counts, until
-        // its outcome is known.
+        // Spawned, so that a cancelled caller's command holds its permit until the outcome is
+        // known.
         let raft = self.raft.clone();
         let write = tokio::spawn(async move {
             let _permit = permit;
@@ -311,8 +316,8 @@ impl Group {
         Ok((log_id.index, data.0))
     }
 
-    /// The index a linearizable read that starts now must wait for: a majority has just confirmed
-    /// that this node leads. Read once [`Group::wait_applied`] has reached it, here or on any node.
+    /// Confirms leadership with a majority and returns the index for a linearizable read. Any node
+    /// may serve the read after [`RaftGroup::wait_applied`] reaches that index.
     ///
     /// # Errors
     /// [`ReadError`].
@@ -329,21 +334,21 @@ impl Group {
         tokio::select! {
             biased;
             () = self.reader.wait_applied(index) => Ok(()),
-            failure = self.stopped() => Err(ReadError::Stopped(failure)),
+            failure = self.wait_stopped() => Err(ReadError::Stopped(failure)),
         }
     }
 
-    /// Hands a command on to `leader`. Waits as long as the leader does: set a deadline.
+    /// Forwards a command to the given leader. The caller must set a deadline.
     ///
     /// # Errors
-    /// The status the leader answered with, or one for not reaching it.
-    pub async fn forward(
+    /// The leader's error status, or a transport error.
+    pub async fn forward_command(
         &self,
         (id, node): &(NodeId, Node),
         command: Vec<u8>,
     ) -> Result<Vec<u8>, tonic::Status> {
         if command.len() <= CONTROL_BYTES_MAX && self.peers.forwards_many(*id) {
-            return self.errands.run(*id, node, command).await;
+            return self.forwarder.run(*id, node, command).await;
         }
         // A large one in front of heartbeats would make this node look dead.
         let lane = if command.len() > CONTROL_BYTES_MAX {
@@ -360,10 +365,11 @@ impl Group {
         Ok(client.forward(request).await?.into_inner().reply)
     }
 
-    /// Asks `leader` for the index a linearizable read here must wait for. Set a deadline.
+    /// Requests the index for a linearizable read from the given leader. The caller must set a
+    /// deadline.
     ///
     /// # Errors
-    /// The status the leader answered with, or one for not reaching it.
+    /// The leader's error status, or a transport error.
     pub async fn remote_read_index(
         &self,
         (id, node): &(NodeId, Node),
@@ -377,20 +383,20 @@ impl Group {
         Ok(client.read_index(request).await?.into_inner().index)
     }
 
-    /// One entry of the history family.
+    /// Reads one history record.
     ///
     /// # Errors
-    /// [`StorageError`] if it does not read back as written.
-    pub async fn history(&self, key: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
+    /// [`StorageError`] if it is corrupt or unreadable.
+    pub async fn read_history(&self, key: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
         let read = self.with_history(move |get| get(&key)).await;
-        // A panic in there is a fault of this program; it has been reported by the runtime.
+        // A panic is a bug, and the runtime has already reported it.
         read.unwrap_or(Ok(None))
     }
 
-    /// Runs something that reads entries of the history family by their keys, away from the threads that serve.
+    /// Runs `read` on a blocking thread, with a function that looks up history records.
     ///
     /// # Errors
-    /// It panicked.
+    /// Fails if `read` panics.
     pub async fn with_history<T: Send + 'static>(
         &self,
         read: impl FnOnce(&dyn Fn(&[u8]) -> Result<Option<Vec<u8>>, StorageError>) -> T + Send + 'static,
@@ -399,119 +405,118 @@ impl Group {
         spawn_blocking(move || read(&|key| reader.history(key))).await
     }
 
-    /// Runs something over what this node keeps of the past, away from the threads that run everything else, one at
-    /// a time: it costs as much as the commands it lives through.
+    /// Runs `read` on the replay log, on a blocking thread. Calls are serialized, because a replay
+    /// costs as much as the original commands.
     ///
     /// # Errors
-    /// [`PastError::NotKept`] where nothing is kept, or what `look` fails with.
-    pub async fn past<T: Send + 'static>(
+    /// [`ReplayError::NotRetained`] if nothing is retained, or the error of `read`.
+    pub async fn with_replay_log<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&ReplayLog) -> Result<T, ReplayError> + Send + 'static,
+        read: impl FnOnce(&ReplayLog) -> Result<T, ReplayError> + Send + 'static,
     ) -> Result<T, ReplayError> {
-        let turn = self.looking.clone().lock_owned().await;
+        let guard = self.replay_lock.clone().lock_owned().await;
         let reader = self.reader.clone();
-        let looked = spawn_blocking(move || {
-            let _turn = turn;
-            look(reader.past().ok_or(ReplayError::NotRetained(None))?)
+        let task = spawn_blocking(move || {
+            let _guard = guard;
+            read(reader.past().ok_or(ReplayError::NotRetained(None))?)
         });
-        looked
+        task
             .await
             .unwrap_or_else(|e| Err(ReplayError::Failed(e.to_string())))
     }
 
-    /// Writes a backup of this moment, or of a former one, away from the threads that serve. The file is removed when
-    /// the last handle to it is dropped.
+    /// Writes a backup of the current or a replayed state, on a blocking thread. The file is
+    /// removed when its last handle is dropped.
     ///
     /// # Errors
-    /// [`StorageError`]; nothing is left of it then.
-    pub async fn backup(
+    /// [`StorageError`]. No partial file remains.
+    pub async fn write_backup(
         &self,
-        former: Option<ReplayedState>,
+        replayed: Option<ReplayedState>,
         at_ms: i64,
     ) -> Result<SnapshotFile, StorageError> {
         let (status, reader) = (self.status(), self.reader.clone());
         let backup = log_pb::Backup {
             cluster_id: self.cluster.clone(),
-            founded: status.founded().to_owned(),
+            founded: status.cluster_uuid().to_owned(),
             node_id: status.node_id,
             at_ms,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             state_hash: 0,
         };
         let failed = |error| StorageError::io(&PathBuf::from("backup"))(error);
-        let former = Arc::new(former);
-        let mut applied = self.applied();
+        let replayed = Arc::new(replayed);
+        let mut applied = self.watch_applied();
         loop {
             applied.mark_unchanged();
-            let (reader, former, backup) = (reader.clone(), former.clone(), backup.clone());
-            let written = spawn_blocking(move || reader.backup(former.as_ref().as_ref(), backup)).await;
+            let (reader, replayed, backup) = (reader.clone(), replayed.clone(), backup.clone());
+            let written = spawn_blocking(move || reader.backup(replayed.as_ref().as_ref(), backup)).await;
             let written = written.map_err(|panicked| failed(std::io::Error::other(panicked)))?;
             if let Some(file) = written? {
                 return Ok(file);
             }
-            // Again once that snapshot is in force.
-            let settled = tokio::time::timeout(SETTLES_WITHIN, applied.changed()).await;
+            // A snapshot is being installed. Retry afterwards.
+            let settled = tokio::time::timeout(SNAPSHOT_INSTALL_TIMEOUT, applied.changed()).await;
             if !matches!(settled, Ok(Ok(()))) {
                 return Err(failed(std::io::ErrorKind::TimedOut.into()));
             }
         }
     }
 
-    /// What this node knows of the group now.
-    pub fn status(&self) -> Status {
+    /// Returns this node's current view of the group.
+    pub fn status(&self) -> RaftStatus {
         {
-            // What a dead core published last looks alive for ever.
+            // The last metrics of a crashed core look healthy forever.
             let last = self.status.borrow();
-            if last.role == Role::Stopped {
+            if last.role == RaftRole::Stopped {
                 return last.clone();
             }
         }
-        Status::of(&self.raft.metrics(), &self.peers, &self.timing)
+        RaftStatus::from_metrics(&self.raft.metrics(), &self.peers, &self.timing)
     }
 
-    /// Waits until Raft has stopped here, by [`Group::shutdown`] or by itself, and says why. A node
-    /// whose Raft has stopped by itself must end: it serves what will never change again.
-    pub async fn stopped(&self) -> String {
+    /// Waits until Raft stops, by [`RaftGroup::shutdown`] or by failure, and returns the reason.
+    /// After a failure the node must exit, because its state no longer advances.
+    pub async fn wait_stopped(&self) -> String {
         let mut status = self.status.clone();
-        let ended = status.wait_for(|status| status.role == Role::Stopped).await;
+        let ended = status.wait_for(|status| status.role == RaftRole::Stopped).await;
         let failure = ended.ok().and_then(|status| status.failure.clone());
         failure.unwrap_or_else(|| "shut down".to_owned())
     }
 
-    /// Follows [`Group::status`].
-    pub fn watch(&self) -> watch::Receiver<Status> {
+    /// Subscribes to [`RaftGroup::status`].
+    pub fn watch_status(&self) -> watch::Receiver<RaftStatus> {
         self.status.clone()
     }
 
-    /// Follows the index applied on this node.
-    pub fn applied(&self) -> watch::Receiver<u64> {
+    /// Subscribes to this node's applied index.
+    pub fn watch_applied(&self) -> watch::Receiver<u64> {
         self.reader.applied()
     }
 
-    /// The index last applied and the hash of the state at it. Waits for what is being applied.
-    pub fn hash(&self) -> (u64, u64) {
+    /// Returns the applied index and the state hash at it. Blocks while entries are being applied.
+    pub fn state_hash(&self) -> (u64, u64) {
         self.reader.hash()
     }
 
-    /// The usual round trips between any two members, from whom to whom, in microseconds, as far as they are known here;
-    /// a node of a version that does not tell has told none.
-    pub fn ways(&self) -> BTreeMap<(NodeId, NodeId), u64> {
+    /// Returns the known median round-trip times in microseconds, keyed by `(from, to)`.
+    pub fn round_trip_matrix(&self) -> BTreeMap<(NodeId, NodeId), u64> {
         self.peers.ways()
     }
 
     /// The members that did not answer this node's last ping.
-    pub fn unreached(&self) -> BTreeMap<NodeId, Unreached> {
+    pub fn ping_failures(&self) -> BTreeMap<NodeId, Unreached> {
         self.peers.unreached()
     }
 
-    /// The term that this node leads, if it leads.
-    pub fn leads(&self) -> Option<u64> {
+    /// Returns the current term if this node is the leader.
+    pub fn leader_term(&self) -> Option<u64> {
         let status = self.status.borrow();
-        (status.role == Role::Leader).then_some(status.term)
+        (status.role == RaftRole::Leader).then_some(status.term)
     }
 
-    /// The clocks of the voters that were heard lately, this node's among them.
-    pub fn voters_clocks(&self) -> BTreeMap<NodeId, ClockReading> {
+    /// Returns the clock readings of recently heard voters, including this node.
+    pub fn voter_clocks(&self) -> BTreeMap<NodeId, ClockReading> {
         let status = self.status.borrow();
         let voters = status.members.iter().filter(|(_, member)| member.voter);
         let clock = |(&id, _): (&NodeId, _)| match id == status.node_id {
@@ -521,23 +526,24 @@ impl Group {
         voters.filter_map(clock).collect()
     }
 
-    /// The time that a majority of the voters' clocks agrees on; `None` if too few were heard lately.
+    /// Returns the time that a majority of voters agrees on, or `None` if too few responded
+    /// recently.
     pub fn agreed_time(&self) -> Option<ClockReading> {
         if mutants::is(Mutant::OwnClockBelieved) {
             return Some(ClockReading::exact(self.clock.now()));
         }
-        let clocks: Vec<_> = self.voters_clocks().into_values().collect();
+        let clocks: Vec<_> = self.voter_clocks().into_values().collect();
         let status = self.status.borrow();
         let voters = status.members.values().filter(|member| member.voter);
         clocks::majority_time(voters.count(), &clocks)
     }
 
-    /// The voters whose clocks are far off, by what a majority agrees on.
-    pub fn wrong_clocks(&self) -> BTreeSet<NodeId> {
+    /// Returns the voters whose clocks are too far from the agreed time.
+    pub fn skewed_clocks(&self) -> BTreeSet<NodeId> {
         let Some(agreed) = self.agreed_time() else {
             return BTreeSet::new();
         };
-        let clocks = self.voters_clocks().into_iter();
+        let clocks = self.voter_clocks().into_iter();
         let wrong = clocks.filter(|(_, clock)| agreed.offset_of(clock).abs() > CLOCK_OFFSET_MAX);
         wrong.map(|(id, _)| id).collect()
     }
@@ -547,22 +553,22 @@ impl Group {
         self.supported_feature_level
     }
 
-    /// Since this node's newest snapshot was written; `None` while it has none.
+    /// Returns the age of the newest snapshot, if any.
     pub fn snapshot_age(&self) -> Option<Duration> {
         self.reader.snapshot_age()
     }
 
-    /// How the database fares; `None` where it keeps nothing on a disk.
-    pub fn storage(&self) -> Option<Figures> {
+    /// Returns database statistics, or `None` for in-memory storage.
+    pub fn storage_stats(&self) -> Option<Figures> {
         self.reader.db().figures()
     }
 
-    /// The disk that the database is on; `None` where the system does not tell.
-    pub fn disk(&self) -> Option<StatVfs> {
+    /// Returns statistics of the database's file system, if available.
+    pub fn disk_stats(&self) -> Option<StatVfs> {
         rustix::fs::statvfs(self.reader.db().dir()).ok()
     }
 
-    /// The times in force.
+    /// Returns the configured timeouts.
     pub fn timing(&self) -> &Timing {
         &self.timing
     }
@@ -571,15 +577,15 @@ impl Group {
     ///
     /// # Errors
     /// [`SnapshotError`].
-    pub async fn snapshot(&self) -> Result<u64, SnapshotError> {
+    pub async fn take_snapshot(&self) -> Result<u64, SnapshotError> {
         let wanted = self.status().applied;
-        let (mut status, mut failure) = (self.watch(), self.reader.snapshot_failure());
+        let (mut status, mut failure) = (self.watch_status(), self.reader.snapshot_failure());
         loop {
             let before = status.borrow_and_update().snapshot;
             if before >= wanted {
                 return Ok(before);
             }
-            // One that was under way may cover less: then another is written.
+            // A snapshot already in progress may cover less. The loop then requests another.
             let triggered = self.raft.trigger().snapshot().await;
             triggered.map_err(|fatal| SnapshotError::Stopped(fatal.to_string()))?;
             let written = async {
@@ -592,22 +598,23 @@ impl Group {
                     let why = failure.borrow().clone();
                     return Err(SnapshotError::Failed(why));
                 }
-                why = self.stopped() => return Err(SnapshotError::Stopped(why)),
-                // openraft ignores a request until it has heard how the last snapshot ended, and tells nobody when.
-                () = tokio::time::sleep(SNAPSHOT_AGAIN) => {}
+                why = self.wait_stopped() => return Err(SnapshotError::Stopped(why)),
+                // openraft silently ignores requests until it has processed the previous snapshot's
+                // result.
+                () = tokio::time::sleep(SNAPSHOT_RETRY_INTERVAL) => {}
             }
         }
     }
 
-    /// Stops taking part. The directory is free once every handle is dropped as well, the peer
-    /// service included: see [`Group::closed`].
+    /// Stops Raft. The directory is released once all handles, including the peer service, are
+    /// dropped; see [`RaftGroup::closed`].
     pub async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "Raft did not stop in order");
+            tracing::warn!(%error, "Raft did not shut down cleanly");
         }
     }
 
-    /// Its `changed` returns, with an error, when the directory is free for another process.
+    /// Returns a channel that closes when the data directory is released.
     pub fn closed(&self) -> watch::Receiver<()> {
         self.closed.clone()
     }

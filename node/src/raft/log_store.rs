@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use super::convert::{self, Malformed};
-use super::recent::Recent;
+use super::log_cache::Recent;
 use super::types::{Config, Entry, LogId, Vote};
 use crate::storage::keys::{self, Meta};
 use crate::storage::{Batch, Db, StorageError, record};

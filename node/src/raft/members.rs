@@ -11,10 +11,10 @@ use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::error::MemberError;
-use super::group::Group;
+use super::group::RaftGroup;
 use super::peers::PingError;
 use super::state_machine::StateMachine;
-use super::status::{Member, Role, Status};
+use super::status::{RaftMember, RaftRole, RaftStatus};
 use super::types::{Config, Node, NodeId};
 
 /// A learner further behind than this is not made a voter: the group would stand still while it
@@ -30,7 +30,7 @@ const MOVED_WITHIN: Duration = Duration::from_secs(2);
 
 type Change = ChangeMembers<NodeId, Node>;
 
-impl Group {
+impl RaftGroup {
     /// Waits until every founder of a new cluster answers, so that no wrong address comes into it.
     ///
     /// # Errors
@@ -45,7 +45,7 @@ impl Group {
         let ask = |(id, node): (NodeId, Node)| async move {
             let place = format!("node {id} at {}", node.address);
             match timeout(self.timing.election_max(), self.peers.look(id, &node)).await {
-                Ok(Ok(reply)) if reply.last_log > 0 => Err(MemberError::Refused(format!(
+                Ok(Ok(reply)) if reply.last_log > 0 => Err(MemberError::Rejected(format!(
                     "{place} belongs to a cluster already"
                 ))),
                 Ok(Ok(_)) => Ok(None),
@@ -61,7 +61,7 @@ impl Group {
                 return Ok(());
             }
             if Instant::now() + FOUNDERS_EVERY >= until {
-                return Err(MemberError::Unanswered(silent.join("; ")));
+                return Err(MemberError::InitialVoterUnreachable(silent.join("; ")));
             }
             sleep(FOUNDERS_EVERY).await;
         }
@@ -74,7 +74,7 @@ impl Group {
     /// [`MemberError`].
     pub async fn add_learner(&self, id: NodeId, mut node: Node) -> Result<(), MemberError> {
         let (changing, status) = self.ready_to_change().await?;
-        node.founded = status.founded().to_owned();
+        node.founded = status.cluster_uuid().to_owned();
         let nodes = BTreeMap::from([(id, node)]);
         let change = match status.members.get(&id) {
             Some(member) if member.node == nodes[&id] => return Ok(()),
@@ -84,7 +84,7 @@ impl Group {
                 if member.voter && id != status.node_id && member.node.address != node.address {
                     let patience = self.timing.election_max().max(MOVED_WITHIN);
                     let answers = self.peers.check_address(id, node, patience).await;
-                    answers.map_err(|error| MemberError::NotThere {
+                    answers.map_err(|error| MemberError::AddressUnreachable {
                         id,
                         address: node.address.clone(),
                         why: error.to_string(),
@@ -146,18 +146,18 @@ impl Group {
     pub fn fits(&self, id: NodeId) -> Result<(), MemberError> {
         let (status, max) = (self.leading()?, self.timing.node_lost_after());
         let member = status.members.get(&id).ok_or(no_member(id))?;
-        if let Some(PingError::Refused(why)) = self.unreached().remove(&id).map(|u| u.error) {
-            return Err(MemberError::Foreign { id, why });
+        if let Some(PingError::Refused(why)) = self.ping_failures().remove(&id).map(|u| u.error) {
+            return Err(MemberError::WrongCluster { id, why });
         }
         if !heard(member, max) {
-            return Err(MemberError::Silent { id, max });
+            return Err(MemberError::Unresponsive { id, max });
         }
         check_lag(&status, id)?;
         self.check_distance(id, member)
     }
 
     /// Whether a learner may vote.
-    async fn check_seat(&self, status: &Status, id: NodeId) -> Result<(), MemberError> {
+    async fn check_seat(&self, status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {
         let member = status.members.get(&id).ok_or(no_member(id))?;
         if member.voter {
             return Ok(());
@@ -167,8 +167,8 @@ impl Group {
             let max = self.timing.election_max();
             let pinged = self.peers.ping(id, &member.node, max).await;
             pinged.map_err(|error| match error {
-                PingError::Refused(why) => MemberError::Foreign { id, why },
-                PingError::Unreached(_) => MemberError::Silent { id, max },
+                PingError::Refused(why) => MemberError::WrongCluster { id, why },
+                PingError::Unreached(_) => MemberError::Unresponsive { id, max },
             })?;
             status = self.status();
         }
@@ -190,7 +190,7 @@ impl Group {
     /// heard a moment ago may be gone by now.
     async fn check_majority(
         &self,
-        status: &Status,
+        status: &RaftStatus,
         voters: &BTreeSet<NodeId>,
         gone: &BTreeSet<NodeId>,
     ) -> Result<(), MemberError> {
@@ -217,7 +217,7 @@ impl Group {
         if left == needed {
             return Ok(());
         }
-        Err(MemberError::Stranded {
+        Err(MemberError::WouldLoseQuorum {
             voters: voters.len(),
             left,
             needed,
@@ -278,7 +278,7 @@ impl Group {
                 break;
             }
             let now = self.status();
-            let others = if (now.role, now.term) == (Role::Leader, status.term) {
+            let others = if (now.role, now.term) == (RaftRole::Leader, status.term) {
                 &mut others
             } else {
                 // An election is on; it needs no help.
@@ -328,7 +328,7 @@ impl Group {
     }
 
     /// Whether leadership can go to `id` without a pause worth the name.
-    async fn check_heir(&self, status: &Status, id: NodeId) -> Result<(), MemberError> {
+    async fn check_heir(&self, status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {
         let unsuitable = |what| MemberError::Unsuitable { id, what };
         let member = status.members.get(&id).ok_or(unsuitable("no member"))?;
         if !member.voter {
@@ -338,13 +338,13 @@ impl Group {
         self.check_distance(id, member)?;
         let max = self.timing.silence_max();
         if !heard(member, max) {
-            return Err(MemberError::Silent { id, max });
+            return Err(MemberError::Unresponsive { id, max });
         }
-        let acknowledges = |now: &Status| {
+        let acknowledges = |now: &RaftStatus| {
             let matched = now.members.get(&id).and_then(|member| member.matched);
-            now.role != Role::Leader || matched >= Some(status.last_log)
+            now.role != RaftRole::Leader || matched >= Some(status.last_log)
         };
-        let mut watch = self.watch();
+        let mut watch = self.watch_status();
         let reached = watch.wait_for(acknowledges);
         let patience = self.timing.heartbeat() + 2 * self.timing.worst_round_trip();
         match timeout(patience, reached).await {
@@ -361,7 +361,7 @@ impl Group {
         }
     }
 
-    fn check_distance(&self, id: NodeId, member: &Member) -> Result<(), MemberError> {
+    fn check_distance(&self, id: NodeId, member: &RaftMember) -> Result<(), MemberError> {
         match member.round_trip {
             Some(measured) if member.too_far => Err(MemberError::TooFar {
                 id,
@@ -374,14 +374,14 @@ impl Group {
 
     /// Waits until this node knows of a leader after `term`; `false` when out of patience.
     async fn led_after(&self, term: u64, patience: Duration) -> bool {
-        let mut watch = self.watch();
+        let mut watch = self.watch_status();
         let reached = watch.wait_for(|status| status.term > term && status.leader.is_some());
         matches!(timeout(patience, reached).await, Ok(Ok(_)))
     }
 
-    fn leading(&self) -> Result<Status, MemberError> {
+    fn leading(&self) -> Result<RaftStatus, MemberError> {
         let status = self.status();
-        if status.role == Role::Leader {
+        if status.role == RaftRole::Leader {
             return Ok(status);
         }
         Err(MemberError::NotLeader {
@@ -390,13 +390,13 @@ impl Group {
     }
 
     /// Waits until the last change of members is decided, and completes one that was cut short.
-    async fn ready_to_change(&self) -> Result<(OwnedMutexGuard<()>, Status), MemberError> {
+    async fn ready_to_change(&self) -> Result<(OwnedMutexGuard<()>, RaftStatus), MemberError> {
         self.leading()?;
         loop {
-            let changing = self.changing.clone().lock_owned().await;
+            let changing = self.membership_lock.clone().lock_owned().await;
             // One that an earlier leader began may be taken back: nobody is told that it is made already.
-            let mut watch = self.watch();
-            let settled = |status: &Status| status.members_decided || status.role != Role::Leader;
+            let mut watch = self.watch_status();
+            let settled = |status: &RaftStatus| status.membership_committed || status.role != RaftRole::Leader;
             drop(watch.wait_for(settled).await);
             let status = self.leading()?;
             if !status.joint {
@@ -435,14 +435,14 @@ fn completion() -> Change {
 /// Completes what an earlier leader left between the old voters and the new. Ends with Raft.
 pub(super) async fn finish_changes(
     raft: Raft<Config, StateMachine>,
-    mut status: watch::Receiver<Status>,
+    mut status: watch::Receiver<RaftStatus>,
     changing: Arc<Mutex<()>>,
 ) {
-    let left = |status: &Status| status.role == Role::Leader && status.joint;
+    let left = |status: &RaftStatus| status.role == RaftRole::Leader && status.joint;
     loop {
-        let due = |status: &Status| left(status) || status.role == Role::Stopped;
+        let due = |status: &RaftStatus| left(status) || status.role == RaftRole::Stopped;
         match status.wait_for(due).await {
-            Ok(now) if now.role != Role::Stopped => {}
+            Ok(now) if now.role != RaftRole::Stopped => {}
             _ => return,
         }
         // A change of this leader's own passes through the same state, under the lock.
@@ -468,13 +468,13 @@ fn no_member(id: NodeId) -> MemberError {
     MemberError::Unsuitable { id, what }
 }
 
-fn voters(status: &Status) -> BTreeSet<NodeId> {
+fn voters(status: &RaftStatus) -> BTreeSet<NodeId> {
     let voters = status.members.iter().filter(|(_, member)| member.voter);
     voters.map(|(id, _)| *id).collect()
 }
 
 /// The voters fit to lead next, the fittest last.
-fn heirs(status: &Status, silence_max: Duration) -> Vec<NodeId> {
+fn heirs(status: &RaftStatus, silence_max: Duration) -> Vec<NodeId> {
     let voters = status.members.iter().filter(|(id, member)| {
         let other = member.voter && **id != status.node_id;
         other && !member.too_far && heard(member, silence_max)
@@ -487,11 +487,11 @@ fn heirs(status: &Status, silence_max: Duration) -> Vec<NodeId> {
     heirs.into_iter().map(|(_, id)| id).collect()
 }
 
-fn heard(member: &Member, silence_max: Duration) -> bool {
-    member.heard.is_some_and(|at| at.elapsed() <= silence_max)
+fn heard(member: &RaftMember, silence_max: Duration) -> bool {
+    member.last_ack.is_some_and(|at| at.elapsed() <= silence_max)
 }
 
-fn check_lag(status: &Status, id: NodeId) -> Result<(), MemberError> {
+fn check_lag(status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {
     let matched = status.members.get(&id).and_then(|member| member.matched);
     let lag = status.last_log - matched.unwrap_or(0).min(status.last_log);
     if lag > LAG_MAX || matched.is_none() {

@@ -1,31 +1,32 @@
-//! Raft: one group of nodes that agree on one log of commands.
+//! Raft: a group of nodes that agree on one log of commands.
 //!
-//! openraft decides; this module gives it a log and a state on disk ([`crate::storage`]), peers over
-//! gRPC, and times that fit a planet. The caller plugs in a [`Machine`] and drives a [`Group`].
+//! openraft implements the protocol. This module adds storage ([`crate::storage`]), a gRPC
+//! transport and timeouts for wide-area networks. The caller supplies a [`StateMachine`] and drives
+//! a [`RaftGroup`].
 
 pub mod backup;
 pub mod chunks;
 pub mod convert;
-mod errands;
+mod forwarder;
 pub mod error;
 pub mod group;
-mod known;
+mod progress;
 pub mod log_store;
 pub mod machine;
 pub mod members;
 pub mod network;
-pub mod past;
+pub mod replay;
 pub mod peers;
 mod pipeline;
 mod probe;
-mod reached;
-mod recent;
-mod replies;
+mod applied_index;
+mod log_cache;
+mod response_stream;
 pub mod service;
 pub mod snapshots;
 pub mod state_machine;
 pub mod status;
-mod succession;
+mod campaign;
 pub mod timing;
 pub mod types;
 pub mod wire;
@@ -34,12 +35,12 @@ pub mod wire;
 mod tests;
 
 pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
-pub use group::{Group, GroupConfig};
+pub use group::{RaftGroup, GroupConfig};
 pub use machine::{Applied, Machine, Writes};
-pub use past::ReplayError;
+pub use replay::ReplayError;
 pub use peers::{Connector, Direct};
 pub use probe::Unreached;
 pub use service::PeerHandler;
-pub use status::{Member, Role, Status};
+pub use status::{RaftMember, RaftRole, RaftStatus};
 pub use timing::{Timing, TimingError};
 pub use types::{Node, NodeId};

@@ -17,7 +17,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Code, Status};
 
-use super::known::{KnownLog, RoundTrips, of_term};
+use super::progress::{KnownLog, RoundTrips, of_term};
 use super::probe::Unreached;
 use super::timing::Timing;
 use super::types::{Config, LogId, Node, NodeId};

@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::network::{Peer, RpcError, malformed};
-use super::replies::Replies;
+use super::response_stream::Replies;
 use super::types::Config;
 use super::wire;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::peers::{Peers, PingError};
-use super::status::{Member, Role, Status};
+use super::status::{RaftMember, RaftRole, RaftStatus};
 use super::timing::Timing;
 use super::types::NodeId;
 
@@ -29,7 +29,7 @@ pub struct Unreached {
 /// Keeps connections to all members open, so that an election does not first have to make them. Ends with the group.
 pub(super) async fn probe_members(
     peers: Peers,
-    mut status: watch::Receiver<Status>,
+    mut status: watch::Receiver<RaftStatus>,
     timing: Timing,
 ) {
     let patience = timing.election_max().max(PING_FLOOR);
@@ -69,9 +69,9 @@ pub(super) async fn probe_members(
             }
         }
         let changed = status
-            .wait_for(|status| status.role == Role::Stopped || !alike(&status.members, &members));
+            .wait_for(|status| status.role == RaftRole::Stopped || !alike(&status.members, &members));
         match tokio::time::timeout(PING_EVERY, changed).await {
-            Ok(Ok(status)) if status.role != Role::Stopped => {}
+            Ok(Ok(status)) if status.role != RaftRole::Stopped => {}
             Ok(_) => return,
             Err(_) => {}
         }
@@ -94,7 +94,7 @@ fn report(id: NodeId, unreached: Option<&Unreached>, failures: &mut BTreeMap<Nod
 }
 
 /// Whether the same nodes are reached at the same addresses.
-fn alike(one: &BTreeMap<NodeId, Member>, other: &BTreeMap<NodeId, Member>) -> bool {
+fn alike(one: &BTreeMap<NodeId, RaftMember>, other: &BTreeMap<NodeId, RaftMember>) -> bool {
     one.len() == other.len()
         && one
             .iter()

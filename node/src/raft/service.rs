@@ -19,7 +19,7 @@ use super::chunks::Transfer;
 use super::convert;
 use super::peers::{CLUSTER_HEADER, FOUNDED_HEADER, Peers};
 use super::state_machine::{StateMachine, StateReader, off_thread};
-use super::succession::Led;
+use super::campaign::Led;
 use super::types::{Config, LogId, NodeId, Vote};
 use super::wire;
 use crate::env::Clock;

@@ -1,4 +1,4 @@
-//! What a node knows of its group, copied out of openraft.
+//! A node's view of its group, copied from openraft's metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,15 +16,15 @@ use super::types::{Config, Node, NodeId};
 
 /// The metrics openraft publishes. Borrowed only for the length of a copy: holding the borrow stops
 /// the node.
-pub(super) type Metrics = WatchReceiverOf<Config, RaftMetrics<Config>>;
+pub(super) type MetricsReceiver = WatchReceiverOf<Config, RaftMetrics<Config>>;
 
-/// Where nothing else changes, followers hear so often how far the log has come: to wake them all for every command would take more
-/// than the command.
-const LOOKS_EVERY: Duration = Duration::from_millis(50);
+/// Interval between updates while only log progress changes. Waking all subscribers for each
+/// command would cost more than the command.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What a node is in its group at the moment.
+/// A node's current role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub enum RaftRole {
     /// Receives the log, has no vote.
     Learner,
     /// Follows a leader, or waits for one.
@@ -33,66 +33,66 @@ pub enum Role {
     Candidate,
     /// Takes proposals.
     Leader,
-    /// Stopped, by itself or by a failure: see [`Status::failure`].
+    /// Shut down or failed; see [`RaftStatus::failure`].
     Stopped,
 }
 
 /// One member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
-    /// Where and how to reach it.
+pub struct RaftMember {
+    /// The member's address and region.
     pub node: Node,
-    /// Whether it votes; a learner does not.
+    /// True for a voter, false for a learner.
     pub voter: bool,
-    /// At the leader: how far its log is known to equal ours; `None` elsewhere or if unknown.
+    /// The highest index known to be replicated to the member. Set only on the leader.
     pub matched: Option<u64>,
-    /// At the leader: when the last message it answered was sent; `None` elsewhere, for the leader
-    /// itself, or if it never answered.
-    pub heard: Option<Instant>,
-    /// The way there and back from here: nine of the last ten were not longer. `None` for this node
-    /// and until it has been measured.
+    /// Send time of the last message that the member acknowledged. Set only on the leader, for
+    /// other members.
+    pub last_ack: Option<Instant>,
+    /// 90th percentile of recent round-trip times. `None` for this node and until measured.
     pub round_trip: Option<Duration>,
-    /// Whether that is more than the times in force allow a voter; see [`Timing::round_trip_max`].
+    /// True if the round-trip time exceeds [`Timing::round_trip_max`].
     pub too_far: bool,
-    /// The newest feature level it supports; `None` for this node and until it has said so.
+    /// The highest supported feature level. `None` for this node and until reported.
     pub supported_feature_level: Option<u32>,
 }
 
 /// A copy of a node's state in its group. Indexes are 0 before the first entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Status {
+pub struct RaftStatus {
     /// This node.
     pub node_id: NodeId,
-    /// What it is.
-    pub role: Role,
+    /// The current role.
+    pub role: RaftRole,
     /// The term it is in.
     pub term: u64,
     /// The leader it knows of.
     pub leader: Option<NodeId>,
     /// The end of its log.
     pub last_log: u64,
-    /// How far it knows the log to be committed.
+    /// The highest index known to be committed.
     pub committed: u64,
-    /// How far the log is applied to its machine.
+    /// The last applied index.
     pub applied: u64,
-    /// What its newest snapshot covers.
+    /// The last index in the newest snapshot.
     pub snapshot: u64,
-    /// How far its log was deleted.
+    /// The last purged index.
     pub purged: u64,
-    /// The members, as far as its log says.
-    pub members: BTreeMap<NodeId, Member>,
-    /// Whether it knows that these are decided: the entry that names them may be taken back as long as it is not.
-    pub members_decided: bool,
-    /// Whether a change of voters is under way: decisions need a majority of the old and of the new.
+    /// The latest membership in the log.
+    pub members: BTreeMap<NodeId, RaftMember>,
+    /// True if the membership is known to be committed. Until then it may be rolled back.
+    pub membership_committed: bool,
+    /// True during joint consensus, when commits need a majority of both the old and the new
+    /// voters.
     pub joint: bool,
-    /// At the leader: when the last message was sent that a majority answered.
-    pub quorum_heard: Option<Instant>,
-    /// Why the node stopped, if it did.
+    /// Send time of the last message that a majority acknowledged. Set only on the leader.
+    pub last_quorum_ack: Option<Instant>,
+    /// The error that stopped Raft, if any.
     pub failure: Option<String>,
 }
 
-impl Status {
-    pub(super) fn of(metrics: &Metrics, peers: &Peers, timing: &Timing) -> Self {
+impl RaftStatus {
+    pub(super) fn from_metrics(metrics: &MetricsReceiver, peers: &Peers, timing: &Timing) -> Self {
         // Borrowed and not copied: this is done for nearly every command.
         let metrics = metrics.borrow_watched();
         let index = |id: Option<super::types::LogId>| id.map_or(0, |id| id.index);
@@ -105,18 +105,18 @@ impl Status {
                 .and_then(|replication| replication.get(&id).copied().flatten())
                 .map(|id| id.index)
         };
-        let heard = |id: NodeId| {
+        let last_ack = |id: NodeId| {
             let heartbeat = metrics.heartbeat.as_ref()?;
-            instant(heartbeat.get(&id).copied().flatten()?.into_inner())
+            to_tokio_instant(heartbeat.get(&id).copied().flatten()?.into_inner())
         };
         Self {
             node_id: metrics.id,
             role: match (metrics.running_state.is_ok(), metrics.state) {
-                (false, _) | (_, ServerState::Shutdown) => Role::Stopped,
-                (_, ServerState::Learner) => Role::Learner,
-                (_, ServerState::Follower) => Role::Follower,
-                (_, ServerState::Candidate) => Role::Candidate,
-                (_, ServerState::Leader) => Role::Leader,
+                (false, _) | (_, ServerState::Shutdown) => RaftRole::Stopped,
+                (_, ServerState::Learner) => RaftRole::Learner,
+                (_, ServerState::Follower) => RaftRole::Follower,
+                (_, ServerState::Candidate) => RaftRole::Candidate,
+                (_, ServerState::Leader) => RaftRole::Leader,
             },
             term: metrics.current_term,
             leader: metrics.current_leader,
@@ -129,24 +129,24 @@ impl Status {
                 .nodes()
                 .map(|(&id, node)| {
                     let round_trip = peers.round_trip(id);
-                    let member = Member {
+                    let member = RaftMember {
                         node: node.clone(),
                         voter: voters.contains(&id),
                         matched: matched(id),
-                        heard: heard(id),
+                        last_ack: last_ack(id),
                         round_trip,
                         supported_feature_level: peers.supported_feature_level(id),
-                        too_far: round_trip.is_some_and(|way| way > timing.round_trip_max()),
+                        too_far: round_trip.is_some_and(|rtt| rtt > timing.round_trip_max()),
                     };
                     (id, member)
                 })
                 .collect(),
-            members_decided: metrics.membership_config.log_id().as_ref()
+            membership_committed: metrics.membership_config.log_id().as_ref()
                 <= metrics.local_committed.as_ref(),
             joint: membership.get_joint_config().len() > 1,
-            quorum_heard: metrics
+            last_quorum_ack: metrics
                 .last_quorum_acked
-                .and_then(|at| instant(at.into_inner())),
+                .and_then(|at| to_tokio_instant(at.into_inner())),
             failure: metrics
                 .running_state
                 .as_ref()
@@ -155,18 +155,18 @@ impl Status {
         }
     }
 
-    /// Makes this the status of a core that has ended.
-    fn end(&mut self) {
-        self.role = Role::Stopped;
+    /// Records that the Raft core has exited.
+    fn mark_stopped(&mut self) {
+        self.role = RaftRole::Stopped;
         self.leader = None;
         self.failure
-            .get_or_insert_with(|| "the Raft core ended; its last words are in the log".to_owned());
+            .get_or_insert_with(|| "the Raft core ended; see the log for the cause".to_owned());
     }
 
-    /// Whether the log has come as far in both, which stand the same.
-    fn came_as_far(&self, other: &Self) -> bool {
+    /// True if all log indexes are equal. Assumes that both have the same members.
+    fn has_same_progress(&self, other: &Self) -> bool {
         let indexes = |s: &Self| (s.last_log, s.committed, s.applied);
-        let matched = |(a, b): (&Member, &Member)| a.matched == b.matched;
+        let matched = |(a, b): (&RaftMember, &RaftMember)| a.matched == b.matched;
         indexes(self) == indexes(other)
             && self
                 .members
@@ -175,16 +175,16 @@ impl Status {
                 .all(matched)
     }
 
-    /// Whether the two differ in nothing but how far the log has come, which changes with every command, and times: those
-    /// change with every heartbeat, and nobody need wake for them.
-    fn stands_the_same(&self, other: &Self) -> bool {
+    /// True if the two differ at most in log progress and times. Those change with every command or
+    /// heartbeat.
+    fn has_same_state(&self, other: &Self) -> bool {
         let plain = |s: &Self| {
             let indexes = (s.snapshot, s.purged);
-            let members = (s.members_decided, s.joint);
+            let members = (s.membership_committed, s.joint);
             (s.node_id, s.role, s.term, s.leader, indexes, members)
         };
-        let alike = |(a, b): (&Member, &Member)| {
-            let plain = |m: &Member| (m.voter, m.supported_feature_level, m.too_far);
+        let alike = |(a, b): (&RaftMember, &RaftMember)| {
+            let plain = |m: &RaftMember| (m.voter, m.supported_feature_level, m.too_far);
             a.node == b.node && plain(a) == plain(b)
         };
         plain(self) == plain(other)
@@ -193,19 +193,20 @@ impl Status {
             && self.members.values().zip(other.members.values()).all(alike)
     }
 
-    /// Whether a node is a member with a vote.
-    pub fn votes(&self, id: NodeId) -> bool {
+    /// True if `id` is a voter.
+    pub fn is_voter(&self, id: NodeId) -> bool {
         self.members.get(&id).is_some_and(|member| member.voter)
     }
 
-    /// Whether this node is a member for certain: only members are given a vote, and what else it heard may be taken back.
-    pub fn belongs(&self) -> bool {
+    /// True if this node is a voter or part of a committed membership. Only committed members are
+    /// promoted, whereas an uncommitted learner may be rolled back.
+    pub fn is_confirmed_member(&self) -> bool {
         let known = self.members.contains_key(&self.node_id);
-        self.votes(self.node_id) || known && self.members_decided
+        self.is_voter(self.node_id) || known && self.membership_committed
     }
 
-    /// The mark of the cluster's founding; empty while none is known.
-    pub fn founded(&self) -> &str {
+    /// Returns the cluster UUID, or an empty string if it is unknown.
+    pub fn cluster_uuid(&self) -> &str {
         let mut members = self.members.values();
         members.next().map_or("", |m| &m.node.founded)
     }
@@ -217,32 +218,32 @@ impl Status {
     }
 }
 
-/// openraft's instants are tokio's, but do not show it.
-fn instant(at: InstantOf<Config>) -> Option<Instant> {
+/// Converts openraft's opaque instant to tokio's.
+fn to_tokio_instant(at: InstantOf<Config>) -> Option<Instant> {
     Instant::now().checked_sub(at.elapsed())
 }
 
-/// Follows the metrics with copies. Ends when openraft does, with a copy that says so: the core may
-/// die without a word, and what it published last would look alive for ever.
-pub(super) fn follow(
-    mut metrics: Metrics,
+/// Spawns a task that publishes the metrics as statuses. It publishes a stopped status when
+/// openraft exits, because a crashed core's last metrics look healthy.
+pub(super) fn spawn_watcher(
+    mut metrics: MetricsReceiver,
     peers: Peers,
     timing: Timing,
-) -> watch::Receiver<Status> {
-    let (copies, status) = watch::channel(Status::of(&metrics, &peers, &timing));
+) -> watch::Receiver<RaftStatus> {
+    let (sender, status) = watch::channel(RaftStatus::from_metrics(&metrics, &peers, &timing));
     tokio::spawn(async move {
         let mut known: BTreeMap<NodeId, Node> = BTreeMap::new();
-        // The term it leads, and since when.
-        let mut leads = None;
+        // The term and start time of this node's leadership.
+        let mut leadership = None;
         loop {
-            let copy = Status::of(&metrics, &peers, &timing);
+            let copy = RaftStatus::from_metrics(&metrics, &peers, &timing);
             let members = copy.members.iter().map(|(id, m)| (id, &m.node));
             if !members.clone().eq(&known) {
                 known = members.map(|(id, node)| (*id, node.clone())).collect();
                 peers.members_are(known.clone());
             }
-            leads = match leads {
-                _ if copy.role != Role::Leader => None,
+            leadership = match leadership {
+                _ if copy.role != RaftRole::Leader => None,
                 Some((term, since)) if term == copy.term => Some((term, since)),
                 _ => Some((copy.term, Instant::now())),
             };
@@ -251,25 +252,25 @@ pub(super) fn follow(
                 .iter()
                 .all(|(id, m)| !m.voter || *id == copy.node_id);
             peers.answered(
-                leads
+                leadership
                     .filter(|_| !alone)
-                    .map(|(_, since)| copy.quorum_heard.map_or(since, |at| at.max(since))),
+                    .map(|(_, since)| copy.last_quorum_ack.map_or(since, |at| at.max(since))),
             );
-            let mut stands = true;
-            copies.send_if_modified(|last| {
-                stands = last.stands_the_same(&copy);
-                let changed = !(stands && last.came_as_far(&copy));
+            let mut same_state = true;
+            sender.send_if_modified(|last| {
+                same_state = last.has_same_state(&copy);
+                let changed = !(same_state && last.has_same_progress(&copy));
                 *last = copy;
                 changed
             });
-            if copies.is_closed() {
+            if sender.is_closed() {
                 return;
             }
-            if stands {
-                tokio::time::sleep(LOOKS_EVERY).await;
+            if same_state {
+                tokio::time::sleep(PROGRESS_INTERVAL).await;
             }
             if metrics.changed().await.is_err() {
-                copies.send_modify(Status::end);
+                sender.send_modify(RaftStatus::mark_stopped);
                 return;
             }
         }

@@ -91,13 +91,13 @@ impl Admins {
     }
 
     /// How the members stand, after asking the leader: they come and go by the log, too.
-    async fn status(&self) -> Result<raft::Status, Status> {
+    async fn status(&self) -> Result<raft::RaftStatus, Status> {
         self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         Ok(self.driver.group().map_err(|e| failed(&e))?.status())
     }
 
     /// The same; refused for a node that is none of them.
-    async fn known(&self, id: NodeId) -> Result<raft::Status, Status> {
+    async fn known(&self, id: NodeId) -> Result<raft::RaftStatus, Status> {
         let status = self.status().await?;
         match status.members.contains_key(&id) {
             true => Ok(status),
@@ -358,7 +358,7 @@ impl AdminService for Admins {
     ) -> Result<Response<ClusterStatusResponse>, Status> {
         let group = self.driver.group().map_err(|e| failed(&e))?;
         let status = group.status();
-        let (applied_index, state_hash) = block_in_place(|| group.hash());
+        let (applied_index, state_hash) = block_in_place(|| group.state_hash());
         let mut waits = membership::promotion_blockers(&self.driver, group, &status);
         let (feature_level, invited) = {
             let state = self.driver.state();
@@ -383,7 +383,7 @@ impl AdminService for Admins {
             state_hash,
             failover_ms_max: group.timing().failover_bound().as_millis() as u32,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            founded: status.founded().to_owned(),
+            founded: status.cluster_uuid().to_owned(),
             feature_level,
             supported_feature_level: group.supported_feature_level(),
             foundings: foundings.into_iter().map(view::founding).collect(),
@@ -488,7 +488,7 @@ impl AdminService for Admins {
         let status = self.known(to).await?;
         leadership::allows(self.driver.state().meta(), &status, to)?;
         let group = self.driver.group().map_err(|e| failed(&e))?;
-        if group.wrong_clocks().contains(&to) {
+        if group.skewed_clocks().contains(&to) {
             let problem = format!(
                 "node {to}'s clock is far off, so it would hand leadership on at once; set that right first"
             );
@@ -609,7 +609,7 @@ impl AdminService for Admins {
         let times = TimeFacts {
             cluster: self.driver.now(),
             agreed: group.agreed_time(),
-            clocks: group.voters_clocks(),
+            clocks: group.voter_clocks(),
         };
         let around = NodeFacts::collect(group, certificates, relived, times);
         // Held until it is done, whether or not anybody still waits for it.
@@ -646,7 +646,7 @@ impl AdminService for Admins {
         _: Request<SnapshotRequest>,
     ) -> Result<Response<SnapshotResponse>, Status> {
         let group = self.driver.group().map_err(|e| failed(&e))?;
-        match timeout(SNAPSHOT_WAIT, group.snapshot()).await {
+        match timeout(SNAPSHOT_WAIT, group.take_snapshot()).await {
             Ok(Ok(log_index)) => Ok(Response::new(SnapshotResponse { log_index })),
             Ok(Err(SnapshotError::Stopped(_))) => Err(failed(&WriteError::Stopping)),
             Ok(Err(error)) => Err(failed(&WriteError::internal(error))),

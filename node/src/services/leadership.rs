@@ -28,14 +28,14 @@ pub(super) async fn show(driver: &Driver) -> Result<Leadership, Status> {
     Ok(shown(&group.status(), pin, told))
 }
 
-fn shown(status: &raft::Status, pin: Option<Pin>, told: Option<peer::Leadership>) -> Leadership {
+fn shown(status: &raft::RaftStatus, pin: Option<Pin>, told: Option<peer::Leadership>) -> Leadership {
     let leader = status.leader_node();
     let weighed: BTreeMap<NodeId, _> = told
         .iter()
         .flat_map(|t| &t.nodes)
         .map(|n| (n.node, n))
         .collect();
-    let member = |(id, m): (&NodeId, &raft::Member)| LeadershipMember {
+    let member = |(id, m): (&NodeId, &raft::RaftMember)| LeadershipMember {
         node_id: *id,
         region_id: m.node.region.clone(),
         voter: m.voter,
@@ -62,7 +62,7 @@ fn shown(status: &raft::Status, pin: Option<Pin>, told: Option<peer::Leadership>
 ///
 /// # Errors
 /// INVALID_FIELD for a region in which no voter stands, naming those in which one does.
-pub(super) fn pin(ask: &PinLeaderRequest, status: &raft::Status) -> Result<Command, Status> {
+pub(super) fn pin(ask: &PinLeaderRequest, status: &raft::RaftStatus) -> Result<Command, Status> {
     let region = match (ask.unpin, ask.region_id.as_str()) {
         (true, "") => None,
         (true, _) => {
@@ -77,8 +77,8 @@ pub(super) fn pin(ask: &PinLeaderRequest, status: &raft::Status) -> Result<Comma
     Ok(Command::PinLeader { region })
 }
 
-fn check(region: &str, status: &raft::Status) -> Result<(), Status> {
-    let there = |m: &&raft::Member| m.node.region == region;
+fn check(region: &str, status: &raft::RaftStatus) -> Result<(), Status> {
+    let there = |m: &&raft::RaftMember| m.node.region == region;
     let members = status.members.values();
     let (nodes, voters) = (
         members.clone().filter(there).count(),
@@ -118,7 +118,7 @@ fn check(region: &str, status: &raft::Status) -> Result<(), Status> {
 ///
 /// # Errors
 /// INVALID_FIELD with the reason.
-pub(super) fn allows(meta: &Meta, status: &raft::Status, id: NodeId) -> Result<(), Status> {
+pub(super) fn allows(meta: &Meta, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
     if meta.drains.contains_key(&id) {
         let problem = format!("node {id} is drained; `meridian cluster drain {id} --undo` first");
         return Err(invalid("node_id", &problem));
@@ -140,9 +140,9 @@ pub(super) fn allows(meta: &Meta, status: &raft::Status, id: NodeId) -> Result<(
 ///
 /// # Errors
 /// INVALID_FIELD with where leadership is pinned.
-pub(super) fn spares(pin: Option<&Pin>, status: &raft::Status, id: NodeId) -> Result<(), Status> {
+pub(super) fn spares(pin: Option<&Pin>, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
     let Some(pin) = pin else { return Ok(()) };
-    let there = |m: &raft::Member| m.voter && m.node.region == pin.region.as_str();
+    let there = |m: &raft::RaftMember| m.voter && m.node.region == pin.region.as_str();
     let is_there = status.members.get(&id).is_some_and(there);
     let mut others = status.members.iter().filter(|(other, _)| **other != id);
     if !is_there || others.any(|(_, member)| there(member)) {
@@ -160,26 +160,26 @@ pub(super) fn spares(pin: Option<&Pin>, status: &raft::Status, id: NodeId) -> Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{Member, Node, Role};
+    use crate::raft::{RaftMember, Node, RaftRole};
     use meridian_routing::nodes::Drain;
 
     /// Node 1 of eu leads, node 2 of us votes, node 3 of ap does not.
-    fn status() -> raft::Status {
-        let member = |region: &str, voter| Member {
+    fn status() -> raft::RaftStatus {
+        let member = |region: &str, voter| RaftMember {
             node: Node {
                 region: region.to_owned(),
                 ..Node::default()
             },
             voter,
             matched: None,
-            heard: None,
+            last_ack: None,
             round_trip: None,
             too_far: false,
             supported_feature_level: None,
         };
-        raft::Status {
+        raft::RaftStatus {
             node_id: 1,
-            role: Role::Leader,
+            role: RaftRole::Leader,
             term: 1,
             leader: Some(1),
             last_log: 0,
@@ -192,9 +192,9 @@ mod tests {
                 (2, member("us", true)),
                 (3, member("ap", false)),
             ]),
-            members_decided: true,
+            membership_committed: true,
             joint: false,
-            quorum_heard: None,
+            last_quorum_ack: None,
             failure: None,
         }
     }

@@ -14,7 +14,7 @@ use crate::convert::view;
 use crate::dial::PeerDialer;
 use crate::driver::{WriteError, Driver};
 use crate::replica;
-use crate::raft::{self, Group, MemberError, Node};
+use crate::raft::{self, RaftGroup, MemberError, Node};
 
 /// Longest wait for a leader, whatever the caller says.
 const LED_WITHIN_MAX: Duration = Duration::from_secs(60);
@@ -44,7 +44,7 @@ pub(super) async fn found(
     let mut marks: Vec<_> = voters.iter().map(place).collect();
     marks.push((Vec::new(), cluster_id.as_bytes().to_vec()));
     let founded = format!("{:016x}", replica::hash_records(&marks));
-    let mut status = group.watch();
+    let mut status = group.watch_status();
     let initialized = async {
         if group.status().members.is_empty() {
             group.wait_founders(&voters, until).await?;
@@ -53,10 +53,10 @@ pub(super) async fn found(
     };
     match initialized.await {
         Ok(()) => {}
-        Err(error @ MemberError::Unanswered(_)) => {
+        Err(error @ MemberError::InitialVoterUnreachable(_)) => {
             return Err(plain(Reason::Starting, error.to_string()));
         }
-        Err(MemberError::Refused(why)) => {
+        Err(MemberError::Rejected(why)) => {
             // Asked again after a lost answer, or another founder was asked, whose word may still be on its way.
             let joined = status.wait_for(|status| !status.members.is_empty());
             let known = match timeout_at(until, joined).await {
@@ -123,8 +123,8 @@ fn founders(
 }
 
 /// The members without the mark of their founding, as an operator names them.
-fn places(status: &raft::Status) -> BTreeMap<NodeId, Node> {
-    let place = |(id, member): (&NodeId, &raft::Member)| {
+fn places(status: &raft::RaftStatus) -> BTreeMap<NodeId, Node> {
+    let place = |(id, member): (&NodeId, &raft::RaftMember)| {
         let mut node = member.node.clone();
         node.founded.clear();
         (*id, node)
@@ -150,9 +150,9 @@ fn patience<T>(request: &Request<T>) -> Option<Duration> {
 }
 
 /// The members as a node knows them.
-pub(super) fn members(driver: &Driver, status: &raft::Status) -> Vec<Member> {
+pub(super) fn members(driver: &Driver, status: &raft::RaftStatus) -> Vec<Member> {
     let state = driver.state();
-    let member = |(id, m): (&u64, &raft::Member)| Member {
+    let member = |(id, m): (&u64, &raft::RaftMember)| Member {
         node_id: *id,
         region_id: m.node.region.clone(),
         peer_address: m.node.address.clone(),
@@ -170,8 +170,8 @@ pub(super) fn members(driver: &Driver, status: &raft::Status) -> Vec<Member> {
 ///
 /// # Errors
 /// INVALID_FIELD.
-pub(super) fn check_address_free(group: &Group, id: NodeId, address: &str) -> Result<(), Status> {
-    let (status, unreached) = (group.status(), group.unreached());
+pub(super) fn check_address_free(group: &RaftGroup, id: NodeId, address: &str) -> Result<(), Status> {
+    let (status, unreached) = (group.status(), group.ping_failures());
     let mut others = status
         .members
         .iter()

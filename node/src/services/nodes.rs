@@ -28,7 +28,7 @@ const DRAIN_MS: u32 = 300_000;
 /// INVALID_FIELD for a node that votes already, or whose place nobody can take.
 pub(super) fn invite(
     ask: &InviteNodeRequest,
-    status: &raft::Status,
+    status: &raft::RaftStatus,
     again: bool,
 ) -> Result<Command, Status> {
     let node = ask.node_id;
@@ -36,13 +36,13 @@ pub(super) fn invite(
         let why = "taken back".to_owned();
         return Ok(Command::EndInvitation { node, why });
     }
-    if status.votes(node) && !again {
+    if status.is_voter(node) && !again {
         let problem = format!("node {node} has a vote; give a number that was never used");
         return Err(invalid("node_id", &problem));
     }
     let replaces = match ask.replaces_node_id {
         0 => None,
-        old if again || status.votes(old) => Some(old),
+        old if again || status.is_voter(old) => Some(old),
         old => {
             let problem = format!("node {old} has no vote, so there is none to take over");
             return Err(invalid("replaces_node_id", &problem));
@@ -89,7 +89,7 @@ pub(super) fn joins(
         return Err(invalid("clock_ms", &problem));
     }
     let status = group.status();
-    if status.votes(id) {
+    if status.is_voter(id) {
         // A voter knows its cluster.
         return Err(conflict(format!(
             "node {id} has a vote, and whoever asks has forgotten whom it voted for: start it under a number that was never used, \
@@ -98,7 +98,7 @@ pub(super) fn joins(
     }
     if let Some(member) = status.members.get(&id)
         && member.node.address != node.address
-        && !group.unreached().contains_key(&id)
+        && !group.ping_failures().contains_key(&id)
     {
         return Err(conflict(format!(
             "node {id} answers at {} already: stop that one, or start this one under another number",
@@ -158,8 +158,8 @@ pub(super) async fn drain(
 }
 
 /// The members that are named.
-fn named(status: &raft::Status, what: Option<What>) -> Result<BTreeSet<NodeId>, Status> {
-    let members = |is: &dyn Fn(NodeId, &raft::Member) -> bool| -> BTreeSet<NodeId> {
+fn named(status: &raft::RaftStatus, what: Option<What>) -> Result<BTreeSet<NodeId>, Status> {
+    let members = |is: &dyn Fn(NodeId, &raft::RaftMember) -> bool| -> BTreeSet<NodeId> {
         let known = status.members.iter().filter(|(id, m)| is(**id, m));
         known.map(|(id, _)| *id).collect()
     };

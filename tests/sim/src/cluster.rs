@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use meridian_node::env::{Clock, Environment, Network as _, SeededRandom, ApplyObserver};
 use meridian_node::membership::settings::JoinSettings;
 use meridian_node::node::Node;
-use meridian_node::raft::{Role, Status};
+use meridian_node::raft::{RaftRole, RaftStatus};
 use meridian_node::settings::NodeSettings;
 use meridian_node::storage::Memory;
 use meridian_proto::livechat::v1::*;
@@ -203,19 +203,19 @@ impl Machine {
         };
         let node = Node::start(&settings, env).await?;
         if let Ok(group) = node.driver().group() {
-            let (mut status, ledger) = (group.watch(), self.ground.ledger.clone());
+            let (mut status, ledger) = (group.watch_status(), self.ground.ledger.clone());
             let (id, driver) = (self.id, node.driver().clone());
             tokio::spawn(async move {
                 loop {
                     let now = status.borrow_and_update().clone();
                     match now.role {
-                        Role::Leader => {
+                        RaftRole::Leader => {
                             if let Some(ledger) = &ledger {
                                 ledger.leads(now.term, id);
                             }
                         }
                         // As the program does whose Raft has ended.
-                        Role::Stopped => {
+                        RaftRole::Stopped => {
                             driver.set_not_ready();
                             return driver.stop();
                         }
@@ -343,7 +343,7 @@ impl Machine {
     /// Whether it has ended by itself.
     pub fn has_ended(&self) -> bool {
         let group = self.running.as_ref().and_then(|n| n.driver().group().ok());
-        group.is_some_and(|group| group.status().role == Role::Stopped)
+        group.is_some_and(|group| group.status().role == RaftRole::Stopped)
     }
 
     /// Fills its disk up: whatever it writes ends it.
@@ -361,8 +361,8 @@ impl Machine {
     /// Returns when it leads in a later term than this.
     pub async fn leads_after(&self, term: u64) {
         if let Some(Ok(group)) = self.running.as_ref().map(|node| node.driver().group()) {
-            let later = |status: &Status| status.role == Role::Leader && status.term > term;
-            if group.watch().wait_for(later).await.is_ok() {
+            let later = |status: &RaftStatus| status.role == RaftRole::Leader && status.term > term;
+            if group.watch_status().wait_for(later).await.is_ok() {
                 return;
             }
         }
@@ -373,15 +373,15 @@ impl Machine {
     /// The term in which it leads, if it does.
     pub fn leads(&self) -> Option<u64> {
         let group = self.running.as_ref()?.driver().group().ok()?;
-        let status = group.watch().borrow().clone();
-        (status.role == Role::Leader).then_some(status.term)
+        let status = group.watch_status().borrow().clone();
+        (status.role == RaftRole::Leader).then_some(status.term)
     }
 
     /// So many entries of its log are not decided, as far as it knows.
     pub fn undecided(&self) -> u64 {
         let group = self.running.as_ref().map(|node| node.driver().group());
         let Some(Ok(group)) = group else { return 0 };
-        let status = group.watch().borrow().clone();
+        let status = group.watch_status().borrow().clone();
         status.last_log.saturating_sub(status.committed)
     }
 
@@ -419,7 +419,7 @@ impl Machine {
     /// Index and hash of its state.
     pub fn hash(&self) -> Option<(u64, u64)> {
         let group = self.running.as_ref()?.driver().group().ok()?;
-        Some(group.hash())
+        Some(group.state_hash())
     }
 
     /// Whether it runs an older version than there is.

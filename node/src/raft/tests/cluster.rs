@@ -13,7 +13,7 @@ use tonic::Status as GrpcStatus;
 
 use super::Counter;
 use crate::raft::{
-    Connector, Group, GroupConfig, Node, NodeId, PeerHandler, Role, Status, Timing, peers,
+    Connector, RaftGroup, GroupConfig, Node, NodeId, PeerHandler, RaftRole, RaftStatus, Timing, peers,
 };
 use crate::storage::Rocks;
 
@@ -57,7 +57,7 @@ impl Connector for Dial {
     }
 }
 
-struct Handler(Group);
+struct Handler(RaftGroup);
 
 #[tonic::async_trait]
 impl PeerHandler for Handler {
@@ -78,7 +78,7 @@ impl PeerHandler for Handler {
 }
 
 pub(super) struct TestNode {
-    pub(super) group: Group,
+    pub(super) group: RaftGroup,
     runtime: Runtime,
 }
 
@@ -146,7 +146,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn group(&self, id: NodeId) -> &Group {
+    pub(super) fn group(&self, id: NodeId) -> &RaftGroup {
         &self.running[&id].group
     }
 
@@ -188,7 +188,7 @@ impl Cluster {
         let config = self.config(id);
         let (group, address) = runtime
             .spawn(async move {
-                let group = Group::start(config, Counter::default()).await.unwrap();
+                let group = RaftGroup::start(config, Counter::default()).await.unwrap();
                 let any = SocketAddr::from(([127, 0, 0, 1], 0));
                 let listener = TcpListener::bind(address.unwrap_or(any)).unwrap();
                 listener.set_nonblocking(true).unwrap();
@@ -233,7 +233,7 @@ impl Cluster {
             loop {
                 let mut leaders = BTreeSet::new();
                 for id in &here {
-                    let mut watch = self.group(*id).watch();
+                    let mut watch = self.group(*id).watch_status();
                     let known = watch.wait_for(|status| {
                         status.leader.is_some_and(|leader| here.contains(&leader))
                     });
@@ -241,7 +241,7 @@ impl Cluster {
                     leaders.insert((status.term, status.leader.unwrap()));
                 }
                 if let (1, Some((_, leader))) = (leaders.len(), leaders.first())
-                    && self.group(*leader).status().role == Role::Leader
+                    && self.group(*leader).status().role == RaftRole::Leader
                 {
                     return *leader;
                 }
@@ -252,8 +252,8 @@ impl Cluster {
     }
 
     /// Waits until a node's status is as wanted.
-    pub(super) async fn until(&self, id: NodeId, what: &str, wanted: impl Fn(&Status) -> bool) {
-        let mut watch = self.group(id).watch();
+    pub(super) async fn until(&self, id: NodeId, what: &str, wanted: impl Fn(&RaftStatus) -> bool) {
+        let mut watch = self.group(id).watch_status();
         soon(what, watch.wait_for(|status| wanted(status)))
             .await
             .unwrap();
@@ -280,9 +280,9 @@ impl Cluster {
             soon("an index is applied", node.group.wait_applied(index))
                 .await
                 .unwrap();
-            hashes.insert(node.group.hash());
+            hashes.insert(node.group.state_hash());
             // The status comes after: tests look there for the last entry.
-            let told = |status: &Status| status.applied >= index;
+            let told = |status: &RaftStatus| status.applied >= index;
             self.until(*id, "the status follows", told).await;
         }
         assert_eq!(hashes.len(), 1, "{hashes:?}");

@@ -12,7 +12,7 @@ use super::store::{append, apply, entry, open, try_open};
 use super::{Counter, add};
 use crate::raft::log_store::LogStore;
 use crate::raft::types::{LogId, Vote};
-use crate::raft::{Group, StartError};
+use crate::raft::{RaftGroup, StartError};
 use crate::storage::{Batch, Db, Rocks, StorageError, keys};
 
 /// A node with entries 0 to 20, the first 15 of them applied, those up to `purged` deleted.
@@ -148,7 +148,7 @@ async fn a_node_with_a_damaged_log_does_not_start() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(path, bytes).unwrap();
-    let started = Group::start(config, Counter::default()).await;
+    let started = RaftGroup::start(config, Counter::default()).await;
     let error = started.err().unwrap();
     assert!(
         matches!(&error, StartError::Storage(StorageError::Corrupt { .. })),

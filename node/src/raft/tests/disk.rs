@@ -13,7 +13,7 @@ use super::store::{apply, entry, open};
 use super::{Counter, add, number};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::{StateMachine, StateReader};
-use crate::raft::{Applied, Machine, Role, Writes};
+use crate::raft::{Applied, Machine, RaftRole, Writes};
 use crate::storage::{Db, Rocks};
 
 #[tokio::test]
@@ -156,7 +156,7 @@ async fn a_node_whose_disk_fails_is_seen_as_stopped() {
     .await;
     cluster
         .until(1, "the failure is told", |s| {
-            s.role == Role::Stopped && s.failure.is_some()
+            s.role == RaftRole::Stopped && s.failure.is_some()
         })
         .await;
     cluster.kill(1).await;

@@ -11,7 +11,7 @@ use super::proxy::Planet;
 use crate::raft::network::Network;
 use crate::raft::peers::Peers;
 use crate::raft::types::{LogId, Vote};
-use crate::raft::{Direct, MemberError, Role, Status, Timing};
+use crate::raft::{Direct, MemberError, RaftRole, RaftStatus, Timing};
 
 #[tokio::test]
 async fn a_pre_vote_is_denied_to_a_stale_log_and_granted_to_a_whole_one() {
@@ -77,7 +77,7 @@ async fn a_node_cut_off_comes_back_without_a_new_election() {
     cluster.kill(lonely).await;
     cluster.start(lonely).await;
     let campaigns = cluster.group(lonely).timing().failover_bound() * 2;
-    let candidate = cluster.group(lonely).watch();
+    let candidate = cluster.group(lonely).watch_status();
     let grown = async move {
         let mut watch = candidate;
         let _ = watch.wait_for(|status| status.term > term).await;
@@ -134,7 +134,7 @@ async fn leadership_moves_on_request_and_nothing_is_lost() {
         .await
         .unwrap();
     assert_eq!(cluster.leader().await, to);
-    assert_eq!(cluster.group(to).status().role, Role::Leader);
+    assert_eq!(cluster.group(to).status().role, RaftRole::Leader);
     let (index, reply) = cluster.propose(&add("a", 1)).await;
     assert_eq!(super::number(&reply), 21);
     cluster.agree_at(index).await;
@@ -195,7 +195,7 @@ async fn leadership_is_offered_to_nobody_who_is_silent_and_to_whom_is_at_hand() 
     // Silence is no event.
     tokio::time::sleep(group.timing().silence_max()).await;
     let error = group.transfer_leader(silent).await.unwrap_err();
-    let says = matches!(error, MemberError::Silent { id, .. } if id == silent);
+    let says = matches!(error, MemberError::Unresponsive { id, .. } if id == silent);
     assert!(says, "{error}");
     assert_eq!(group.status().term, term, "nothing was done");
     group.propose(add("a", 1)).await.unwrap();
@@ -229,8 +229,8 @@ async fn heartbeats_wake_nobody() {
         )
         .await;
     let group = cluster.group(leader);
-    let heard = |status: &Status| -> Vec<_> { status.members.values().map(|m| m.heard).collect() };
-    let mut watch = group.watch();
+    let heard = |status: &RaftStatus| -> Vec<_> { status.members.values().map(|m| m.last_ack).collect() };
+    let mut watch = group.watch_status();
     let beats = group.timing().heartbeat() * 5;
     // What is still being told of how far everybody has come may wake, and comes to an end.
     let quiet = async {

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use super::cluster::{Cluster, soon};
 use super::{Counter, add, number};
-use crate::raft::{Group, ProposeError, StartError};
+use crate::raft::{RaftGroup, ProposeError, StartError};
 use crate::storage::{Batch, Db, Rocks, StorageError, keys};
 
 #[tokio::test]
@@ -49,13 +49,13 @@ async fn everything_is_there_after_a_crash_of_all() {
     for _ in 0..250 {
         cluster.propose(&add("a", 1)).await;
     }
-    let before = cluster.group(1).hash();
+    let before = cluster.group(1).state_hash();
     cluster.kill(1).await;
     cluster.start(1).await;
     let (index, reply) = cluster.propose(&add("a", 0)).await;
     assert!(index > before.0);
     assert_eq!(number(&reply), 250);
-    assert_eq!(cluster.group(1).hash().1, before.1);
+    assert_eq!(cluster.group(1).state_hash().1, before.1);
     cluster.end().await;
 }
 
@@ -63,14 +63,14 @@ async fn everything_is_there_after_a_crash_of_all() {
 async fn a_foreign_or_held_directory_stops_the_start() {
     let mut cluster = Cluster::new(1).await;
     let mut config = cluster.config(1);
-    let held = Group::start(config.clone(), Counter::default()).await;
+    let held = RaftGroup::start(config.clone(), Counter::default()).await;
     assert!(matches!(
         held.err().unwrap(),
         StartError::Storage(StorageError::Held { .. })
     ));
     cluster.kill(1).await;
     config.node_id = 2;
-    let foreign = Group::start(config, Counter::default()).await;
+    let foreign = RaftGroup::start(config, Counter::default()).await;
     assert!(matches!(
         foreign.err().unwrap(),
         StartError::Storage(StorageError::Foreign { .. })
@@ -97,7 +97,7 @@ async fn a_corrupt_log_entry_stops_the_start_and_is_named() {
         batch.put(keys::LOG, key, value);
         db.write(batch).unwrap();
     }
-    let error = Group::start(config, Counter::default())
+    let error = RaftGroup::start(config, Counter::default())
         .await
         .err()
         .unwrap();
@@ -139,13 +139,13 @@ async fn a_follower_points_to_the_leader_and_reads_after_it() {
     };
     assert_eq!(known, (leader, cluster.node(leader)));
 
-    let reply = group.forward(&known, add("a", 3)).await.unwrap();
+    let reply = group.forward_command(&known, add("a", 3)).await.unwrap();
     assert_eq!(number(&reply), 3);
     let index = group.remote_read_index(&known).await.unwrap();
     soon("the read index is applied", group.wait_applied(index))
         .await
         .unwrap();
-    assert_eq!(group.hash(), cluster.group(leader).hash());
+    assert_eq!(group.state_hash(), cluster.group(leader).state_hash());
     assert!(group.read_index().await.is_err());
 
     let too_large = vec![0; crate::raft::group::COMMAND_BYTES_MAX + 1];
@@ -170,18 +170,18 @@ async fn commands_handed_on_together_are_answered_each_and_none_is_left_without_
         }
     })
     .await;
-    let sums = (1..=100).map(|_| group.forward(&known, add("a", 1)));
+    let sums = (1..=100).map(|_| group.forward_command(&known, add("a", 1)));
     let sums = futures::future::join_all(sums).await;
     let mut sums: Vec<_> = sums.iter().map(|r| number(r.as_ref().unwrap())).collect();
     sums.sort_unstable();
     assert_eq!(sums, (1..=100).collect::<Vec<_>>(), "each once");
 
-    let refused = group.forward(&wrong, add("a", 1)).await.unwrap_err();
+    let refused = group.forward_command(&wrong, add("a", 1)).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::FailedPrecondition);
     assert!(refused.message().contains("leader"), "{refused}");
 
     // Some of them are under way when it is gone.
-    let waits = |group: Group, known| async move { group.forward(&known, add("a", 1)).await };
+    let waits = |group: RaftGroup, known| async move { group.forward_command(&known, add("a", 1)).await };
     let pending: Vec<_> = (0..200)
         .map(|_| tokio::spawn(waits(group.clone(), known.clone())))
         .collect();

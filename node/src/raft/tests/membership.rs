@@ -11,7 +11,7 @@ use super::add;
 use super::cluster::{Cluster, soon};
 use super::proxy::Planet;
 use crate::raft::types::{Entry, LogId, Membership, Vote};
-use crate::raft::{MemberError, ProposeError, Role, Status, Timing};
+use crate::raft::{MemberError, ProposeError, RaftRole, RaftStatus, Timing};
 
 #[tokio::test]
 async fn a_node_joins_as_a_learner_votes_and_leaves() {
@@ -33,7 +33,7 @@ async fn a_node_joins_as_a_learner_votes_and_leaves() {
     let status = group.status();
     assert!(!status.members[&4].voter);
     assert_eq!(status.members[&4].node, cluster.node(4));
-    assert_eq!(cluster.group(4).status().role, Role::Learner);
+    assert_eq!(cluster.group(4).status().role, RaftRole::Learner);
 
     soon("the learner is promoted", async {
         while let Err(error) = group.promote(4).await {
@@ -81,13 +81,13 @@ async fn a_node_belongs_once_that_is_decided() {
     let takes_in = Entry::new(at, EntryPayload::Membership(members));
     let told = raft.append_entries(says(vec![takes_in], None, None)).await;
     assert!(told.unwrap().is_success());
-    let named = |status: &Status| status.members.contains_key(&1);
+    let named = |status: &RaftStatus| status.members.contains_key(&1);
     cluster.until(1, "it is named", named).await;
-    assert!(!cluster.group(1).status().belongs());
+    assert!(!cluster.group(1).status().is_confirmed_member());
 
     let told = raft.append_entries(says(vec![], Some(at), Some(at))).await;
     assert!(told.unwrap().is_success());
-    cluster.until(1, "it belongs", Status::belongs).await;
+    cluster.until(1, "it belongs", RaftStatus::is_confirmed_member).await;
     drop(raft);
     cluster.end().await;
 }
@@ -105,7 +105,7 @@ async fn a_change_is_not_said_to_be_made_before_it_is_decided() {
         let change = std::pin::pin!(group.raft.change_membership(learner, true));
         assert!(futures::poll!(change).is_pending());
     }
-    let named = |status: &Status| status.members.contains_key(&3);
+    let named = |status: &RaftStatus| status.members.contains_key(&3);
     cluster.until(leader, "it is in the log", named).await;
     {
         let again = std::pin::pin!(group.add_learner(3, cluster.node(3)));
@@ -115,7 +115,7 @@ async fn a_change_is_not_said_to_be_made_before_it_is_decided() {
     cluster.start(3 - leader).await;
     let group = cluster.group(cluster.leader().await);
     group.add_learner(3, cluster.node(3)).await.unwrap();
-    assert!(group.status().members_decided);
+    assert!(group.status().membership_committed);
     cluster.end().await;
 }
 
@@ -144,7 +144,7 @@ async fn a_learner_takes_the_seat_of_a_lost_voter_and_a_needed_one_stays() {
 
     cluster.kill(4).await;
     let error = group.remove(other).await.unwrap_err();
-    assert!(matches!(error, MemberError::Stranded { .. }), "{error}");
+    assert!(matches!(error, MemberError::WouldLoseQuorum { .. }), "{error}");
     let none = BTreeSet::new();
     group.spares(&none).await.unwrap();
     group.spares(&BTreeSet::from([other])).await.unwrap_err();
@@ -159,20 +159,20 @@ async fn a_node_of_another_cluster_gets_no_vote_and_says_why() {
     let other = Cluster::apart(2, Timing::derive(5, 50).unwrap(), None).await;
     let members = BTreeMap::from([(1, other.node(1)), (2, other.node(2))]);
     other.group(1).initialize(members, "other").await.unwrap();
-    let knows = |status: &Status| status.members.len() == 2;
+    let knows = |status: &RaftStatus| status.members.len() == 2;
     other.until(2, "it knows its cluster", knows).await;
 
     let group = cluster.group(1).clone();
     group.add_learner(2, other.node(2)).await.unwrap();
     let error = group.promote(2).await.unwrap_err();
     assert!(
-        matches!(error, MemberError::Foreign { id: 2, .. }),
+        matches!(error, MemberError::WrongCluster { id: 2, .. }),
         "{error}"
     );
     let why = "this node belongs to another cluster";
     assert!(error.to_string().contains(why), "{error}");
     soon("the same is known of it when it is invited", async {
-        while !matches!(group.fits(2), Err(MemberError::Foreign { id: 2, .. })) {
+        while !matches!(group.fits(2), Err(MemberError::WrongCluster { id: 2, .. })) {
             tokio::task::yield_now().await;
         }
     })

@@ -10,7 +10,7 @@ use super::store::{append, apply, entry, open};
 use super::{Counter, add};
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::Machine;
-use crate::raft::past::{ReplayLog, ReplayError};
+use crate::raft::replay::{ReplayLog, ReplayError};
 use crate::raft::state_machine::StateMachine;
 use crate::storage::{Db, keys};
 

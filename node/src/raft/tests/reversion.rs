@@ -11,7 +11,7 @@ use super::{add, number};
 use crate::raft::network::Network;
 use crate::raft::peers::Peers;
 use crate::raft::types::{LogId, Vote};
-use crate::raft::{Direct, Role, Timing};
+use crate::raft::{Direct, RaftRole, Timing};
 
 #[tokio::test]
 async fn an_emptied_voter_neither_ends_the_leader_nor_votes() {
@@ -44,7 +44,7 @@ async fn an_emptied_voter_neither_ends_the_leader_nor_votes() {
         assert_eq!(number(&reply), sum);
     }
     let status = cluster.group(leader).status();
-    assert_eq!((status.role, status.term), (Role::Leader, term));
+    assert_eq!((status.role, status.term), (RaftRole::Leader, term));
     assert_eq!(cluster.group(emptied).status().last_log, 0);
 
     // A candidate with a whole log asks with the leader's word.
@@ -80,13 +80,13 @@ async fn a_dead_core_says_that_it_stopped() {
     let cluster = Cluster::new(1).await;
     cluster.propose(&add("a", 1)).await;
     let group = cluster.group(1);
-    assert_eq!(group.status().role, Role::Leader);
+    assert_eq!(group.status().role, RaftRole::Leader);
     let died = group.raft.with_raft_state(|_| panic!("as a bug would"));
     assert!(died.await.is_err());
-    let failure = soon("it is said to have stopped", group.stopped()).await;
+    let failure = soon("it is said to have stopped", group.wait_stopped()).await;
     assert!(failure.contains("ended"), "{failure}");
     let status = group.status();
-    assert_eq!((status.role, status.leader), (Role::Stopped, None));
+    assert_eq!((status.role, status.leader), (RaftRole::Stopped, None));
     assert_eq!(status.failure, Some(failure));
     assert!(group.wait_applied(u64::MAX).await.is_err());
     cluster.end().await;

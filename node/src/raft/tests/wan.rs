@@ -8,7 +8,7 @@ use super::cluster::{Cluster, soon};
 use super::proxy::Planet;
 use super::{add, large, number};
 use crate::raft::group::COMMAND_BYTES_MAX;
-use crate::raft::{MemberError, Role, Timing};
+use crate::raft::{MemberError, RaftRole, Timing};
 
 const ROUND_TRIP: Duration = Duration::from_millis(220);
 
@@ -210,7 +210,7 @@ async fn a_leader_that_is_not_answered_steps_aside_in_time() {
     }
     cluster
         .until(deaf, "it follows", |status| {
-            status.role == Role::Follower && status.term > term && status.leader.is_some()
+            status.role == RaftRole::Follower && status.term > term && status.leader.is_some()
         })
         .await;
     let (index, reply) = cluster.propose(&add("a", 1)).await;
@@ -235,8 +235,8 @@ async fn a_follower_that_is_not_heard_disturbs_nobody() {
     for other in (1..=3).filter(|id| *id != mute) {
         planet.cut(mute, other, true);
     }
-    let mut watch = cluster.group(leader).watch();
-    let disturbed = watch.wait_for(|status| status.term > term || status.role != Role::Leader);
+    let mut watch = cluster.group(leader).watch_status();
+    let disturbed = watch.wait_for(|status| status.term > term || status.role != RaftRole::Leader);
     let waited = tokio::time::timeout(bound * 2, disturbed).await.is_err();
     assert!(waited, "the leader was disturbed");
     cluster.group(leader).propose(add("a", 1)).await.unwrap();
@@ -248,6 +248,6 @@ async fn a_follower_that_is_not_heard_disturbs_nobody() {
     assert_eq!(number(&reply), 3);
     cluster.agree_at(index).await;
     let status = cluster.group(leader).status();
-    assert_eq!((status.role, status.term), (Role::Leader, term));
+    assert_eq!((status.role, status.term), (RaftRole::Leader, term));
     cluster.end().await;
 }

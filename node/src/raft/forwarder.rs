@@ -15,7 +15,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 
 use super::peers::{Lane, Peers};
-use super::replies::Replies;
+use super::response_stream::Replies;
 use super::types::{Node, NodeId};
 use super::wire;
 

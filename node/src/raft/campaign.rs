@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::peers::Peers;
 use super::state_machine::StateMachine;
-use super::status::{Role, Status};
+use super::status::{RaftRole, RaftStatus};
 use super::timing::Timing;
 use super::types::{Config, NodeId};
 
@@ -80,7 +80,7 @@ pub(super) async fn take_turns(
     raft: Raft<Config, StateMachine>,
     peers: Peers,
     led: Led,
-    status: watch::Receiver<Status>,
+    status: watch::Receiver<RaftStatus>,
     timing: Timing,
 ) -> Infallible {
     loop {
@@ -94,8 +94,8 @@ pub(super) async fn take_turns(
             continue;
         }
         let now = status.borrow().clone();
-        let voter = now.votes(now.node_id);
-        if !voter || matches!(now.role, Role::Leader | Role::Stopped) {
+        let voter = now.is_voter(now.node_id);
+        if !voter || matches!(now.role, RaftRole::Leader | RaftRole::Stopped) {
             led.anew().await;
             continue;
         }
@@ -126,7 +126,7 @@ pub(super) async fn take_turns(
 }
 
 /// What the voters that answer in time say.
-async fn ask(peers: &Peers, status: &Status, timing: &Timing) -> Vec<Heir> {
+async fn ask(peers: &Peers, status: &RaftStatus, timing: &Timing) -> Vec<Heir> {
     let voters = status.members.iter().filter(|(id, member)| {
         // The leader is silent: an answer would come too late.
         member.voter && **id != status.node_id && Some(**id) != status.leader
