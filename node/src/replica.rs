@@ -17,7 +17,7 @@ use crate::cluster_time::LogTime;
 use crate::convert::{command, entity, history};
 use crate::subscriptions::Subscriptions;
 use crate::env::{ApplyEvent, ApplyObserver};
-use crate::raft::{Applied, Machine, Writes};
+use crate::raft::{ApplyOutput, StateMachine, WriteSet};
 
 /// The state that services read. Only the state machine writes it.
 pub type SharedState = Arc<RwLock<State>>;
@@ -127,7 +127,7 @@ impl RoutingStateMachine {
             let ended = std::mem::replace(&mut self.minute, minute);
             // Before the first command there was no minute.
             if ended > 0 {
-                let hash = self.hash();
+                let hash = self.state_hash();
                 self.checkpoint = Some(HashCheckpoint {
                     minute: ended,
                     hash,
@@ -201,8 +201,8 @@ pub fn check_feature_level(supported: u32, level: u32) -> Result<(), String> {
     ))
 }
 
-impl Machine for RoutingStateMachine {
-    fn apply(&mut self, index: u64, bytes: &[u8]) -> Applied {
+impl StateMachine for RoutingStateMachine {
+    fn apply(&mut self, index: u64, bytes: &[u8]) -> ApplyOutput {
         let (mut stamped, traceparent) = match command::decode(index, bytes) {
             Ok(decoded) => decoded,
             // Skipping the command would make this replica diverge.
@@ -257,13 +257,13 @@ impl Machine for RoutingStateMachine {
         let history = history.map(|(k, v)| (k, Some(v))).collect();
         self.pending.extend(outcome.effects);
         crate::metrics::observe_apply(began.elapsed());
-        Applied {
+        ApplyOutput {
             reply: command::encode_reply(&outcome.result),
             history,
         }
     }
 
-    fn changes(&mut self) -> Writes {
+    fn take_changes(&mut self) -> WriteSet {
         let shared = self.shared.clone();
         let state = shared.read();
         let changed = std::mem::take(&mut self.changed).into_iter();
@@ -306,17 +306,17 @@ impl Machine for RoutingStateMachine {
         Ok(())
     }
 
-    fn index(&self) -> Option<u64> {
+    fn last_index(&self) -> Option<u64> {
         Some(self.shared.read().meta().index)
     }
 
-    fn hash(&mut self) -> u64 {
+    fn state_hash(&mut self) -> u64 {
         let shared = self.shared.clone();
         let state = shared.read();
         self.refresh_hash(&state)
     }
 
-    fn committed(&mut self) {
+    fn publish_effects(&mut self) {
         self.publish_progress();
         self.subscriptions.notify_effects(&std::mem::take(&mut self.pending));
     }

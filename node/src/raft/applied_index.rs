@@ -1,4 +1,4 @@
-//! How far the log is applied, for those who wait for a place in it: each is woken once, when it is reached.
+//! Tracks the applied index and wakes each waiter once, when its index is reached.
 
 use std::collections::BTreeMap;
 
@@ -6,52 +6,52 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 #[derive(Default)]
-pub(super) struct Reached {
+pub(super) struct AppliedIndex {
     index: watch::Sender<u64>,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<IndexWaiters>,
 }
 
 #[derive(Default)]
-struct Waiting {
-    /// By the index they wait for, and a number of their own.
+struct IndexWaiters {
+    /// Keyed by the awaited index and a unique ID.
     by_index: BTreeMap<(u64, u64), oneshot::Sender<()>>,
-    numbers: u64,
+    last_id: u64,
 }
 
-impl Reached {
-    /// Says how far it is; wakes whoever waited for that.
-    pub(super) fn reach(&self, index: u64) {
+impl AppliedIndex {
+    /// Sets the index and wakes the waiters at or below it.
+    pub(super) fn advance_to(&self, index: u64) {
         self.index.send_replace(index);
         let mut waiting = self.waiting.lock();
         let later = waiting.by_index.split_off(&(index.saturating_add(1), 0));
         let now = std::mem::replace(&mut waiting.by_index, later);
         drop(waiting);
         for waiting in now.into_values() {
-            // Whoever gave up hears nothing.
+            // The waiter may have been cancelled.
             let _ = waiting.send(());
         }
     }
 
     /// Returns once `index` is reached.
-    pub(super) async fn wait(&self, index: u64) {
+    pub(super) async fn wait_for(&self, index: u64) {
         let reached = {
             let mut waiting = self.waiting.lock();
-            // Whoever reaches it meanwhile has said so before it takes the lock.
+            // `advance_to` sets the index before it takes the lock, so no wakeup is lost.
             if *self.index.borrow() >= index {
                 return;
             }
             let (wake, reached) = oneshot::channel();
-            waiting.numbers += 1;
-            let number = waiting.numbers;
+            waiting.last_id += 1;
+            let number = waiting.last_id;
             waiting.by_index.insert((index, number), wake);
             reached
         };
-        // Kept until it is sent.
+        // The sender is never dropped without sending.
         let _ = reached.await;
     }
 
-    /// Follows it, for those who want every step.
-    pub(super) fn follow(&self) -> watch::Receiver<u64> {
+    /// Subscribes to every change of the index.
+    pub(super) fn subscribe(&self) -> watch::Receiver<u64> {
         self.index.subscribe()
     }
 }
@@ -63,17 +63,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn each_is_woken_when_its_index_is_reached_and_not_before() {
-        let reached = Reached::default();
-        reached.reach(2);
-        reached.wait(2).await;
-        let mut waits: Vec<_> = [3, 5, 3, 4].map(|i| Box::pin(reached.wait(i))).into();
+    async fn wakes_each_waiter_at_its_index() {
+        let applied = AppliedIndex::default();
+        applied.advance_to(2);
+        applied.wait_for(2).await;
+        let mut waits: Vec<_> = [3, 5, 3, 4].map(|i| Box::pin(applied.wait_for(i))).into();
         for wait in &mut waits {
             assert!(poll!(wait).is_pending());
         }
-        // One gives up.
+        // Cancel one waiter.
         drop(waits.remove(2));
-        reached.reach(4);
+        applied.advance_to(4);
         let ready: Vec<_> = {
             let mut ready = Vec::new();
             for wait in &mut waits {
@@ -82,8 +82,8 @@ mod tests {
             ready
         };
         assert_eq!(ready, [true, false, true]);
-        reached.reach(9);
+        applied.advance_to(9);
         assert!(poll!(&mut waits[1]).is_ready());
-        assert!(reached.waiting.lock().by_index.is_empty());
+        assert!(applied.waiting.lock().by_index.is_empty());
     }
 }

@@ -102,7 +102,7 @@ pub(super) fn write_backup(
     for (key, value) in replayed.iter().flat_map(|f| &f.state) {
         writer.add(pb::Family::State, key, value)?;
     }
-    snapshots::each(
+    snapshots::visit_records(
         db,
         *view,
         *group,
@@ -209,8 +209,8 @@ pub fn restore_backup(
     // The marker is empty, so syncing the directory is enough.
     db.files().sync_names(data_dir)?;
     db.files().make_dir(dir.path())?;
-    let target = dir.target(last_applied.map_or(0, |id| id.index));
-    let mut writer = SnapshotWriter::create(&target, dir.incoming(), &header)?;
+    let target = dir.snapshot_path(last_applied.map_or(0, |id| id.index));
+    let mut writer = SnapshotWriter::create(&target, dir.temp_file(), &header)?;
     backup.read(|records| {
         let family = records.family();
         for record in &records.records {
@@ -220,13 +220,13 @@ pub fn restore_backup(
     })?;
     writer.add(pb::Family::History, key, value)?;
     let file = writer.finish()?;
-    snapshots::load(&db, &file, GROUP, 1)?;
+    snapshots::load_generation(&db, &file, GROUP, 1)?;
     // Its first term must come after that of the last entry.
     let vote = Vote::new(last_applied.map_or(0, |id| id.term), seed.node_id);
     let mut batch = Batch::default();
     db.put_meta(&mut batch, GROUP, Meta::Vote, &convert::vote_out(&vote));
     db.write(batch)?;
-    snapshots::switch(&db, &file, GROUP, 1)?;
+    snapshots::switch_generation(&db, &file, GROUP, 1)?;
     let identity = pb::Identity {
         cluster_id: seed.cluster_id.clone(),
         node_id: seed.node_id,
@@ -271,7 +271,7 @@ impl OfflineStore {
         let identity = db.owner()?.ok_or_else(nothing)?;
         let applied: pb::Applied = db.meta(GROUP, Meta::Applied)?.unwrap_or_default();
         let last = convert::log_id_opt_in(applied.last_applied.as_ref());
-        let checked = LogStore::new(db.clone(), GROUP).check(last)?;
+        let checked = LogStore::new(db.clone(), GROUP).check_integrity(last)?;
         let end = checked.last.max(last).ok_or_else(nothing)?;
         Ok(Self {
             db,
@@ -306,7 +306,7 @@ impl OfflineStore {
     pub fn read_state(&self) -> Result<Vec<StateRecord>, StorageError> {
         let mut state = Vec::new();
         let view = self.db.view();
-        snapshots::each(&self.db, &*view, GROUP, &mut |family, key, value| {
+        snapshots::visit_records(&self.db, &*view, GROUP, &mut |family, key, value| {
             if family == pb::Family::State {
                 state.push((key.to_vec(), value.to_vec()));
             }
@@ -322,7 +322,7 @@ impl OfflineStore {
     pub fn visit_unapplied(&self, each: &mut dyn FnMut(u64, &[u8])) -> Result<(), StorageError> {
         let from = self.applied.last_applied.map_or(0, |id| id.index + 1);
         let log = LogStore::new(self.db.clone(), GROUP);
-        log.visit(from, self.end.index, &mut |entry, _| {
+        log.visit_entries(from, self.end.index, &mut |entry, _| {
             if let EntryPayload::Normal(command) = &entry.payload {
                 each(entry.log_id.index, &command.0);
             }

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::peers::Peers;
-use super::state_machine::StateMachine;
+use super::state_machine::StateMachineStore;
 use super::status::{RaftRole, RaftStatus};
 use super::timing::Timing;
 use super::types::{Config, NodeId};
@@ -77,7 +77,7 @@ fn turn(own: &Heir, others: &[Heir]) -> u32 {
 
 /// Takes this node's turn whenever a leader has gone silent, for as long as it runs.
 pub(super) async fn take_turns(
-    raft: Raft<Config, StateMachine>,
+    raft: Raft<Config, StateMachineStore>,
     peers: Peers,
     led: Led,
     status: watch::Receiver<RaftStatus>,

@@ -21,14 +21,14 @@ use super::backup::ReplayedState;
 use super::forwarder::Errands;
 use super::error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
 use super::log_store::LogStore;
-use super::machine::Machine;
+use super::machine::StateMachine;
 use super::members;
 use super::network::Network;
 use super::replay::{ReplayLog, ReplayError};
 use super::peers::{Connector, Lane, MESSAGE_BYTES_MAX, Peers};
 use super::probe::{Unreached, probe_members};
 use super::service::{PeerHandler, PeerService};
-use super::state_machine::{StateMachine, StateReader};
+use super::state_machine::{StateMachineStore, StateReader};
 use super::status::{self, RaftRole, RaftStatus};
 use super::campaign::{self, Led};
 use super::timing::Timing;
@@ -116,7 +116,7 @@ impl GroupConfig {
 /// A running group. Clones are handles to the same one.
 #[derive(Clone)]
 pub struct RaftGroup {
-    pub(super) raft: Raft<Config, StateMachine>,
+    pub(super) raft: Raft<Config, StateMachineStore>,
     pub(super) timing: Timing,
     pub(super) peers: Peers,
     forwarder: Errands,
@@ -145,7 +145,7 @@ impl RaftGroup {
     /// # Errors
     /// [`StartError::Storage`] if the directory cannot be trusted, [`StartError::Config`] if the
     /// configuration cannot be used.
-    pub async fn start(config: GroupConfig, machine: impl Machine) -> Result<Self, StartError> {
+    pub async fn start(config: GroupConfig, machine: impl StateMachine) -> Result<Self, StartError> {
         let raft_config = config
             .timing
             .config(
@@ -175,9 +175,9 @@ impl RaftGroup {
             let snapshots = data_dir.join("snapshots");
             let db = Db::open(&*storage, &data_dir)?;
             db.claim(&identity)?;
-            let machine = StateMachine::open(db.clone(), group, snapshots, Box::new(machine))?;
+            let machine = StateMachineStore::open(db.clone(), group, snapshots, Box::new(machine))?;
             let log = LogStore::new(db.clone(), group);
-            machine.keep_past(&log, replay_bytes);
+            machine.enable_replay(&log, replay_bytes);
             Ok::<_, StorageError>((db, log, machine))
         });
         let (db, log, machine) = opened
@@ -402,7 +402,7 @@ impl RaftGroup {
         read: impl FnOnce(&dyn Fn(&[u8]) -> Result<Option<Vec<u8>>, StorageError>) -> T + Send + 'static,
     ) -> Result<T, tokio::task::JoinError> {
         let reader = self.reader.clone();
-        spawn_blocking(move || read(&|key| reader.history(key))).await
+        spawn_blocking(move || read(&|key| reader.read_history(key))).await
     }
 
     /// Runs `read` on the replay log, on a blocking thread. Calls are serialized, because a replay
@@ -418,7 +418,7 @@ impl RaftGroup {
         let reader = self.reader.clone();
         let task = spawn_blocking(move || {
             let _guard = guard;
-            read(reader.past().ok_or(ReplayError::NotRetained(None))?)
+            read(reader.replay_log().ok_or(ReplayError::NotRetained(None))?)
         });
         task
             .await
@@ -450,7 +450,7 @@ impl RaftGroup {
         loop {
             applied.mark_unchanged();
             let (reader, replayed, backup) = (reader.clone(), replayed.clone(), backup.clone());
-            let written = spawn_blocking(move || reader.backup(replayed.as_ref().as_ref(), backup)).await;
+            let written = spawn_blocking(move || reader.write_backup(replayed.as_ref().as_ref(), backup)).await;
             let written = written.map_err(|panicked| failed(std::io::Error::other(panicked)))?;
             if let Some(file) = written? {
                 return Ok(file);
@@ -491,12 +491,12 @@ impl RaftGroup {
 
     /// Subscribes to this node's applied index.
     pub fn watch_applied(&self) -> watch::Receiver<u64> {
-        self.reader.applied()
+        self.reader.watch_applied()
     }
 
     /// Returns the applied index and the state hash at it. Blocks while entries are being applied.
     pub fn state_hash(&self) -> (u64, u64) {
-        self.reader.hash()
+        self.reader.state_hash()
     }
 
     /// Returns the known median round-trip times in microseconds, keyed by `(from, to)`.

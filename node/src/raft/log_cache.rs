@@ -1,5 +1,5 @@
-//! The end of the log, kept in memory: what is applied and sent to followers is nearly always what was appended a moment
-//! ago, and to read it back from the database takes a good part of what a write takes.
+//! Caches the newest log entries. Applying and replicating mostly read entries that were just
+//! appended, and database reads are expensive.
 
 use std::collections::VecDeque;
 
@@ -7,33 +7,33 @@ use openraft::EntryPayload;
 
 use super::types::Entry;
 
-/// So many bytes of commands are kept.
+/// Maximum bytes of cached commands.
 const BYTES_MAX: usize = 4 << 20;
 
-/// The last entries, one after the other without a gap, as they are in the database.
+/// A contiguous copy of the newest entries in the database.
 #[derive(Default)]
-pub(super) struct Recent {
+pub(super) struct LogCache {
     entries: VecDeque<Entry>,
     bytes: usize,
 }
 
 /// Bytes of an entry's command.
-pub(super) fn bytes_of(entry: &Entry) -> usize {
+pub(super) fn command_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.0.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     }
 }
 
-impl Recent {
-    /// Takes entries that are in the database by now.
+impl LogCache {
+    /// Caches entries that are already in the database.
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             let last = self.entries.back().map(|last| last.log_id.index);
             if last.is_some_and(|last| last.checked_add(1) != Some(entry.log_id.index)) {
                 self.clear();
             }
-            self.bytes += bytes_of(&entry);
+            self.bytes += command_bytes(&entry);
             self.entries.push_back(entry);
         }
         while self.bytes > BYTES_MAX {
@@ -41,14 +41,14 @@ impl Recent {
         }
     }
 
-    /// Forgets the entries from `index` on; before they are deleted from the database.
+    /// Removes the entries from `index` on. Call it before deleting them from the database.
     pub(super) fn truncate(&mut self, index: u64) {
         while let Some(last) = self.entries.pop_back_if(|last| last.log_id.index >= index) {
-            self.bytes -= bytes_of(&last);
+            self.bytes -= command_bytes(&last);
         }
     }
 
-    /// Forgets the entries up to and with `index`; before they are deleted from the database.
+    /// Removes the entries through `index`. Call it before deleting them from the database.
     pub(super) fn purge(&mut self, index: u64) {
         while self
             .entries
@@ -59,27 +59,27 @@ impl Recent {
         }
     }
 
-    /// The entries from `from` up to, and without, `to`, as far as there are any, until they are more than so many bytes;
-    /// `None` where the first of them is not here.
-    pub(super) fn read(&self, from: u64, to: u64, bytes_max: usize) -> Option<Vec<Entry>> {
+    /// Returns the entries in `from..to`, up to `bytes_max` but at least one. Returns `None` if
+    /// `from` is not cached.
+    pub(super) fn read_entries(&self, from: u64, to: u64, bytes_max: usize) -> Option<Vec<Entry>> {
         let first = self.entries.front()?.log_id.index;
         let skip = usize::try_from(from.checked_sub(first)?).ok()?;
         if skip >= self.entries.len() {
             return None;
         }
         let mut bytes = 0;
-        let asked = self.entries.range(skip..).take_while(|entry| {
+        let selected = self.entries.range(skip..).take_while(|entry| {
             let is_first = bytes == 0;
-            // What an entry takes beside its command counts too, so that many small ones are not without end.
-            bytes += bytes_of(entry) + size_of::<Entry>();
+            // Count the overhead too, which bounds the number of small entries.
+            bytes += command_bytes(entry) + size_of::<Entry>();
             entry.log_id.index < to && (is_first || bytes <= bytes_max)
         });
-        Some(asked.cloned().collect())
+        Some(selected.cloned().collect())
     }
 
     fn drop_first(&mut self) {
         if let Some(first) = self.entries.pop_front() {
-            self.bytes -= bytes_of(&first);
+            self.bytes -= command_bytes(&first);
         }
     }
 
@@ -102,23 +102,23 @@ mod tests {
         range.map(entry).collect()
     }
 
-    fn indexes(recent: &Recent, from: u64, to: u64, bytes_max: usize) -> Option<Vec<u64>> {
-        let read = recent.read(from, to, bytes_max)?;
+    fn indexes(recent: &LogCache, from: u64, to: u64, bytes_max: usize) -> Option<Vec<u64>> {
+        let read = recent.read_entries(from, to, bytes_max)?;
         Some(read.iter().map(|entry| entry.log_id.index).collect())
     }
 
     #[test]
-    fn the_end_of_the_log_is_read_as_far_as_it_is_here() {
-        let mut recent = Recent::default();
+    fn reads_only_cached_entries() {
+        let mut recent = LogCache::default();
         assert_eq!(indexes(&recent, 0, 9, usize::MAX), None);
         recent.append(entries(5..9, 10));
-        assert_eq!(indexes(&recent, 4, 9, usize::MAX), None, "it is not here");
+        assert_eq!(indexes(&recent, 4, 9, usize::MAX), None, "before the cached range");
         assert_eq!(indexes(&recent, 5, 7, usize::MAX), Some(vec![5, 6]));
         assert_eq!(indexes(&recent, 7, u64::MAX, usize::MAX), Some(vec![7, 8]));
         assert_eq!(
             indexes(&recent, 9, 10, usize::MAX),
             None,
-            "nor is what comes"
+            "after the cached range"
         );
         assert_eq!(indexes(&recent, 5, 9, 1), Some(vec![5]), "one at least");
         recent.truncate(7);
@@ -133,8 +133,8 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_kept_than_there_is_room_for() {
-        let mut recent = Recent::default();
+    fn evicts_entries_above_the_byte_limit() {
+        let mut recent = LogCache::default();
         recent.append(entries(1..10, BYTES_MAX / 4));
         assert_eq!(recent.bytes, BYTES_MAX / 4 * 4);
         assert_eq!(indexes(&recent, 6, 10, usize::MAX), Some(vec![6, 7, 8, 9]));

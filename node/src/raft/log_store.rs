@@ -15,14 +15,13 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use super::convert::{self, Malformed};
-use super::log_cache::Recent;
+use super::log_cache::LogCache;
 use super::types::{Config, Entry, LogId, Vote};
 use crate::storage::keys::{self, Meta};
 use crate::storage::{Batch, Db, StorageError, record};
 
-/// A reader asked for many entries gets at most this many bytes at a time, or one entry that is
-/// longer: they travel in one message, which must get through a slow link before its sender takes
-/// the link for dead.
+/// Maximum bytes per read, except for a single larger entry. The result is sent as one message,
+/// which must cross a slow link before the timeout.
 const READ_BYTES_MAX: usize = 256 << 10;
 
 /// The log of one group. Clones read and write the same log.
@@ -33,22 +32,22 @@ const READ_BYTES_MAX: usize = 256 << 10;
 pub struct LogStore {
     db: Arc<Db>,
     group: u32,
-    /// Entries after this one stay on disk when Raft has done with them; see [`super::past`].
+    /// Entries after this index stay on disk after Raft purges them; see [`super::replay`].
     keep_after: Arc<AtomicU64>,
-    /// Held by whoever deletes entries: two do, Raft and the past.
-    deleting: Arc<Mutex<()>>,
-    /// How far it is committed, as far as that is not written: it goes with the next entries.
+    /// Serializes deletions by Raft and by replay retention.
+    delete_lock: Arc<Mutex<()>>,
+    /// The commit position that is not written yet. It is written with the next entries.
     committed: Arc<Mutex<Option<pb::LogId>>>,
-    /// The end of it.
-    recent: Arc<Mutex<Recent>>,
+    /// The newest entries.
+    cache: Arc<Mutex<LogCache>>,
 }
 
-/// What a whole log holds.
-pub struct Checked {
-    /// Where it ends, the entries deleted counted in.
+/// The result of a log integrity check.
+pub struct LogSummary {
+    /// The last log ID, counting purged entries.
     pub last: Option<LogId>,
     /// The last command that was applied, if it is still there.
-    pub command: Option<u64>,
+    pub last_command: Option<u64>,
 }
 
 impl LogStore {
@@ -58,18 +57,18 @@ impl LogStore {
             db,
             group,
             keep_after: Arc::new(AtomicU64::new(u64::MAX)),
-            deleting: Arc::default(),
+            delete_lock: Arc::default(),
             committed: Arc::default(),
-            recent: Arc::default(),
+            cache: Arc::default(),
         }
     }
 
-    /// Keeps the entries after `index` on disk when Raft has done with them, and deletes the others that it has.
+    /// Retains purged entries after `index` on disk, and deletes the other purged entries.
     ///
     /// # Errors
     /// [`StorageError`].
     pub fn keep_after(&self, index: u64) -> Result<(), StorageError> {
-        let _deleting = self.deleting.lock();
+        let _deleting = self.delete_lock.lock();
         self.keep_after.store(index, Ordering::SeqCst);
         let Some(purged) = self.purged()? else {
             return Ok(());
@@ -79,15 +78,15 @@ impl LogStore {
         self.db.write(batch)
     }
 
-    /// The last entry that is gone from the disk; 0 = none is.
+    /// Returns the last index deleted from disk, or 0 if there is none.
     ///
     /// # Errors
     /// [`StorageError`].
     pub fn trimmed(&self) -> Result<u64, StorageError> {
-        Ok(self.gone()?.unwrap_or(0))
+        Ok(self.trimmed_index()?.unwrap_or(0))
     }
 
-    fn gone(&self) -> Result<Option<u64>, StorageError> {
+    fn trimmed_index(&self) -> Result<Option<u64>, StorageError> {
         let trimmed = match self.meta_log_id(Meta::Trimmed)? {
             Some(trimmed) => Some(trimmed),
             None => self.purged()?,
@@ -96,27 +95,27 @@ impl LogStore {
     }
 
     fn trim(&self, batch: &mut Batch, to: u64) -> Result<(), StorageError> {
-        let gone = self.gone()?;
-        // From where the last one ended: ranges over the same keys would pile up.
-        let from = gone.map_or(0, |gone| gone.saturating_add(1));
+        let trimmed = self.trimmed_index()?;
+        // Start after the previous trim, because overlapping range deletions would pile up.
+        let from = trimmed.map_or(0, |gone| gone.saturating_add(1));
         if from <= to {
             let from = keys::log(self.group, from);
             batch.delete_range(keys::LOG, from, keys::log_after(self.group, to));
         }
         let id = pb::LogId {
-            index: to.max(gone.unwrap_or(0)),
+            index: to.max(trimmed.unwrap_or(0)),
             ..Default::default()
         };
         self.db.put_meta(batch, self.group, Meta::Trimmed, &id);
         Ok(())
     }
 
-    /// Shows the entries from `from` up to and with `to` that are on disk, in order, with their bytes there, until
-    /// `each` has had enough; those that Raft has done with too.
+    /// Calls `each` with every entry in `from..=to` and its stored size, until it returns `false`.
+    /// Includes purged entries that are still on disk.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if one does not read back as written.
-    pub fn visit(
+    /// [`StorageError::Corrupt`] if an entry is damaged.
+    pub fn visit_entries(
         &self,
         from: u64,
         to: u64,
@@ -128,7 +127,7 @@ impl LogStore {
         let end = keys::log_after(self.group, to);
         for item in self.db.range(keys::LOG, &keys::log(self.group, from), &end) {
             let (key, value) = item?;
-            let entry = self.entry(&key, &value)?;
+            let entry = self.decode_entry(&key, &value)?;
             if !each(entry, key.len() + value.len()) {
                 break;
             }
@@ -137,16 +136,16 @@ impl LogStore {
     }
 
     /// The first entry that Raft may ask for.
-    fn first(&self) -> Result<u64, StorageError> {
+    fn first_index(&self) -> Result<u64, StorageError> {
         Ok(self.purged()?.map_or(0, |id| id.index.saturating_add(1)))
     }
 
-    fn read(
+    fn read_entries(
         &self,
         range: impl RangeBounds<u64>,
         bytes_max: usize,
     ) -> Result<Vec<Entry>, StorageError> {
-        let asked = match range.start_bound() {
+        let start = match range.start_bound() {
             Bound::Included(&index) => index,
             Bound::Excluded(&index) => index.saturating_add(1),
             Bound::Unbounded => 0,
@@ -156,15 +155,15 @@ impl LogStore {
             Bound::Excluded(&index) => Some(index),
             Bound::Unbounded => None,
         };
-        if to.is_some_and(|to| to <= asked) {
+        if to.is_some_and(|to| to <= start) {
             return Ok(Vec::new());
         }
-        let recent = self.recent.lock();
-        if let Some(entries) = recent.read(asked, to.unwrap_or(u64::MAX), bytes_max) {
+        let cache = self.cache.lock();
+        if let Some(entries) = cache.read_entries(start, to.unwrap_or(u64::MAX), bytes_max) {
             return Ok(entries);
         }
-        drop(recent);
-        let from = asked.max(self.first()?);
+        drop(cache);
+        let from = start.max(self.first_index()?);
         if to.is_some_and(|to| to <= from) {
             return Ok(Vec::new());
         }
@@ -180,7 +179,7 @@ impl LogStore {
             if bytes > bytes_max && !entries.is_empty() {
                 break;
             }
-            let entry = self.entry(&key, &value)?;
+            let entry = self.decode_entry(&key, &value)?;
             if let Some(before) = entries.last()
                 && before.log_id.index.checked_add(1) != Some(entry.log_id.index)
             {
@@ -191,8 +190,8 @@ impl LogStore {
             }
             entries.push(entry);
         }
-        // Read after the entries: what was deleted meanwhile is not missing. Entry 0, the first
-        // members, is looked for at start only: openraft's own tests do without it.
+        // Read the purge point last, so that concurrently purged entries do not count as missing.
+        // Entry 0 is checked only at startup, because openraft's test suite omits it.
         if let Some(first) = entries.first().map(|entry| entry.log_id.index)
             && first > from
             && first > self.purged()?.map_or(1, |id| id.index.saturating_add(1))
@@ -202,30 +201,29 @@ impl LogStore {
         Ok(entries)
     }
 
-    /// Reads the whole log once: every entry since the last one deleted is there, whole and in
-    /// order, and fits the state, which stands at `applied`. Found at start, damage costs this node;
-    /// found later it could cost the group an entry.
+    /// Checks that the unpurged log is contiguous, intact and consistent with `applied`. Damage
+    /// found at startup stops only this node. Found later, it could cost the group an entry.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] names what does not fit.
-    pub fn check(&self, applied: Option<LogId>) -> Result<Checked, StorageError> {
+    /// [`StorageError::Corrupt`] names the inconsistency.
+    pub fn check_integrity(&self, applied: Option<LogId>) -> Result<LogSummary, StorageError> {
         let purged = self.purged()?;
         if let Some(purged) = purged
             && applied.is_none_or(|applied| applied.index < purged.index)
         {
             let applied = applied.map_or(0, |id| id.index);
             return Err(self.corrupt(format!(
-                "entries up to {} are deleted, but the state stands at {applied}",
+                "entries up to {} are deleted, but the applied index is {applied}",
                 purged.index
             )));
         }
         let mut last = purged;
-        let mut command = None;
+        let mut last_command = None;
         let end = keys::log_end(self.group);
-        let first = keys::log(self.group, self.first()?);
+        let first = keys::log(self.group, self.first_index()?);
         for item in self.db.range(keys::LOG, &first, &end) {
             let (key, value) = item?;
-            let entry = self.entry(&key, &value)?;
+            let entry = self.decode_entry(&key, &value)?;
             let id = entry.log_id;
             let expected = last.map_or(Some(0), |last| last.index.checked_add(1));
             if Some(id.index) != expected {
@@ -249,10 +247,10 @@ impl LogStore {
             last = Some(id);
             let is_command = matches!(entry.payload, EntryPayload::Normal(_));
             if is_command && applied.is_some_and(|applied| id.index <= applied.index) {
-                command = Some(id.index);
+                last_command = Some(id.index);
             }
         }
-        Ok(Checked { last, command })
+        Ok(LogSummary { last, last_command })
     }
 
     fn purged(&self) -> Result<Option<LogId>, StorageError> {
@@ -266,7 +264,7 @@ impl LogStore {
         }
     }
 
-    fn entry(&self, key: &[u8], value: &[u8]) -> Result<Entry, StorageError> {
+    fn decode_entry(&self, key: &[u8], value: &[u8]) -> Result<Entry, StorageError> {
         let corrupt = |what: String| StorageError::Corrupt {
             place: self.db.place(key, "a log entry"),
             what,
@@ -290,7 +288,7 @@ impl RaftLogReader<Config> for LogStore {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        Ok(self.read(range, usize::MAX)?)
+        Ok(self.read_entries(range, usize::MAX)?)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -305,7 +303,7 @@ impl RaftLogReader<Config> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        Ok(self.read(start..end, READ_BYTES_MAX)?)
+        Ok(self.read_entries(start..end, READ_BYTES_MAX)?)
     }
 
     // The default reads the whole range at once; after a restart that can be the whole log.
@@ -322,7 +320,7 @@ impl RaftLogReader<Config> for LogStore {
             let store = store.clone();
             async move {
                 let bounds = bounds?;
-                match store.read(bounds, READ_BYTES_MAX) {
+                match store.read_entries(bounds, READ_BYTES_MAX) {
                     Ok(entries) => {
                         let last = entries.last()?.log_id.index;
                         let items: Vec<_> = entries.into_iter().map(Ok).collect();
@@ -346,10 +344,10 @@ impl RaftLogStorage<Config> for LogStore {
             .db
             .last(
                 keys::LOG,
-                &keys::log(self.group, self.first()?),
+                &keys::log(self.group, self.first_index()?),
                 &keys::log_end(self.group),
             )?
-            .map(|(key, value)| self.entry(&key, &value))
+            .map(|(key, value)| self.decode_entry(&key, &value))
             .transpose()?
             .map(|entry| entry.log_id);
         Ok(LogState {
@@ -376,8 +374,8 @@ impl RaftLogStorage<Config> for LogStore {
         Ok(self.db.synced().await?)
     }
 
-    // Not written by itself: it goes with the next entries. If it is lost the node starts from an older
-    // commit index and learns the newer one from the leader.
+    // Written with the next entries. If it is lost, the node learns the commit index from the
+    // leader.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         *self.committed.lock() = committed.as_ref().map(convert::log_id_out);
         Ok(())
@@ -408,7 +406,7 @@ impl RaftLogStorage<Config> for LogStore {
                 .put_meta(&mut batch, self.group, Meta::Committed, &id);
         }
         self.db.write(batch)?;
-        self.recent.lock().append(entries);
+        self.cache.lock().append(entries);
         if mutants::is(Mutant::AckBeforeSync) {
             callback.io_completed(Ok(()));
             return Ok(());
@@ -419,15 +417,15 @@ impl RaftLogStorage<Config> for LogStore {
         Ok(())
     }
 
-    // On disk before it returns: entries appended afterwards must never be acknowledged while a
-    // crash could still bring back the ones they replace.
+    // Synced before returning. Later entries must not be acknowledged while a crash could restore
+    // the ones they replace.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let from = last_log_id.map_or(0, |id| id.index.saturating_add(1));
         let mut batch = Batch::default();
         if mutants::is(Mutant::ReplacedEntriesStay) {
             return Ok(());
         }
-        self.recent.lock().truncate(from);
+        self.cache.lock().truncate(from);
         batch.delete_range(
             keys::LOG,
             keys::log(self.group, from),
@@ -437,7 +435,7 @@ impl RaftLogStorage<Config> for LogStore {
         Ok(self.db.synced().await?)
     }
 
-    // Not synced: a lost purge leaves entries nobody asks for, and is repeated.
+    // Not synced: a lost purge leaves only unused entries, and is repeated.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         if self
             .purged()?
@@ -445,21 +443,21 @@ impl RaftLogStorage<Config> for LogStore {
         {
             return Ok(());
         }
-        // Where the log has that very entry, those before it are the ones that were applied. Where it has another or
-        // none, a snapshot came from elsewhere, and what is here may never have been committed.
+        // If the log has this exact entry, the earlier ones were applied and may be retained.
+        // Otherwise a snapshot was installed, and the local entries may never have been committed.
         let mut own = false;
-        let looked = self.visit(log_id.index, log_id.index, &mut |entry, _| {
+        let result = self.visit_entries(log_id.index, log_id.index, &mut |entry, _| {
             own = entry.log_id == log_id;
             own
         });
-        let own = own && looked.is_ok();
-        self.recent.lock().purge(log_id.index);
-        let _deleting = self.deleting.lock();
-        let kept = self.keep_after.load(Ordering::SeqCst);
+        let own = own && result.is_ok();
+        self.cache.lock().purge(log_id.index);
+        let _deleting = self.delete_lock.lock();
+        let keep_after = self.keep_after.load(Ordering::SeqCst);
         let mut batch = Batch::default();
         self.trim(
             &mut batch,
-            log_id.index.min(if own { kept } else { u64::MAX }),
+            log_id.index.min(if own { keep_after } else { u64::MAX }),
         )?;
         let id = convert::log_id_out(&log_id);
         self.db.put_meta(&mut batch, self.group, Meta::Purged, &id);

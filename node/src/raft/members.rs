@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::error::MemberError;
 use super::group::RaftGroup;
 use super::peers::PingError;
-use super::state_machine::StateMachine;
+use super::state_machine::StateMachineStore;
 use super::status::{RaftMember, RaftRole, RaftStatus};
 use super::types::{Config, Node, NodeId};
 
@@ -434,7 +434,7 @@ fn completion() -> Change {
 
 /// Completes what an earlier leader left between the old voters and the new. Ends with Raft.
 pub(super) async fn finish_changes(
-    raft: Raft<Config, StateMachine>,
+    raft: Raft<Config, StateMachineStore>,
     mut status: watch::Receiver<RaftStatus>,
     changing: Arc<Mutex<()>>,
 ) {

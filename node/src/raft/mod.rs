@@ -36,7 +36,7 @@ mod tests;
 
 pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
 pub use group::{RaftGroup, GroupConfig};
-pub use machine::{Applied, Machine, Writes};
+pub use machine::{ApplyOutput, StateMachine, WriteSet};
 pub use replay::ReplayError;
 pub use peers::{Connector, Direct};
 pub use probe::Unreached;

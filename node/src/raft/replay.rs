@@ -112,7 +112,7 @@ impl ReplayLog {
         }
         let before = bases.last().map_or(0, |b| b.index);
         let mut log_bytes = 0;
-        self.log.visit(before + 1, index, &mut |_, bytes| {
+        self.log.visit_entries(before + 1, index, &mut |_, bytes| {
             log_bytes += bytes as u64;
             true
         })?;
@@ -123,7 +123,7 @@ impl ReplayLog {
         let target = self
             .dir
             .join(format!("{}-{index:020}.{EXTENSION}", self.group));
-        let mut writer = SnapshotWriter::create(&target, dir.incoming(), &header)?;
+        let mut writer = SnapshotWriter::create(&target, dir.temp_file(), &header)?;
         snapshot.read(|records| {
             if records.family() == pb::Family::State {
                 for record in &records.records {
@@ -247,7 +247,7 @@ impl ReplayLog {
         };
         let mut next = start + 1;
         let mut enough = Ok(false);
-        self.log.visit(next, to, &mut |entry: Entry, _| {
+        self.log.visit_entries(next, to, &mut |entry: Entry, _| {
             if entry.log_id.index != next {
                 return false;
             }
@@ -269,7 +269,7 @@ impl ReplayLog {
     /// [`StorageError`].
     pub fn log_id_at(&self, index: u64) -> Result<Option<LogId>, StorageError> {
         let mut found = None;
-        self.log.visit(index, index, &mut |entry: Entry, _| {
+        self.log.visit_entries(index, index, &mut |entry: Entry, _| {
             found = Some(entry.log_id);
             false
         })?;
@@ -288,7 +288,7 @@ impl ReplayLog {
     /// [`StorageError`].
     pub fn first_command(&self, from: u64, to: u64) -> Result<Option<(u64, Vec<u8>)>, StorageError> {
         let mut found = None;
-        self.log.visit(from, to, &mut |entry: Entry, _| {
+        self.log.visit_entries(from, to, &mut |entry: Entry, _| {
             if let EntryPayload::Normal(command) = entry.payload {
                 found = Some((entry.log_id.index, command.0.to_vec()));
             }

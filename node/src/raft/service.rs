@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::chunks::Transfer;
 use super::convert;
 use super::peers::{CLUSTER_HEADER, FOUNDED_HEADER, Peers};
-use super::state_machine::{StateMachine, StateReader, off_thread};
+use super::state_machine::{StateMachineStore, StateReader, run_blocking_io};
 use super::campaign::Led;
 use super::types::{Config, LogId, NodeId, Vote};
 use super::wire;
@@ -52,7 +52,7 @@ type Shown = Option<Arc<Identity>>;
 /// The service of one group.
 #[derive(Clone)]
 pub struct PeerService {
-    pub(super) raft: Raft<Config, StateMachine>,
+    pub(super) raft: Raft<Config, StateMachineStore>,
     pub(super) cluster: String,
     pub(super) peers: Peers,
     pub(super) reader: StateReader,
@@ -164,12 +164,12 @@ impl PeerService {
     ) -> Result<Temporary, Status> {
         let failed = |error: std::io::Error| Status::internal(error.to_string());
         let incoming = self.reader.incoming_snapshot();
-        let made = off_thread(move || incoming.create().map(|file| (incoming, file)));
+        let made = run_blocking_io(move || incoming.create().map(|file| (incoming, file)));
         let (mut incoming, mut file) = made.await.map_err(failed)?;
         let mut transfer = Transfer::of(length);
         while let Some(part) = parts.message().await? {
             let data = transfer.take(part)?;
-            let written = off_thread(move || {
+            let written = run_blocking_io(move || {
                 file.write_all(&data)
                     .map_err(StorageError::io(incoming.path()))?;
                 Ok((incoming, file))
@@ -177,7 +177,7 @@ impl PeerService {
             (incoming, file) = written.await.map_err(failed)?;
         }
         transfer.end()?;
-        let synced = off_thread(move || incoming.sync(&file).map(|()| incoming));
+        let synced = run_blocking_io(move || incoming.sync(&file).map(|()| incoming));
         synced.await.map_err(failed)
     }
 }
@@ -277,7 +277,7 @@ impl peer_server::Peer for PeerService {
         let committed = if response.vote_granted && before != vote {
             applied
         } else {
-            self.reader.durable().await
+            self.reader.sync_applied().await
         };
         Ok(self.vote_reply(&response, committed))
     }
@@ -295,7 +295,7 @@ impl peer_server::Peer for PeerService {
         }
         let asked_with = request.last_log_id;
         let (response, committed) =
-            tokio::join!(self.raft.pre_vote(request), self.reader.durable());
+            tokio::join!(self.raft.pre_vote(request), self.reader.sync_applied());
         let mut response = response.map_err(stopped)?;
         // Two that campaign within half a round trip of each other would grant each other's pre-vote
         // and then split the vote. Of two with equal logs the one with the greater number goes on.
@@ -346,7 +346,7 @@ impl peer_server::Peer for PeerService {
         let meta = convert::snapshot_in(header).map_err(malformed)?;
 
         let incoming = self.receive(start.length, parts).await?;
-        let file = off_thread(move || SnapshotFile::open_temporary(incoming))
+        let file = run_blocking_io(move || SnapshotFile::open_temporary(incoming))
             .await
             .map_err(|error| Status::data_loss(error.to_string()))?;
         if Some(file.header()) != start.header.as_ref() {
@@ -355,7 +355,7 @@ impl peer_server::Peer for PeerService {
         // Checked whole before Raft hears of it: Raft would take a failing install for a broken
         // disk and stop this node.
         let checked = file.clone();
-        off_thread(move || checked.read(|_| Ok(())))
+        run_blocking_io(move || checked.read(|_| Ok(())))
             .await
             .map_err(|error| Status::data_loss(error.to_string()))?;
         let snapshot = openraft::Snapshot {

@@ -1,8 +1,8 @@
-//! From the database into a snapshot file and back.
+//! Writes snapshots from the database and installs them into it.
 //!
-//! Installing writes the content aside, as the next generation of keys, and switches to it in one
-//! synced record. A crash before the switch leaves the old state, a crash after it the new one; the
-//! generation that lost is deleted at the next start.
+//! An install writes the next generation of keys, then switches to it with one synced record. A
+//! crash leaves either the old state or the new one. The unused generation is deleted at the next
+//! start.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,17 +25,17 @@ const FAMILIES: [(pb::Family, &str); 2] = [
     (pb::Family::History, keys::HISTORY),
 ];
 
-/// Where the snapshots of one group are kept.
+/// The snapshot directory of one group.
 pub struct SnapshotDir {
     path: PathBuf,
     group: u32,
     files: Files,
-    /// Numbers files that are being written, so that two never meet.
+    /// Counter for unique temporary file names.
     attempts: AtomicU64,
 }
 
 impl SnapshotDir {
-    /// The snapshots of `group` in the directory at `path`, which `files` has on disk.
+    /// Creates a handle to the snapshots of `group` in `path`, synced through `files`.
     pub fn new(path: PathBuf, group: u32, files: Files) -> Self {
         Self {
             path,
@@ -45,20 +45,20 @@ impl SnapshotDir {
         }
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// A name of its own for a file that is on its way in.
-    pub fn incoming(&self) -> Temporary {
+    /// Returns a unique temporary file for a new snapshot.
+    pub fn temp_file(&self) -> Temporary {
         let attempt = self.attempts.fetch_add(1, Ordering::Relaxed);
         let name = format!("{}-incoming-{attempt}.{TEMPORARY}", self.group);
         Temporary::new(self.path.join(name)).on(self.files.clone())
     }
 
-    /// Where the snapshot at `index` belongs.
-    pub fn target(&self, index: u64) -> PathBuf {
+    /// Returns the path of the snapshot at `index`.
+    pub fn snapshot_path(&self, index: u64) -> PathBuf {
         // Zero-padded, so that names sort as indexes do.
         let name = format!("{}-{index:020}.{EXTENSION}", self.group);
         self.path.join(name)
@@ -69,10 +69,10 @@ impl SnapshotDir {
     ///
     /// # Errors
     /// [`StorageError::CorruptSnapshot`] names a file that may simply be removed.
-    pub fn find(&self) -> Result<Option<SnapshotFile>, StorageError> {
+    pub fn open_newest(&self) -> Result<Option<SnapshotFile>, StorageError> {
         self.files.make_dir(&self.path)?;
         let mut newest: Option<PathBuf> = None;
-        for path in self.files()? {
+        for path in self.list_files()? {
             match path.extension().and_then(|e| e.to_str()) {
                 Some(TEMPORARY) => std::fs::remove_file(&path).map_err(StorageError::io(&path))?,
                 Some(EXTENSION) => newest = newest.max(Some(path)),
@@ -92,8 +92,8 @@ impl SnapshotDir {
     /// # Errors
     /// [`StorageError::Io`].
     pub fn delete_older(&self, index: u64) -> Result<(), StorageError> {
-        let newest = self.target(index);
-        for path in self.files()? {
+        let newest = self.snapshot_path(index);
+        for path in self.list_files()? {
             if path.extension().is_some_and(|e| e == EXTENSION) && path < newest {
                 std::fs::remove_file(&path).map_err(StorageError::io(&path))?;
             }
@@ -101,7 +101,7 @@ impl SnapshotDir {
         Ok(())
     }
 
-    fn files(&self) -> Result<Vec<PathBuf>, StorageError> {
+    fn list_files(&self) -> Result<Vec<PathBuf>, StorageError> {
         let prefix = format!("{}-", self.group);
         let mut found = Vec::new();
         for entry in std::fs::read_dir(&self.path).map_err(StorageError::io(&self.path))? {
@@ -113,21 +113,21 @@ impl SnapshotDir {
         Ok(found)
     }
 
-    /// Brings a file in under its own name.
+    /// Moves or copies `file` to its final path.
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn adopt(&self, file: &SnapshotFile) -> Result<SnapshotFile, StorageError> {
-        let target = self.target(file.header().last_applied.map_or(0, |id| id.index));
+    pub fn persist_file(&self, file: &SnapshotFile) -> Result<SnapshotFile, StorageError> {
+        let target = self.snapshot_path(file.header().last_applied.map_or(0, |id| id.index));
         if file.path() == target {
             return Ok(file.clone());
         }
         let own = file
             .temporary()
             .filter(|own| own.path().parent() == Some(&self.path));
-        // Its content is at hand even if somebody has removed the name.
+        // The open handle is readable even if the file was unlinked.
         if own.is_none_or(|own| own.rename(&target).is_err()) {
-            let copy = self.incoming();
+            let copy = self.temp_file();
             file.copy(&copy)?;
             copy.rename(&target)?;
         }
@@ -135,11 +135,11 @@ impl SnapshotDir {
     }
 }
 
-/// What `view` shows of how far the state has got.
+/// Reads the applied position, membership and generation from `view`.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`], or what the engine reports.
-pub fn applied(db: &Db, view: &dyn View, group: u32) -> Result<pb::Applied, StorageError> {
+/// [`StorageError::Corrupt`] or an engine error.
+pub fn read_applied(db: &Db, view: &dyn View, group: u32) -> Result<pb::Applied, StorageError> {
     let key = Meta::Applied.key(group);
     let value = view.get(keys::META, &key).map_err(|e| db.database(e))?;
     Ok(value
@@ -148,14 +148,14 @@ pub fn applied(db: &Db, view: &dyn View, group: u32) -> Result<pb::Applied, Stor
         .unwrap_or_default())
 }
 
-/// Writes everything `view` shows of `group` into a file.
+/// Writes the group's records in `view` to a snapshot file.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] if a record does not read back: a snapshot never spreads damage.
-/// [`StorageError::Io`] if the file cannot be written; nothing is left of it then.
-pub fn write(db: &Db, view: &dyn View, dir: &SnapshotDir) -> Result<SnapshotFile, StorageError> {
+/// [`StorageError::Corrupt`] for a damaged record, so that snapshots never spread damage.
+/// [`StorageError::Io`] if the write fails. No partial file remains.
+pub fn write_snapshot(db: &Db, view: &dyn View, dir: &SnapshotDir) -> Result<SnapshotFile, StorageError> {
     let group = dir.group;
-    let applied = applied(db, view, group)?;
+    let applied = read_applied(db, view, group)?;
     let header = pb::SnapshotHeader {
         group,
         last_applied: applied.last_applied,
@@ -164,43 +164,43 @@ pub fn write(db: &Db, view: &dyn View, dir: &SnapshotDir) -> Result<SnapshotFile
         backup: None,
     };
     let index = applied.last_applied.map_or(0, |id| id.index);
-    let mut writer = SnapshotWriter::create(&dir.target(index), dir.incoming(), &header)?;
-    each(db, view, group, &mut |family, own, payload| {
-        if mutants::is(Mutant::SnapshotLacks) && own.first() == Some(&b'c') {
+    let mut writer = SnapshotWriter::create(&dir.snapshot_path(index), dir.temp_file(), &header)?;
+    visit_records(db, view, group, &mut |family, data_key, payload| {
+        if mutants::is(Mutant::SnapshotLacks) && data_key.first() == Some(&b'c') {
             return Ok(());
         }
-        writer.add(family, own, payload)
+        writer.add(family, data_key, payload)
     })?;
     writer.finish()
 }
 
-/// Is shown a record: its family, the machine's key and the value.
-pub type Show<'a> = dyn FnMut(pb::Family, &[u8], &[u8]) -> Result<(), StorageError> + 'a;
+/// A callback that receives a record's family, state machine key and value.
+pub type RecordVisitor<'a> = dyn FnMut(pb::Family, &[u8], &[u8]) -> Result<(), StorageError> + 'a;
 
-/// Shows every record of the live generation that `view` shows of `group`: its family, the machine's key and the value.
+/// Calls `visit` for each record in the live generation of `group`.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] if a record does not read back, or what `show` fails with.
-pub fn each(db: &Db, view: &dyn View, group: u32, show: &mut Show<'_>) -> Result<(), StorageError> {
-    let generation = applied(db, view, group)?.generation;
+/// [`StorageError::Corrupt`] for a damaged record, or the error of `visit`.
+pub fn visit_records(db: &Db, view: &dyn View, group: u32, visit: &mut RecordVisitor<'_>) -> Result<(), StorageError> {
+    let generation = read_applied(db, view, group)?.generation;
     let from = keys::generation(group, generation);
     let to = keys::generation(group, generation + 1);
     for (family, name) in FAMILIES {
         for item in view.range(name, &from, &to) {
             let (key, value) = item.map_err(|e| db.database(e))?;
-            let own = keys::data_key(&key);
-            let payload = record::open(own, &value, || db.place(&key, name))?;
-            show(family, own, payload)?;
+            let data_key = keys::data_key(&key);
+            let payload = record::open(data_key, &value, || db.place(&key, name))?;
+            visit(family, data_key, payload)?;
         }
     }
     Ok(())
 }
 
-/// Writes the content of `file` aside, as `generation`. Nothing reads it yet.
+/// Loads `file` into `generation`, which is not live yet.
 ///
 /// # Errors
-/// [`StorageError::CorruptSnapshot`] if the file is damaged; what was written is not used then.
-pub fn load(db: &Db, file: &SnapshotFile, group: u32, generation: u64) -> Result<(), StorageError> {
+/// [`StorageError::CorruptSnapshot`] if the file is damaged. The partial generation is never used.
+pub fn load_generation(db: &Db, file: &SnapshotFile, group: u32, generation: u64) -> Result<(), StorageError> {
     // An earlier attempt may have left something.
     delete_generations(db, group, generation, generation + 1)?;
     file.read(|records| {
@@ -225,7 +225,7 @@ pub fn load(db: &Db, file: &SnapshotFile, group: u32, generation: u64) -> Result
 ///
 /// # Errors
 /// [`StorageError::Database`] or [`StorageError::SyncFailed`].
-pub fn switch(
+pub fn switch_generation(
     db: &Db,
     file: &SnapshotFile,
     group: u32,
@@ -273,13 +273,13 @@ fn delete_generations(db: &Db, group: u32, from: u64, to: u64) -> Result<(), Sto
 /// A snapshot being written, from the view of the moment the builder was made.
 pub struct SnapshotBuilder {
     file: Option<JoinHandle<Result<StoredSnapshot, StorageError>>>,
-    /// Whether there must be one; if not, a full disk only puts it off.
+    /// True if the snapshot is required. Otherwise a full disk only postpones it.
     needed: bool,
     dir: PathBuf,
 }
 
 impl SnapshotBuilder {
-    /// The builder of what `file` writes into `dir`.
+    /// Wraps the task `file`, which writes a snapshot into `dir`.
     pub fn new(
         file: JoinHandle<Result<StoredSnapshot, StorageError>>,
         needed: bool,
@@ -302,10 +302,11 @@ impl RaftSnapshotBuilder<Config> for SnapshotBuilder {
             .take()
             .ok_or_else(|| io::Error::other("the snapshot was already taken"))?;
         match file.await.map_err(io::Error::other)? {
-            // openraft takes one that covers nothing for no progress and asks again in due time; an
-            // error it would take for a broken store, and stop this node.
+            // openraft treats an empty snapshot as no progress and retries later. An error would
+            // stop this node.
             Err(error @ StorageError::Io { .. }) if !self.needed => {
-                tracing::error!(%error, "no snapshot was written, and so the log grows; another is tried after as many entries");
+                tracing::error!(%error, "no snapshot was written, so the log grows; retrying after the next snapshot \
+                     interval");
                 Ok(StoredSnapshot {
                     meta: SnapshotMeta::default(),
                     snapshot: SnapshotFile::none(&self.dir),

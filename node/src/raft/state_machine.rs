@@ -1,4 +1,5 @@
-//! The caller's machine under Raft: applied in batches, kept in the database, snapshotted.
+//! Adapts the caller's state machine to openraft: applies batches, persists the state and takes
+//! snapshots.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,10 +18,10 @@ use tokio::sync::{oneshot, watch};
 use super::backup::{self, ReplayedState, BackupView};
 use super::convert::{self, Malformed};
 use super::log_store::LogStore;
-use super::machine::{Machine, Writes};
+use super::machine::{StateMachine, WriteSet};
 use super::replay::ReplayLog;
-use super::applied_index::Reached;
-use super::log_cache::bytes_of;
+use super::applied_index::AppliedIndex;
+use super::log_cache::command_bytes;
 use super::snapshots::{self, SnapshotBuilder, SnapshotDir};
 use super::types::{Config, Entry, LogId, Node, NodeId, Reply, SnapshotMeta, StoredMembership};
 use crate::blocking::{spawn_blocking, block_in_place};
@@ -28,113 +29,113 @@ use crate::storage::keys::{self, Meta};
 use crate::storage::snapshot::{SnapshotFile, Temporary};
 use crate::storage::{Batch, Db, StorageError, record};
 
-/// The state on disk is behind by at most so many commands and about so many bytes of them and of history. What changes
-/// again within them is written once, and at a restart they are carried out again from the log.
-const BEHIND_MAX: usize = 512;
-const BEHIND_BYTES_MAX: usize = 1 << 20;
+/// Limits on the lag of the state on disk, in entries and in bytes of commands and history. A key
+/// that changes repeatedly within them is written once. A restart reapplies the unflushed entries.
+const UNFLUSHED_ENTRIES_MAX: usize = 512;
+const UNFLUSHED_BYTES_MAX: usize = 1 << 20;
 
 /// A snapshot and what it covers.
 pub type StoredSnapshot = openraft::type_config::alias::SnapshotOf<Config, SnapshotFile>;
 
-/// Entries are applied in runs of at most about this many bytes; between two runs the thread may
-/// turn to other work.
-const RUN_BYTES_MAX: usize = 256 << 10;
+/// Approximate size limit of an apply batch. The thread may do other work between batches.
+const BATCH_BYTES_MAX: usize = 256 << 10;
 
-/// The machine and what goes with it. Held for as long as entries are applied or a state is
-/// restored: only those who do that may wait for it.
-struct Live {
-    machine: Box<dyn Machine>,
+/// The state machine and its position. Its lock is held throughout an apply or restore, so ordinary
+/// reads must avoid it.
+struct LiveState {
+    machine: Box<dyn StateMachine>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
-    /// Whose keys the state has on disk: another with every snapshot that came in.
+    /// The live key generation on disk. Each installed snapshot increments it.
     generation: u64,
-    behind: Behind,
+    unflushed: FlushBacklog,
 }
 
-/// By how much the state on disk is behind.
+/// Applied changes that are not written to the database yet.
 #[derive(Default)]
-struct Behind {
+struct FlushBacklog {
     entries: usize,
     bytes: usize,
     members: bool,
 }
 
-impl Behind {
-    /// Members are written at once: a directory whose node does not run is asked for them.
-    fn is_far(&self) -> bool {
-        self.members || self.entries >= BEHIND_MAX || self.bytes >= BEHIND_BYTES_MAX
+impl FlushBacklog {
+    /// True if a flush is due. Membership is flushed at once, because offline commands read it from
+    /// the directory.
+    fn needs_flush(&self) -> bool {
+        self.members || self.entries >= UNFLUSHED_ENTRIES_MAX || self.bytes >= UNFLUSHED_BYTES_MAX
     }
 }
 
-/// What every handle of one group's state shares.
-struct Shared {
+/// State shared by the store and its readers.
+struct StoreInner {
     db: Arc<Db>,
     group: u32,
     dir: SnapshotDir,
-    live: Mutex<Live>,
-    /// What `live` says, apart from it, so that readers never wait for the machine.
+    live: Mutex<LiveState>,
+    /// A copy of the position in `live`, so that readers never wait for the state machine.
     last_applied: Mutex<Option<LogId>>,
     /// History that is not on disk yet.
     history: Mutex<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
-    /// Why the state can no longer be written, once it cannot: nothing may build on it then.
+    /// The first write failure. No entry is applied after it.
     failure: OnceLock<String>,
     current: Mutex<Option<SnapshotFile>>,
-    /// Why the last snapshot that failed was not written.
+    /// The error of the last failed snapshot.
     snapshot_failure: watch::Sender<String>,
-    applied: Reached,
-    past: OnceLock<ReplayLog>,
+    applied: AppliedIndex,
+    replay_log: OnceLock<ReplayLog>,
 }
 
 /// The state of one group, as openraft drives it.
-pub struct StateMachine {
-    shared: Arc<Shared>,
+pub struct StateMachineStore {
+    shared: Arc<StoreInner>,
 }
 
 /// A view into the state for reading; holds neither Raft nor the database open for writing.
 #[derive(Clone)]
-pub struct StateReader(Arc<Shared>);
+pub struct StateReader(Arc<StoreInner>);
 
 impl StateReader {
-    /// The index last applied and the state's hash at that index. Waits for what is being applied.
-    pub fn hash(&self) -> (u64, u64) {
+    /// Returns the applied index and the state hash at it. Blocks while entries are being applied.
+    pub fn state_hash(&self) -> (u64, u64) {
         let mut live = self.0.live.lock();
         let index = live.last_applied.map_or(0, |id| id.index);
-        (index, live.machine.hash())
+        (index, live.machine.state_hash())
     }
 
-    /// Changes whenever a snapshot cannot be written, to the reason.
+    /// Subscribes to the errors of failed snapshots.
     pub fn snapshot_failure(&self) -> watch::Receiver<String> {
         self.0.snapshot_failure.subscribe()
     }
 
-    /// How far the log is applied here.
+    /// Returns the last applied log ID.
     pub fn last_applied(&self) -> Option<LogId> {
         *self.0.last_applied.lock()
     }
 
-    /// How far the log is certainly committed and on this node's disk: what was applied when asked, after a sync that
-    /// covers the log up to there. `None` if nothing is, or the disk fails.
-    pub async fn durable(&self) -> Option<LogId> {
+    /// Syncs the log and returns the position applied before the call, which is committed and
+    /// durable. Returns `None` if nothing is applied or the fsync fails.
+    pub async fn sync_applied(&self) -> Option<LogId> {
         let last_applied = self.last_applied()?;
         self.0.db.synced().await.ok()?;
         Some(last_applied)
     }
 
-    /// Follows the index last applied; 0 before the first.
-    pub fn applied(&self) -> watch::Receiver<u64> {
-        self.0.applied.follow()
+    /// Subscribes to the applied index, which starts at 0.
+    pub fn watch_applied(&self) -> watch::Receiver<u64> {
+        self.0.applied.subscribe()
     }
 
-    /// Returns once that is applied.
+    /// Waits until `index` is applied.
     pub async fn wait_applied(&self, index: u64) {
-        self.0.applied.wait(index).await;
+        self.0.applied.wait_for(index).await;
     }
 
-    /// Since the newest snapshot was written; `None` while there is none.
+    /// Returns the age of the newest snapshot, if any.
     pub fn snapshot_age(&self) -> Option<Duration> {
         let path = self.0.current.lock().as_ref()?.path().to_owned();
         let written = std::fs::metadata(path).and_then(|file| file.modified());
-        // A clock that was set back makes it new.
+        // The age is zero if the clock was set back.
         Some(written.ok()?.elapsed().unwrap_or_default())
     }
 
@@ -143,50 +144,50 @@ impl StateReader {
         &self.0.db
     }
 
-    /// Why the state can no longer be written, if so. openraft is told as well and stops.
+    /// Returns the write failure, if any. openraft receives the same error and stops.
     pub fn failure(&self) -> Option<&str> {
         self.0.failure.get().map(String::as_str)
     }
 
-    /// One entry of the history family. Blocks for a read of the disk where it is there already.
+    /// Reads one history record. May block on the disk.
     ///
     /// # Errors
-    /// [`StorageError`] if it does not read back as written.
-    pub fn history(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        // In this order: it is taken out of here only when it is on disk.
+    /// [`StorageError`] if it is corrupt or unreadable.
+    pub fn read_history(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        // Check the buffer first: a record leaves it only after it is written to the database.
         if let Some(value) = self.0.history.lock().get(key) {
             return Ok(value.clone());
         }
-        let Shared { db, group, .. } = &*self.0;
+        let StoreInner { db, group, .. } = &*self.0;
         // One view: an install between two reads would make the old generation vanish under us.
         let view = db.view();
-        let generation = snapshots::applied(db, &*view, *group)?.generation;
-        let place = keys::data(*group, generation, key);
-        db.get_in(&*view, keys::HISTORY, &place, key)
+        let generation = snapshots::read_applied(db, &*view, *group)?.generation;
+        let db_key = keys::data(*group, generation, key);
+        db.get_in(&*view, keys::HISTORY, &db_key, key)
     }
 
-    /// What this node keeps of the past; `None` = it was never asked to.
-    pub fn past(&self) -> Option<&ReplayLog> {
-        self.0.past.get()
+    /// Returns the replay log, or `None` if replay was never enabled.
+    pub fn replay_log(&self) -> Option<&ReplayLog> {
+        self.0.replay_log.get()
     }
 
-    /// Writes a backup of this moment, or of a former one. Blocks for as long as that takes. `None` = a snapshot that
-    /// came in is being read: what is on disk is not yet what is told of it.
+    /// Writes a backup of the current or a replayed state. Blocks until done. Returns `None` while
+    /// a snapshot install makes disk and memory differ.
     ///
     /// # Errors
-    /// [`StorageError`]; nothing is left of it then.
-    pub fn backup(
+    /// [`StorageError`]. No partial file remains.
+    pub fn write_backup(
         &self,
-        former: Option<&ReplayedState>,
+        replayed: Option<&ReplayedState>,
         backup: pb::Backup,
     ) -> Result<Option<SnapshotFile>, StorageError> {
-        let Shared { db, group, .. } = &*self.0;
+        let StoreInner { db, group, .. } = &*self.0;
         let (view, last_applied, hash) = {
             let mut live = self.0.live.lock();
-            self.0.write(&mut live)?;
-            (db.view(), live.last_applied, live.machine.hash())
+            self.0.flush_state(&mut live)?;
+            (db.view(), live.last_applied, live.machine.state_hash())
         };
-        let applied = snapshots::applied(db, &*view, *group)?;
+        let applied = snapshots::read_applied(db, &*view, *group)?;
         if convert::log_id_opt_in(applied.last_applied.as_ref()) != last_applied {
             return Ok(None);
         }
@@ -199,32 +200,32 @@ impl StateReader {
             membership,
             hash,
         };
-        backup::write_backup(&source, former, backup, self.0.dir.incoming()).map(Some)
+        backup::write_backup(&source, replayed, backup, self.0.dir.temp_file()).map(Some)
     }
 
-    /// The members, as far as the state says.
+    /// Returns the applied membership.
     pub fn members(&self) -> BTreeMap<NodeId, Node> {
         let live = self.0.live.lock();
         let nodes = live.membership.membership().nodes();
         nodes.map(|(id, node)| (*id, node.clone())).collect()
     }
 
-    /// A name of its own for a snapshot on its way in.
+    /// Returns a unique temporary file for an incoming snapshot.
     pub fn incoming_snapshot(&self) -> Temporary {
-        self.0.dir.incoming()
+        self.0.dir.temp_file()
     }
 }
 
-impl StateMachine {
-    /// Reads the state of `group` and hands it to `machine`. Blocks for as long as that takes.
+impl StateMachineStore {
+    /// Loads the state of `group` into `machine`. Blocks until done.
     ///
     /// # Errors
-    /// [`StorageError`] if anything does not read back as written, or the machine refuses it.
+    /// [`StorageError`] if the data is corrupt or the state machine rejects it.
     pub fn open(
         db: Arc<Db>,
         group: u32,
         snapshot_dir: PathBuf,
-        machine: Box<dyn Machine>,
+        machine: Box<dyn StateMachine>,
     ) -> Result<Self, StorageError> {
         let applied: pb::Applied = db.meta(group, Meta::Applied)?.unwrap_or_default();
         let corrupt = |what: String| StorageError::Corrupt {
@@ -235,57 +236,56 @@ impl StateMachine {
             .map_err(|Malformed(what)| corrupt(what))?;
         let last_applied = convert::log_id_opt_in(applied.last_applied.as_ref());
         let dir = SnapshotDir::new(snapshot_dir, group, db.files().clone());
-        let current = dir.find()?;
-        let checked = LogStore::new(db.clone(), group).check(last_applied)?;
-        let end = checked.last;
-        // Only right after an install is the state ahead of the log: until openraft has deleted
-        // what the snapshot replaces.
+        let current = dir.open_newest()?;
+        let summary = LogStore::new(db.clone(), group).check_integrity(last_applied)?;
+        let end = summary.last;
+        // The state is ahead of the log only between a snapshot install and the following purge.
         let installed = current.as_ref().map(|file| file.header().last_applied);
         if last_applied.map(|id| id.index) > end.map(|id| id.index)
             && installed != Some(applied.last_applied)
         {
             return Err(corrupt(format!(
-                "the state stands at {}, but the log ends at {}",
+                "the applied index is {}, but the log ends at {}",
                 last_applied.map_or(0, |id| id.index),
                 end.map_or(0, |id| id.index),
             )));
         }
-        let shared = Arc::new(Shared {
-            live: Mutex::new(Live {
+        let shared = Arc::new(StoreInner {
+            live: Mutex::new(LiveState {
                 machine,
                 last_applied: None,
                 membership: StoredMembership::default(),
                 generation: applied.generation,
-                behind: Behind::default(),
+                unflushed: FlushBacklog::default(),
             }),
             last_applied: Mutex::default(),
             history: Mutex::default(),
             failure: OnceLock::new(),
             current: Mutex::new(current),
             snapshot_failure: watch::Sender::default(),
-            applied: Reached::default(),
-            past: OnceLock::new(),
+            applied: AppliedIndex::default(),
+            replay_log: OnceLock::new(),
             dir,
             db,
             group,
         });
         let generation = applied.generation;
-        // What an install left behind when the node crashed before or after the switch.
+        // Clean up after an install that a crash interrupted.
         snapshots::delete_other_generations(&shared.db, group, generation)?;
-        shared.restore(generation, last_applied, membership)?;
-        shared.check_state(checked.command)?;
+        shared.restore_generation(generation, last_applied, membership)?;
+        shared.check_state(summary.last_command)?;
         Ok(Self { shared })
     }
 
-    /// Keeps at most so many bytes of the past, with what Raft has done with in `log`; 0 = nothing.
-    pub fn keep_past(&self, log: &LogStore, bytes_max: u64) {
+    /// Retains up to `bytes_max` of checkpoints and purged entries for replay. 0 retains nothing.
+    pub fn enable_replay(&self, log: &LogStore, bytes_max: u64) {
         let shared = &self.shared;
-        let past = ReplayLog::open(log.clone(), shared.group, shared.dir.path(), bytes_max);
+        let replay_log = ReplayLog::open(log.clone(), shared.group, shared.dir.path(), bytes_max);
         let current = shared.current.lock().clone();
         if let Some(current) = current {
-            past.retain_snapshot(&current, &shared.dir);
+            replay_log.retain_snapshot(&current, &shared.dir);
         }
-        drop(shared.past.set(past));
+        drop(shared.replay_log.set(replay_log));
     }
 
     /// A view for readers outside Raft.
@@ -293,19 +293,19 @@ impl StateMachine {
         StateReader(self.shared.clone())
     }
 
-    /// Brings the state on disk up to what is applied.
+    /// Writes all applied changes to the database.
     #[cfg(test)]
-    pub(super) fn write_out(&self) -> Result<(), StorageError> {
-        self.shared.write(&mut self.shared.live.lock())
+    pub(super) fn flush_state(&self) -> Result<(), StorageError> {
+        self.shared.flush_state(&mut self.shared.live.lock())
     }
 
-    /// Starts to write a snapshot of this moment.
-    async fn build(&self, needed: bool) -> SnapshotBuilder {
+    /// Starts writing a snapshot of the current state.
+    async fn start_snapshot(&self, needed: bool) -> SnapshotBuilder {
         let shared = self.shared.clone();
         let dir = shared.dir.path().to_owned();
         let (taken, view_taken) = oneshot::channel();
-        // The view must be of this moment and the file is written while entries go on being
-        // applied: the thread takes the view at once, reports, and writes from it at leisure.
+        // Wait only until the thread has taken its view. It then writes the file while further
+        // entries are applied.
         let file = spawn_blocking(move || {
             let written = shared.write_snapshot(taken);
             written.inspect_err(|error| {
@@ -317,21 +317,21 @@ impl StateMachine {
         SnapshotBuilder::new(file, needed, dir)
     }
 
-    /// Applies entries that came together, then tells what came of them.
-    fn run(&self, entries: Vec<EntryResponder<Config>>) -> Result<(), StorageError> {
+    /// Applies a batch of entries, then sends their responses.
+    fn apply_batch(&self, entries: Vec<EntryResponder<Config>>) -> Result<(), StorageError> {
         let shared = &self.shared;
         let mut live = shared.live.lock();
         let mut answers = Vec::new();
         for (entry, responder) in entries {
-            let reply = shared.apply(&mut live, entry);
+            let reply = shared.apply_entry(&mut live, entry);
             if let Some(responder) = responder {
                 answers.push((responder, reply));
             }
-            if live.behind.is_far() {
-                shared.write(&mut live)?;
+            if live.unflushed.needs_flush() {
+                shared.flush_state(&mut live)?;
             }
         }
-        live.machine.committed();
+        live.machine.publish_effects();
         shared.publish_position(&live);
         drop(live);
         for (responder, reply) in answers {
@@ -341,10 +341,10 @@ impl StateMachine {
     }
 }
 
-impl Shared {
-    fn apply(&self, live: &mut Live, entry: Entry) -> Vec<u8> {
-        live.behind.entries += 1;
-        live.behind.bytes += bytes_of(&entry);
+impl StoreInner {
+    fn apply_entry(&self, live: &mut LiveState, entry: Entry) -> Vec<u8> {
+        live.unflushed.entries += 1;
+        live.unflushed.bytes += command_bytes(&entry);
         live.last_applied = Some(entry.log_id);
         match entry.payload {
             EntryPayload::Blank => Vec::new(),
@@ -355,25 +355,26 @@ impl Shared {
                         let value = value.as_ref().map_or(0, Vec::len);
                         key.len() + value
                     });
-                    live.behind.bytes += bytes.sum::<usize>();
+                    live.unflushed.bytes += bytes.sum::<usize>();
                     self.history.lock().extend(applied.history);
                 }
                 applied.reply
             }
             EntryPayload::Membership(membership) => {
-                live.behind.members = true;
+                live.unflushed.members = true;
                 live.membership = StoredMembership::new(Some(entry.log_id), membership);
                 Vec::new()
             }
         }
     }
 
-    /// Brings the state on disk up to what is applied: one batch, on disk with the next sync. A failure is final.
-    fn write(&self, live: &mut Live) -> Result<(), StorageError> {
-        let Some(last) = live.last_applied.filter(|_| live.behind.entries > 0) else {
+    /// Writes all applied changes in one batch, durable after the next fsync. A failure is
+    /// permanent.
+    fn flush_state(&self, live: &mut LiveState) -> Result<(), StorageError> {
+        let Some(last) = live.last_applied.filter(|_| live.unflushed.entries > 0) else {
             return Ok(());
         };
-        let history: Writes = {
+        let history: WriteSet = {
             let history = self.history.lock();
             let all = history.iter();
             all.map(|(key, value)| (key.clone(), value.clone()))
@@ -381,15 +382,15 @@ impl Shared {
         };
         let mut batch = Batch::default();
         let families = [
-            (keys::STATE, live.machine.changes()),
+            (keys::STATE, live.machine.take_changes()),
             (keys::HISTORY, history),
         ];
         for (family, writes) in families {
-            for (own, value) in writes {
-                let key = keys::data(self.group, live.generation, &own);
+            for (data_key, value) in writes {
+                let key = keys::data(self.group, live.generation, &data_key);
                 match value {
                     // Sealed under the machine's key: the generation may change.
-                    Some(value) => batch.put(family, key, record::seal(&own, &value)),
+                    Some(value) => batch.put(family, key, record::seal(&data_key, &value)),
                     None => batch.delete(family, key),
                 }
             }
@@ -399,33 +400,33 @@ impl Shared {
             membership: Some(convert::stored_membership_out(&live.membership)),
             generation: live.generation,
         };
-        if live.behind.members || !mutants::is(Mutant::AppliedTwice) {
+        if live.unflushed.members || !mutants::is(Mutant::AppliedTwice) {
             self.db
                 .put_meta(&mut batch, self.group, Meta::Applied, &applied);
         }
         let written = self.db.write(batch);
-        written.inspect_err(|error| self.fail(&error.to_string()))?;
+        written.inspect_err(|error| self.record_failure(&error.to_string()))?;
         self.db.push();
         self.history.lock().clear();
-        live.behind = Behind::default();
+        live.unflushed = FlushBacklog::default();
         Ok(())
     }
 
-    /// Writes a snapshot of this moment. Reports as soon as what comes later cannot change it.
+    /// Writes a snapshot of the current state. Signals `taken` once later writes cannot affect it.
     fn write_snapshot(&self, taken: oneshot::Sender<()>) -> Result<StoredSnapshot, StorageError> {
         let view = {
             let mut live = self.live.lock();
-            self.write(&mut live)?;
+            self.flush_state(&mut live)?;
             self.db.view()
         };
         let _ = taken.send(());
-        let file = snapshots::write(&self.db, &*view, &self.dir)?;
-        self.publish(&file);
-        self.snapshot(file)
+        let file = snapshots::write_snapshot(&self.db, &*view, &self.dir)?;
+        self.publish_snapshot(&file);
+        self.wrap_snapshot(file)
     }
 
-    /// Gives the machine the state of `generation`, which is that at `last_applied`.
-    fn restore(
+    /// Loads `generation`, the state at `last_applied`, into the state machine.
+    fn restore_generation(
         &self,
         generation: u64,
         last_applied: Option<LogId>,
@@ -436,9 +437,9 @@ impl Shared {
         let mut entries = Vec::new();
         for item in self.db.range(keys::STATE, &from, &to) {
             let (key, value) = item?;
-            let own = keys::data_key(&key).to_vec();
-            let value = record::open(&own, &value, || self.db.place(&key, "the state"))?.to_vec();
-            entries.push((own, value));
+            let data_key = keys::data_key(&key).to_vec();
+            let value = record::open(&data_key, &value, || self.db.place(&key, "the state"))?.to_vec();
+            entries.push((data_key, value));
         }
         let mut live = self.live.lock();
         live.machine
@@ -447,24 +448,24 @@ impl Shared {
                 place: format!("the state in {}", self.db.dir().display()),
                 what,
             })?;
-        live.machine.committed();
+        live.machine.publish_effects();
         live.last_applied = last_applied;
         live.membership = membership;
         live.generation = generation;
-        live.behind = Behind::default();
+        live.unflushed = FlushBacklog::default();
         self.publish_position(&live);
         Ok(())
     }
 
-    /// A restored state has seen exactly the commands up to the index it is said to stand at.
+    /// Checks that the restored state contains exactly the commands through the applied index.
     /// `command` is the last of them that is still in the log.
     fn check_state(&self, command: Option<u64>) -> Result<(), StorageError> {
         let live = self.live.lock();
-        let Some(seen) = live.machine.index() else {
+        let Some(seen) = live.machine.last_index() else {
             return Ok(());
         };
         let applied = live.last_applied.map_or(0, |id| id.index);
-        // Else this would refuse it, and nobody see whether the tests notice what comes of it.
+        // Let the mutant pass this check, to show that the tests detect its effects.
         if mutants::is(Mutant::AppliedTwice) {
             return Ok(());
         }
@@ -473,34 +474,34 @@ impl Shared {
         }
         Err(StorageError::Corrupt {
             place: format!("the state in {}", self.db.dir().display()),
-            what: format!("it is said to stand at {applied}, but its last command is {seen}"),
+            what: format!("the applied index is {applied}, but its last command is {seen}"),
         })
     }
 
-    /// From here on nothing is applied any more.
-    fn fail(&self, what: &str) {
+    /// Records a permanent failure, which stops all further applies.
+    fn record_failure(&self, what: &str) {
         tracing::error!(what, "the state cannot be written; this node stops");
-        // The first failure is the one to tell of.
+        // Keep the first failure.
         let _ = self.failure.set(what.to_owned());
     }
 
-    fn publish_position(&self, live: &Live) {
+    fn publish_position(&self, live: &LiveState) {
         *self.last_applied.lock() = live.last_applied;
         let index = live.last_applied.map_or(0, |id| id.index);
-        self.applied.reach(index);
+        self.applied.advance_to(index);
     }
 
-    fn snapshot(&self, file: SnapshotFile) -> Result<StoredSnapshot, StorageError> {
+    fn wrap_snapshot(&self, file: SnapshotFile) -> Result<StoredSnapshot, StorageError> {
         Ok(Snapshot {
             meta: meta_of(&file)?,
             snapshot: file,
         })
     }
 
-    /// Makes `file` the snapshot others are given, unless a newer one is in place already.
-    fn publish(&self, file: &SnapshotFile) {
-        if let Some(past) = self.past.get() {
-            past.retain_snapshot(file, &self.dir);
+    /// Makes `file` the current snapshot, unless a newer one exists.
+    fn publish_snapshot(&self, file: &SnapshotFile) {
+        if let Some(replay_log) = self.replay_log.get() {
+            replay_log.retain_snapshot(file, &self.dir);
         }
         let mut current = self.current.lock();
         let index = |file: &SnapshotFile| file.header().last_applied.map_or(0, |id| id.index);
@@ -523,14 +524,14 @@ fn meta_of(file: &SnapshotFile) -> Result<SnapshotMeta, StorageError> {
     })
 }
 
-/// Runs what may block for long away from the threads that run everything else.
-pub(super) async fn off_thread<T: Send + 'static>(
+/// Runs storage work on a blocking thread.
+pub(super) async fn run_blocking_io<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> io::Result<T> {
     Ok(spawn_blocking(work).await.map_err(io::Error::other)??)
 }
 
-impl RaftStateMachine<Config> for StateMachine {
+impl RaftStateMachine<Config> for StateMachineStore {
     type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder;
 
@@ -549,27 +550,27 @@ impl RaftStateMachine<Config> for StateMachine {
         let mut entries = entries.fuse();
         while let Some(first) = entries.next().await {
             let first = first?;
-            let mut bytes = bytes_of(&first.0);
-            let mut run = vec![first];
-            // What is there already; nobody waits for what is not.
-            while bytes < RUN_BYTES_MAX
+            let mut bytes = command_bytes(&first.0);
+            let mut batch = vec![first];
+            // Batch only the entries that are ready.
+            while bytes < BATCH_BYTES_MAX
                 && let Some(Some(next)) = entries.next().now_or_never()
             {
                 let next = next?;
-                bytes += bytes_of(&next.0);
-                run.push(next);
+                bytes += command_bytes(&next.0);
+                batch.push(next);
             }
-            block_in_place(|| self.run(run))?;
+            block_in_place(|| self.apply_batch(batch))?;
         }
         Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        self.build(true).await
+        self.start_snapshot(true).await
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
-        Some(self.build(force).await)
+        Some(self.start_snapshot(force).await)
     }
 
     async fn install_snapshot(
@@ -579,37 +580,37 @@ impl RaftStateMachine<Config> for StateMachine {
     ) -> io::Result<()> {
         let shared = self.shared.clone();
         let meta = meta.clone();
-        off_thread(move || {
+        run_blocking_io(move || {
             if meta_of(&file)? != meta {
                 return Err(StorageError::CorruptSnapshot {
                     path: file.path().to_owned(),
-                    what: "it covers something else than the leader said".to_owned(),
+                    what: "it does not match the leader's snapshot metadata".to_owned(),
                 });
             }
             let next = {
-                // Nothing must be left to write over what comes in.
+                // Flush first, so that no pending write can overwrite the snapshot's data.
                 let mut live = shared.live.lock();
-                shared.write(&mut live)?;
+                shared.flush_state(&mut live)?;
                 live.generation + 1
             };
             if mutants::is(Mutant::InstalledInPieces) {
-                snapshots::switch(&shared.db, &file, shared.group, next)?;
+                snapshots::switch_generation(&shared.db, &file, shared.group, next)?;
             }
-            // Reads the file to its end: only a sound one gets its name.
-            snapshots::load(&shared.db, &file, shared.group, next)?;
-            let file = shared.dir.adopt(&file)?;
-            snapshots::switch(&shared.db, &file, shared.group, next)?;
-            shared.restore(next, meta.last_log_id, meta.last_membership)?;
+            // Loading verifies the whole file before it gets its final name.
+            snapshots::load_generation(&shared.db, &file, shared.group, next)?;
+            let file = shared.dir.persist_file(&file)?;
+            snapshots::switch_generation(&shared.db, &file, shared.group, next)?;
+            shared.restore_generation(next, meta.last_log_id, meta.last_membership)?;
             snapshots::delete_other_generations(&shared.db, shared.group, next)?;
-            shared.publish(&file);
+            shared.publish_snapshot(&file);
             Ok(())
         })
         .await
-        .inspect_err(|error| self.shared.fail(&error.to_string()))
+        .inspect_err(|error| self.shared.record_failure(&error.to_string()))
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<StoredSnapshot>> {
         let current = self.shared.current.lock().clone();
-        Ok(current.map(|file| self.shared.snapshot(file)).transpose()?)
+        Ok(current.map(|file| self.shared.wrap_snapshot(file)).transpose()?)
     }
 }

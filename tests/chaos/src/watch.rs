@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use meridian_node::subscriptions::Subscriptions;
 use meridian_node::replica::RoutingStateMachine;
-use meridian_node::raft::Machine as _;
+use meridian_node::raft::StateMachine as _;
 use meridian_node::apply_observer::ApplyTraceRecord;
 use meridian_people::ledger::Ledger;
 use meridian_routing::feature_level;
@@ -129,7 +129,7 @@ impl Reading {
         {
             let (index, entry) = first.remove_entry();
             follower.machine.apply(index, &entry);
-            follower.machine.committed();
+            follower.machine.publish_effects();
             follower.index = index;
         }
     }

@@ -122,13 +122,13 @@ fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
         convert::log_id_in(&pb::LogId { term, index })
     });
     let mut log = LogStore::new(db.clone(), GROUP);
-    let checked = log.check(applied);
+    let checked = log.check_integrity(applied);
     if let Err(error) = &checked {
         placed(error);
     }
     let (from, to) = (index(source), index(source));
     let mut seen = None;
-    let visited = log.visit(from, to, &mut |entry, bytes| {
+    let visited = log.visit_entries(from, to, &mut |entry, bytes| {
         let at = entry.log_id.index;
         assert!((from..=to).contains(&at), "{at} was not asked for");
         assert!(seen.is_none_or(|seen| seen < at) && bytes > 0);

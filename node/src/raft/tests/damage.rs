@@ -19,7 +19,7 @@ use crate::storage::{Batch, Db, Rocks, StorageError, keys};
 async fn node(dir: &Path, purged: Option<u64>) {
     let (db, mut machine) = open(dir);
     apply(&db, &mut machine, 0..15, "a").await;
-    machine.write_out().unwrap();
+    machine.flush_state().unwrap();
     append(&db, (15..=20).map(|index| entry(2, index, "a"))).await;
     if let Some(purged) = purged {
         let mut log = LogStore::new(db, 1);
@@ -90,7 +90,7 @@ async fn a_log_that_does_not_fit_itself_or_the_state_is_refused() {
         LogStore::new(db, 1).purge(id).await.unwrap();
     })
     .await;
-    assert!(error.contains("stands at 14"), "{error}");
+    assert!(error.contains("applied index is 14"), "{error}");
 }
 
 #[tokio::test]
@@ -164,13 +164,13 @@ async fn a_torn_end_of_the_log_costs_nothing_that_was_synced() {
     let vote = Vote::new(3, 1);
     LogStore::new(db.clone(), 1).save_vote(&vote).await.unwrap();
     apply(&db, &mut machine, 0..11, "a").await;
-    machine.write_out().unwrap();
+    machine.flush_state().unwrap();
     db.synced().await.unwrap();
     let number = std::fs::read(source.path().join("synced")).unwrap();
     let synced = std::fs::read(wal(source.path())).unwrap().len();
     for index in 11..21 {
         apply(&db, &mut machine, index..index + 1, "a").await;
-        machine.write_out().unwrap();
+        machine.flush_state().unwrap();
     }
     db.synced().await.unwrap();
 

@@ -12,8 +12,8 @@ use super::cluster::{Cluster, soon};
 use super::store::{apply, entry, open};
 use super::{Counter, add, number};
 use crate::raft::log_store::LogStore;
-use crate::raft::state_machine::{StateMachine, StateReader};
-use crate::raft::{Applied, Machine, RaftRole, Writes};
+use crate::raft::state_machine::{StateMachineStore, StateReader};
+use crate::raft::{ApplyOutput, StateMachine, RaftRole, WriteSet};
 use crate::storage::{Db, Rocks};
 
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn what_the_state_on_disk_is_behind_is_carried_out_again() {
     let (db, mut machine) = open(dir.path());
     apply(&db, &mut machine, 0..2_000, "a").await;
     let reader = machine.reader();
-    let hash = reader.hash();
+    let hash = reader.state_hash();
     let all: Vec<_> = (1..2_000).map(|index| kept(&reader, index)).collect();
     drop((machine, reader, db));
 
@@ -110,18 +110,18 @@ async fn what_the_state_on_disk_is_behind_is_carried_out_again() {
     let (applied, _) = machine.applied_state().await.unwrap();
     let from = applied.unwrap().index + 1;
     assert!((1_000..2_000).contains(&from), "some is behind: {from}");
-    assert_ne!(machine.reader().hash(), hash);
+    assert_ne!(machine.reader().state_hash(), hash);
     assert_eq!(kept(&machine.reader(), 1_999), None);
     let log = LogStore::new(db.clone(), 1);
     let mut entries = Vec::new();
-    log.visit(from, 1_999, &mut |entry, _| {
+    log.visit_entries(from, 1_999, &mut |entry, _| {
         entries.push(Ok((entry, None)));
         true
     })
     .unwrap();
     machine.apply(futures::stream::iter(entries)).await.unwrap();
     let reader = machine.reader();
-    assert_eq!(reader.hash(), hash);
+    assert_eq!(reader.state_hash(), hash);
     let again: Vec<_> = (1..2_000).map(|index| kept(&reader, index)).collect();
     assert_eq!(again, all);
     assert!(all.iter().all(Option::is_some));
@@ -129,7 +129,7 @@ async fn what_the_state_on_disk_is_behind_is_carried_out_again() {
 
 /// What the history says of the command at an index.
 fn kept(reader: &StateReader, index: u64) -> Option<Vec<u8>> {
-    reader.history(&index.to_be_bytes()).unwrap()
+    reader.read_history(&index.to_be_bytes()).unwrap()
 }
 
 #[tokio::test]
@@ -174,25 +174,25 @@ struct Knowing {
     says: u64,
 }
 
-impl Machine for Knowing {
-    fn apply(&mut self, index: u64, command: &[u8]) -> Applied {
+impl StateMachine for Knowing {
+    fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput {
         self.counter.apply(index, command)
     }
 
-    fn changes(&mut self) -> Writes {
-        self.counter.changes()
+    fn take_changes(&mut self) -> WriteSet {
+        self.counter.take_changes()
     }
 
     fn restore(&mut self, entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), String> {
         self.counter.restore(entries)
     }
 
-    fn index(&self) -> Option<u64> {
+    fn last_index(&self) -> Option<u64> {
         Some(self.says)
     }
 
-    fn hash(&mut self) -> u64 {
-        self.counter.hash()
+    fn state_hash(&mut self) -> u64 {
+        self.counter.state_hash()
     }
 }
 
@@ -201,16 +201,16 @@ async fn a_state_that_does_not_stand_where_it_is_said_to_is_refused() {
     let dir = TempDir::new().unwrap();
     let (db, mut machine) = open(dir.path());
     apply(&db, &mut machine, 0..20, "a").await;
-    machine.write_out().unwrap();
+    machine.flush_state().unwrap();
     drop(machine);
     let open_saying = |says| {
         let counter = Counter::default();
         let machine = Box::new(Knowing { counter, says });
-        StateMachine::open(db.clone(), 1, dir.path().join("snapshots"), machine)
+        StateMachineStore::open(db.clone(), 1, dir.path().join("snapshots"), machine)
     };
     for says in [0, 18, 20] {
         let error = open_saying(says).err().unwrap().to_string();
-        assert!(error.contains("stand at 19"), "{error}");
+        assert!(error.contains("applied index is 19"), "{error}");
     }
     open_saying(19).unwrap();
 }
@@ -222,27 +222,27 @@ struct Slow {
     end: Receiver<()>,
 }
 
-impl Machine for Slow {
-    fn apply(&mut self, index: u64, command: &[u8]) -> Applied {
+impl StateMachine for Slow {
+    fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput {
         self.begun.notify_one();
         let _ = self.end.recv();
         self.counter.apply(index, command)
     }
 
-    fn changes(&mut self) -> Writes {
-        self.counter.changes()
+    fn take_changes(&mut self) -> WriteSet {
+        self.counter.take_changes()
     }
 
     fn restore(&mut self, entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), String> {
         self.counter.restore(entries)
     }
 
-    fn hash(&mut self) -> u64 {
-        self.counter.hash()
+    fn state_hash(&mut self) -> u64 {
+        self.counter.state_hash()
     }
 }
 
-fn slow(dir: &std::path::Path) -> (StateMachine, Arc<Notify>, Sender<()>) {
+fn slow(dir: &std::path::Path) -> (StateMachineStore, Arc<Notify>, Sender<()>) {
     let (end_it, end) = channel();
     let begun = Arc::new(Notify::new());
     let machine = Slow {
@@ -251,7 +251,7 @@ fn slow(dir: &std::path::Path) -> (StateMachine, Arc<Notify>, Sender<()>) {
         end,
     };
     let db = Db::open(&Rocks, dir).unwrap();
-    let machine = StateMachine::open(db, 1, dir.join("snapshots"), Box::new(machine)).unwrap();
+    let machine = StateMachineStore::open(db, 1, dir.join("snapshots"), Box::new(machine)).unwrap();
     (machine, begun, end_it)
 }
 
@@ -260,7 +260,7 @@ fn a_long_apply_keeps_nobody_waiting() {
     let dir = TempDir::new().unwrap();
     let (mut machine, begun, end_it) = slow(dir.path());
     let reader = machine.reader();
-    let empty = reader.hash();
+    let empty = reader.state_hash();
     // One thread for everything: it must be given up while the machine works.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -275,14 +275,14 @@ fn a_long_apply_keeps_nobody_waiting() {
     });
     let seen = runtime.spawn(async move {
         begun.notified().await;
-        (reader.last_applied(), reader.durable().await, reader)
+        (reader.last_applied(), reader.sync_applied().await, reader)
     });
     let seen = runtime.block_on(async { soon("somebody else gets a turn", seen).await });
     let (before, durable, reader) = seen.unwrap();
     assert_eq!((before, durable), (None, None));
     drop(end_it);
     let machine = runtime.block_on(applied).unwrap();
-    assert_eq!(reader.hash().0, 2);
-    assert_ne!(reader.hash().1, empty.1);
+    assert_eq!(reader.state_hash().0, 2);
+    assert_ne!(reader.state_hash().1, empty.1);
     drop(machine);
 }

@@ -11,7 +11,7 @@ use super::Counter;
 use super::store::{apply, open};
 use crate::raft::log_store::LogStore;
 use crate::raft::snapshots::{self, SnapshotDir};
-use crate::raft::state_machine::{StateMachine, StoredSnapshot};
+use crate::raft::state_machine::{StateMachineStore, StoredSnapshot};
 use crate::storage::keys;
 use crate::storage::snapshot::{SnapshotFile, Temporary};
 use crate::storage::{Batch, Db, Files, Memory, Rocks};
@@ -22,7 +22,7 @@ async fn source(dir: &Path) -> (StoredSnapshot, (u64, u64)) {
     apply(&db, &mut machine, 0..501, "new").await;
     let mut builder = machine.try_create_snapshot_builder(true).await.unwrap();
     // The view is of the moment the builder was made.
-    let hash = machine.reader().hash();
+    let hash = machine.reader().state_hash();
     apply(&db, &mut machine, 501..502, "later").await;
     (builder.build_snapshot().await.unwrap(), hash)
 }
@@ -39,7 +39,7 @@ async fn a_snapshot_replaces_state_and_history_and_lasts() {
         .install_snapshot(&snapshot.meta, snapshot.snapshot)
         .await
         .unwrap();
-    assert_eq!(machine.reader().hash(), hash);
+    assert_eq!(machine.reader().state_hash(), hash);
     let (last, membership) = machine.applied_state().await.unwrap();
     assert_eq!(last, snapshot.meta.last_log_id);
     assert_eq!(membership, snapshot.meta.last_membership);
@@ -56,11 +56,11 @@ async fn a_snapshot_replaces_state_and_history_and_lasts() {
         .await
         .unwrap();
     apply(&db, &mut machine, 501..510, "after").await;
-    let hash = machine.reader().hash();
-    machine.write_out().unwrap();
+    let hash = machine.reader().state_hash();
+    machine.flush_state().unwrap();
     drop((db, machine));
     let (_db, mut machine) = open(to.path());
-    assert_eq!(machine.reader().hash(), hash);
+    assert_eq!(machine.reader().state_hash(), hash);
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(current.meta, snapshot.meta);
 }
@@ -71,13 +71,13 @@ async fn a_crash_before_the_switch_leaves_the_old_state() {
     let (snapshot, _) = source(from.path()).await;
     let (db, mut machine) = open(to.path());
     apply(&db, &mut machine, 0..20, "old").await;
-    let hash = machine.reader().hash();
-    machine.write_out().unwrap();
-    snapshots::load(&db, &snapshot.snapshot, 1, 1).unwrap();
+    let hash = machine.reader().state_hash();
+    machine.flush_state().unwrap();
+    snapshots::load_generation(&db, &snapshot.snapshot, 1, 1).unwrap();
     drop((db, machine));
 
     let (db, machine) = open(to.path());
-    assert_eq!(machine.reader().hash(), hash);
+    assert_eq!(machine.reader().state_hash(), hash);
     let aside = db
         .range(keys::STATE, &keys::generation(1, 1), &keys::log_end(1))
         .count();
@@ -90,14 +90,14 @@ async fn a_crash_after_the_switch_leaves_the_new_state() {
     let (snapshot, hash) = source(from.path()).await;
     let (db, mut machine) = open(to.path());
     apply(&db, &mut machine, 0..20, "old").await;
-    snapshots::load(&db, &snapshot.snapshot, 1, 1).unwrap();
+    snapshots::load_generation(&db, &snapshot.snapshot, 1, 1).unwrap();
     let dir = SnapshotDir::new(to.path().join("snapshots"), 1, Files::default());
-    let adopted = dir.adopt(&snapshot.snapshot).unwrap();
-    snapshots::switch(&db, &adopted, 1, 1).unwrap();
+    let adopted = dir.persist_file(&snapshot.snapshot).unwrap();
+    snapshots::switch_generation(&db, &adopted, 1, 1).unwrap();
     drop((db, machine));
 
     let (db, machine) = open(to.path());
-    assert_eq!(machine.reader().hash(), hash);
+    assert_eq!(machine.reader().state_hash(), hash);
     let old = db
         .range(
             keys::STATE,
@@ -121,16 +121,16 @@ async fn a_damaged_file_changes_nothing() {
 
     let (db, mut machine) = open(to.path());
     apply(&db, &mut machine, 0..20, "old").await;
-    let hash = machine.reader().hash();
+    let hash = machine.reader().state_hash();
     let error = machine
         .install_snapshot(&snapshot.meta, damaged)
         .await
         .unwrap_err();
     assert!(error.to_string().contains("corrupt"), "{error}");
-    assert_eq!(machine.reader().hash(), hash);
+    assert_eq!(machine.reader().state_hash(), hash);
     drop((db, machine));
     let (_db, machine) = open(to.path());
-    assert_eq!(machine.reader().hash(), hash);
+    assert_eq!(machine.reader().state_hash(), hash);
 }
 
 #[tokio::test]
@@ -146,7 +146,7 @@ async fn a_state_the_machine_refuses_is_an_error() {
     drop((db, machine));
     let db = Db::open(&Rocks, dir.path()).unwrap();
     let snapshots = dir.path().join("snapshots");
-    let opened = StateMachine::open(db, 1, snapshots, Box::new(Counter::default()));
+    let opened = StateMachineStore::open(db, 1, snapshots, Box::new(Counter::default()));
     assert!(opened.err().unwrap().to_string().contains("eight bytes"));
 }
 
@@ -163,7 +163,7 @@ async fn an_install_keeps_its_file_whatever_becomes_of_the_call_that_brought_it(
     let install = machine.install_snapshot(&snapshot.meta, file);
     drop(call);
     install.await.unwrap();
-    assert_eq!(machine.reader().hash(), hash);
+    assert_eq!(machine.reader().state_hash(), hash);
     assert!(!path.exists());
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
     assert!(current.snapshot.path().exists(), "it has its own name now");
@@ -182,7 +182,7 @@ async fn a_file_removed_under_an_install_is_written_anew() {
         .install_snapshot(&snapshot.meta, file)
         .await
         .unwrap();
-    assert_eq!(machine.reader().hash(), hash);
+    assert_eq!(machine.reader().state_hash(), hash);
     drop((db, machine));
     let (_db, mut machine) = open(to.path());
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
@@ -203,14 +203,14 @@ async fn a_snapshot_and_its_directory_outlive_the_power() {
     db.claim(&identity).unwrap();
     let snapshots = |data: &Path, files| SnapshotDir::new(data.join("snapshots"), 1, files);
     let own = snapshots(&data, db.files().clone());
-    assert!(own.find().unwrap().is_none());
-    snapshots::write(&db, &*db.view(), &own).unwrap();
+    assert!(own.open_newest().unwrap().is_none());
+    snapshots::write_snapshot(&db, &*db.view(), &own).unwrap();
 
     // Whatever need not be there is gone.
     let oldest = |choices: usize| 1.min(choices - 1);
     memory.leave_files(dir.path(), left.path(), oldest).unwrap();
     let data_left = left.path().join("node");
-    let found = snapshots(&data_left, Files::default()).find();
+    let found = snapshots(&data_left, Files::default()).open_newest();
     assert!(found.unwrap().is_some());
     let after = memory
         .crash()

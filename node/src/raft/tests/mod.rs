@@ -19,7 +19,7 @@ mod wan;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::machine::{Applied, Machine, Writes};
+use super::machine::{ApplyOutput, StateMachine, WriteSet};
 
 /// Adds up numbers; remembers every command in its history.
 #[derive(Default)]
@@ -44,21 +44,21 @@ pub(super) fn number(bytes: &[u8]) -> u64 {
     u64::from_be_bytes(bytes.try_into().unwrap())
 }
 
-impl Machine for Counter {
-    fn apply(&mut self, index: u64, command: &[u8]) -> Applied {
+impl StateMachine for Counter {
+    fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput {
         let (amount, name) = command.split_at(8);
         let name = name.split(|byte| *byte == 0).next().unwrap();
         let old = self.state.get(name).map_or(0, |old| number(old));
         let new = (old + number(amount)).to_be_bytes().to_vec();
         self.state.insert(name.to_vec(), new.clone());
         self.changed.insert(name.to_vec());
-        Applied {
+        ApplyOutput {
             reply: new,
             history: vec![(index.to_be_bytes().to_vec(), Some(command.to_vec()))],
         }
     }
 
-    fn changes(&mut self) -> Writes {
+    fn take_changes(&mut self) -> WriteSet {
         let changed = std::mem::take(&mut self.changed).into_iter();
         changed
             .map(|name| (name.clone(), self.state.get(&name).cloned()))
@@ -74,7 +74,7 @@ impl Machine for Counter {
         Ok(())
     }
 
-    fn hash(&mut self) -> u64 {
+    fn state_hash(&mut self) -> u64 {
         self.state.iter().fold(7, |hash, (key, value)| {
             let crc = crc32c::crc32c_append(crc32c::crc32c(key), value);
             hash * 31 % 1_000_000_007 + u64::from(crc)

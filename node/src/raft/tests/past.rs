@@ -9,30 +9,30 @@ use tempfile::TempDir;
 use super::store::{append, apply, entry, open};
 use super::{Counter, add};
 use crate::raft::log_store::LogStore;
-use crate::raft::machine::Machine;
+use crate::raft::machine::StateMachine;
 use crate::raft::replay::{ReplayLog, ReplayError};
-use crate::raft::state_machine::StateMachine;
+use crate::raft::state_machine::StateMachineStore;
 use crate::storage::{Db, keys};
 
 const PLENTY: u64 = 1 << 30;
 
 /// A node that keeps the past, with its log.
-fn keeping(dir: &Path, bytes: u64) -> (Arc<Db>, StateMachine, LogStore) {
+fn keeping(dir: &Path, bytes: u64) -> (Arc<Db>, StateMachineStore, LogStore) {
     let (db, machine) = open(dir);
     let log = LogStore::new(db.clone(), 1);
-    machine.keep_past(&log, bytes);
+    machine.enable_replay(&log, bytes);
     (db, machine, log)
 }
 
 /// A snapshot of this moment, after which Raft has done with the log up to it.
-async fn snapshot(machine: &mut StateMachine, log: &mut LogStore) {
+async fn snapshot(machine: &mut StateMachineStore, log: &mut LogStore) {
     let mut builder = machine.try_create_snapshot_builder(true).await.unwrap();
     let built = builder.build_snapshot().await.unwrap();
     log.purge(built.meta.last_log_id.unwrap()).await.unwrap();
 }
 
 /// A node that keeps the past, with snapshots at 200 and 400.
-async fn two_snapshots(dir: &Path) -> (Arc<Db>, StateMachine, LogStore) {
+async fn two_snapshots(dir: &Path) -> (Arc<Db>, StateMachineStore, LogStore) {
     let (db, mut machine, mut log) = keeping(dir, PLENTY);
     apply(&db, &mut machine, 0..201, "a").await;
     snapshot(&mut machine, &mut log).await;
@@ -57,7 +57,7 @@ fn hash_then(past: &ReplayLog, index: u64) -> Result<u64, ReplayError> {
     for (at, command) in commands {
         state.apply(at, &command);
     }
-    Ok(state.hash())
+    Ok(state.state_hash())
 }
 
 /// The hash that a state without any past has there.
@@ -66,7 +66,7 @@ fn hash_of(indexes: std::ops::RangeInclusive<u64>, name: &str) -> u64 {
     for index in indexes {
         state.apply(index, &add(&format!("{name}{}", index % 100), index));
     }
-    state.hash()
+    state.state_hash()
 }
 
 #[tokio::test]
@@ -74,9 +74,9 @@ async fn every_moment_since_the_beginning_can_be_lived_through_again() {
     let dir = TempDir::new().unwrap();
     let (db, mut machine, mut log) = two_snapshots(dir.path()).await;
     apply(&db, &mut machine, 401..450, "a").await;
-    let check = |machine: &StateMachine| {
+    let check = |machine: &StateMachineStore| {
         let reader = machine.reader();
-        let past = reader.past().unwrap();
+        let past = reader.replay_log().unwrap();
         assert_eq!(past.oldest_index().unwrap(), Some(1));
         for index in [1, 7, 199, 200, 201, 399, 400, 401, 449] {
             assert_eq!(hash_then(past, index).unwrap(), hash_of(1..=index, "a"));
@@ -104,12 +104,12 @@ async fn the_oldest_goes_first_and_without_room_nothing_is_kept() {
         apply(&db, &mut machine, from..(round + 1) * 200 + 1, "a").await;
         snapshot(&mut machine, &mut log).await;
     }
-    let whole = machine.reader().past().unwrap().bytes().unwrap();
+    let whole = machine.reader().replay_log().unwrap().bytes().unwrap();
     drop((db, machine, log));
 
     let (db, machine, log) = keeping(dir.path(), whole / 2);
     let reader = machine.reader();
-    let past = reader.past().unwrap();
+    let past = reader.replay_log().unwrap();
     let oldest = past.oldest_index().unwrap().unwrap();
     assert!((400..1200).contains(&oldest), "{oldest}");
     assert!(past.bytes().unwrap() <= whole / 2);
@@ -121,7 +121,7 @@ async fn the_oldest_goes_first_and_without_room_nothing_is_kept() {
     drop((db, machine, reader, log));
 
     let (_db, machine, log) = keeping(dir.path(), 0);
-    assert_eq!(machine.reader().past().unwrap().oldest_index().unwrap(), None);
+    assert_eq!(machine.reader().replay_log().unwrap().oldest_index().unwrap(), None);
     assert_eq!(log.trimmed().unwrap(), 1200);
     let left = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
     let left = left.filter(|f| f.as_ref().unwrap().path().extension().unwrap() == "past");
@@ -149,7 +149,7 @@ async fn entries_that_were_never_applied_are_no_past() {
     log.truncate_after(meta.last_log_id).await.unwrap();
     log.purge(meta.last_log_id.unwrap()).await.unwrap();
     let reader = machine.reader();
-    let past = reader.past().unwrap();
+    let past = reader.replay_log().unwrap();
     assert_eq!(past.oldest_index().unwrap(), Some(500));
     assert_eq!(hash_then(past, 500).unwrap(), hash_of(1..=500, "b"));
     let lost = hash_then(past, 100);
@@ -176,7 +176,7 @@ async fn damage_costs_the_past_alone_and_it_begins_anew() {
     // It starts, and keeps what the snapshot of today shows.
     let (db, mut machine, mut log) = keeping(dir.path(), PLENTY);
     let reader = machine.reader();
-    let past = reader.past().unwrap();
+    let past = reader.replay_log().unwrap();
     assert_eq!(past.oldest_index().unwrap(), Some(400));
     assert_eq!(log.trimmed().unwrap(), 400);
     assert_eq!(hash_then(past, 400).unwrap(), hash_of(1..=400, "a"));

@@ -10,19 +10,19 @@ use openraft::{EntryPayload, Membership};
 
 use super::{Counter, add};
 use crate::raft::log_store::LogStore;
-use crate::raft::state_machine::StateMachine;
+use crate::raft::state_machine::StateMachineStore;
 use crate::raft::types::{Entry, LogId, Node, Proposal};
 use crate::storage::{Db, Rocks, StorageError};
 
 /// Opens what a node opens.
-pub(super) fn try_open(dir: &Path) -> Result<(Arc<Db>, StateMachine), StorageError> {
+pub(super) fn try_open(dir: &Path) -> Result<(Arc<Db>, StateMachineStore), StorageError> {
     let db = Db::open(&Rocks, dir)?;
     let machine = Box::new(Counter::default());
-    let machine = StateMachine::open(db.clone(), 1, dir.join("snapshots"), machine)?;
+    let machine = StateMachineStore::open(db.clone(), 1, dir.join("snapshots"), machine)?;
     Ok((db, machine))
 }
 
-pub(super) fn open(dir: &Path) -> (Arc<Db>, StateMachine) {
+pub(super) fn open(dir: &Path) -> (Arc<Db>, StateMachineStore) {
     try_open(dir).unwrap()
 }
 
@@ -51,7 +51,7 @@ pub(super) async fn append(db: &Arc<Db>, entries: impl IntoIterator<Item = Entry
 /// Appends entries and applies them.
 pub(super) async fn apply(
     db: &Arc<Db>,
-    machine: &mut StateMachine,
+    machine: &mut StateMachineStore,
     indexes: Range<u64>,
     name: &str,
 ) {

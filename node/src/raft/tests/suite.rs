@@ -6,19 +6,19 @@ use tempfile::TempDir;
 
 use super::Counter;
 use crate::raft::log_store::LogStore;
-use crate::raft::state_machine::StateMachine;
+use crate::raft::state_machine::StateMachineStore;
 use crate::raft::types::Config;
 use crate::storage::{Db, Memory, Rocks, Storage};
 
 struct Builder<S>(S);
 
-impl<S: Storage> StoreBuilder<Config, LogStore, StateMachine, TempDir> for Builder<S> {
-    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<Config>> {
+impl<S: Storage> StoreBuilder<Config, LogStore, StateMachineStore, TempDir> for Builder<S> {
+    async fn build(&self) -> Result<(TempDir, LogStore, StateMachineStore), StorageError<Config>> {
         let dir = TempDir::new().unwrap();
         let db = Db::open(&self.0, dir.path()).unwrap();
         let snapshots = dir.path().join("snapshots");
         let machine =
-            StateMachine::open(db.clone(), 1, snapshots, Box::new(Counter::default())).unwrap();
+            StateMachineStore::open(db.clone(), 1, snapshots, Box::new(Counter::default())).unwrap();
         Ok((dir, LogStore::new(db, 1), machine))
     }
 }
