@@ -60,7 +60,7 @@ const WAITING_MAX: usize = 4_096;
 /// Returns the maximum time from the last contact with a leader until writes and linearizable reads
 /// are rejected. This includes those already in flight.
 pub fn isolation_rejection_bound(timing: &Timing) -> Duration {
-    sessions::isolation_detection_bound(timing.alone_after()) + ISOLATED_TIMEOUT
+    sessions::isolation_detection_bound(timing.isolated_after()) + ISOLATED_TIMEOUT
 }
 
 /// An error of a write or a linearizable read.
@@ -163,7 +163,7 @@ impl Driver {
             progress,
             subscriptions,
             group: OnceLock::new(),
-            writes: FairWriteQueue::new(timing.write_takes(), IN_FLIGHT_BOUNDS, WAITING_MAX),
+            writes: FairWriteQueue::new(timing.write_latency_target(), IN_FLIGHT_BOUNDS, WAITING_MAX),
             stop: watch::channel(false).0,
             ready: watch::channel(false).0,
             time: ClusterTime::default(),
@@ -531,7 +531,7 @@ impl Driver {
                     .await?
             }
             Handed::Promote(id) => group.promote(id).await?,
-            Handed::Spare(spare) => group.spares(&spare.nodes.into_iter().collect()).await?,
+            Handed::Spare(spare) => group.check_quorum_without(&spare.nodes.into_iter().collect()).await?,
             Handed::WaitsFor(id) => {
                 let status = group.status();
                 if status.role != RaftRole::Leader {
@@ -543,7 +543,7 @@ impl Driver {
                     ..Default::default()
                 });
             }
-            Handed::Remove(id) => group.remove(id).await?,
+            Handed::Remove(id) => group.remove_member(id).await?,
             Handed::TransferLeader(id) => {
                 group.transfer_leader(id).await?;
                 if id != self.node {

@@ -257,7 +257,7 @@ impl Node {
         tasks.spawn(sessions::reap_orphans(driver.clone()));
         tasks.spawn(sessions::monitor_isolation(
             driver.clone(),
-            (timing.alone_after(), timing.agents_leave_after()),
+            (timing.isolated_after(), timing.disconnect_agents_after()),
         ));
         tasks.spawn(membership::run_promotions(driver.clone()));
         if let Some(join_client) = join_client {
@@ -323,7 +323,7 @@ impl Node {
         if self.group.status().role == RaftRole::Leader {
             let drains = self.driver.state().meta().drains.clone();
             let stays = |id: NodeId| !drains.contains_key(&id);
-            if let Err(e) = self.group.hand_over(stays).await {
+            if let Err(e) = self.group.transfer_to_best_candidate(stays).await {
                 tracing::warn!(error = %e, "leadership transfer failed");
             }
         }

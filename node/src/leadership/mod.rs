@@ -105,7 +105,7 @@ impl LeadershipTracker {
 
 /// The voters as this leader sees them.
 fn placement_view(group: &RaftGroup, status: &RaftStatus, writes: BTreeMap<NodeId, u64>) -> PlacementView {
-    let (fit, silence_max) = (group.heirs(), group.timing().silence_max());
+    let (fit, silence_max) = (group.transfer_candidates(), group.timing().silence_max());
     let voters = status.members.iter().filter(|(_, member)| member.voter);
     let voter = |(id, member): (&NodeId, &RaftMember)| {
         let heard = member.last_ack.is_some_and(|at| at.elapsed() <= silence_max);

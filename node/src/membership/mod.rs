@@ -68,7 +68,7 @@ async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStat
     let (step, _) = membership_view(driver, group, status).plan_promotion();
     let Some(step) = step else { return };
     let (votes, instead_of) = (&step.ids, step.replaces);
-    match group.seat(votes, instead_of).await {
+    match group.promote_voters(votes, instead_of).await {
         Ok(()) => tracing::info!(?votes, instead_of, "promoted invited nodes to voters"),
         // The next check retries.
         Err(error) => tracing::debug!(?votes, %error, "cannot promote invited nodes yet"),
@@ -123,7 +123,7 @@ fn membership_view(driver: &Driver, group: &RaftGroup, status: &RaftStatus) -> M
         if drains.contains_key(&id) {
             return Some("it is drained".to_owned());
         }
-        if let Err(error) = group.fits(id) {
+        if let Err(error) = group.check_promotable(id) {
             return Some(error.to_string());
         }
         if member.supported_feature_level < Some(level) {

@@ -1,11 +1,15 @@
-//! Whose turn it is to campaign once the leader has gone silent.
+//! Orders election campaigns after the leader goes silent.
 //!
-//! openraft by itself waits for a random time after the leader's lease, long enough that two seldom campaign at once:
-//! on a planet that wait is a third of a failover, and when a bare majority is left it still fails at times. But those
-//! who are left can talk while the lease runs out. So whoever misses two heartbeats asks the other voters how far their
-//! logs go and when they last heard the leader; who has the longest log campaigns the moment nobody is bound to the
-//! leader any more, the next one only if nothing has come of it. openraft's own wait stays behind this, for whoever
-//! cannot talk. None of it can do harm: these campaigns begin with a pre-vote, which nobody grants while a leader lives.
+//! After the leader's lease expires, openraft waits a random time to avoid split votes. On a
+//! wide-area network that wait is a large part of a failover. With a bare majority, votes still
+//! split at times.
+//!
+//! Instead, the voters agree on an order while the lease runs out. A voter that misses two
+//! heartbeats requests the others' last log index and last leader contact. The one with the longest
+//! log campaigns as soon as all leases have expired. The next one campaigns only if that fails.
+//!
+//! openraft's random timeout remains as a fallback. These campaigns are safe: they start with a
+//! pre-vote, which is denied while a leader is alive.
 
 use std::cmp::Reverse;
 use std::convert::Infallible;
@@ -24,68 +28,69 @@ use super::status::{RaftRole, RaftStatus};
 use super::timing::Timing;
 use super::types::{Config, NodeId};
 
-/// When this node last heard a leader it follows.
+/// Tracks the time of the last message from the leader.
 #[derive(Clone, Default)]
-pub(super) struct Led(Arc<LedInner>);
+pub(super) struct LeaderContact(Arc<LeaderContactInner>);
 
 #[derive(Default)]
-struct LedInner {
+struct LeaderContactInner {
     at: Mutex<Option<Instant>>,
-    anew: Notify,
+    resumed: Notify,
 }
 
-impl Led {
-    /// A leader was followed just now.
-    pub fn heard(&self) {
+impl LeaderContact {
+    /// Records a message from the leader.
+    pub fn record_contact(&self) {
         if self.0.at.lock().replace(Instant::now()).is_none() {
-            self.0.anew.notify_one();
+            self.0.resumed.notify_one();
         }
     }
 
-    /// When that was; `None` if none was since this node started, or since it led itself.
-    pub fn at(&self) -> Option<Instant> {
+    /// Returns the time of the last contact. `None` if there was none since this node started or
+    /// last led.
+    pub fn last_contact(&self) -> Option<Instant> {
         *self.0.at.lock()
     }
 
-    /// Forgets it, and waits until a leader is heard again.
-    async fn anew(&self) {
+    /// Clears the last contact and waits for the next.
+    async fn reset_and_wait(&self) {
         *self.0.at.lock() = None;
-        self.0.anew.notified().await;
+        self.0.resumed.notified().await;
     }
 }
 
-/// What a voter says when the leader has gone silent.
+/// A voter's state after the leader has gone silent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Heir {
+struct CampaignCandidate {
     id: NodeId,
     /// The end of its log.
     last_log: u64,
-    /// When it last heard the leader; `None` if it waits for openraft's own time.
-    led: Option<Instant>,
+    /// The last contact with the leader. `None` if the voter relies on openraft's timeout.
+    last_contact: Option<Instant>,
 }
 
-/// How many of the others campaign before `own`: those with a longer log, and of equal ones those with the greater
-/// number, as among rivals for a pre-vote. A log whose end is of an older term is not told from one of a newer; such a
-/// campaign is denied, and the next one has its turn.
-fn turn(own: &Heir, others: &[Heir]) -> u32 {
-    let place = |heir: &Heir| (Reverse(heir.last_log), Reverse(heir.id));
+/// Returns the number of candidates that campaign before `own`. Longer logs go first, then higher
+/// IDs, as for competing pre-votes. Terms are ignored: a candidate with a stale term loses, and the
+/// next one campaigns.
+fn campaign_rank(own: &CampaignCandidate, others: &[CampaignCandidate]) -> u32 {
+    let priority = |candidate: &CampaignCandidate| (Reverse(candidate.last_log), Reverse(candidate.id));
     let before = others
         .iter()
-        .filter(|heir| heir.led.is_some() && place(heir) < place(own));
+        .filter(|candidate| candidate.last_contact.is_some() && priority(candidate) < priority(own));
     before.count().try_into().unwrap_or(u32::MAX)
 }
 
-/// Takes this node's turn whenever a leader has gone silent, for as long as it runs.
-pub(super) async fn take_turns(
+/// Campaigns in this node's slot whenever the leader goes silent.
+pub(super) async fn run_campaigns(
     raft: Raft<Config, StateMachineStore>,
     peers: Peers,
-    led: Led,
+    leader_contact: LeaderContact,
     status: watch::Receiver<RaftStatus>,
     timing: Timing,
 ) -> Infallible {
     loop {
-        let Some(heard) = led.at() else {
-            led.anew().await;
+        let Some(heard) = leader_contact.last_contact() else {
+            leader_contact.reset_and_wait().await;
             continue;
         };
         let noticed = heard + timing.heartbeat() * 2;
@@ -96,80 +101,80 @@ pub(super) async fn take_turns(
         let now = status.borrow().clone();
         let voter = now.is_voter(now.node_id);
         if !voter || matches!(now.role, RaftRole::Leader | RaftRole::Stopped) {
-            led.anew().await;
+            leader_contact.reset_and_wait().await;
             continue;
         }
-        let others = ask(&peers, &now, &timing).await;
-        let own = Heir {
+        let others = poll_candidates(&peers, &now, &timing).await;
+        let own = CampaignCandidate {
             id: now.node_id,
             last_log: status.borrow().last_log,
-            led: Some(heard),
+            last_contact: Some(heard),
         };
-        let heard_by_any = others.iter().filter_map(|heir| heir.led).max();
-        // A campaign at the very end of the lease is still refused.
+        let heard_by_any = others.iter().filter_map(|candidate| candidate.last_contact).max();
+        // A campaign at the exact end of the lease is still rejected.
         let lease = timing.election_max() + Duration::from_millis(1);
-        let free = heard_by_any.map_or(heard, |at| at.max(heard)) + lease;
+        let lease_end = heard_by_any.map_or(heard, |at| at.max(heard)) + lease;
         let term = status.borrow().term;
-        sleep_until(free.max(Instant::now()) + timing.turn() * turn(&own, &others)).await;
-        // A leader that is heard, or somebody else's campaign, goes before.
-        if led.at() != Some(heard) || status.borrow().term != term {
+        sleep_until(lease_end.max(Instant::now()) + timing.campaign_slot() * campaign_rank(&own, &others)).await;
+        // Yield to a live leader or to another node's campaign.
+        if leader_contact.last_contact() != Some(heard) || status.borrow().term != term {
             sleep_until(Instant::now() + timing.heartbeat()).await;
             continue;
         }
-        tracing::debug!(term, "the leader is silent, and it is this node's turn");
+        tracing::debug!(term, "the leader is silent; starting a campaign");
         if raft.trigger().elect(true).await.is_err() {
-            led.anew().await;
+            leader_contact.reset_and_wait().await;
         }
-        // Sooner, the next campaign would take from this one the votes that are on their way.
-        sleep_until(Instant::now() + timing.campaign()).await;
+        // An earlier retry would invalidate the votes still in flight.
+        sleep_until(Instant::now() + timing.campaign_timeout()).await;
     }
 }
 
-/// What the voters that answer in time say.
-async fn ask(peers: &Peers, status: &RaftStatus, timing: &Timing) -> Vec<Heir> {
+/// Returns the state of the other voters that respond in time.
+async fn poll_candidates(peers: &Peers, status: &RaftStatus, timing: &Timing) -> Vec<CampaignCandidate> {
     let voters = status.members.iter().filter(|(id, member)| {
         // The leader is silent: an answer would come too late.
         member.voter && **id != status.node_id && Some(**id) != status.leader
     });
-    let asked = voters.map(|(&id, member)| async move {
+    let pings = voters.map(|(&id, member)| async move {
         let sent = Instant::now();
-        let answer = timeout(timing.turn(), peers.look(id, &member.node)).await;
+        let answer = timeout(timing.campaign_slot(), peers.look(id, &member.node)).await;
         let (reply, half_way) = (answer.ok()?.ok()?, sent.elapsed() / 2);
         let ago = reply.led_ms_ago.map(Duration::from_millis);
-        Some(Heir {
+        Some(CampaignCandidate {
             id,
             last_log: reply.last_log,
-            led: ago.and_then(|ago| (sent + half_way).checked_sub(ago)),
+            last_contact: ago.and_then(|ago| (sent + half_way).checked_sub(ago)),
         })
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(pings).await.into_iter().flatten().collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn heir(id: NodeId, last_log: u64) -> Heir {
-        let led = Some(Instant::now());
-        Heir { id, last_log, led }
+    fn candidate(id: NodeId, last_log: u64) -> CampaignCandidate {
+        let last_contact = Some(Instant::now());
+        CampaignCandidate { id, last_log, last_contact }
     }
 
     #[test]
-    fn the_longest_log_goes_first_and_everybody_has_a_turn_of_their_own() {
-        let heirs = [heir(1, 10), heir(2, 12), heir(3, 10), heir(4, 12)];
-        let turns = heirs.map(|own| {
-            let others: Vec<Heir> = heirs.into_iter().filter(|other| *other != own).collect();
-            turn(&own, &others)
+    fn ranks_are_unique_and_longest_log_is_first() {
+        let candidates = [candidate(1, 10), candidate(2, 12), candidate(3, 10), candidate(4, 12)];
+        let turns = candidates.map(|own| {
+            let others: Vec<CampaignCandidate> = candidates.into_iter().filter(|other| *other != own).collect();
+            campaign_rank(&own, &others)
         });
         assert_eq!(turns, [3, 1, 2, 0]);
     }
 
     #[test]
-    fn who_waits_for_a_time_of_its_own_keeps_nobody_waiting() {
-        let started_anew = Heir {
-            led: None,
-            ..heir(9, 99)
+    fn candidate_without_leader_contact_delays_no_other() {
+        let restarted = CampaignCandidate {
+            last_contact: None,
+            ..candidate(9, 99)
         };
-        assert_eq!(turn(&heir(1, 10), &[started_anew]), 0);
+        assert_eq!(campaign_rank(&candidate(1, 10), &[restarted]), 0);
     }
 }

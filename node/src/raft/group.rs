@@ -30,7 +30,7 @@ use super::probe::{Unreached, probe_members};
 use super::service::{PeerHandler, PeerService};
 use super::state_machine::{StateMachineStore, StateReader};
 use super::status::{self, RaftRole, RaftStatus};
-use super::campaign::{self, Led};
+use super::campaign::{self, LeaderContact};
 use super::timing::Timing;
 use super::types::{Config, Node, NodeId, Proposal};
 use crate::blocking::spawn_blocking;
@@ -125,7 +125,7 @@ pub struct RaftGroup {
     /// Both background tasks are aborted when the last handle is dropped.
     _membership_task: Arc<AbortOnDropHandle<()>>,
     _campaign_task: Arc<AbortOnDropHandle<Infallible>>,
-    leader_contact: Led,
+    leader_contact: LeaderContact,
     cluster: String,
     reader: StateReader,
     /// Serializes replays.
@@ -148,7 +148,7 @@ impl RaftGroup {
     pub async fn start(config: GroupConfig, machine: impl StateMachine) -> Result<Self, StartError> {
         let raft_config = config
             .timing
-            .config(
+            .raft_config(
                 &config.cluster_id,
                 config.snapshot_every,
                 config.log_to_keep,
@@ -203,9 +203,9 @@ impl RaftGroup {
             config.timing.clone(),
         ));
         let membership_lock = Arc::new(tokio::sync::Mutex::new(()));
-        let finisher = members::finish_changes(raft.clone(), status.clone(), membership_lock.clone());
-        let leader_contact = Led::default();
-        let campaigns = campaign::take_turns(
+        let finisher = members::finish_joint_changes(raft.clone(), status.clone(), membership_lock.clone());
+        let leader_contact = LeaderContact::default();
+        let campaigns = campaign::run_campaigns(
             raft.clone(),
             peers.clone(),
             leader_contact.clone(),

@@ -1,4 +1,4 @@
-//! Changing who belongs to a group and who leads it.
+//! Membership changes and leadership transfer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,32 +17,32 @@ use super::state_machine::StateMachineStore;
 use super::status::{RaftMember, RaftRole, RaftStatus};
 use super::types::{Config, Node, NodeId};
 
-/// A learner further behind than this is not made a voter: the group would stand still while it
-/// catches up. What is under way to a far node counts as lag, so it must be more than a round trip's
-/// worth: ten thousand entries a second over 220 ms are 2,200.
+/// Maximum lag, in entries, for promoting a learner. With more, commits could stall while it
+/// catches up. Entries in flight count as lag, so this must exceed one round trip's worth. For
+/// example, 10,000 entries per second over 220 ms are 2,200.
 pub const LAG_MAX: u64 = 5_000;
 
-/// Pause between two attempts to reach the founders of a new cluster.
-const FOUNDERS_EVERY: Duration = Duration::from_millis(100);
+/// Interval between pings to the initial voters of a new cluster.
+const INITIAL_PING_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Shortest time that a voter has to answer at its new address.
-const MOVED_WITHIN: Duration = Duration::from_secs(2);
+/// Minimum timeout for a voter to respond at its new address.
+const ADDRESS_CHECK_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
-type Change = ChangeMembers<NodeId, Node>;
+type MembershipChange = ChangeMembers<NodeId, Node>;
 
 impl RaftGroup {
-    /// Waits until every founder of a new cluster answers, so that no wrong address comes into it.
+    /// Waits until every initial voter responds, so that a new cluster has no wrong address.
     ///
     /// # Errors
-    /// [`MemberError::Unanswered`] if that does not happen in time, [`MemberError::Refused`] if one of them belongs to a
-    /// cluster already.
-    pub async fn wait_founders(
+    /// [`MemberError::InitialVoterUnreachable`] at the deadline. [`MemberError::Rejected`] if one
+    /// already belongs to a cluster.
+    pub async fn wait_initial_voters(
         &self,
-        founders: &BTreeMap<NodeId, Node>,
-        until: Instant,
+        initial_voters: &BTreeMap<NodeId, Node>,
+        deadline: Instant,
     ) -> Result<(), MemberError> {
         let own = self.peers.node_id();
-        let ask = |(id, node): (NodeId, Node)| async move {
+        let ping = |(id, node): (NodeId, Node)| async move {
             let place = format!("node {id} at {}", node.address);
             match timeout(self.timing.election_max(), self.peers.look(id, &node)).await {
                 Ok(Ok(reply)) if reply.last_log > 0 => Err(MemberError::Rejected(format!(
@@ -54,16 +54,16 @@ impl RaftGroup {
             }
         };
         loop {
-            let others = founders.clone().into_iter().filter(|(id, _)| *id != own);
-            let silent = futures::future::try_join_all(others.map(&ask)).await?;
+            let others = initial_voters.clone().into_iter().filter(|(id, _)| *id != own);
+            let silent = futures::future::try_join_all(others.map(&ping)).await?;
             let silent: Vec<_> = silent.into_iter().flatten().collect();
             if silent.is_empty() {
                 return Ok(());
             }
-            if Instant::now() + FOUNDERS_EVERY >= until {
+            if Instant::now() + INITIAL_PING_INTERVAL >= deadline {
                 return Err(MemberError::InitialVoterUnreachable(silent.join("; ")));
             }
-            sleep(FOUNDERS_EVERY).await;
+            sleep(INITIAL_PING_INTERVAL).await;
         }
     }
 
@@ -73,17 +73,17 @@ impl RaftGroup {
     /// # Errors
     /// [`MemberError`].
     pub async fn add_learner(&self, id: NodeId, mut node: Node) -> Result<(), MemberError> {
-        let (changing, status) = self.ready_to_change().await?;
+        let (guard, status) = self.lock_membership().await?;
         node.founded = status.cluster_uuid().to_owned();
         let nodes = BTreeMap::from([(id, node)]);
         let change = match status.members.get(&id) {
             Some(member) if member.node == nodes[&id] => return Ok(()),
             Some(member) => {
                 let node = &nodes[&id];
-                // A voter at a wrong address is a voter lost.
+                // A wrong address would cost the cluster a voter.
                 if member.voter && id != status.node_id && member.node.address != node.address {
-                    let patience = self.timing.election_max().max(MOVED_WITHIN);
-                    let answers = self.peers.check_address(id, node, patience).await;
+                    let time_limit = self.timing.election_max().max(ADDRESS_CHECK_TIMEOUT_MIN);
+                    let answers = self.peers.check_address(id, node, time_limit).await;
                     answers.map_err(|error| MemberError::AddressUnreachable {
                         id,
                         address: node.address.clone(),
@@ -97,68 +97,69 @@ impl RaftGroup {
                 ChangeMembers::AddNodes(nodes)
             }
         };
-        self.change(changing, change, true).await
+        self.change_membership(guard, change, true).await
     }
 
-    /// Gives a learner a vote, once it has nearly caught up.
+    /// Promotes a learner that has nearly caught up.
     ///
     /// # Errors
-    /// [`MemberError::Lagging`] if it is too far behind, [`MemberError::TooFar`] if it is too far
-    /// away, [`MemberError::Silent`] if that cannot be measured, [`MemberError::Unsuitable`] if it is
-    /// no member.
+    /// - [`MemberError::Lagging`] if it is too far behind
+    /// - [`MemberError::TooFar`] if its round trip is too long
+    /// - [`MemberError::Unresponsive`] if the round trip cannot be measured
+    /// - [`MemberError::Unsuitable`] if it is not a member
     pub async fn promote(&self, id: NodeId) -> Result<(), MemberError> {
-        self.seat(&BTreeSet::from([id]), None).await
+        self.promote_voters(&BTreeSet::from([id]), None).await
     }
 
-    /// Gives learners a vote, all at once, and takes a voter out in the same step where they come in its place: the group never
-    /// needs more voters to decide than before or afterwards.
+    /// Promotes learners and removes the voter `replaces`, if any, in one change. This avoids an
+    /// intermediate membership with a larger quorum.
     ///
     /// # Errors
-    /// As for [`Group::promote`], and [`MemberError::Stranded`].
-    pub async fn seat(
+    /// Those of [`RaftGroup::promote`], and [`MemberError::WouldLoseQuorum`].
+    pub async fn promote_voters(
         &self,
         ids: &BTreeSet<NodeId>,
-        instead_of: Option<NodeId>,
+        replaces: Option<NodeId>,
     ) -> Result<(), MemberError> {
-        let (changing, status) = self.ready_to_change().await?;
+        let (guard, status) = self.lock_membership().await?;
         for id in ids {
-            self.check_seat(&status, *id).await?;
+            self.probe_learner(&status, *id).await?;
         }
-        let before = voters(&status);
+        let before = voter_ids(&status);
         let mut after = &before | ids;
-        if let Some(old) = instead_of
+        if let Some(old) = replaces
             && after.remove(&old)
         {
-            let gone = BTreeSet::new();
-            self.check_majority(&status, &after, &gone).await?;
+            let excluded = BTreeSet::new();
+            self.check_majority(&status, &after, &excluded).await?;
         }
         if after == before {
             return Ok(());
         }
         let change = ChangeMembers::ReplaceAllVoters(after);
-        self.change(changing, change, false).await
+        self.change_membership(guard, change, false).await
     }
 
-    /// Whether a learner is fit to vote, as far as that is known without asking it.
+    /// Checks that a learner can be promoted, without contacting it.
     ///
     /// # Errors
-    /// As for [`Group::promote`].
-    pub fn fits(&self, id: NodeId) -> Result<(), MemberError> {
-        let (status, max) = (self.leading()?, self.timing.node_lost_after());
-        let member = status.members.get(&id).ok_or(no_member(id))?;
+    /// See [`RaftGroup::promote`].
+    pub fn check_promotable(&self, id: NodeId) -> Result<(), MemberError> {
+        let (status, max) = (self.require_leader()?, self.timing.node_lost_after());
+        let member = status.members.get(&id).ok_or(not_a_member(id))?;
         if let Some(PingError::Refused(why)) = self.ping_failures().remove(&id).map(|u| u.error) {
             return Err(MemberError::WrongCluster { id, why });
         }
-        if !heard(member, max) {
+        if !responded_within(member, max) {
             return Err(MemberError::Unresponsive { id, max });
         }
         check_lag(&status, id)?;
         self.check_distance(id, member)
     }
 
-    /// Whether a learner may vote.
-    async fn check_seat(&self, status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {
-        let member = status.members.get(&id).ok_or(no_member(id))?;
+    /// Checks that a learner can be promoted. Pings it if its progress or round trip is unknown.
+    async fn probe_learner(&self, status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {
+        let member = status.members.get(&id).ok_or(not_a_member(id))?;
         if member.voter {
             return Ok(());
         }
@@ -173,28 +174,28 @@ impl RaftGroup {
             status = self.status();
         }
         check_lag(&status, id)?;
-        let member = status.members.get(&id).ok_or(no_member(id))?;
+        let member = status.members.get(&id).ok_or(not_a_member(id))?;
         self.check_distance(id, member)
     }
 
-    /// Whether the group goes on without these: a majority of its voters answers all the same.
+    /// Checks that a majority of voters responds without `nodes`.
     ///
     /// # Errors
-    /// [`MemberError::TooFewVoters`] or [`MemberError::Stranded`] if not.
-    pub async fn spares(&self, nodes: &BTreeSet<NodeId>) -> Result<(), MemberError> {
-        let status = self.leading()?;
-        self.check_majority(&status, &voters(&status), nodes).await
+    /// [`MemberError::TooFewVoters`] or [`MemberError::WouldLoseQuorum`].
+    pub async fn check_quorum_without(&self, nodes: &BTreeSet<NodeId>) -> Result<(), MemberError> {
+        let status = self.require_leader()?;
+        self.check_majority(&status, &voter_ids(&status), nodes).await
     }
 
-    /// Refuses what leaves too few of `voters` to decide anything once those of `gone` are, too. The others are asked: who was
-    /// heard a moment ago may be gone by now.
+    /// Checks that a majority of `voters` responds without `excluded`. Pings them, because a
+    /// recently heard voter may have failed since.
     async fn check_majority(
         &self,
         status: &RaftStatus,
         voters: &BTreeSet<NodeId>,
-        gone: &BTreeSet<NodeId>,
+        excluded: &BTreeSet<NodeId>,
     ) -> Result<(), MemberError> {
-        let (others, needed) = (voters - gone, voters.len() / 2 + 1);
+        let (others, needed) = (voters - excluded, voters.len() / 2 + 1);
         if others.len() < needed {
             return Err(MemberError::TooFewVoters {
                 voters: voters.len(),
@@ -202,18 +203,18 @@ impl RaftGroup {
                 needed,
             });
         }
-        let patience = self.timing.node_lost_after();
+        let time_limit = self.timing.node_lost_after();
         let answers = |id: NodeId| async move {
             let Some(member) = status.members.get(&id) else {
                 return false;
             };
-            let asked = timeout(patience, self.peers.look(id, &member.node));
-            id == status.node_id || matches!(asked.await, Ok(Ok(_)))
+            let ping = timeout(time_limit, self.peers.look(id, &member.node));
+            id == status.node_id || matches!(ping.await, Ok(Ok(_)))
         };
-        let asked: FuturesUnordered<_> = others.into_iter().map(answers).collect();
-        let there = asked.filter(|there| std::future::ready(*there));
-        // Nobody waits for the last once there are enough.
-        let left = there.take(needed).count().await;
+        let pings: FuturesUnordered<_> = others.into_iter().map(answers).collect();
+        let reachable = pings.filter(|there| std::future::ready(*there));
+        // Stop waiting once a majority has responded.
+        let left = reachable.take(needed).count().await;
         if left == needed {
             return Ok(());
         }
@@ -224,77 +225,79 @@ impl RaftGroup {
         })
     }
 
-    /// Removes a voter or learner for good; its number is never used again. A leader that removes
-    /// itself steps down afterwards.
+    /// Removes a member permanently; its ID is never reused. A leader that removes itself steps
+    /// down afterwards.
     ///
     /// # Errors
-    /// [`MemberError::LastVoter`] if the group would end, [`MemberError::Stranded`] if it would stand still.
-    pub async fn remove(&self, id: NodeId) -> Result<(), MemberError> {
-        let (changing, status) = self.ready_to_change().await?;
+    /// [`MemberError::LastVoter`] for the only voter. [`MemberError::WouldLoseQuorum`] if no
+    /// majority would be reachable.
+    pub async fn remove_member(&self, id: NodeId) -> Result<(), MemberError> {
+        let (guard, status) = self.lock_membership().await?;
         let Some(member) = status.members.get(&id) else {
             return Ok(());
         };
         let ids = BTreeSet::from([id]);
         let change = if member.voter {
-            let left = &voters(&status) - &ids;
+            let left = &voter_ids(&status) - &ids;
             if left.is_empty() {
                 return Err(MemberError::LastVoter { id });
             }
-            let gone = BTreeSet::new();
-            self.check_majority(&status, &left, &gone).await?;
+            let excluded = BTreeSet::new();
+            self.check_majority(&status, &left, &excluded).await?;
             ChangeMembers::RemoveVoters(ids)
         } else {
             ChangeMembers::RemoveNodes(ids)
         };
-        self.change(changing, change, false).await
+        self.change_membership(guard, change, false).await
     }
 
-    /// Hands leadership to `to` and waits until it leads. From the start of the hand-over to its end
-    /// no command is taken, so `to` must be at hand: it has answered lately, and acknowledges in a
-    /// round trip what the log holds now. If it does not come to lead in time, the others that are at
-    /// hand are asked one after the other: openraft has no way back.
+    /// Transfers leadership to `to` and waits until it leads.
+    ///
+    /// Commands are rejected during the transfer. So `to` must have responded recently, and must
+    /// first acknowledge the current log. If the transfer stalls, the other candidates are tried in
+    /// turn, because openraft cannot cancel it.
     ///
     /// # Errors
-    /// [`MemberError::Lagging`], [`MemberError::Silent`], [`MemberError::TooFar`] or
-    /// [`MemberError::Unsuitable`] before anything was done, [`MemberError::Stalled`] afterwards.
+    /// [`MemberError::Lagging`], [`MemberError::Unresponsive`], [`MemberError::TooFar`] or
+    /// [`MemberError::Unsuitable`] before the transfer starts. [`MemberError::Stalled`] afterwards.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MemberError> {
-        let status = self.leading()?;
+        let status = self.require_leader()?;
         if to == status.node_id {
             return Ok(());
         }
-        self.check_heir(&status, to).await?;
+        self.check_transfer_target(&status, to).await?;
 
-        // Heartbeats end with the hand-over: who was at hand is to be seen before.
-        let status = self.leading()?;
-        let mut others = heirs(&status, self.timing.silence_max());
+        // Heartbeats stop during the transfer, so choose the fallback candidates first.
+        let status = self.require_leader()?;
+        let mut others = rank_candidates(&status, self.timing.silence_max());
         others.retain(|id| *id != to);
-        // Message, vote, the search for where the logs meet and the first append; and the target may
-        // first have to write what it lacks.
-        let patience = self.timing.election_max() + 5 * self.timing.worst_round_trip();
-        let mut heir = to;
+        // Covers the request, the vote, log matching and the first append. The target may also have
+        // to write missing entries.
+        let time_limit = self.timing.election_max() + 5 * self.timing.worst_round_trip();
+        let mut successor = to;
         loop {
-            self.raft.trigger().transfer_leader(heir).await?;
-            if self.led_after(status.term, patience).await {
+            self.raft.trigger().transfer_leader(successor).await?;
+            if self.wait_new_leader(status.term, time_limit).await {
                 break;
             }
             let now = self.status();
             let others = if (now.role, now.term) == (RaftRole::Leader, status.term) {
                 &mut others
             } else {
-                // An election is on; it needs no help.
+                // An election is already in progress.
                 &mut Vec::new()
             };
             let Some(next) = others.pop() else {
-                self.led_after(status.term, self.timing.failover_bound())
+                self.wait_new_leader(status.term, self.timing.failover_bound())
                     .await;
                 break;
             };
             tracing::warn!(
-                heir,
+                successor,
                 next,
-                "a hand-over of leadership stalled: asking another"
+                "leadership transfer stalled; trying the next candidate"
             );
-            heir = next;
+            successor = next;
         }
         let leader = self.status().leader_node();
         if leader.as_ref().is_some_and(|(id, _)| *id == to) {
@@ -303,41 +306,41 @@ impl RaftGroup {
         Err(MemberError::Stalled { to, leader })
     }
 
-    /// Hands leadership to the voter that is most at hand of those that `may` lead, and says to which; `None` if there is
-    /// none. For a leader that is about to stop.
+    /// Transfers leadership to the best eligible candidate, for example before shutdown. Returns
+    /// its ID, or `None` if there is no candidate.
     ///
     /// # Errors
-    /// As for [`Group::transfer_leader`].
-    pub async fn hand_over(
+    /// See [`RaftGroup::transfer_leader`].
+    pub async fn transfer_to_best_candidate(
         &self,
-        may: impl Fn(NodeId) -> bool,
+        is_eligible: impl Fn(NodeId) -> bool,
     ) -> Result<Option<NodeId>, MemberError> {
-        let status = self.leading()?;
-        let heirs = heirs(&status, self.timing.silence_max());
-        let Some(heir) = heirs.into_iter().rfind(|id| may(*id)) else {
+        let status = self.require_leader()?;
+        let candidates = rank_candidates(&status, self.timing.silence_max());
+        let Some(successor) = candidates.into_iter().rfind(|id| is_eligible(*id)) else {
             return Ok(None);
         };
-        self.transfer_leader(heir).await?;
-        Ok(Some(heir))
+        self.transfer_leader(successor).await?;
+        Ok(Some(successor))
     }
 
-    /// The voters fit to lead next, at the leader, the fittest last: those that have answered lately, have nearly caught up,
-    /// and are not too far away.
-    pub fn heirs(&self) -> Vec<NodeId> {
-        heirs(&self.status(), self.timing.silence_max())
+    /// Returns the voters that can take over from this leader, best last. They responded recently,
+    /// have nearly caught up and are close enough.
+    pub fn transfer_candidates(&self) -> Vec<NodeId> {
+        rank_candidates(&self.status(), self.timing.silence_max())
     }
 
-    /// Whether leadership can go to `id` without a pause worth the name.
-    async fn check_heir(&self, status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {
+    /// Checks that `id` can take over leadership without a noticeable pause.
+    async fn check_transfer_target(&self, status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {
         let unsuitable = |what| MemberError::Unsuitable { id, what };
-        let member = status.members.get(&id).ok_or(unsuitable("no member"))?;
+        let member = status.members.get(&id).ok_or(unsuitable("not a member"))?;
         if !member.voter {
             return Err(unsuitable("a learner: promote it first"));
         }
         check_lag(status, id)?;
         self.check_distance(id, member)?;
         let max = self.timing.silence_max();
-        if !heard(member, max) {
+        if !responded_within(member, max) {
             return Err(MemberError::Unresponsive { id, max });
         }
         let acknowledges = |now: &RaftStatus| {
@@ -346,11 +349,11 @@ impl RaftGroup {
         };
         let mut watch = self.watch_status();
         let reached = watch.wait_for(acknowledges);
-        let patience = self.timing.heartbeat() + 2 * self.timing.worst_round_trip();
-        match timeout(patience, reached).await {
-            Ok(_) => self.leading().map(drop),
+        let time_limit = self.timing.heartbeat() + 2 * self.timing.worst_round_trip();
+        match timeout(time_limit, reached).await {
+            Ok(_) => self.require_leader().map(drop),
             Err(_) => {
-                let now = self.leading()?;
+                let now = self.require_leader()?;
                 let matched = now.members.get(&id).and_then(|member| member.matched);
                 Err(MemberError::Lagging {
                     id,
@@ -372,14 +375,14 @@ impl RaftGroup {
         }
     }
 
-    /// Waits until this node knows of a leader after `term`; `false` when out of patience.
-    async fn led_after(&self, term: u64, patience: Duration) -> bool {
+    /// Waits for a leader of a term after `term`. Returns `false` on timeout.
+    async fn wait_new_leader(&self, term: u64, time_limit: Duration) -> bool {
         let mut watch = self.watch_status();
         let reached = watch.wait_for(|status| status.term > term && status.leader.is_some());
-        matches!(timeout(patience, reached).await, Ok(Ok(_)))
+        matches!(timeout(time_limit, reached).await, Ok(Ok(_)))
     }
 
-    fn leading(&self) -> Result<RaftStatus, MemberError> {
+    fn require_leader(&self) -> Result<RaftStatus, MemberError> {
         let status = self.status();
         if status.role == RaftRole::Leader {
             return Ok(status);
@@ -389,34 +392,35 @@ impl RaftGroup {
         })
     }
 
-    /// Waits until the last change of members is decided, and completes one that was cut short.
-    async fn ready_to_change(&self) -> Result<(OwnedMutexGuard<()>, RaftStatus), MemberError> {
-        self.leading()?;
+    /// Takes the membership lock and waits until the last change is committed. Completes an
+    /// interrupted change.
+    async fn lock_membership(&self) -> Result<(OwnedMutexGuard<()>, RaftStatus), MemberError> {
+        self.require_leader()?;
         loop {
-            let changing = self.membership_lock.clone().lock_owned().await;
-            // One that an earlier leader began may be taken back: nobody is told that it is made already.
+            let guard = self.membership_lock.clone().lock_owned().await;
+            // An earlier leader's change may be rolled back, so it must not be reported as done.
             let mut watch = self.watch_status();
             let settled = |status: &RaftStatus| status.membership_committed || status.role != RaftRole::Leader;
             drop(watch.wait_for(settled).await);
-            let status = self.leading()?;
+            let status = self.require_leader()?;
             if !status.joint {
-                return Ok((changing, status));
+                return Ok((guard, status));
             }
-            self.change(changing, completion(), false).await?;
+            self.change_membership(guard, leave_joint_change(), false).await?;
         }
     }
 
-    /// Carries a change out in a task of its own: a caller that gives up must not leave the group
-    /// between the old members and the new.
-    async fn change(
+    /// Runs a change in its own task, so that a cancelled caller cannot leave the group in joint
+    /// consensus.
+    async fn change_membership(
         &self,
-        changing: OwnedMutexGuard<()>,
-        change: Change,
+        guard: OwnedMutexGuard<()>,
+        change: MembershipChange,
         retain: bool,
     ) -> Result<(), MemberError> {
         let raft = self.raft.clone();
         let task = tokio::spawn(async move {
-            let _changing = changing;
+            let _guard = guard;
             raft.change_membership(change, retain).await
         });
         let changed = task
@@ -427,34 +431,34 @@ impl RaftGroup {
     }
 }
 
-/// The change that turns old and new voters into the new ones alone.
-fn completion() -> Change {
+/// Returns the empty change that ends joint consensus.
+fn leave_joint_change() -> MembershipChange {
     ChangeMembers::AddVoterIds(BTreeSet::new())
 }
 
-/// Completes what an earlier leader left between the old voters and the new. Ends with Raft.
-pub(super) async fn finish_changes(
+/// Completes joint changes that an earlier leader left unfinished. Runs until Raft stops.
+pub(super) async fn finish_joint_changes(
     raft: Raft<Config, StateMachineStore>,
     mut status: watch::Receiver<RaftStatus>,
-    changing: Arc<Mutex<()>>,
+    membership_lock: Arc<Mutex<()>>,
 ) {
-    let left = |status: &RaftStatus| status.role == RaftRole::Leader && status.joint;
+    let is_unfinished = |status: &RaftStatus| status.role == RaftRole::Leader && status.joint;
     loop {
-        let due = |status: &RaftStatus| left(status) || status.role == RaftRole::Stopped;
+        let due = |status: &RaftStatus| is_unfinished(status) || status.role == RaftRole::Stopped;
         match status.wait_for(due).await {
             Ok(now) if now.role != RaftRole::Stopped => {}
             _ => return,
         }
-        // A change of this leader's own passes through the same state, under the lock.
-        let _changing = changing.lock().await;
-        if !left(&status.borrow_and_update()) {
+        // This leader's own changes are also joint for a while, but they hold the lock.
+        let _guard = membership_lock.lock().await;
+        if !is_unfinished(&status.borrow_and_update()) {
             continue;
         }
-        match raft.change_membership(completion(), false).await {
-            Ok(_) => tracing::info!("completed a change of members that was cut short"),
-            // At the start of a term, for example; the next news may bring the conditions.
+        match raft.change_membership(leave_joint_change(), false).await {
+            Ok(_) => tracing::info!("completed an interrupted membership change"),
+            // Expected at the start of a term, for example. Retry on the next status change.
             Err(error) => {
-                tracing::debug!(%error, "a change of members is not completed yet");
+                tracing::debug!(%error, "cannot complete the membership change yet");
                 if status.changed().await.is_err() {
                     return;
                 }
@@ -463,31 +467,31 @@ pub(super) async fn finish_changes(
     }
 }
 
-fn no_member(id: NodeId) -> MemberError {
-    let what = "no member: add it as a learner first";
+fn not_a_member(id: NodeId) -> MemberError {
+    let what = "not a member: add it as a learner first";
     MemberError::Unsuitable { id, what }
 }
 
-fn voters(status: &RaftStatus) -> BTreeSet<NodeId> {
+fn voter_ids(status: &RaftStatus) -> BTreeSet<NodeId> {
     let voters = status.members.iter().filter(|(_, member)| member.voter);
     voters.map(|(id, _)| *id).collect()
 }
 
-/// The voters fit to lead next, the fittest last.
-fn heirs(status: &RaftStatus, silence_max: Duration) -> Vec<NodeId> {
+/// Returns the voters that can take over leadership, best last.
+fn rank_candidates(status: &RaftStatus, silence_max: Duration) -> Vec<NodeId> {
     let voters = status.members.iter().filter(|(id, member)| {
         let other = member.voter && **id != status.node_id;
-        other && !member.too_far && heard(member, silence_max)
+        other && !member.too_far && responded_within(member, silence_max)
     });
-    let mut heirs: Vec<_> = voters
+    let mut candidates: Vec<_> = voters
         .filter(|(id, _)| check_lag(status, **id).is_ok())
         .map(|(id, member)| (member.matched, *id))
         .collect();
-    heirs.sort_unstable();
-    heirs.into_iter().map(|(_, id)| id).collect()
+    candidates.sort_unstable();
+    candidates.into_iter().map(|(_, id)| id).collect()
 }
 
-fn heard(member: &RaftMember, silence_max: Duration) -> bool {
+fn responded_within(member: &RaftMember, silence_max: Duration) -> bool {
     member.last_ack.is_some_and(|at| at.elapsed() <= silence_max)
 }
 

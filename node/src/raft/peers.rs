@@ -551,7 +551,7 @@ impl Peers {
     /// Whether to send nothing for now that would keep others waiting for this leader.
     pub fn quiet(&self) -> bool {
         let answered = *self.0.answered.lock();
-        answered.is_some_and(|at| self.0.timing.keeps_quiet(at.elapsed()))
+        answered.is_some_and(|at| self.0.timing.should_pause(at.elapsed()))
     }
 
     fn channel(&self, to: NodeId, uri: &str, lane: Lane) -> Result<Channel, String> {

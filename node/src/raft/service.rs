@@ -19,7 +19,7 @@ use super::chunks::Transfer;
 use super::convert;
 use super::peers::{CLUSTER_HEADER, FOUNDED_HEADER, Peers};
 use super::state_machine::{StateMachineStore, StateReader, run_blocking_io};
-use super::campaign::Led;
+use super::campaign::LeaderContact;
 use super::types::{Config, LogId, NodeId, Vote};
 use super::wire;
 use crate::env::Clock;
@@ -57,7 +57,7 @@ pub struct PeerService {
     pub(super) peers: Peers,
     pub(super) reader: StateReader,
     pub(super) handler: Arc<dyn PeerHandler>,
-    pub(super) led: Led,
+    pub(super) led: LeaderContact,
     /// The newest feature level that this node supports.
     pub(super) supported_feature_level: u32,
     /// The clock that other nodes are shown.
@@ -130,7 +130,7 @@ impl PeerService {
     /// Notes a message of a leader on its arrival: the answer is never made if the leader dies before it.
     fn note_sender(&self, vote: &Vote) {
         if *vote >= self.vote_now() {
-            self.led.heard();
+            self.led.record_contact();
         }
     }
 
@@ -183,9 +183,9 @@ impl PeerService {
 }
 
 /// Notes that a leader was heard, unless it is none any more.
-fn note(led: &Led, answer: &StreamAppendResult<Config>) {
+fn note(led: &LeaderContact, answer: &StreamAppendResult<Config>) {
     if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
-        led.heard();
+        led.record_contact();
     }
 }
 
@@ -432,7 +432,7 @@ impl peer_server::Peer for PeerService {
         let shown = self.check_cluster(&request)?;
         self.check_route(&shown, request.into_inner().route.as_ref())?;
         let last_log = self.raft.metrics().borrow_watched().last_log_index;
-        let ago = self.led.at().map(|at| at.elapsed().as_millis());
+        let ago = self.led.last_contact().map(|at| at.elapsed().as_millis());
         Ok(Response::new(pb::PingReply {
             supported_feature_level: self.supported_feature_level,
             last_log: last_log.unwrap_or(0),

@@ -1,36 +1,35 @@
-//! Raft's times, derived from the worst round trip between any two voters and the slowest sync of a disk.
+//! Derives Raft's timeouts from the worst round trip between voters and the slowest fsync.
 //!
-//! How openraft uses them, which is not how their names read:
-//! - `heartbeat_interval` is also the time after which a heartbeat or the start of an append stream
-//!   is given up, and we are to answer within three quarters of it. Below the round trip no
-//!   heartbeat ever succeeds.
-//! - A vote is given up after `election_timeout_min`; we are to answer within three quarters of it. A voter answers once
-//!   its disk has the vote, so with slower disks nobody would ever be elected.
-//! - A follower trusts its leader for `election_timeout_max` (the lease) after the last message,
-//!   then waits for a random time between the two, and only then asks for a pre-vote.
+//! openraft's settings do more than their names suggest:
+//! - `heartbeat_interval` also limits a heartbeat and the start of an append stream. They time out
+//!   after three quarters of it, which must exceed the round trip.
+//! - `election_timeout_min` also limits a vote request, again to three quarters. That must cover
+//!   the voter's fsync, or no election succeeds.
+//! - `election_timeout_max` is also the leader's lease. After it expires, a follower waits a random
+//!   time between both timeouts, then requests pre-votes.
 
 use std::time::Duration;
 
-/// No shorter: a busy machine or a slow sync must not look like a dead leader.
+/// Lower bounds, so that a busy machine or a slow fsync does not look like a dead leader.
 const HEARTBEAT_FLOOR_MS: u64 = 100;
 const ELECTION_FLOOR_MS: u64 = 200;
-/// The random part of the wait; too narrow and two nodes campaign against each other.
+/// Minimum range of the random election timeout. A narrower one causes split votes.
 const SPREAD_FLOOR_MS: u64 = 300;
-/// No shorter: a write does not wait for disks alone.
+/// Minimum write latency target. A write waits for more than disks.
 const WRITE_FLOOR_MS: u64 = 50;
-/// A longer round trip is a wrong measurement, or a place no voter should be.
+/// Maximum round trip. A longer one is a wrong measurement or an unsuitable location for a voter.
 const ROUND_TRIP_MAX_MS: u64 = 1_000;
 /// A slower disk is broken.
 const SYNC_MAX_MS: u64 = 1_000;
-/// Scheduling during an election, in all.
+/// Total allowance for scheduling delays during an election.
 const ELECTION_WORK_MS: u64 = 50;
-/// Syncs that follow each other from a candidate's vote to the first entry on a majority's disks: the candidate's vote,
-/// the voter's, the follower's that it is elected, the entry.
+/// Sequential fsyncs in an election: the candidate's vote, the voter's vote, the follower's
+/// committed vote, the first entry.
 const ELECTION_SYNCS: u64 = 4;
 /// A node is not declared lost sooner than this: a busy machine may be silent for a second or two.
 const SILENCE_FLOOR: Duration = Duration::from_secs(3);
 
-/// Why times were refused.
+/// An invalid combination of timeouts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
     /// No voter should be that far away.
@@ -42,9 +41,10 @@ pub enum TimingError {
         /// The round trip given.
         worst_round_trip_ms: u64,
     },
-    /// Heartbeats would be given up before their answers come back.
+    /// Heartbeats would time out before their responses arrive.
     #[error(
-        "a heartbeat is given up after three quarters of its interval ({heartbeat_ms} ms), which is not above the worst round trip of {worst_round_trip_ms} ms: no heartbeat would ever succeed"
+        "a heartbeat times out after three quarters of its interval ({heartbeat_ms} ms), which \
+         must exceed the worst round trip of {worst_round_trip_ms} ms"
     )]
     HeartbeatTooShort {
         /// The interval given.
@@ -86,9 +86,11 @@ pub enum TimingError {
         /// The time given.
         slowest_sync_ms: u64,
     },
-    /// Votes would be given up before the voter's disk has them.
+    /// Vote requests would time out before the voter's fsync completes.
     #[error(
-        "a vote is given up after three quarters of the shortest election time-out ({election_min_ms} ms), which is not above the worst round trip and the slowest sync together ({worst_round_trip_ms} and {slowest_sync_ms} ms): nobody would ever be elected"
+        "a vote times out after three quarters of the shortest election timeout \
+         ({election_min_ms} ms), which must exceed the worst round trip plus the slowest fsync \
+         ({worst_round_trip_ms} and {slowest_sync_ms} ms)"
     )]
     VoteTooShort {
         /// The shortest election time-out given.
@@ -100,7 +102,7 @@ pub enum TimingError {
     },
 }
 
-/// A checked set of times. All in milliseconds.
+/// Validated Raft timeouts, in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timing {
     worst_round_trip_ms: u64,
@@ -111,17 +113,17 @@ pub struct Timing {
 }
 
 impl Timing {
-    /// The times for a cluster whose voters are at worst `worst_round_trip_ms` apart and whose disks take at worst
-    /// `slowest_sync_ms` for a sync (take the 99.9th percentile of both, 0 for voters on one machine).
+    /// Derives the timeouts from the worst round trip between voters and the slowest fsync. Use the
+    /// 99.9th percentile of both, and a round trip of 0 on one machine.
     ///
     /// # Errors
-    /// [`TimingError::RoundTripTooLong`] and [`TimingError::SyncTooLong`] above one second.
+    /// [`TimingError::RoundTripTooLong`] or [`TimingError::SyncTooLong`] above one second.
     pub fn derive(worst_round_trip_ms: u64, slowest_sync_ms: u64) -> Result<Self, TimingError> {
         let (rtt, sync) = (worst_round_trip_ms, slowest_sync_ms);
-        // Half a round trip of slack above it, of which three quarters count.
+        // Add half a round trip of slack, because only three quarters of the interval count.
         let heartbeat = (rtt * 3 / 2 + 20).max(HEARTBEAT_FLOOR_MS);
-        // The lease in front of the wait is what forgives lost heartbeats, so the wait may start
-        // low; that leaves room for a wide spread, which is what keeps two from campaigning at once.
+        // The lease already tolerates lost heartbeats, so the minimum can be low. That leaves room
+        // for a wide spread, which prevents split votes.
         let vote = (rtt + sync) * 4 / 3 + 4;
         // openraft may campaign again after the shortest time-out. The candidate's disk and the voter's are done by then.
         let votes = rtt + 2 * sync + ELECTION_WORK_MS;
@@ -133,10 +135,10 @@ impl Timing {
         Self::new((rtt, sync), heartbeat, (min, max))
     }
 
-    /// Times chosen by hand.
+    /// Validates explicit timeouts.
     ///
     /// # Errors
-    /// [`TimingError`] says which rule they break and why it is one.
+    /// [`TimingError`] names the violated rule and its reason.
     pub fn new(
         (worst_round_trip_ms, slowest_sync_ms): (u64, u64),
         heartbeat_ms: u64,
@@ -198,24 +200,25 @@ impl Timing {
         Duration::from_millis(self.slowest_sync_ms)
     }
 
-    /// How long a write is to take at most where no other holds it up: to the leader and back, from there to a majority and
-    /// back, and onto its disks.
-    pub fn write_takes(&self) -> Duration {
+    /// Returns the latency target of an uncontended write: round trips to the leader and to a
+    /// majority, plus one fsync.
+    pub fn write_latency_target(&self) -> Duration {
         let ms = 2 * self.worst_round_trip_ms + self.slowest_sync_ms;
         Duration::from_millis(ms.max(WRITE_FLOOR_MS))
     }
 
-    /// No voter may be further away: a heartbeat is given up when it takes longer.
+    /// Returns the maximum round trip to a voter. Above it, heartbeats time out.
     pub fn round_trip_max(&self) -> Duration {
         Duration::from_millis(self.heartbeat_ms * 3 / 4)
     }
 
-    /// Who has not answered for longer has missed two heartbeats and is no heir of leadership.
+    /// Returns the maximum silence of a leadership transfer target. Beyond it, the node has missed
+    /// two heartbeats.
     pub fn silence_max(&self) -> Duration {
         Duration::from_millis(3 * self.heartbeat_ms + self.worst_round_trip_ms)
     }
 
-    /// Between two heartbeats, and how long one may take.
+    /// Returns the heartbeat interval, which is also a heartbeat's hard time limit.
     pub fn heartbeat(&self) -> Duration {
         Duration::from_millis(self.heartbeat_ms)
     }
@@ -225,27 +228,30 @@ impl Timing {
         Duration::from_millis(self.election_max_ms)
     }
 
-    /// How long one voter has for its campaign before the next one may begin: a pre-vote there and back, its own vote on
-    /// its disk, and the request on its way, which ends everybody else's campaign.
-    pub(super) fn turn(&self) -> Duration {
+    /// Returns the delay between the campaigns of successive candidates. It covers the pre-vote
+    /// round trip, one fsync, and the delivery of the vote request. That request cancels the other
+    /// campaigns.
+    pub(super) fn campaign_slot(&self) -> Duration {
         Duration::from_millis(
             self.worst_round_trip_ms * 3 / 2 + self.slowest_sync_ms + ELECTION_WORK_MS,
         )
     }
 
-    /// How long a campaign may take as a whole: openraft waits for the shortest election time-out for a pre-vote, and as long
-    /// for a vote, and three quarters of each count.
-    pub(super) fn campaign(&self) -> Duration {
+    /// Returns the maximum duration of a campaign. Pre-vote and vote each get three quarters of the
+    /// shortest election timeout.
+    pub(super) fn campaign_timeout(&self) -> Duration {
         Duration::from_millis(self.election_min_ms * 3 / 2)
     }
 
-    /// The longest time from a leader's death to the first commit under the next one, when a
-    /// majority is left, the first candidate wins, and no message is lost: the lease, the longest
-    /// wait, then a round trip each for pre-vote and vote, two to find where the logs meet, and one
-    /// for the first entry, with a sync of a disk here and there. The wait is saved when the others
-    /// can talk (see `succession`). [`Timing::lost_election`] is what a lost election adds.
+    /// Returns the maximum time from a leader's failure to the next leader's first commit. Assumes
+    /// that a majority remains, the first candidate wins and no message is lost. It covers:
+    /// - the lease and the longest random wait, which the `campaign` module usually avoids
+    /// - five round trips: pre-vote, vote, two for log matching, and the first entry
+    /// - the fsyncs in between
+    ///
+    /// A failed election adds [`Timing::election_retry_bound`].
     pub fn failover_bound(&self) -> Duration {
-        // openraft looks at its clocks 64/13 times per heartbeat; lease and wait each end on a look.
+        // openraft ticks 64/13 times per heartbeat. The lease and the wait each end on a tick.
         let tick = self.heartbeat_ms * 13 / 64 + 1;
         Duration::from_millis(
             2 * self.election_max_ms
@@ -256,36 +262,37 @@ impl Timing {
         )
     }
 
-    /// What an election that nobody wins adds to that at most: another wait, and a round trip each for pre-vote and vote.
-    /// Always less than half of [`Timing::failover_bound`], so that who knows only that one can tell.
-    pub fn lost_election(&self) -> Duration {
+    /// Returns the maximum time that a failed election adds: another wait and two round trips. It
+    /// is always below half of [`Timing::failover_bound`], so callers can bound it from that alone.
+    pub fn election_retry_bound(&self) -> Duration {
         Duration::from_millis(self.election_max_ms + 2 * self.worst_round_trip_ms)
     }
 
-    /// After so long the sessions of a node that nobody hears are lost. Two elections' worth: a leader that merely hears late
-    /// does not empty a region.
+    /// Returns the silence after which a node's sessions are declared lost. It spans two election
+    /// timeouts, so that delayed messages do not drop a region's sessions.
     pub fn node_lost_after(&self) -> Duration {
         (self.election_max() * 2).max(SILENCE_FLOOR)
     }
 
-    /// After so long without a leader that a majority follows, a node takes no writes: any failover would be over. It looks
-    /// for one every fifth of that time, so the last may have led for as much longer. No sooner than a busy machine may be
-    /// silent.
-    pub fn alone_after(&self) -> Duration {
+    /// Returns the time without a confirmed leader after which a node rejects writes. It exceeds
+    /// both a failover and a busy machine's pause. The node checks every fifth of this time, so one
+    /// such interval is added.
+    pub fn isolated_after(&self) -> Duration {
         self.failover_bound().max(SILENCE_FLOOR) * 5 / 4
     }
 
-    /// And after so long it sends its agents away: the others declare their sessions lost, and a leader's end alone is to
-    /// send nobody away.
-    pub fn agents_leave_after(&self) -> Duration {
+    /// Returns the isolation time after which a node disconnects its agents. By then the other
+    /// nodes declare their sessions lost. A failover alone must not disconnect agents.
+    pub fn disconnect_agents_after(&self) -> Duration {
         self.failover_bound() + self.node_lost_after()
     }
 
-    /// Whether a leader that a majority last answered `ago` keeps quiet. Were it to send without
-    /// hearing, the others would follow it for ever; were it quiet for good, it would not notice that
-    /// it is answered again. So it is quiet and probes by turns. openraft does so with heartbeats
-    /// alone, but every append keeps the others waiting as well.
-    pub(super) fn keeps_quiet(&self, ago: Duration) -> bool {
+    /// True if a leader whose last quorum acknowledgement was `ago` should pause replication.
+    ///
+    /// A leader that can send but not receive would block elections forever. One that stopped for
+    /// good would not notice recovery. So it alternates between pausing and probing. openraft does
+    /// this only for heartbeats, but appends also delay elections.
+    pub(super) fn should_pause(&self, ago: Duration) -> bool {
         let over = ago.checked_sub(self.election_max());
         over.is_some_and(|over| (over.as_millis() / u128::from(self.probe_ms())).is_multiple_of(2))
     }
@@ -296,7 +303,7 @@ impl Timing {
 
     /// openraft's configuration with these times. A snapshot is taken every `snapshot_every`
     /// entries; `log_to_keep` entries before it stay, for followers that lag a little.
-    pub(super) fn config(
+    pub(super) fn raft_config(
         &self,
         name: &str,
         snapshot_every: u64,
@@ -308,12 +315,12 @@ impl Timing {
             election_timeout_min: self.election_min_ms,
             election_timeout_max: self.election_max_ms,
             enable_pre_vote: Some(true),
-            // A leader that hears no majority keeps quiet for a while, so that one whose incoming
-            // links alone are cut does not hold the others back for ever.
+            // A leader without a quorum pauses, so that a one-way partition cannot block elections
+            // forever.
             quorum_loss_probe_interval: Some(self.probe_ms()),
             // A restarted leader asks for votes: its state may be older than what it once served.
             enable_leader_restore: Some(false),
-            // A removed leader stays until the others have heard that it is.
+            // A removed leader stays until the others have learned of its removal.
             removed_leader_step_down: openraft::StepDownPolicy::After(
                 150 + 2 * self.worst_round_trip_ms,
             ),
@@ -335,14 +342,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn derived_times_hold_for_every_distance_and_openraft_accepts_them() {
+    fn derived_timing_is_valid_for_every_round_trip() {
         for rtt in 0..=ROUND_TRIP_MAX_MS {
             for sync in [0, 1, 50, 333, SYNC_MAX_MS] {
                 let timing = Timing::derive(rtt, sync).unwrap();
-                timing.config("c", 10_000, 1_000).validate().unwrap();
-                assert!(timing.failover_bound() < timing.alone_after());
-                assert!(timing.alone_after() < timing.agents_leave_after());
-                assert!(timing.lost_election() * 2 < timing.failover_bound());
+                timing.raft_config("c", 10_000, 1_000).validate().unwrap();
+                assert!(timing.failover_bound() < timing.isolated_after());
+                assert!(timing.isolated_after() < timing.disconnect_agents_after());
+                assert!(timing.election_retry_bound() * 2 < timing.failover_bound());
             }
         }
         assert!(matches!(
@@ -356,15 +363,15 @@ mod tests {
     }
 
     #[test]
-    fn a_planet_fails_over_within_four_seconds_and_a_lan_much_sooner() {
+    fn failover_bound_is_short_on_wan_and_lan() {
         assert!(Timing::derive(220, 50).unwrap().failover_bound() < Duration::from_secs(4));
         assert!(Timing::derive(1, 50).unwrap().failover_bound() < Duration::from_millis(1_500));
     }
 
     #[test]
-    fn a_leader_nobody_answers_is_quiet_and_probes_by_turns() {
+    fn leader_without_quorum_alternates_pause_and_probe() {
         let timing = Timing::new((0, 0), 100, (200, 500)).unwrap();
-        let quiet = |ms| timing.keeps_quiet(Duration::from_millis(ms));
+        let quiet = |ms| timing.should_pause(Duration::from_millis(ms));
         assert!(!quiet(0) && !quiet(499));
         assert!(quiet(500) && quiet(1_999));
         assert!(!quiet(2_000) && !quiet(3_499));
@@ -372,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_combinations_are_refused_with_the_reason() {
+    fn rejects_invalid_combinations() {
         assert!(matches!(
             Timing::new((220, 0), 250, (600, 1_200)),
             Err(TimingError::HeartbeatTooShort { .. })

@@ -47,7 +47,7 @@ pub(super) async fn found(
     let mut status = group.watch_status();
     let initialized = async {
         if group.status().members.is_empty() {
-            group.wait_founders(&voters, until).await?;
+            group.wait_initial_voters(&voters, until).await?;
         }
         group.initialize(voters.clone(), &founded).await
     };

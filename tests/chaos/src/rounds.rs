@@ -121,7 +121,7 @@ pub async fn go(
     let chance = ChaCha8Rng::seed_from_u64(random.random());
     let mut fate = Fate::new(machines, common, stage.clone(), chance)?;
     let bound = fate.bound().await? + ground.round_trip();
-    let bound_one_lost = bound + timing(&ground)?.lost_election();
+    let bound_one_lost = bound + timing(&ground)?.election_retry_bound();
     let mut failed = BTreeMap::new();
     let (mut open, mut answered) = (Vec::new(), Vec::new());
     let lived = async {

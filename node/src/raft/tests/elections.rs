@@ -200,7 +200,7 @@ async fn leadership_is_offered_to_nobody_who_is_silent_and_to_whom_is_at_hand() 
     assert_eq!(group.status().term, term, "nothing was done");
     group.propose(add("a", 1)).await.unwrap();
 
-    let heir = soon("leadership is handed over", group.hand_over(|_| true)).await;
+    let heir = soon("leadership is handed over", group.transfer_to_best_candidate(|_| true)).await;
     assert_eq!(heir, Ok(Some(third)));
     planet.isolate(silent, false);
     let (_, reply) = cluster.propose(&add("a", 1)).await;

@@ -50,7 +50,7 @@ async fn a_node_joins_as_a_learner_votes_and_leaves() {
 
     // The leader itself leaves; the others go on.
     drop(group);
-    cluster.group(leader).remove(leader).await.unwrap();
+    cluster.group(leader).remove_member(leader).await.unwrap();
     cluster.kill(leader).await;
     let (index, reply) = cluster.propose(&add("a", 1)).await;
     assert_eq!(super::number(&reply), 252);
@@ -132,7 +132,7 @@ async fn a_learner_takes_the_seat_of_a_lost_voter_and_a_needed_one_stays() {
     group.add_learner(4, cluster.node(4)).await.unwrap();
     let new = BTreeSet::from([4]);
     soon("it takes the seat", async {
-        while let Err(error) = group.seat(&new, Some(lost)).await {
+        while let Err(error) = group.promote_voters(&new, Some(lost)).await {
             assert!(matches!(error, MemberError::Lagging { .. }), "{error}");
             tokio::task::yield_now().await;
         }
@@ -143,11 +143,11 @@ async fn a_learner_takes_the_seat_of_a_lost_voter_and_a_needed_one_stays() {
     assert!(members.keys().eq(&BTreeSet::from([leader, other, 4])));
 
     cluster.kill(4).await;
-    let error = group.remove(other).await.unwrap_err();
+    let error = group.remove_member(other).await.unwrap_err();
     assert!(matches!(error, MemberError::WouldLoseQuorum { .. }), "{error}");
     let none = BTreeSet::new();
-    group.spares(&none).await.unwrap();
-    group.spares(&BTreeSet::from([other])).await.unwrap_err();
+    group.check_quorum_without(&none).await.unwrap();
+    group.check_quorum_without(&BTreeSet::from([other])).await.unwrap_err();
     drop(group);
     cluster.end().await;
 }
@@ -172,7 +172,7 @@ async fn a_node_of_another_cluster_gets_no_vote_and_says_why() {
     let why = "this node belongs to another cluster";
     assert!(error.to_string().contains(why), "{error}");
     soon("the same is known of it when it is invited", async {
-        while !matches!(group.fits(2), Err(MemberError::WrongCluster { id: 2, .. })) {
+        while !matches!(group.check_promotable(2), Err(MemberError::WrongCluster { id: 2, .. })) {
             tokio::task::yield_now().await;
         }
     })
@@ -186,9 +186,9 @@ async fn a_node_of_another_cluster_gets_no_vote_and_says_why() {
 async fn the_last_voter_stays() {
     let cluster = Cluster::new(1).await;
     cluster.propose(&add("a", 1)).await;
-    let error = cluster.group(1).remove(1).await.unwrap_err();
+    let error = cluster.group(1).remove_member(1).await.unwrap_err();
     assert_eq!(error, MemberError::LastVoter { id: 1 });
-    cluster.group(1).remove(9).await.unwrap();
+    cluster.group(1).remove_member(9).await.unwrap();
     cluster.end().await;
 }
 

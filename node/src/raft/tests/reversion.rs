@@ -64,7 +64,7 @@ async fn an_emptied_voter_neither_ends_the_leader_nor_votes() {
     assert!(!answer.vote_granted, "nor would it vote");
 
     // The way out that the error names.
-    cluster.group(leader).remove(emptied).await.unwrap();
+    cluster.group(leader).remove_member(emptied).await.unwrap();
     cluster.kill(emptied).await;
     cluster.start(4).await;
     let group = cluster.group(leader).clone();
