@@ -408,7 +408,7 @@ async fn strangers_are_refused_and_the_log_tells_why() {
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
-    let why = "the certificate is of node 3, and who shows it claims to be node 2";
+    let why = "the certificate belongs to node 3, but the caller claims to be node 2";
     assert_eq!(refused.message(), why);
     node.says(0, &["WARN", why]).await;
     let refused = node
@@ -416,7 +416,7 @@ async fn strangers_are_refused_and_the_log_tells_why() {
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
-    node.says(0, &["WARN", "the certificate is of operator ana"])
+    node.says(0, &["WARN", "the certificate belongs to operator ana"])
         .await;
 
     assert!(

@@ -12,7 +12,7 @@ use meridian_routing::model::{Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
 
 use crate::replay::ReplayCheck;
-use crate::raft::{RaftGroup, Timing, Unreached};
+use crate::raft::{RaftGroup, Timing, PingFailure};
 use crate::timers::days_left;
 use crate::{language, metrics};
 
@@ -50,7 +50,7 @@ pub struct NodeFacts {
     /// The region of each member, and true if it votes. Empty if the membership is unknown.
     pub members: BTreeMap<NodeId, (String, bool)>,
     /// The members that do not answer this node.
-    pub unreached: BTreeMap<NodeId, Unreached>,
+    pub unreached: BTreeMap<NodeId, PingFailure>,
     /// Typical round trips between pairs of nodes, where known, in microseconds.
     pub round_trips: BTreeMap<(NodeId, NodeId), u64>,
     /// The configured timing.
@@ -456,7 +456,7 @@ fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>) {
              docs/recovery.md",
         );
     }
-    for (id, Unreached { address, error }) in unreached() {
+    for (id, PingFailure { address, error }) in unreached() {
         let region = facts
             .members
             .get(id)

@@ -381,9 +381,9 @@ fn reports_a_misconfigured_round_trip() {
 #[test]
 fn a_voter_that_does_not_answer_is_reported_with_its_address() {
     let mut world = DiagnosticsFixture::new();
-    let unreached = Unreached {
+    let unreached = PingFailure {
         address: "10.0.0.3:7101".to_owned(),
-        error: PingError::Unreached("Connection refused".to_owned()),
+        error: PingError::Unreachable("Connection refused".to_owned()),
     };
     world.facts.unreached.insert(3, unreached.clone());
     let found = world.assert_one_finding(

@@ -138,7 +138,7 @@ async fn poll_candidates(peers: &Peers, status: &RaftStatus, timing: &Timing) ->
     });
     let pings = voters.map(|(&id, member)| async move {
         let sent = Instant::now();
-        let answer = timeout(timing.campaign_slot(), peers.look(id, &member.node)).await;
+        let answer = timeout(timing.campaign_slot(), peers.query_state(id, &member.node)).await;
         let (reply, half_way) = (answer.ok()?.ok()?, sent.elapsed() / 2);
         let ago = reply.led_ms_ago.map(Duration::from_millis);
         Some(CampaignCandidate {

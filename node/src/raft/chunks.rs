@@ -1,30 +1,31 @@
-//! A snapshot off the wire. Chunks come in order, each with its place and its checksum: one that is damaged, comes twice,
-//! early or late, or goes past the announced end, ends the transfer. Whoever goes on after that begins anew.
+//! Validates the chunks of an incoming snapshot. Each has an offset and a checksum. A damaged,
+//! duplicate, reordered or excess chunk fails the transfer, which must then restart.
 
 use meridian_proto::peer::v1 as pb;
 use tonic::Status;
 
-/// One that is under way.
+/// Tracks one incoming snapshot.
 #[derive(Debug)]
-pub struct Transfer {
+pub struct SnapshotReceiver {
     length: u64,
     received: u64,
 }
 
-impl Transfer {
-    /// Nothing has come yet of `length` bytes.
-    pub fn of(length: u64) -> Self {
+impl SnapshotReceiver {
+    /// Creates a receiver that expects `length` bytes.
+    pub fn new(length: u64) -> Self {
         Self {
             length,
             received: 0,
         }
     }
 
-    /// The bytes that the next message carries.
+    /// Validates the next message and returns its data.
     ///
     /// # Errors
-    /// `DATA_LOSS` says which chunk is wrong, or that they are more than was announced; `INVALID_ARGUMENT` that it was no chunk.
-    pub fn take(&mut self, message: pb::SnapshotRequest) -> Result<Vec<u8>, Status> {
+    /// `DATA_LOSS` for a damaged, misplaced or excess chunk. `INVALID_ARGUMENT` if the message is
+    /// not a chunk.
+    pub fn accept_chunk(&mut self, message: pb::SnapshotRequest) -> Result<Vec<u8>, Status> {
         let Some(pb::snapshot_request::Part::Chunk(chunk)) = message.part else {
             return Err(Status::invalid_argument("a chunk was expected"));
         };
@@ -41,11 +42,11 @@ impl Transfer {
         Ok(chunk.data)
     }
 
-    /// No more messages come.
+    /// Checks that the snapshot is complete.
     ///
     /// # Errors
-    /// `DATA_LOSS`: some of it is missing.
-    pub fn end(self) -> Result<(), Status> {
+    /// `DATA_LOSS` if bytes are missing.
+    pub fn finish(self) -> Result<(), Status> {
         match self.received == self.length {
             true => Ok(()),
             false => Err(Status::data_loss("the snapshot ended early")),

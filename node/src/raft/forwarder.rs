@@ -1,8 +1,8 @@
-//! Commands handed on to the leader, all of a node's over one stream.
+//! Forwards a node's commands to the leader over one stream.
 //!
-//! A call for each takes several times the work of the command itself on both sides. On a stream a command and its answer are a
-//! message each, and those that come together travel together. Answers come in any order; when the stream breaks, what
-//! became of those without one is unknown, as it is of a call that breaks.
+//! One RPC per command would cost more than the command itself. On a stream, each command and
+//! response is one message, and concurrent messages are batched. Responses arrive in any order. If
+//! the stream breaks, pending commands have an unknown outcome.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,70 +15,70 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 
 use super::peers::{Lane, Peers};
-use super::response_stream::Replies;
+use super::response_stream::ResponseStream;
 use super::types::{Node, NodeId};
 use super::wire;
 
-type Answer = Result<Vec<u8>, Status>;
+type ForwardResult = Result<Vec<u8>, Status>;
 
-/// A command on its way.
-struct Errand {
+/// A command and the channel for its response.
+struct ForwardedCommand {
     command: Vec<u8>,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<ForwardResult>,
 }
 
-/// The streams to all nodes that commands were handed on to. They end with it.
+/// Owns one forwarding stream per target node. Dropping the last clone closes them.
 #[derive(Clone)]
-pub(super) struct Errands {
+pub(super) struct Forwarder {
     peers: Peers,
-    // Without bound, as whoever hands on waits for an answer: there are no more than writes in hand.
-    to: Arc<Mutex<BTreeMap<NodeId, mpsc::UnboundedSender<Errand>>>>,
+    // Unbounded, because each caller waits for its response. The writes in flight limit the length.
+    senders: Arc<Mutex<BTreeMap<NodeId, mpsc::UnboundedSender<ForwardedCommand>>>>,
 }
 
-impl Errands {
+impl Forwarder {
     pub(super) fn new(peers: Peers) -> Self {
         Self {
             peers,
-            to: Arc::default(),
+            senders: Arc::default(),
         }
     }
 
-    /// Hands a command on, and waits as long as the other node does.
+    /// Forwards a command and waits for the response, without a timeout.
     ///
     /// # Errors
-    /// The status the other node answered with, or one for not reaching it.
-    pub(super) async fn run(&self, id: NodeId, node: &Node, command: Vec<u8>) -> Answer {
-        let (answer, answered) = oneshot::channel();
-        // Where nobody carries any more it is dropped, and with it whoever would have answered.
-        let _ = self.carrier(id, node).send(Errand { command, answer });
-        answered
+    /// The peer's error status, or a transport error.
+    pub(super) async fn forward_command(&self, id: NodeId, node: &Node, command: Vec<u8>) -> ForwardResult {
+        let (answer, response) = oneshot::channel();
+        // If the task has ended, the response sender is dropped and the wait below fails.
+        let _ = self.sender_for(id, node).send(ForwardedCommand { command, answer });
+        response
             .await
             .unwrap_or_else(|_| Err(Status::unavailable("this node stops")))
     }
 
-    fn carrier(&self, id: NodeId, node: &Node) -> mpsc::UnboundedSender<Errand> {
+    fn sender_for(&self, id: NodeId, node: &Node) -> mpsc::UnboundedSender<ForwardedCommand> {
         let start = || {
-            let (send, errands) = mpsc::unbounded_channel();
+            let (send, commands) = mpsc::unbounded_channel();
             let (peers, node) = (self.peers.clone(), node.clone());
-            tokio::spawn(async move { carry(&peers, id, &node, errands).await });
+            tokio::spawn(async move { run_forwarder(&peers, id, &node, commands).await });
             send
         };
-        self.to.lock().entry(id).or_insert_with(start).clone()
+        self.senders.lock().entry(id).or_insert_with(start).clone()
     }
 }
 
-/// Carries commands until nobody can hand on any more; a stream that breaks is opened anew with the next one.
-async fn carry(
+/// Forwards commands until all senders are dropped. The next command reopens a broken stream.
+async fn run_forwarder(
     peers: &Peers,
     to: NodeId,
     node: &Node,
-    mut errands: mpsc::UnboundedReceiver<Errand>,
+    mut commands: mpsc::UnboundedReceiver<ForwardedCommand>,
 ) {
-    while let Some(first) = errands.recv().await {
+    while let Some(first) = commands.recv().await {
         let mut client = match peers.client(to, node, Lane::Control) {
             Ok(client) => client,
             Err(why) => {
-                // Whoever gave up hears nothing.
+                // The caller may have stopped waiting.
                 let _ = first.answer.send(Err(Status::unavailable(why)));
                 continue;
             }
@@ -86,15 +86,15 @@ async fn carry(
         let (send, outbound) = mpsc::unbounded_channel();
         let request = peers.request(UnboundedReceiverStream::new(outbound));
         let call = async move { client.forward_many(request).await };
-        let mut stream = Stream {
+        let mut stream = ForwardStream {
             route: peers.route(to),
             send,
-            replies: Replies::Opening(Box::pin(call)),
+            replies: ResponseStream::Opening(Box::pin(call)),
             waiting: BTreeMap::new(),
-            last: 0,
+            last_number: 0,
         };
         stream.send(first);
-        let broken = stream.carry(&mut errands).await;
+        let broken = stream.run_until_closed(&mut commands).await;
         let Some(status) = broken else { return };
         for answer in stream.waiting.into_values() {
             let _ = answer.send(Err(status.clone()));
@@ -102,53 +102,53 @@ async fn carry(
     }
 }
 
-/// One stream.
-struct Stream {
+/// One forwarding stream and its pending commands.
+struct ForwardStream {
     route: Option<pb::Route>,
     send: mpsc::UnboundedSender<pb::ForwardPart>,
-    replies: Replies<pb::ForwardAnswer>,
-    waiting: BTreeMap<u64, oneshot::Sender<Answer>>,
-    last: u64,
+    replies: ResponseStream<pb::ForwardAnswer>,
+    waiting: BTreeMap<u64, oneshot::Sender<ForwardResult>>,
+    last_number: u64,
 }
 
-impl Stream {
-    fn send(&mut self, errand: Errand) {
-        self.last += 1;
+impl ForwardStream {
+    fn send(&mut self, forwarded: ForwardedCommand) {
+        self.last_number += 1;
         let part = pb::ForwardPart {
             route: self.route,
-            number: self.last,
-            command: errand.command,
+            number: self.last_number,
+            command: forwarded.command,
         };
-        self.waiting.insert(self.last, errand.answer);
-        // Where the call is over its replies say why.
+        self.waiting.insert(self.last_number, forwarded.answer);
+        // If the call has ended, the response stream reports the error.
         let _ = self.send.send(part);
     }
 
-    /// Until it breaks, and why, or until nobody can hand on any more.
-    async fn carry(&mut self, errands: &mut mpsc::UnboundedReceiver<Errand>) -> Option<Status> {
+    /// Drives the stream. Returns its error, or `None` once all senders are dropped.
+    async fn run_until_closed(&mut self, commands: &mut mpsc::UnboundedReceiver<ForwardedCommand>) -> Option<Status> {
         loop {
             tokio::select! {
                 biased;
                 reply = self.replies.next() => match reply {
-                    Some(Ok(reply)) => self.answered(reply),
+                    Some(Ok(reply)) => self.handle_response(reply),
                     Some(Err(status)) => return Some(status),
                     None => return Some(Status::unavailable("the stream to the leader ended")),
                 },
-                errand = errands.recv() => self.send(errand?),
+                forwarded = commands.recv() => self.send(forwarded?),
             }
         }
     }
 
-    fn answered(&mut self, reply: pb::ForwardAnswer) {
+    fn handle_response(&mut self, reply: pb::ForwardAnswer) {
         let Some(waiting) = self.waiting.remove(&reply.number) else {
             return;
         };
         let answer = match reply.outcome {
             Some(Outcome::Reply(reply)) => Ok(reply),
             Some(Outcome::Refusal(refusal)) => Err(wire::refusal_in(refusal)),
-            None => Err(Status::unavailable("an answer without an outcome")),
+            None => Err(Status::unavailable("the response has no outcome")),
         };
-        // Whoever gave up hears nothing.
+        // The caller may have stopped waiting.
         let _ = waiting.send(answer);
     }
 }

@@ -18,15 +18,15 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::backup::ReplayedState;
-use super::forwarder::Errands;
+use super::forwarder::Forwarder;
 use super::error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
 use super::log_store::LogStore;
 use super::machine::StateMachine;
 use super::members;
-use super::network::Network;
+use super::network::PeerNetwork;
 use super::replay::{ReplayLog, ReplayError};
 use super::peers::{Connector, Lane, MESSAGE_BYTES_MAX, Peers};
-use super::probe::{Unreached, probe_members};
+use super::probe::{PingFailure, probe_members};
 use super::service::{PeerHandler, PeerService};
 use super::state_machine::{StateMachineStore, StateReader};
 use super::status::{self, RaftRole, RaftStatus};
@@ -119,7 +119,7 @@ pub struct RaftGroup {
     pub(super) raft: Raft<Config, StateMachineStore>,
     pub(super) timing: Timing,
     pub(super) peers: Peers,
-    forwarder: Errands,
+    forwarder: Forwarder,
     /// Serializes membership changes.
     pub(super) membership_lock: Arc<tokio::sync::Mutex<()>>,
     /// Both background tasks are aborted when the last handle is dropped.
@@ -186,12 +186,12 @@ impl RaftGroup {
         let (closed, reader) = (db.closed(), machine.reader());
         // Set the cluster UUID before serving, so that no request from another cluster is ever
         // accepted.
-        peers.members_are(reader.members());
+        peers.set_members(reader.members());
 
         let raft = Raft::new(
             config.node_id,
             Arc::new(raft_config),
-            Network(peers.clone()),
+            PeerNetwork(peers.clone()),
             log,
             machine,
         )
@@ -219,7 +219,7 @@ impl RaftGroup {
             _campaign_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(campaigns))),
             leader_contact,
             timing: config.timing,
-            forwarder: Errands::new(peers.clone()),
+            forwarder: Forwarder::new(peers.clone()),
             peers,
             cluster: config.cluster_id,
             reader,
@@ -242,10 +242,10 @@ impl RaftGroup {
             peers: self.peers.clone(),
             reader: self.reader.clone(),
             handler,
-            led: self.leader_contact.clone(),
+            leader_contact: self.leader_contact.clone(),
             supported_feature_level: self.supported_feature_level,
             clock: self.clock.clone(),
-            complaints: Arc::default(),
+            log_throttle: Arc::default(),
         };
         PeerServer::new(service)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -348,7 +348,7 @@ impl RaftGroup {
         command: Vec<u8>,
     ) -> Result<Vec<u8>, tonic::Status> {
         if command.len() <= CONTROL_BYTES_MAX && self.peers.forwards_many(*id) {
-            return self.forwarder.run(*id, node, command).await;
+            return self.forwarder.forward_command(*id, node, command).await;
         }
         // A large one in front of heartbeats would make this node look dead.
         let lane = if command.len() > CONTROL_BYTES_MAX {
@@ -501,12 +501,12 @@ impl RaftGroup {
 
     /// Returns the known median round-trip times in microseconds, keyed by `(from, to)`.
     pub fn round_trip_matrix(&self) -> BTreeMap<(NodeId, NodeId), u64> {
-        self.peers.ways()
+        self.peers.round_trip_matrix()
     }
 
     /// The members that did not answer this node's last ping.
-    pub fn ping_failures(&self) -> BTreeMap<NodeId, Unreached> {
-        self.peers.unreached()
+    pub fn ping_failures(&self) -> BTreeMap<NodeId, PingFailure> {
+        self.peers.ping_failures()
     }
 
     /// Returns the current term if this node is the leader.
@@ -521,7 +521,7 @@ impl RaftGroup {
         let voters = status.members.iter().filter(|(_, member)| member.voter);
         let clock = |(&id, _): (&NodeId, _)| match id == status.node_id {
             true => Some((id, ClockReading::exact(self.clock.now()))),
-            false => Some((id, self.peers.clock(id)?)),
+            false => Some((id, self.peers.estimate_clock(id)?)),
         };
         voters.filter_map(clock).collect()
     }

@@ -44,7 +44,7 @@ impl RaftGroup {
         let own = self.peers.node_id();
         let ping = |(id, node): (NodeId, Node)| async move {
             let place = format!("node {id} at {}", node.address);
-            match timeout(self.timing.election_max(), self.peers.look(id, &node)).await {
+            match timeout(self.timing.election_max(), self.peers.query_state(id, &node)).await {
                 Ok(Ok(reply)) if reply.last_log > 0 => Err(MemberError::Rejected(format!(
                     "{place} belongs to a cluster already"
                 ))),
@@ -93,7 +93,7 @@ impl RaftGroup {
                 ChangeMembers::SetNodes(nodes)
             }
             None => {
-                self.peers.joins(id);
+                self.peers.reset_progress(id);
                 ChangeMembers::AddNodes(nodes)
             }
         };
@@ -147,7 +147,7 @@ impl RaftGroup {
     pub fn check_promotable(&self, id: NodeId) -> Result<(), MemberError> {
         let (status, max) = (self.require_leader()?, self.timing.node_lost_after());
         let member = status.members.get(&id).ok_or(not_a_member(id))?;
-        if let Some(PingError::Refused(why)) = self.ping_failures().remove(&id).map(|u| u.error) {
+        if let Some(PingError::Rejected(why)) = self.ping_failures().remove(&id).map(|u| u.error) {
             return Err(MemberError::WrongCluster { id, why });
         }
         if !responded_within(member, max) {
@@ -168,8 +168,8 @@ impl RaftGroup {
             let max = self.timing.election_max();
             let pinged = self.peers.ping(id, &member.node, max).await;
             pinged.map_err(|error| match error {
-                PingError::Refused(why) => MemberError::WrongCluster { id, why },
-                PingError::Unreached(_) => MemberError::Unresponsive { id, max },
+                PingError::Rejected(why) => MemberError::WrongCluster { id, why },
+                PingError::Unreachable(_) => MemberError::Unresponsive { id, max },
             })?;
             status = self.status();
         }
@@ -208,7 +208,7 @@ impl RaftGroup {
             let Some(member) = status.members.get(&id) else {
                 return false;
             };
-            let ping = timeout(time_limit, self.peers.look(id, &member.node));
+            let ping = timeout(time_limit, self.peers.query_state(id, &member.node));
             id == status.node_id || matches!(ping.await, Ok(Ok(_)))
         };
         let pings: FuturesUnordered<_> = others.into_iter().map(answers).collect();

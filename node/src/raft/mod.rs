@@ -38,8 +38,8 @@ pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError}
 pub use group::{RaftGroup, GroupConfig};
 pub use machine::{ApplyOutput, StateMachine, WriteSet};
 pub use replay::ReplayError;
-pub use peers::{Connector, Direct};
-pub use probe::Unreached;
+pub use peers::{Connector, DirectConnector};
+pub use probe::PingFailure;
 pub use service::PeerHandler;
 pub use status::{RaftMember, RaftRole, RaftStatus};
 pub use timing::{Timing, TimingError};

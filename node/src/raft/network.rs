@@ -1,8 +1,7 @@
-//! How openraft reaches the other nodes.
+//! Implements openraft's network interface over gRPC.
 //!
-//! A time-out is ours to keep: openraft allows a call its hard limit and expects us to give up at
-//! three quarters of it (`soft_ttl`). What cannot be reached is reported as unreachable, which makes
-//! openraft wait longer before each further attempt.
+//! openraft expects this layer to time calls out at three quarters of their hard limit
+//! (`soft_ttl`). Failed calls are reported as unreachable, which makes openraft back off.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -38,16 +37,16 @@ use crate::storage::snapshot::SnapshotFile;
 
 /// Bytes of a snapshot in one message.
 const CHUNK_BYTES: usize = 256 << 10;
-/// An append stream with requests unanswered for this many hard limits, and the time their bytes
-/// take, is given up.
+/// An append stream stalls after this multiple of the hard limit, plus the transfer time of its
+/// pending bytes.
 const STALL_FACTOR: u32 = 3;
 
 pub(super) type RpcError = RPCError<Config>;
 
 /// Makes the clients openraft asks for.
-pub struct Network(pub Peers);
+pub struct PeerNetwork(pub Peers);
 
-impl RaftNetworkFactory<Config> for Network {
+impl RaftNetworkFactory<Config> for PeerNetwork {
     type Network = Peer;
 
     async fn new_client(&mut self, target: NodeId, node: &Node) -> Peer {
@@ -84,15 +83,15 @@ impl Peer {
     }
 
     /// A client for log entries.
-    pub(super) fn bulk(&self) -> Result<PeerClient<Channel>, RpcError> {
+    pub(super) fn bulk_client(&self) -> Result<PeerClient<Channel>, RpcError> {
         self.client(Lane::Bulk)
     }
 
-    fn quiet(&self) -> RpcError {
-        Unreachable::from_string("no majority answers: quiet, so that another may lead").into()
+    fn paused_error(&self) -> RpcError {
+        Unreachable::from_string("no majority responds: replication is paused so that another node can be elected").into()
     }
 
-    pub(super) fn timeout(&self, action: RPCTypes, after: Duration) -> Timeout<Config> {
+    pub(super) fn timeout_error(&self, action: RPCTypes, after: Duration) -> Timeout<Config> {
         Timeout {
             action,
             id: self.peers.node_id(),
@@ -101,8 +100,8 @@ impl Peer {
         }
     }
 
-    /// Waits for a call, at most as long as it may take.
-    async fn call<T>(
+    /// Awaits `call` for at most `limit`.
+    async fn call_with_timeout<T>(
         &self,
         action: RPCTypes,
         limit: Duration,
@@ -110,44 +109,46 @@ impl Peer {
     ) -> Result<T, RpcError> {
         match tokio::time::timeout(limit, call).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => Err(self.refused(action, &status)),
-            Err(_) => Err(self.timeout(action, limit).into()),
+            Ok(Err(status)) => Err(self.unreachable_error(action, &status)),
+            Err(_) => Err(self.timeout_error(action, limit).into()),
         }
     }
 
-    /// Answers for the peer where its answer is known. A new leader looks for the end of what a
-    /// follower shares with it by bisection, a round trip a step: on a planet that alone takes longer
-    /// than the election. But what a follower has committed every leader has, and how far that goes it
-    /// says in its answer to a request for a vote. Such a step is acknowledged up to the entry before
-    /// the first one it carries: openraft takes that for a position, and not for a sign of life, which
-    /// it would be were one of the entries themselves acknowledged.
-    fn known_answer(&self, request: &AppendEntriesRequest<Config>) -> Option<LogId> {
+    /// Answers a log-matching probe without a round trip, if the result is known.
+    ///
+    /// A new leader bisects to find where a follower's log matches, at one round trip per step. On
+    /// a wide-area network that takes longer than the election. But every leader has all committed
+    /// entries, and followers report their commit index when they vote.
+    ///
+    /// Only `prev_log_id` is acknowledged. openraft would count an acknowledged entry of the
+    /// request as proof that the follower is alive.
+    fn answer_probe_locally(&self, request: &AppendEntriesRequest<Config>) -> Option<LogId> {
         let before = request.prev_log_id?;
         let term = request.vote.leader_id.term;
-        // Without entries, or from where the last answer ended, it is no step of a search.
+        // A request is not a probe if it is empty or continues from the matched position.
         let answer = !request.entries.is_empty()
             && Some(before) > self.peers.matched(self.target, term)
-            && Some(before) <= self.peers.known(self.target, term);
+            && Some(before) <= self.peers.reported_committed(self.target, term);
         answer.then(|| {
-            self.peers.matches(self.target, term, before);
+            self.peers.record_match(self.target, term, before);
             before
         })
     }
 
-    /// Passes an answer to an append on to openraft, unless the follower has lost what it had
-    /// acknowledged to this leader: openraft takes that for a fault of its own and would end this
-    /// node. The follower is left alone then; it neither counts as heard nor for a majority.
-    pub(super) fn checked(
+    /// Records an append result, and fails if the follower has lost acknowledged entries. openraft
+    /// would treat that loss as its own bug and stop this node. Such a follower counts neither as
+    /// alive nor towards a majority.
+    pub(super) fn check_append_result(
         &self,
         term: u64,
         result: StreamAppendResult<Config>,
     ) -> Result<StreamAppendResult<Config>, RpcError> {
         match &result {
-            Ok(Some(matched)) => self.peers.matches(self.target, term, *matched),
+            Ok(Some(matched)) => self.peers.record_match(self.target, term, *matched),
             Err(StreamAppendError::Conflict(lacking)) => {
                 let matched = self.peers.matched(self.target, term);
                 if let Some(matched) = matched.filter(|matched| lacking.index <= matched.index) {
-                    if self.peers.reverted(self.target, term) {
+                    if self.peers.mark_reverted(self.target, term) {
                         tracing::error!(
                             node = self.target,
                             acknowledged = matched.index,
@@ -165,11 +166,10 @@ impl Peer {
         Ok(result)
     }
 
-    /// What an answer with an error means. openraft asks again at once after most kinds of error; an
-    /// error that came without waiting would be asked for thousands of times a second. So whatever
-    /// it is, it counts as unreachable, which is asked again ever more slowly.
-    pub(super) fn refused(&self, action: RPCTypes, status: &Status) -> RpcError {
-        tracing::debug!(target = self.target, ?action, %status, "a peer is out of reach");
+    /// Maps any error status to `Unreachable`, so that openraft backs off. It retries most other
+    /// errors immediately, which would cause a busy loop.
+    pub(super) fn unreachable_error(&self, action: RPCTypes, status: &Status) -> RpcError {
+        tracing::debug!(target = self.target, ?action, %status, "peer is unreachable");
         Unreachable::new(status).into()
     }
 }
@@ -181,7 +181,7 @@ pub(super) fn malformed(error: Malformed) -> RpcError {
 impl RaftNetworkV2<Config> for Peer {
     type SnapshotData = SnapshotFile;
 
-    // One append and its answer: the way of heartbeats, always on the control connection.
+    // Unary appends carry heartbeats, so they always use the control lane.
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Config>,
@@ -193,10 +193,10 @@ impl RaftNetworkV2<Config> for Peer {
         let mut client = self.client(Lane::Control)?;
         let call = client.heartbeat(self.peers.request(message));
         let reply = self
-            .call(RPCTypes::AppendEntries, option.soft_ttl(), call)
+            .call_with_timeout(RPCTypes::AppendEntries, option.soft_ttl(), call)
             .await?;
         let result = wire::append_reply_in(&reply).map_err(malformed)?;
-        Ok(match self.checked(term, result)? {
+        Ok(match self.check_append_result(term, result)? {
             Ok(matched) if matched != last => AppendEntriesResponse::PartialSuccess(matched),
             result => result.into(),
         })
@@ -214,30 +214,30 @@ impl RaftNetworkV2<Config> for Peer {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft waits out its back-off where it makes a request. So take one before dialling:
-            // a dial that fails at once would otherwise be repeated without any pause.
+            // openraft backs off while producing a request. Take one before dialling, or a failing
+            // dial is retried without pause.
             let Some(first) = input.next().await else {
                 return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
             };
-            if let Some(known) = self.known_answer(&first) {
+            if let Some(known) = self.answer_probe_locally(&first) {
                 let answer = futures::stream::once(async move { Ok(Ok(Some(known))) });
                 return Ok(Box::pin(answer) as BoxStream<'s, _>);
             }
-            if self.peers.quiet() {
-                return Err(self.quiet());
+            if self.peers.is_paused() {
+                return Err(self.paused_error());
             }
             let stall = option.hard_ttl() * STALL_FACTOR;
-            // What the last stream sent must have left before this one sends.
-            let left = self.peers.appended(self.target);
-            if tokio::time::timeout(stall, left).await.is_err() {
-                return Err(self.timeout(RPCTypes::AppendEntries, stall).into());
+            // The previous stream must drain before this one sends.
+            let drained = self.peers.wait_append_stream_closed(self.target);
+            if tokio::time::timeout(stall, drained).await.is_err() {
+                return Err(self.timeout_error(RPCTypes::AppendEntries, stall).into());
             }
-            let pipeline = Pipeline::begin(self, first, input, stall)?;
+            let pipeline = Pipeline::start(self, first, input, stall)?;
             let results = futures::stream::unfold(Some(pipeline), |pipeline| async move {
                 let mut pipeline = pipeline?;
                 let item = pipeline.next().await.transpose()?;
-                let goes_on = matches!(item, Ok(Ok(_)));
-                Some((item, goes_on.then_some(pipeline)))
+                let has_more = matches!(item, Ok(Ok(_)));
+                Some((item, has_more.then_some(pipeline)))
             });
             Ok(Box::pin(results) as BoxStream<'s, _>)
         })
@@ -253,10 +253,10 @@ impl RaftNetworkV2<Config> for Peer {
         let mut client = self.client(Lane::Control)?;
         let sent = Instant::now();
         let call = client.vote(self.peers.request(message));
-        let reply = self.call(RPCTypes::Vote, option.soft_ttl(), call).await?;
-        self.peers.learn_clock(self.target, reply.clock_ms, sent);
+        let reply = self.call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call).await?;
+        self.peers.record_clock(self.target, reply.clock_ms, sent);
         let committed = convert::log_id_opt_in(reply.committed.as_ref());
-        self.peers.learn(self.target, term, committed);
+        self.peers.record_committed(self.target, term, committed);
         wire::vote_reply_in(&reply).map_err(malformed)
     }
 
@@ -265,16 +265,16 @@ impl RaftNetworkV2<Config> for Peer {
         request: VoteRequest<Config>,
         option: RPCOption,
     ) -> Result<VoteResponse<Config>, RpcError> {
-        self.peers.campaigns(option.hard_ttl());
+        self.peers.mark_campaigning(option.hard_ttl());
         let term = request.vote.leader_id.term;
         let message = wire::vote_request_out(self.peers.route(self.target), &request);
         let mut client = self.client(Lane::Control)?;
         let sent = Instant::now();
         let call = client.pre_vote(self.peers.request(message));
-        let reply = self.call(RPCTypes::Vote, option.soft_ttl(), call).await?;
-        self.peers.learn_clock(self.target, reply.clock_ms, sent);
+        let reply = self.call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call).await?;
+        self.peers.record_clock(self.target, reply.clock_ms, sent);
         let committed = convert::log_id_opt_in(reply.committed.as_ref());
-        self.peers.learn(self.target, term, committed);
+        self.peers.record_committed(self.target, term, committed);
         wire::vote_reply_in(&reply).map_err(malformed)
     }
 
@@ -287,7 +287,7 @@ impl RaftNetworkV2<Config> for Peer {
         let mut client = self.client(Lane::Control)?;
         let call = client.transfer_leader(self.peers.request(message));
         let reply = self
-            .call(RPCTypes::TransferLeader, option.soft_ttl(), call)
+            .call_with_timeout(RPCTypes::TransferLeader, option.soft_ttl(), call)
             .await?;
         wire::transfer_reply_in(&reply).map_err(malformed)
     }
@@ -299,8 +299,8 @@ impl RaftNetworkV2<Config> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Config>, StreamingError<Config>> {
-        if self.peers.quiet() {
-            return Err(self.quiet().into());
+        if self.peers.is_paused() {
+            return Err(self.paused_error().into());
         }
         let start = pb::SnapshotStart {
             route: self.peers.route(self.target),
@@ -315,7 +315,7 @@ impl RaftNetworkV2<Config> for Peer {
         let call = client.snapshot(self.peers.request(parts));
         tokio::pin!(call, cancel);
 
-        // A big snapshot may take long; one that does not move may not.
+        // A large snapshot may take long, so time out only without progress.
         let limit = option.soft_ttl();
         let mut seen = 0;
         loop {
@@ -323,11 +323,11 @@ impl RaftNetworkV2<Config> for Peer {
                 closed = &mut cancel => return Err(closed.into()),
                 result = &mut call => {
                     let reply = result
-                        .map_err(|status| self.refused(RPCTypes::InstallSnapshot, &status))?
+                        .map_err(|status| self.unreachable_error(RPCTypes::InstallSnapshot, &status))?
                         .into_inner();
                     let answer = convert::vote_in(reply.vote.as_ref()).map_err(malformed)?;
                     if let Some(covered) = covered.filter(|_| answer == vote) {
-                        self.peers.matches(self.target, term, covered);
+                        self.peers.record_match(self.target, term, covered);
                     }
                     let vote = answer;
                     return Ok(SnapshotResponse::new(vote));
@@ -335,7 +335,7 @@ impl RaftNetworkV2<Config> for Peer {
                 () = tokio::time::sleep(limit) => {
                     let now = progress.load(Ordering::Relaxed);
                     if now == seen {
-                        return Err(self.timeout(RPCTypes::InstallSnapshot, limit).into());
+                        return Err(self.timeout_error(RPCTypes::InstallSnapshot, limit).into());
                     }
                     seen = now;
                 }
@@ -344,8 +344,8 @@ impl RaftNetworkV2<Config> for Peer {
     }
 }
 
-/// The messages of a snapshot. Ends early if the file cannot be read; the receiver then misses
-/// bytes and refuses it.
+/// Returns the message stream of a snapshot. A read error ends it early, and the receiver rejects
+/// the truncated snapshot.
 fn snapshot_parts(
     start: pb::SnapshotStart,
     file: SnapshotFile,

@@ -1,4 +1,4 @@
-//! Connections to the other nodes: two each, made once and kept.
+//! Maintains two long-lived connections to each peer.
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -17,42 +17,41 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Code, Status};
 
-use super::progress::{KnownLog, RoundTrips, of_term};
-use super::probe::Unreached;
+use super::progress::{PeerProgress, RoundTrips, in_term};
+use super::probe::PingFailure;
 use super::timing::Timing;
 use super::types::{Config, LogId, Node, NodeId};
 use crate::cluster_time::clocks::ClockReading;
 
 /// The header that names the cluster.
 pub const CLUSTER_HEADER: &str = "meridian-cluster";
-/// The header that tells a cluster from another of its name; left out by who has not joined one yet.
-pub const FOUNDED_HEADER: &str = "meridian-founded";
+/// The header that distinguishes clusters of the same name. Nodes omit it until they have joined.
+pub const CLUSTER_UUID_HEADER: &str = "meridian-founded";
 /// The largest message between nodes, both ways: a batch of entries (see the log store's limit) or
 /// one very large command, with room to spare.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 
-/// So many bytes of a stream and of a connection a node takes before it has said that it read them.
-/// The largest command must pass in one round trip, and a fast link over half a planet be filled:
-/// 16 MiB / 220 ms is 72 MiB a second.
+/// HTTP/2 flow control windows. The largest command must fit in one round trip, and a fast
+/// intercontinental link must stay full. 16 MiB per 220 ms is 72 MiB/s.
 const STREAM_WINDOW: u32 = 16 << 20;
 const CONNECTION_WINDOW: u32 = 32 << 20;
 
-/// A silent connection is trusted at least this long: a busy moment must not cost one, and heartbeats
-/// and votes have shorter limits of their own.
+/// Minimum keep-alive timeout, so that a load spike does not close connections. Heartbeats and
+/// votes have their own shorter timeouts.
 const KEEP_ALIVE_FLOOR: Duration = Duration::from_secs(1);
 
-/// On a connection for entries a ping waits behind them, on a slow link for long. A stream that is
-/// not answered gets a new connection well before this.
+/// Keep-alive timeout of the bulk lane, where pings queue behind entries. A stalled stream
+/// reconnects well before this.
 const BULK_KEEP_ALIVE: Duration = Duration::from_secs(20);
-/// After so long without a word it is asked whether anybody is there, where nobody waits to know.
+/// Keep-alive interval for connections that need no fast failure detection.
 const IDLE_PING: Duration = Duration::from_secs(5);
-/// A clock heard longer ago may have been set since. Pings come far more often.
-const CLOCK_KNOWN_FOR: Duration = Duration::from_secs(60);
+/// Maximum age of a clock sample, as the clock may have been set since. Pings are far more
+/// frequent.
+const CLOCK_SAMPLE_TTL: Duration = Duration::from_secs(60);
 
-/// The server for the peer service. Its windows matter: entries and snapshots travel towards servers,
-/// and what hyper takes by itself, about a megabyte for each round trip, is less than one large
-/// entry in the time an answer may take. Whoever calls looks after the connection; here it is only to
-/// end some day.
+/// Returns the server builder for the peer service. hyper's default window of about 1 MiB is too
+/// small to receive a large entry in time. Clients detect failures, so the server's keep-alive only
+/// cleans up dead connections.
 pub fn server() -> Server {
     Server::builder()
         .initial_stream_window_size(STREAM_WINDOW)
@@ -60,7 +59,7 @@ pub fn server() -> Server {
         .http2_keepalive_interval(Some(IDLE_PING))
 }
 
-/// Where to dial, and how. The seam for a delay proxy or a simulated network.
+/// Resolves and dials peers. Allows inserting a delay proxy or a simulated network.
 pub trait Connector: Send + Sync + 'static {
     /// The URI to dial for a member, e.g. `http://127.0.0.1:7001`.
     fn uri(&self, id: NodeId, node: &Node) -> String;
@@ -73,16 +72,16 @@ pub trait Connector: Send + Sync + 'static {
 
 /// Dials the address in the membership, in plain text.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Direct;
+pub struct DirectConnector;
 
-impl Connector for Direct {
+impl Connector for DirectConnector {
     fn uri(&self, _: NodeId, node: &Node) -> String {
         format!("http://{}", node.address)
     }
 }
 
-/// Which of a peer's two connections a message takes. Bulk data in front of a heartbeat on one
-/// connection would make a busy leader look dead.
+/// Selects one of a peer's two connections. On a shared connection, bulk data would delay
+/// heartbeats and make a busy leader look dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
     /// Log entries and snapshots.
@@ -91,69 +90,69 @@ pub enum Lane {
     Control,
 }
 
-/// A clock as a node showed it between two moments.
+/// A peer's clock, read between `sent` and `received`.
 #[derive(Clone, Copy)]
-struct ShownClock {
+struct ClockSample {
     clock_ms: Millis,
     sent: Instant,
-    heard: Instant,
+    received: Instant,
 }
 
-struct Connection {
+struct PeerChannels {
     uri: String,
     bulk: Channel,
     control: Channel,
 }
 
-/// The ends of the streams of appends to one node.
+/// Tokens that are cancelled when the append streams to one peer close.
 #[derive(Clone, Default)]
-struct Appending {
-    /// Of the last stream over the connection in use.
+struct AppendStreams {
+    /// The last stream on the current connection.
     last: Option<CancellationToken>,
-    /// Of the last stream over a connection that was left because it was not answered.
-    left: Option<CancellationToken>,
+    /// The last stream on a connection that was abandoned after a stall.
+    abandoned: Option<CancellationToken>,
 }
 
-/// Why a member did not answer.
+/// The cause of a failed ping.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PingError {
-    /// It is there, and wants nothing of this node.
-    #[error("it refuses this node: {0}")]
-    Refused(String),
-    /// It is not reached.
+    /// The peer is reachable but rejects this node.
+    #[error("it rejects this node: {0}")]
+    Rejected(String),
+    /// The peer is unreachable.
     #[error("{0}")]
-    Unreached(String),
+    Unreachable(String),
 }
 
 /// The connections of one node, for one group.
 #[derive(Clone)]
-pub struct Peers(Arc<Inner>);
+pub struct Peers(Arc<PeersInner>);
 
-struct Inner {
+struct PeersInner {
     group: u32,
     from: NodeId,
     cluster: MetadataValue<Ascii>,
-    founded: Mutex<Option<MetadataValue<Ascii>>>,
+    cluster_uuid: Mutex<Option<MetadataValue<Ascii>>>,
     connector: Arc<dyn Connector>,
     timing: Timing,
-    answered: Mutex<Option<Instant>>,
+    last_quorum_ack: Mutex<Option<Instant>>,
     addresses: Mutex<BTreeMap<NodeId, Node>>,
-    open: Mutex<BTreeMap<NodeId, Connection>>,
-    known: Mutex<BTreeMap<NodeId, KnownLog>>,
-    appending: Mutex<BTreeMap<NodeId, Appending>>,
+    channels: Mutex<BTreeMap<NodeId, PeerChannels>>,
+    progress: Mutex<BTreeMap<NodeId, PeerProgress>>,
+    append_streams: Mutex<BTreeMap<NodeId, AppendStreams>>,
     round_trips: Mutex<BTreeMap<NodeId, RoundTrips>>,
-    unreached: Mutex<BTreeMap<NodeId, Unreached>>,
-    /// What each of the others last said of itself.
-    said: Mutex<BTreeMap<NodeId, pb::PingReply>>,
-    clocks: Mutex<BTreeMap<NodeId, ShownClock>>,
+    ping_failures: Mutex<BTreeMap<NodeId, PingFailure>>,
+    /// The last ping response of each peer.
+    last_pings: Mutex<BTreeMap<NodeId, pb::PingReply>>,
+    clocks: Mutex<BTreeMap<NodeId, ClockSample>>,
     campaign_until: Mutex<Option<Instant>>,
 }
 
 impl Peers {
-    /// `cluster` must be printable ASCII.
+    /// Creates the pool without connecting.
     ///
     /// # Errors
-    /// The reason why `cluster` cannot be sent as a header.
+    /// Fails if `cluster` is not printable ASCII.
     pub fn new(
         cluster: &str,
         group: u32,
@@ -164,21 +163,21 @@ impl Peers {
         let cluster = cluster
             .parse()
             .map_err(|_| format!("cluster id {cluster:?} is not printable ASCII"))?;
-        Ok(Self(Arc::new(Inner {
+        Ok(Self(Arc::new(PeersInner {
             group,
             from,
             cluster,
-            founded: Mutex::default(),
+            cluster_uuid: Mutex::default(),
             connector,
             timing,
-            answered: Mutex::default(),
+            last_quorum_ack: Mutex::default(),
             addresses: Mutex::default(),
-            open: Mutex::default(),
-            known: Mutex::default(),
-            appending: Mutex::default(),
+            channels: Mutex::default(),
+            progress: Mutex::default(),
+            append_streams: Mutex::default(),
             round_trips: Mutex::default(),
-            unreached: Mutex::default(),
-            said: Mutex::default(),
+            ping_failures: Mutex::default(),
+            last_pings: Mutex::default(),
             clocks: Mutex::default(),
             campaign_until: Mutex::default(),
         })))
@@ -203,50 +202,50 @@ impl Peers {
         self.0.from
     }
 
-    /// A request with the headers every request has.
+    /// Wraps `message` in a request with the cluster headers.
     pub fn request<T>(&self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
         request
             .metadata_mut()
             .insert(CLUSTER_HEADER, self.0.cluster.clone());
-        if let Some(founded) = self.founded() {
-            request.metadata_mut().insert(FOUNDED_HEADER, founded);
+        if let Some(uuid) = self.cluster_uuid() {
+            request.metadata_mut().insert(CLUSTER_UUID_HEADER, uuid);
         }
         request
     }
 
-    /// The mark of this node's cluster; `None` until it has joined one.
-    pub fn founded(&self) -> Option<MetadataValue<Ascii>> {
-        self.0.founded.lock().clone()
+    /// Returns the cluster UUID, or `None` until this node has joined.
+    pub fn cluster_uuid(&self) -> Option<MetadataValue<Ascii>> {
+        self.0.cluster_uuid.lock().clone()
     }
 
-    /// Takes the addresses of the present members, and forgets who is none any more.
-    pub fn members_are(&self, members: BTreeMap<NodeId, Node>) {
-        // A cluster older than marks are has the empty one, which is another than any that is founded now.
-        let founded = members.values().next().map(|node| node.founded.as_str());
-        *self.0.founded.lock() = founded.and_then(|mark| mark.parse().ok());
+    /// Updates the members' addresses and drops all state of removed members.
+    pub fn set_members(&self, members: BTreeMap<NodeId, Node>) {
+        // A cluster that predates UUIDs has the empty one, which differs from every new UUID.
+        let uuid = members.values().next().map(|node| node.founded.as_str());
+        *self.0.cluster_uuid.lock() = uuid.and_then(|uuid| uuid.parse().ok());
         let before = std::mem::replace(&mut *self.0.addresses.lock(), members.clone());
         for id in before.into_keys().filter(|id| !members.contains_key(id)) {
-            self.0.open.lock().remove(&id);
+            self.0.channels.lock().remove(&id);
             self.0.round_trips.lock().remove(&id);
-            self.0.said.lock().remove(&id);
-            self.0.unreached.lock().remove(&id);
+            self.0.last_pings.lock().remove(&id);
+            self.0.ping_failures.lock().remove(&id);
             self.0.clocks.lock().remove(&id);
-            self.0.appending.lock().remove(&id);
-            self.joins(id);
+            self.0.append_streams.lock().remove(&id);
+            self.reset_progress(id);
         }
     }
 
-    /// `id` is about to become a member: whatever was known of its log was of an earlier life.
-    pub fn joins(&self, id: NodeId) {
-        self.0.known.lock().remove(&id);
+    /// Forgets the log progress of `id`, which is stale once it leaves or rejoins.
+    pub fn reset_progress(&self, id: NodeId) {
+        self.0.progress.lock().remove(&id);
     }
 
-    /// A client for `to` on one of its connections. Nothing is dialled yet. The address in the
-    /// present membership goes before `node`, which may be older.
+    /// Returns a lazily connecting client for `to`. The current membership's address takes
+    /// precedence over `node`, which may be stale.
     ///
     /// # Errors
-    /// The reason why the address cannot be dialled.
+    /// Fails if the address is invalid.
     pub fn client(
         &self,
         to: NodeId,
@@ -255,12 +254,12 @@ impl Peers {
     ) -> Result<PeerClient<Channel>, String> {
         let present = self.0.addresses.lock().get(&to).cloned();
         let uri = self.0.connector.uri(to, present.as_ref().unwrap_or(node));
-        let mut open = self.0.open.lock();
+        let mut open = self.0.channels.lock();
         // A member may have moved: an address that changed is a new connection.
         if open.get(&to).is_none_or(|connection| connection.uri != uri) {
-            let connection = Connection {
-                bulk: self.channel(to, &uri, Lane::Bulk)?,
-                control: self.channel(to, &uri, Lane::Control)?,
+            let connection = PeerChannels {
+                bulk: self.open_channel(to, &uri, Lane::Bulk)?,
+                control: self.open_channel(to, &uri, Lane::Control)?,
                 uri,
             };
             open.insert(to, connection);
@@ -276,41 +275,40 @@ impl Peers {
     }
 
     /// The address at which a member is dialled.
-    pub fn address(&self, to: NodeId, node: &Node) -> String {
+    pub fn dial_address(&self, to: NodeId, node: &Node) -> String {
         let uri = self.0.connector.uri(to, node);
         let address = uri.split_once("://").map(|(_, address)| address.to_owned());
         address.unwrap_or(uri)
     }
 
     /// Notes whether a member answered the last ping.
-    pub fn set_unreached(&self, id: NodeId, unreached: Option<Unreached>) {
-        let mut all = self.0.unreached.lock();
-        match unreached {
-            Some(unreached) => drop(all.insert(id, unreached)),
+    pub fn set_ping_failure(&self, id: NodeId, failure: Option<PingFailure>) {
+        let mut all = self.0.ping_failures.lock();
+        match failure {
+            Some(failure) => drop(all.insert(id, failure)),
             None => drop(all.remove(&id)),
         }
     }
 
     /// The members that did not answer the last ping.
-    pub fn unreached(&self) -> BTreeMap<NodeId, Unreached> {
-        self.0.unreached.lock().clone()
+    pub fn ping_failures(&self) -> BTreeMap<NodeId, PingFailure> {
+        self.0.ping_failures.lock().clone()
     }
 
-    /// Remembers how far the log of `id` is committed and on its disk, as it said in an election for
-    /// `term`.
-    pub fn learn(&self, id: NodeId, term: u64, committed: Option<LogId>) {
+    /// Records the last committed and durable entry that `id` reported in the election for `term`.
+    pub fn record_committed(&self, id: NodeId, term: u64, committed: Option<LogId>) {
         let committed = committed.map(|committed| (term, committed));
-        self.0.known.lock().entry(id).or_default().committed = committed;
+        self.0.progress.lock().entry(id).or_default().committed = committed;
     }
 
-    /// Forgets that again once the node itself has answered as far, or shown that it is not so. Not before: the rest of the search
-    /// for the end of what is shared would go over the wire, a round trip a step.
-    pub fn heard(&self, id: NodeId, term: u64, answer: &StreamAppendResult<Config>) {
-        let mut known = self.0.known.lock();
+    /// Drops the reported commit position once an append response confirms or contradicts it.
+    /// Dropping it earlier would cost a round trip for each remaining log-matching probe.
+    pub fn expire_committed(&self, id: NodeId, term: u64, answer: &StreamAppendResult<Config>) {
+        let mut known = self.0.progress.lock();
         let Some(known) = known.get_mut(&id) else {
             return;
         };
-        let committed = of_term(known.committed, term);
+        let committed = in_term(known.committed, term);
         let needed = match answer {
             Ok(matched) => *matched < committed,
             Err(StreamAppendError::Conflict(lacking)) => Some(*lacking) > committed,
@@ -321,109 +319,108 @@ impl Peers {
         }
     }
 
-    /// Remembers the clock of `id`, as it answered a message sent at `sent`.
-    pub fn learn_clock(&self, id: NodeId, clock_ms: Millis, sent: Instant) {
-        let shown = ShownClock {
+    /// Records the clock that `id` reported for a request sent at `sent`.
+    pub fn record_clock(&self, id: NodeId, clock_ms: Millis, sent: Instant) {
+        let sample = ClockSample {
             clock_ms,
             sent,
-            heard: Instant::now(),
+            received: Instant::now(),
         };
-        self.0.clocks.lock().insert(id, shown);
+        self.0.clocks.lock().insert(id, sample);
     }
 
-    /// The present time by the clock of `id`; `None` if it was not heard lately.
-    pub fn clock(&self, id: NodeId) -> Option<ClockReading> {
-        let shown = *self.0.clocks.lock().get(&id)?;
+    /// Estimates the current time on `id`. Returns `None` without a recent sample.
+    pub fn estimate_clock(&self, id: NodeId) -> Option<ClockReading> {
+        let sample = *self.0.clocks.lock().get(&id)?;
         let since = |at: Instant| at.elapsed().as_millis() as Millis;
-        (shown.heard.elapsed() <= CLOCK_KNOWN_FOR).then(|| ClockReading {
-            earliest: shown.clock_ms + since(shown.heard),
-            latest: shown.clock_ms + since(shown.sent),
+        (sample.received.elapsed() <= CLOCK_SAMPLE_TTL).then(|| ClockReading {
+            earliest: sample.clock_ms + since(sample.received),
+            latest: sample.clock_ms + since(sample.sent),
         })
     }
 
-    /// What was learnt of `id` in the election for `term`.
-    pub fn known(&self, id: NodeId, term: u64) -> Option<LogId> {
-        of_term(self.0.known.lock().get(&id)?.committed, term)
+    /// Returns the commit position that `id` reported in the election for `term`.
+    pub fn reported_committed(&self, id: NodeId, term: u64) -> Option<LogId> {
+        in_term(self.0.progress.lock().get(&id)?.committed, term)
     }
 
-    /// `id` acknowledged `position` to this node as the leader of `term`.
-    pub fn matches(&self, id: NodeId, term: u64, position: LogId) {
-        let mut known = self.0.known.lock();
+    /// Records that `id` acknowledged `position` to this leader in `term`.
+    pub fn record_match(&self, id: NodeId, term: u64, position: LogId) {
+        let mut known = self.0.progress.lock();
         known.entry(id).or_default().matches(term, position);
     }
 
     /// The furthest position `id` has acknowledged to this node as the leader of `term`, over
     /// whichever connection.
     pub fn matched(&self, id: NodeId, term: u64) -> Option<LogId> {
-        of_term(self.0.known.lock().get(&id)?.matched, term)
+        in_term(self.0.progress.lock().get(&id)?.matched, term)
     }
 
-    /// Notes that `id` has lost what it had acknowledged; `true` the first time in a term.
-    pub fn reverted(&self, id: NodeId, term: u64) -> bool {
-        let mut known = self.0.known.lock();
+    /// Records that `id` lost acknowledged entries. Returns `true` the first time in a term.
+    pub fn mark_reverted(&self, id: NodeId, term: u64) -> bool {
+        let mut known = self.0.progress.lock();
         known.entry(id).or_default().reverted.replace(term) != Some(term)
     }
 
-    /// A stream of appends to `id` begins; it lasts until what is returned is dropped.
-    pub fn appends(&self, id: NodeId) -> DropGuard {
+    /// Registers an append stream to `id`, which lasts until the guard is dropped.
+    pub fn start_append_stream(&self, id: NodeId) -> DropGuard {
         let ended = CancellationToken::new();
-        self.0.appending.lock().entry(id).or_default().last = Some(ended.clone());
+        self.0.append_streams.lock().entry(id).or_default().last = Some(ended.clone());
         ended.drop_guard()
     }
 
     /// Waits until the last stream of appends to `id` over the connection in use has ended.
-    pub async fn appended(&self, id: NodeId) {
-        let last = self.0.appending.lock().get(&id).cloned();
+    pub async fn wait_append_stream_closed(&self, id: NodeId) {
+        let last = self.0.append_streams.lock().get(&id).cloned();
         if let Some(last) = last.and_then(|appending| appending.last) {
             last.cancelled().await;
         }
     }
 
-    /// A stream of appends to `id` was not answered: the next one gets a new connection. Until what
-    /// the old one holds has gone there is no other, so that a follower that does not read is not
-    /// sent more and more.
-    pub fn renew(&self, id: NodeId) {
-        let mut appending = self.0.appending.lock();
+    /// Replaces the bulk connection to `id` after a stall. Does nothing until the previously
+    /// abandoned connection has drained. This bounds the data queued for a follower that does not
+    /// read.
+    pub fn reconnect_bulk(&self, id: NodeId) {
+        let mut appending = self.0.append_streams.lock();
         let Some(appending) = appending.get_mut(&id) else {
             return;
         };
-        let left = appending.left.as_ref();
+        let left = appending.abandoned.as_ref();
         if left.is_some_and(|left| !left.is_cancelled()) {
             return;
         }
-        if let Some(connection) = self.0.open.lock().get_mut(&id)
-            && let Ok(bulk) = self.channel(id, &connection.uri, Lane::Bulk)
+        if let Some(connection) = self.0.channels.lock().get_mut(&id)
+            && let Ok(bulk) = self.open_channel(id, &connection.uri, Lane::Bulk)
         {
             connection.bulk = bulk;
-            appending.left = appending.last.take();
+            appending.abandoned = appending.last.take();
         }
     }
 
     /// Notes that this node is asking for pre-votes, for at most `duration` from now.
-    pub fn campaigns(&self, duration: Duration) {
+    pub fn mark_campaigning(&self, duration: Duration) {
         *self.0.campaign_until.lock() = Some(Instant::now() + duration);
     }
 
-    /// Whether this node is asking for pre-votes.
-    pub fn campaigning(&self) -> bool {
+    /// True while this node is requesting pre-votes.
+    pub fn is_campaigning(&self) -> bool {
         self.0
             .campaign_until
             .lock()
             .is_some_and(|until| Instant::now() < until)
     }
 
-    /// Opens both connections to a member, keeps them from being closed as idle, and measures the
-    /// way there and back on the one that carries heartbeats and votes.
+    /// Pings a member on both lanes to keep them open. Measures the round trip on the control lane.
     ///
     /// # Errors
-    /// [`PingError`], `patience` included.
-    pub async fn ping(&self, id: NodeId, node: &Node, patience: Duration) -> Result<(), PingError> {
+    /// [`PingError`], also on timeout.
+    pub async fn ping(&self, id: NodeId, node: &Node, time_limit: Duration) -> Result<(), PingError> {
         let ping = async |lane| {
             let sent = Instant::now();
-            match tokio::time::timeout(patience, self.ask(id, node, lane)).await {
+            match tokio::time::timeout(time_limit, self.ping_lane(id, node, lane)).await {
                 Ok(answer) => answer.map(|_| sent.elapsed()),
-                Err(_) => Err(PingError::Unreached(format!(
-                    "no answer within {patience:?}"
+                Err(_) => Err(PingError::Unreachable(format!(
+                    "no answer within {time_limit:?}"
                 ))),
             }
         };
@@ -434,8 +431,8 @@ impl Peers {
                 let measured = ping(Lane::Control).await?;
                 let mut round_trips = self.0.round_trips.lock();
                 let round_trips = round_trips.entry(id).or_default();
-                round_trips.add(measured);
-                if round_trips.enough() {
+                round_trips.add_sample(measured);
+                if round_trips.has_enough_samples() {
                     return Ok(());
                 }
             }
@@ -444,48 +441,48 @@ impl Peers {
         control.and(bulk.map(drop))
     }
 
-    /// How a member stands now, asked where heartbeats and votes go. Waits as long as it takes.
+    /// Requests a member's state on the control lane, without a timeout.
     ///
     /// # Errors
     /// [`PingError`].
-    pub async fn look(&self, id: NodeId, node: &Node) -> Result<pb::PingReply, PingError> {
-        self.ask(id, node, Lane::Control).await
+    pub async fn query_state(&self, id: NodeId, node: &Node) -> Result<pb::PingReply, PingError> {
+        self.ping_lane(id, node, Lane::Control).await
     }
 
-    /// Checks that a member answers at an address that is not its present one.
+    /// Checks that a member responds at a new address.
     ///
     /// # Errors
-    /// [`PingError`], `patience` included.
+    /// [`PingError`], also on timeout.
     pub async fn check_address(
         &self,
         id: NodeId,
         node: &Node,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<(), PingError> {
         let uri = self.0.connector.uri(id, node);
-        let channel = self.channel(id, &uri, Lane::Control);
-        let client = PeerClient::new(channel.map_err(PingError::Unreached)?);
-        match tokio::time::timeout(patience, self.ping_by(client, id)).await {
+        let channel = self.open_channel(id, &uri, Lane::Control);
+        let client = PeerClient::new(channel.map_err(PingError::Unreachable)?);
+        match tokio::time::timeout(time_limit, self.send_ping(client, id)).await {
             Ok(answer) => answer.map(drop),
-            Err(_) => Err(PingError::Unreached(format!(
-                "no answer within {patience:?}"
+            Err(_) => Err(PingError::Unreachable(format!(
+                "no answer within {time_limit:?}"
             ))),
         }
     }
 
-    async fn ask(&self, id: NodeId, node: &Node, lane: Lane) -> Result<pb::PingReply, PingError> {
-        let client = self.client(id, node, lane).map_err(PingError::Unreached)?;
+    async fn ping_lane(&self, id: NodeId, node: &Node, lane: Lane) -> Result<pb::PingReply, PingError> {
+        let client = self.client(id, node, lane).map_err(PingError::Unreachable)?;
         let sent = Instant::now();
-        let reply = self.ping_by(client, id).await?;
-        // Elsewhere it may have waited behind entries.
+        let reply = self.send_ping(client, id).await?;
+        // On the bulk lane, the ping may have queued behind entries.
         if lane == Lane::Control {
-            self.learn_clock(id, reply.clock_ms, sent);
+            self.record_clock(id, reply.clock_ms, sent);
         }
-        self.0.said.lock().insert(id, reply.clone());
+        self.0.last_pings.lock().insert(id, reply.clone());
         Ok(reply)
     }
 
-    async fn ping_by(
+    async fn send_ping(
         &self,
         mut client: PeerClient<Channel>,
         id: NodeId,
@@ -495,22 +492,22 @@ impl Peers {
         match call.await {
             Ok(reply) => Ok(reply.into_inner()),
             Err(status) if status.code() == Code::PermissionDenied => {
-                Err(PingError::Refused(status.message().to_owned()))
+                Err(PingError::Rejected(status.message().to_owned()))
             }
-            Err(status) => Err(PingError::Unreached(cause(&status))),
+            Err(status) => Err(PingError::Unreachable(root_cause(&status))),
         }
     }
 
-    /// The round trip to `id` that nine of the last ten did not exceed, once there are enough.
+    /// Returns the 90th percentile round trip to `id`, given enough samples.
     pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
-        self.0.round_trips.lock().get(&id)?.high()
+        self.0.round_trips.lock().get(&id)?.p90()
     }
 
-    /// The usual round trips from here, as far as they are measured.
-    pub fn usual_round_trips(&self) -> Vec<pb::RoundTrip> {
+    /// Returns the median round trip to each measured peer.
+    pub fn median_round_trips(&self) -> Vec<pb::RoundTrip> {
         let measured = self.0.round_trips.lock();
         let usual = measured.iter().filter_map(|(to, trips)| {
-            let us = trips.usual()?.as_micros();
+            let us = trips.median()?.as_micros();
             Some(pb::RoundTrip {
                 to: *to,
                 us: us.try_into().unwrap_or(u64::MAX),
@@ -519,44 +516,44 @@ impl Peers {
         usual.collect()
     }
 
-    /// The usual round trips between any two nodes, from whom to whom, in microseconds: measured here, and as each of the
-    /// others last said. Of a node of a version that does not tell there is none.
-    pub fn ways(&self) -> BTreeMap<(NodeId, NodeId), u64> {
-        let own = self.usual_round_trips().into_iter();
-        let own = own.map(|way| ((self.0.from, way.to), way.us));
-        let said = self.0.said.lock();
-        let others = said.iter().flat_map(|(from, said)| {
-            let ways = said.round_trips.iter();
-            ways.map(|way| ((*from, way.to), way.us))
+    /// Returns the median round-trip times in microseconds, keyed by `(from, to)`. Combines local
+    /// measurements with those that peers last reported.
+    pub fn round_trip_matrix(&self) -> BTreeMap<(NodeId, NodeId), u64> {
+        let own = self.median_round_trips().into_iter();
+        let own = own.map(|trip| ((self.0.from, trip.to), trip.us));
+        let pings = self.0.last_pings.lock();
+        let others = pings.iter().flat_map(|(from, ping)| {
+            let trips = ping.round_trips.iter();
+            trips.map(|trip| ((*from, trip.to), trip.us))
         });
         others.chain(own).collect()
     }
 
-    /// The newest feature level that another node supports, as it last said.
+    /// Returns the highest feature level that `id` last reported to support.
     pub fn supported_feature_level(&self, id: NodeId) -> Option<u32> {
-        Some(self.0.said.lock().get(&id)?.supported_feature_level)
+        Some(self.0.last_pings.lock().get(&id)?.supported_feature_level)
     }
 
-    /// Whether `id` answers many commands on one stream, as it last said.
+    /// True if `id` last reported that it supports forwarding over a stream.
     pub fn forwards_many(&self, id: NodeId) -> bool {
-        self.0.said.lock().get(&id).is_some_and(|s| s.forwards_many)
+        self.0.last_pings.lock().get(&id).is_some_and(|s| s.forwards_many)
     }
 
-    /// When a majority last answered this node as the leader, or elected it; `None` if it does not
-    /// lead or needs nobody's answer.
-    pub fn answered(&self, at: Option<Instant>) {
-        *self.0.answered.lock() = at;
+    /// Sets the time of this leader's election or last quorum acknowledgement. `None` if it is not
+    /// the leader or is the only voter.
+    pub fn set_last_quorum_ack(&self, at: Option<Instant>) {
+        *self.0.last_quorum_ack.lock() = at;
     }
 
-    /// Whether to send nothing for now that would keep others waiting for this leader.
-    pub fn quiet(&self) -> bool {
-        let answered = *self.0.answered.lock();
-        answered.is_some_and(|at| self.0.timing.should_pause(at.elapsed()))
+    /// True if this leader must pause replication, so that the others can elect a new one.
+    pub fn is_paused(&self) -> bool {
+        let last_ack = *self.0.last_quorum_ack.lock();
+        last_ack.is_some_and(|at| self.0.timing.should_pause(at.elapsed()))
     }
 
-    fn channel(&self, to: NodeId, uri: &str, lane: Lane) -> Result<Channel, String> {
+    fn open_channel(&self, to: NodeId, uri: &str, lane: Lane) -> Result<Channel, String> {
         let keep_alive = self.0.timing.election_max().max(KEEP_ALIVE_FLOOR);
-        let (every, trusted) = match lane {
+        let (interval, timeout) = match lane {
             Lane::Bulk => (IDLE_PING, keep_alive.max(BULK_KEEP_ALIVE)),
             Lane::Control => (keep_alive, keep_alive),
         };
@@ -564,15 +561,15 @@ impl Peers {
             .map_err(|error| format!("address {uri:?} cannot be dialled: {error}"))?
             .tcp_nodelay(true)
             .connect_timeout(keep_alive)
-            .http2_keep_alive_interval(every)
-            .keep_alive_timeout(trusted)
+            .http2_keep_alive_interval(interval)
+            .keep_alive_timeout(timeout)
             .keep_alive_while_idle(true);
         Ok(self.0.connector.connect(to, endpoint))
     }
 }
 
 /// The cause of a failed call: the last error of its chain, or the text that the other node answered with.
-fn cause(status: &Status) -> String {
+fn root_cause(status: &Status) -> String {
     let chain = successors(status.source(), |&error| error.source());
     chain
         .last()
@@ -583,11 +580,11 @@ fn cause(status: &Status) -> String {
 mod tests {
     use super::*;
 
-    /// Notes what it is asked to dial.
+    /// Records the dialled addresses.
     #[derive(Default)]
-    struct Noting(Mutex<Vec<String>>);
+    struct RecordingConnector(Mutex<Vec<String>>);
 
-    impl Connector for Arc<Noting> {
+    impl Connector for Arc<RecordingConnector> {
         fn uri(&self, _: NodeId, node: &Node) -> String {
             self.0.lock().push(node.address.clone());
             format!("http://{}", node.address)
@@ -602,37 +599,37 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn members_are_dialled_where_they_are_now_and_forgotten_when_they_leave() {
-        let dialled = Arc::new(Noting::default());
+    async fn dials_current_addresses_and_forgets_removed_members() {
+        let dialled = Arc::new(RecordingConnector::default());
         let timing = Timing::derive(5, 50).unwrap();
         let connector = Arc::new(dialled.clone());
         let peers = Peers::new("test", 1, 1, connector, timing).unwrap();
         let (old, new) = (node("10.0.0.1:1"), node("10.0.0.2:1"));
         peers.client(2, &old, Lane::Bulk).unwrap();
-        peers.members_are(BTreeMap::from([(2, new)]));
+        peers.set_members(BTreeMap::from([(2, new)]));
         peers.client(2, &old, Lane::Bulk).unwrap();
         assert_eq!(*dialled.0.lock(), ["10.0.0.1:1", "10.0.0.2:1"]);
-        assert_eq!(peers.0.open.lock()[&2].uri, "http://10.0.0.2:1");
+        assert_eq!(peers.0.channels.lock()[&2].uri, "http://10.0.0.2:1");
 
         let position = LogId::new(3.into(), 9);
-        peers.matches(2, 3, position);
+        peers.record_match(2, 3, position);
         let measured = [4, 5, 9].map(Duration::from_micros);
         for trip in measured {
-            peers.0.round_trips.lock().entry(2).or_default().add(trip);
+            peers.0.round_trips.lock().entry(2).or_default().add_sample(trip);
         }
         let back = pb::RoundTrip { to: 1, us: 6 };
-        let said = pb::PingReply {
+        let ping = pb::PingReply {
             round_trips: vec![back],
             ..Default::default()
         };
-        peers.0.said.lock().insert(2, said);
+        peers.0.last_pings.lock().insert(2, ping);
         assert_eq!(peers.matched(2, 3), Some(position));
         let ways = BTreeMap::from([((1, 2), 5), ((2, 1), 6)]);
-        assert_eq!(peers.ways(), ways);
-        peers.members_are(BTreeMap::new());
+        assert_eq!(peers.round_trip_matrix(), ways);
+        peers.set_members(BTreeMap::new());
         assert_eq!(peers.matched(2, 3), None);
-        assert!(peers.0.open.lock().is_empty());
+        assert!(peers.0.channels.lock().is_empty());
         assert!(peers.0.round_trips.lock().is_empty());
-        assert!(peers.ways().is_empty());
+        assert!(peers.round_trip_matrix().is_empty());
     }
 }

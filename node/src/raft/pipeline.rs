@@ -1,4 +1,4 @@
-//! A stream of appends to one follower, and its answers.
+//! Pipelines append requests to one follower.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,54 +14,53 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::network::{Peer, RpcError, malformed};
-use super::response_stream::Replies;
+use super::response_stream::ResponseStream;
 use super::types::Config;
 use super::wire;
 
-/// A link that passes less than this is taken for broken. What is under way may take so much longer
-/// to be answered: one large entry over a slow link is no sign of death. Whether the connection is
-/// alive at all, its own pings tell.
+/// Minimum throughput of a working link. Bytes in flight extend the timeout at this rate, so that
+/// large entries pass slow links. Keep-alive pings detect dead connections.
 const FLOOR_BYTES_PER_SECOND: u64 = 256 << 10;
 
-type Request = AppendEntriesRequest<Config>;
+type AppendEntries = AppendEntriesRequest<Config>;
 
-/// Takes requests from openraft one by one as the connection has room for them, and hands answers
-/// back. It owns openraft's end of the stream: dropping it is the end of taking requests, whatever
-/// the connection still holds. Were they taken by the connection itself, a stream given up would go
-/// on and take those meant for the next one.
+/// Pulls requests from openraft as the connection has capacity, and returns the responses.
+///
+/// The pipeline owns openraft's request stream, so dropping it stops the pulling at once. If the
+/// connection owned it, an abandoned stream would consume requests meant for the next one.
 pub(super) struct Pipeline<'s, S> {
     peer: &'s Peer,
     term: u64,
     requests: S,
-    /// Gone once openraft has no more requests.
+    /// `None` once openraft has no more requests.
     outbound: Option<mpsc::Sender<pb::AppendRequest>>,
-    replies: Replies<pb::AppendReply>,
-    under_way: UnderWay,
+    replies: ResponseStream<pb::AppendReply>,
+    in_flight: InFlightAppends,
 }
 
-enum Event {
+enum PipelineEvent {
     Sent(usize),
-    NoMore,
+    InputEnded,
     Reply(Option<Result<pb::AppendReply, Status>>),
     Stalled,
 }
 
-impl<'s, S: Stream<Item = Request> + Unpin> Pipeline<'s, S> {
-    /// Begins with `first`, a request of `term`; an answer is due `stall` later, or as much later as
-    /// the requests are large.
-    pub(super) fn begin(
+impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
+    /// Opens the stream with `first`. A response is due after `stall` plus the transfer time of the
+    /// pending requests.
+    pub(super) fn start(
         peer: &'s Peer,
-        first: Request,
+        first: AppendEntries,
         requests: S,
         stall: Duration,
     ) -> Result<Self, RpcError> {
         let term = first.vote.leader_id.term;
-        let mut client = peer.bulk()?;
+        let mut client = peer.bulk_client()?;
         let (outbound, inbound) = mpsc::channel(1);
-        let left = peer.peers.appends(peer.target);
+        let guard = peer.peers.start_append_stream(peer.target);
         let body = ReceiverStream::new(inbound).map(move |request| {
-            // Dropped with the body, which is when the connection has let go of it.
-            let _ = &left;
+            // The guard is dropped when the connection releases the body.
+            let _ = &guard;
             request
         });
         let request = peer.peers.request(body);
@@ -70,82 +69,82 @@ impl<'s, S: Stream<Item = Request> + Unpin> Pipeline<'s, S> {
             term,
             requests,
             outbound: Some(outbound),
-            replies: Replies::Opening(Box::pin(async move { client.append(request).await })),
-            under_way: UnderWay::new(stall, Instant::now()),
+            replies: ResponseStream::Opening(Box::pin(async move { client.append(request).await })),
+            in_flight: InFlightAppends::new(stall, Instant::now()),
         };
         let message = wire::append_out(peer.peers.route(peer.target), first);
         pipeline
-            .under_way
-            .sent(message.encoded_len(), Instant::now());
+            .in_flight
+            .record_sent(message.encoded_len(), Instant::now());
         if let Some(outbound) = &pipeline.outbound {
-            // Its one place is free.
+            // The channel is new, so it has capacity.
             let _ = outbound.try_send(message);
         }
         Ok(pipeline)
     }
 
-    /// The next answer; `None` once all are given and no request is left.
+    /// Returns the next response, or `None` at the end of the stream.
     pub(super) async fn next(&mut self) -> Result<Option<StreamAppendResult<Config>>, RpcError> {
         loop {
-            match self.event().await {
-                Event::Sent(bytes) => self.under_way.sent(bytes, Instant::now()),
-                Event::NoMore => self.outbound = None,
-                Event::Reply(Some(Ok(reply))) => {
-                    self.under_way.answered(Instant::now());
+            match self.next_event().await {
+                PipelineEvent::Sent(bytes) => self.in_flight.record_sent(bytes, Instant::now()),
+                PipelineEvent::InputEnded => self.outbound = None,
+                PipelineEvent::Reply(Some(Ok(reply))) => {
+                    self.in_flight.record_response(Instant::now());
                     let result = wire::append_reply_in(&reply).map_err(malformed)?;
-                    self.peer.peers.heard(self.peer.target, self.term, &result);
-                    return self.peer.checked(self.term, result).map(Some);
+                    self.peer.peers.expire_committed(self.peer.target, self.term, &result);
+                    return self.peer.check_append_result(self.term, result).map(Some);
                 }
-                Event::Reply(Some(Err(status))) => {
-                    return Err(self.peer.refused(RPCTypes::AppendEntries, &status));
+                PipelineEvent::Reply(Some(Err(status))) => {
+                    return Err(self.peer.unreachable_error(RPCTypes::AppendEntries, &status));
                 }
-                Event::Reply(None) => return Ok(None),
-                Event::Stalled => {
-                    self.peer.peers.renew(self.peer.target);
-                    let after = self.under_way.patience();
-                    return Err(self.peer.timeout(RPCTypes::AppendEntries, after).into());
+                PipelineEvent::Reply(None) => return Ok(None),
+                PipelineEvent::Stalled => {
+                    self.peer.peers.reconnect_bulk(self.peer.target);
+                    let after = self.in_flight.timeout();
+                    return Err(self.peer.timeout_error(RPCTypes::AppendEntries, after).into());
                 }
             }
         }
     }
 
-    async fn event(&mut self) -> Event {
+    async fn next_event(&mut self) -> PipelineEvent {
         let route = self.peer.peers.route(self.peer.target);
         let Self {
             requests,
             outbound,
             replies,
-            under_way,
+            in_flight: under_way,
             ..
         } = self;
         let take = async {
             let Some(outbound) = outbound else {
                 return std::future::pending().await;
             };
-            // Room comes first: a request that is taken is sent.
-            let Ok(room) = outbound.reserve().await else {
-                // The call is over; the answers say why.
+            // Reserve first, so that cancellation cannot lose a pulled request.
+            let Ok(permit) = outbound.reserve().await else {
+                // The call has ended, and the response stream reports the error.
                 return std::future::pending().await;
             };
             let Some(request) = requests.next().await else {
-                return Event::NoMore;
+                return PipelineEvent::InputEnded;
             };
             let message = wire::append_out(route, request);
             let bytes = message.encoded_len();
-            room.send(message);
-            Event::Sent(bytes)
+            permit.send(message);
+            PipelineEvent::Sent(bytes)
         };
         tokio::select! {
             biased;
-            reply = replies.next() => Event::Reply(reply),
+            reply = replies.next() => PipelineEvent::Reply(reply),
             event = take => event,
-            () = tokio::time::sleep_until(under_way.due()), if !under_way.is_empty() => Event::Stalled,
+            () = tokio::time::sleep_until(under_way.deadline()), if !under_way.is_empty() => PipelineEvent::Stalled,
         }
     }
 }
 
 /// The requests not answered yet, by length in bytes.
-struct UnderWay {
+struct InFlightAppends {
     lengths: VecDeque<usize>,
     bytes: usize,
     /// The last sign of life, or when the oldest request was sent.
@@ -153,7 +152,7 @@ struct UnderWay {
     stall: Duration,
 }
 
-impl UnderWay {
+impl InFlightAppends {
     fn new(stall: Duration, now: Instant) -> Self {
         Self {
             lengths: VecDeque::new(),
@@ -167,7 +166,7 @@ impl UnderWay {
         self.lengths.is_empty()
     }
 
-    fn sent(&mut self, bytes: usize, now: Instant) {
+    fn record_sent(&mut self, bytes: usize, now: Instant) {
         if self.lengths.is_empty() {
             self.since = now;
         }
@@ -175,17 +174,17 @@ impl UnderWay {
         self.bytes += bytes;
     }
 
-    fn answered(&mut self, now: Instant) {
+    fn record_response(&mut self, now: Instant) {
         self.bytes -= self.lengths.pop_front().unwrap_or(0);
         self.since = now;
     }
 
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         self.stall + Duration::from_millis(self.bytes as u64 * 1_000 / FLOOR_BYTES_PER_SECOND)
     }
 
-    fn due(&self) -> Instant {
-        self.since + self.patience()
+    fn deadline(&self) -> Instant {
+        self.since + self.timeout()
     }
 }
 
@@ -194,16 +193,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_due_later_the_more_is_under_way_and_every_answer_is_a_sign_of_life() {
+    fn deadline_grows_with_bytes_and_resets_on_response() {
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
-        let mut under_way = UnderWay::new(Duration::from_secs(1), begin);
-        under_way.sent(1 << 20, at(60));
-        under_way.sent(1 << 20, at(62));
-        assert_eq!(under_way.due(), at(60 + 1 + 8));
-        under_way.answered(at(65));
-        assert_eq!(under_way.due(), at(65 + 1 + 4));
-        under_way.answered(at(66));
-        assert!(under_way.is_empty());
+        let mut in_flight = InFlightAppends::new(Duration::from_secs(1), begin);
+        in_flight.record_sent(1 << 20, at(60));
+        in_flight.record_sent(1 << 20, at(62));
+        assert_eq!(in_flight.deadline(), at(60 + 1 + 8));
+        in_flight.record_response(at(65));
+        assert_eq!(in_flight.deadline(), at(65 + 1 + 4));
+        in_flight.record_response(at(66));
+        assert!(in_flight.is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Pings every member, measures the way to it, and reports members that do not answer or are too far away.
+//! Pings every member, measures round trips, and logs unreachable or distant members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::timing::Timing;
 use super::types::NodeId;
 
 /// Pause between two rounds of pings.
-const PING_EVERY: Duration = Duration::from_secs(5);
+const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest time to wait for an answer.
 const PING_FLOOR: Duration = Duration::from_secs(1);
 /// Failed pings in a row before the log reports a member. One alone is usual while a cluster starts.
@@ -19,7 +19,7 @@ const FAILURES_REPORTED: u32 = 2;
 
 /// A member that did not answer the last ping.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unreached {
+pub struct PingFailure {
     /// The address that was dialled.
     pub address: String,
     /// The cause.
@@ -32,7 +32,7 @@ pub(super) async fn probe_members(
     mut status: watch::Receiver<RaftStatus>,
     timing: Timing,
 ) {
-    let patience = timing.election_max().max(PING_FLOOR);
+    let time_limit = timing.election_max().max(PING_FLOOR);
     let (mut failures, mut far) = (BTreeMap::new(), BTreeSet::new());
     loop {
         let (own, members) = {
@@ -40,15 +40,15 @@ pub(super) async fn probe_members(
             (status.node_id, status.members.clone())
         };
         let others = || members.iter().filter(|(id, _)| **id != own);
-        let pings = others().map(|(id, member)| peers.ping(*id, &member.node, patience));
+        let pings = others().map(|(id, member)| peers.ping(*id, &member.node, time_limit));
         let answers = futures::future::join_all(pings).await;
         for ((&id, member), answer) in others().zip(answers) {
-            let unreached = answer.err().map(|error| Unreached {
-                address: peers.address(id, &member.node),
+            let failure = answer.err().map(|error| PingFailure {
+                address: peers.dial_address(id, &member.node),
                 error,
             });
-            report(id, unreached.as_ref(), &mut failures);
-            peers.set_unreached(id, unreached);
+            log_reachability(id, failure.as_ref(), &mut failures);
+            peers.set_ping_failure(id, failure);
         }
         let max = timing.round_trip_max();
         for (id, _) in others().filter(|(_, member)| member.voter) {
@@ -57,20 +57,21 @@ pub(super) async fn probe_members(
             };
             if measured <= max {
                 if far.remove(id) {
-                    tracing::info!(node = id, ?measured, ?max, "a voter is near enough again");
+                    tracing::info!(node = id, ?measured, ?max, "a voter's round trip is within the limit again");
                 }
             } else if far.insert(*id) {
                 tracing::warn!(
                     node = id,
                     ?measured,
                     ?max,
-                    "a voter is further away than the times in force allow, so leaders are lost without need: place it closer, or give every node a greater round-trip-ms"
+                    "a voter's round trip exceeds the limit, which causes needless elections: \
+                     place it closer, or raise round-trip-ms on every node"
                 );
             }
         }
         let changed = status
-            .wait_for(|status| status.role == RaftRole::Stopped || !alike(&status.members, &members));
-        match tokio::time::timeout(PING_EVERY, changed).await {
+            .wait_for(|status| status.role == RaftRole::Stopped || !same_nodes(&status.members, &members));
+        match tokio::time::timeout(PING_INTERVAL, changed).await {
             Ok(Ok(status)) if status.role != RaftRole::Stopped => {}
             Ok(_) => return,
             Err(_) => {}
@@ -79,8 +80,8 @@ pub(super) async fn probe_members(
 }
 
 /// Logs that a member stopped answering, or answers again. `failures` counts its failed pings in a row.
-fn report(id: NodeId, unreached: Option<&Unreached>, failures: &mut BTreeMap<NodeId, u32>) {
-    let Some(Unreached { address, error }) = unreached else {
+fn log_reachability(id: NodeId, failure: Option<&PingFailure>, failures: &mut BTreeMap<NodeId, u32>) {
+    let Some(PingFailure { address, error }) = failure else {
         if failures.remove(&id) >= Some(FAILURES_REPORTED) {
             tracing::info!(node = id, "a member answers again");
         }
@@ -93,8 +94,8 @@ fn report(id: NodeId, unreached: Option<&Unreached>, failures: &mut BTreeMap<Nod
     }
 }
 
-/// Whether the same nodes are reached at the same addresses.
-fn alike(one: &BTreeMap<NodeId, RaftMember>, other: &BTreeMap<NodeId, RaftMember>) -> bool {
+/// True if both have the same members at the same addresses.
+fn same_nodes(one: &BTreeMap<NodeId, RaftMember>, other: &BTreeMap<NodeId, RaftMember>) -> bool {
     one.len() == other.len()
         && one
             .iter()

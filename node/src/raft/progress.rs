@@ -1,76 +1,76 @@
-//! What this node has learnt of the others: how far their logs go, and how far away they are.
+//! Tracks the log position and round-trip time of each peer.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::types::LogId;
 
-/// So many round trips are remembered; at one measurement in five seconds that is under two minutes.
+/// Number of samples kept. At one every five seconds, they span under two minutes.
 const SAMPLES_MAX: usize = 20;
-/// Fewer say nothing yet.
+/// Minimum number of samples for a percentile.
 pub(super) const SAMPLES_MIN: usize = 3;
 
-/// What was learnt of one node's log. Each part holds for one term.
+/// The known state of a peer's log. Each field is valid for one term.
 #[derive(Default)]
-pub(super) struct KnownLog {
-    /// Committed there and on its disk, as it said in an election.
+pub(super) struct PeerProgress {
+    /// The last committed and durable entry that the peer reported in an election.
     pub(super) committed: Option<(u64, LogId)>,
     /// The furthest position it acknowledged to this node as its leader.
     pub(super) matched: Option<(u64, LogId)>,
-    /// The term in which it was found to have lost what it had acknowledged.
+    /// The term in which the peer was found to have lost acknowledged entries.
     pub(super) reverted: Option<u64>,
 }
 
-impl KnownLog {
-    /// Raises `matched`; a new term begins anew.
-    pub(super) fn matches(&mut self, term: u64, position: LogId) {
+impl PeerProgress {
+    /// Advances `matched`. A new term resets it.
+    pub(super) fn record_match(&mut self, term: u64, position: LogId) {
         let before = self.matched.filter(|(of, _)| *of == term);
         let furthest = before.map_or(position, |(_, before)| before.max(position));
         self.matched = Some((term, furthest));
     }
 }
 
-/// What is remembered of one of the two.
-pub(super) fn of_term(known: Option<(u64, LogId)>, term: u64) -> Option<LogId> {
+/// Returns the position if it was recorded in `term`.
+pub(super) fn in_term(known: Option<(u64, LogId)>, term: u64) -> Option<LogId> {
     known.and_then(|(of, position)| (of == term).then_some(position))
 }
 
-/// The last round trips to one node, and what they say: it is asked for far more often than anything is measured.
+/// Recent round-trip times to one peer. Percentiles are cached, because reads far outnumber
+/// samples.
 #[derive(Default)]
 pub(super) struct RoundTrips {
     last: VecDeque<Duration>,
-    high: Option<Duration>,
-    usual: Option<Duration>,
+    p90: Option<Duration>,
+    median: Option<Duration>,
 }
 
 impl RoundTrips {
-    pub(super) fn add(&mut self, measured: Duration) {
+    pub(super) fn add_sample(&mut self, measured: Duration) {
         if self.last.len() == SAMPLES_MAX {
             self.last.pop_front();
         }
         self.last.push_back(measured);
-        if self.enough() {
+        if self.has_enough_samples() {
             let mut sorted: Vec<_> = self.last.iter().copied().collect();
             sorted.sort_unstable();
             let tenths = |tenths| sorted.get((sorted.len() - 1) * tenths / 10).copied();
-            (self.high, self.usual) = (tenths(9), tenths(5));
+            (self.p90, self.median) = (tenths(9), tenths(5));
         }
     }
 
-    pub(super) fn enough(&self) -> bool {
+    pub(super) fn has_enough_samples(&self) -> bool {
         self.last.len() >= SAMPLES_MIN
     }
 
-    /// The one that nine of ten do not exceed; a single slow one among few does not count. `None`
-    /// before there are enough.
-    pub(super) fn high(&self) -> Option<Duration> {
-        self.high
+    /// Returns the 90th percentile, which ignores a single outlier. `None` with too few samples.
+    pub(super) fn p90(&self) -> Option<Duration> {
+        self.p90
     }
 
-    /// The one in the middle; a machine that is busy half of the time does not look far away. `None` before there are
-    /// enough.
-    pub(super) fn usual(&self) -> Option<Duration> {
-        self.usual
+    /// Returns the median, so that an often busy machine does not look distant. `None` with too few
+    /// samples.
+    pub(super) fn median(&self) -> Option<Duration> {
+        self.median
     }
 }
 
@@ -79,40 +79,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_high_round_trip_forgives_an_outlier_and_forgets_the_past() {
+    fn p90_ignores_an_outlier_and_old_samples() {
         let ms = Duration::from_millis;
         let mut trips = RoundTrips::default();
-        trips.add(ms(900));
-        trips.add(ms(10));
-        assert_eq!(trips.high(), None, "too few");
-        trips.add(ms(11));
-        assert_eq!(trips.high(), Some(ms(11)));
-        assert_eq!(trips.usual(), Some(ms(11)));
+        trips.add_sample(ms(900));
+        trips.add_sample(ms(10));
+        assert_eq!(trips.p90(), None, "too few");
+        trips.add_sample(ms(11));
+        assert_eq!(trips.p90(), Some(ms(11)));
+        assert_eq!(trips.median(), Some(ms(11)));
         for _ in 0..SAMPLES_MAX {
-            trips.add(ms(200));
+            trips.add_sample(ms(200));
         }
-        assert_eq!(trips.high(), Some(ms(200)));
-        trips.add(ms(999));
-        assert_eq!(trips.high(), Some(ms(200)));
+        assert_eq!(trips.p90(), Some(ms(200)));
+        trips.add_sample(ms(999));
+        assert_eq!(trips.p90(), Some(ms(200)));
         for n in 0..SAMPLES_MAX {
-            trips.add(ms(if n % 3 == 0 { 80 } else { 5 }));
+            trips.add_sample(ms(if n % 3 == 0 { 80 } else { 5 }));
         }
-        assert_eq!((trips.high(), trips.usual()), (Some(ms(80)), Some(ms(5))));
+        assert_eq!((trips.p90(), trips.median()), (Some(ms(80)), Some(ms(5))));
         for _ in 0..SAMPLES_MAX {
-            trips.add(ms(5));
+            trips.add_sample(ms(5));
         }
-        assert_eq!(trips.high(), Some(ms(5)));
+        assert_eq!(trips.p90(), Some(ms(5)));
     }
 
     #[test]
-    fn what_was_acknowledged_only_grows_within_a_term_and_is_void_after_it() {
+    fn matched_grows_within_a_term_and_resets_after_it() {
         let at = |term: u64, index| LogId::new(term.into(), index);
-        let mut log = KnownLog::default();
+        let mut log = PeerProgress::default();
         log.matches(3, at(3, 9));
         log.matches(3, at(2, 7));
-        assert_eq!(of_term(log.matched, 3), Some(at(3, 9)));
-        assert_eq!(of_term(log.matched, 4), None);
+        assert_eq!(in_term(log.matched, 3), Some(at(3, 9)));
+        assert_eq!(in_term(log.matched, 4), None);
         log.matches(4, at(2, 7));
-        assert_eq!(of_term(log.matched, 4), Some(at(2, 7)));
+        assert_eq!(in_term(log.matched, 4), Some(at(2, 7)));
     }
 }

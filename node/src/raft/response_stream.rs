@@ -1,21 +1,21 @@
-//! The answers of a call with a stream each way, from before it is accepted.
+//! The response stream of a bidirectional call, usable before the call is accepted.
 
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use tonic::{Response, Status, Streaming};
 
-type Call<T> = BoxFuture<'static, Result<Response<Streaming<T>>, Status>>;
+type PendingCall<T> = BoxFuture<'static, Result<Response<Streaming<T>>, Status>>;
 
-/// Answers to come.
-pub(super) enum Replies<T> {
+/// A response stream that may still be opening.
+pub(super) enum ResponseStream<T> {
     /// The call is not accepted yet.
-    Opening(Call<T>),
-    /// It is.
+    Opening(PendingCall<T>),
+    /// The call is accepted.
     Open(Box<Streaming<T>>),
 }
 
-impl<T> Replies<T> {
-    /// The next one; `None` at the end. Not to be called again after an error.
+impl<T> ResponseStream<T> {
+    /// Returns the next response, or `None` at the end. Must not be called after an error.
     pub(super) async fn next(&mut self) -> Option<Result<T, Status>> {
         loop {
             match self {

@@ -15,9 +15,9 @@ use openraft::raft::{StreamAppendError, StreamAppendResult, VoteRequest, VoteRes
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::chunks::Transfer;
+use super::chunks::SnapshotReceiver;
 use super::convert;
-use super::peers::{CLUSTER_HEADER, FOUNDED_HEADER, Peers};
+use super::peers::{CLUSTER_HEADER, CLUSTER_UUID_HEADER, Peers};
 use super::state_machine::{StateMachineStore, StateReader, run_blocking_io};
 use super::campaign::LeaderContact;
 use super::types::{Config, LogId, NodeId, Vote};
@@ -27,27 +27,27 @@ use crate::tls::LogThrottle;
 use crate::storage::StorageError;
 use crate::storage::snapshot::{SnapshotFile, Temporary};
 
-/// Commands of one stream that are in hand at once; the next ones wait on it.
+/// Maximum number of commands in flight per forwarding stream. Further ones wait in the stream.
 const FORWARDED_MAX: usize = 4_096;
 
-/// What the caller does with requests that are not Raft's own.
+/// Handles peer requests that are not part of the Raft protocol.
 #[tonic::async_trait]
 pub trait PeerHandler: Send + Sync + 'static {
-    /// Another node hands on a command because it takes this one for the leader.
+    /// Handles a command forwarded by a node that considers this one the leader.
     ///
     /// # Errors
-    /// A status the other node passes on or acts upon.
+    /// A status for the forwarding node to return or act on.
     async fn forward(&self, group: u32, from: NodeId, command: Vec<u8>) -> Result<Vec<u8>, Status>;
 
-    /// Another node asks for the index a linearizable read must wait for.
+    /// Returns the index that a peer's linearizable read must wait for.
     ///
     /// # Errors
-    /// A status the other node passes on or acts upon.
+    /// A status for the peer to return or act on.
     async fn read_index(&self, group: u32, from: NodeId) -> Result<u64, Status>;
 }
 
-/// Whose certificate was shown; `None` without TLS, where whoever is on this machine is believed.
-type Shown = Option<Arc<Identity>>;
+/// The identity in a peer's certificate. `None` without TLS, where all local callers are trusted.
+type PeerIdentity = Option<Arc<Identity>>;
 
 /// The service of one group.
 #[derive(Clone)]
@@ -57,27 +57,28 @@ pub struct PeerService {
     pub(super) peers: Peers,
     pub(super) reader: StateReader,
     pub(super) handler: Arc<dyn PeerHandler>,
-    pub(super) led: LeaderContact,
+    pub(super) leader_contact: LeaderContact,
     /// The newest feature level that this node supports.
     pub(super) supported_feature_level: u32,
-    /// The clock that other nodes are shown.
+    /// The clock reported to peers.
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) complaints: Arc<LogThrottle>,
+    pub(super) log_throttle: Arc<LogThrottle>,
 }
 
 impl PeerService {
-    /// Whose certificate was shown, if that node may speak to this one at all.
-    fn check_cluster<T>(&self, request: &Request<T>) -> Result<Shown, Status> {
+    /// Rejects requests from other clusters. Returns the caller's identity.
+    fn check_cluster<T>(&self, request: &Request<T>) -> Result<PeerIdentity, Status> {
         let cluster = request.metadata().get(CLUSTER_HEADER);
         if cluster.is_some_and(|cluster| cluster.as_bytes() == self.cluster.as_bytes()) {
-            let theirs = request.metadata().get(FOUNDED_HEADER);
-            return match (self.peers.founded(), theirs) {
+            let theirs = request.metadata().get(CLUSTER_UUID_HEADER);
+            return match (self.peers.cluster_uuid(), theirs) {
                 (Some(own), Some(theirs)) if own != *theirs => Err(Status::permission_denied(
-                    "this node belongs to another cluster of that name: one of the two was restored or recovered; stop the nodes of the one that is given up",
+                    "this node belongs to another cluster of that name: one of the two was \
+                     restored or recovered; stop the nodes of the obsolete one",
                 )),
                 _ => {
-                    let shown = request.extensions().get::<Shown>();
-                    Ok(shown.cloned().flatten())
+                    let identity = request.extensions().get::<PeerIdentity>();
+                    Ok(identity.cloned().flatten())
                 }
             };
         }
@@ -87,8 +88,9 @@ impl PeerService {
         )))
     }
 
-    /// Who sends a message, if it is for this node and they are who they say.
-    fn check_route(&self, shown: &Shown, route: Option<&pb::Route>) -> Result<NodeId, Status> {
+    /// Checks that a message is for this node and that its sender matches the certificate. Returns
+    /// the sender.
+    fn check_route(&self, identity: &PeerIdentity, route: Option<&pb::Route>) -> Result<NodeId, Status> {
         let route = route.ok_or_else(|| Status::invalid_argument("the route is missing"))?;
         if route.group != self.peers.group() {
             return Err(Status::not_found(format!(
@@ -103,15 +105,15 @@ impl PeerService {
                 route.to
             )));
         }
-        if let Some(shown) = shown
-            && shown.node != Some(route.from)
+        if let Some(identity) = identity
+            && identity.node != Some(route.from)
         {
             let why = format!(
-                "the certificate is of {shown}, and who shows it claims to be node {}",
+                "the certificate belongs to {identity}, but the caller claims to be node {}",
                 route.from
             );
-            if self.complaints.should_log(why.clone()) {
-                tracing::warn!(why, "a node was refused");
+            if self.log_throttle.should_log(why.clone()) {
+                tracing::warn!(why, "rejected a node");
             }
             return Err(Status::permission_denied(why));
         }
@@ -127,26 +129,28 @@ impl PeerService {
         Response::new(reply)
     }
 
-    /// Notes a message of a leader on its arrival: the answer is never made if the leader dies before it.
-    fn note_sender(&self, vote: &Vote) {
-        if *vote >= self.vote_now() {
-            self.led.record_contact();
+    /// Records leader contact when a request arrives, because no response is produced if the leader
+    /// dies first.
+    fn record_leader_request(&self, vote: &Vote) {
+        if *vote >= self.current_vote() {
+            self.leader_contact.record_contact();
         }
     }
 
-    fn vote_now(&self) -> Vote {
+    fn current_vote(&self) -> Vote {
         self.raft.metrics().borrow_watched().vote
     }
 
-    /// Denies a vote if this node's log is empty, but the candidate's is not new: this may be a voter
-    /// whose directory was emptied, and what it once acknowledged would not count in the election. A
-    /// node that is new has no vote before it has caught up; only in the very first election of a
-    /// cluster is everybody's log empty but for the entry that founds it.
-    fn lost_its_log(&self, request: &VoteRequest<Config>) -> Option<VoteResponse<Config>> {
+    /// Denies a vote if this node's log is empty and the candidate's is not new.
+    ///
+    /// This may be a voter that lost its data, so the election would ignore entries it once
+    /// acknowledged. New nodes do not vote before they catch up. Only a cluster's first election
+    /// legitimately has voters with empty logs.
+    fn deny_if_log_empty(&self, request: &VoteRequest<Config>) -> Option<VoteResponse<Config>> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let founding = request.last_log_id.is_none_or(|last| last.index == 0);
-        if metrics.last_log_index.is_some() || founding {
+        let first_election = request.last_log_id.is_none_or(|last| last.index == 0);
+        if metrics.last_log_index.is_some() || first_election {
             return None;
         }
         tracing::error!(
@@ -156,8 +160,8 @@ impl PeerService {
         Some(VoteResponse::new(metrics.vote, None, false))
     }
 
-    /// Takes a snapshot off the wire into a file of its own, which is removed unless it is whole.
-    async fn receive(
+    /// Receives a snapshot into a temporary file, which is removed on failure.
+    async fn receive_snapshot(
         &self,
         length: u64,
         mut parts: Streaming<pb::SnapshotRequest>,
@@ -166,9 +170,9 @@ impl PeerService {
         let incoming = self.reader.incoming_snapshot();
         let made = run_blocking_io(move || incoming.create().map(|file| (incoming, file)));
         let (mut incoming, mut file) = made.await.map_err(failed)?;
-        let mut transfer = Transfer::of(length);
+        let mut receiver = SnapshotReceiver::new(length);
         while let Some(part) = parts.message().await? {
-            let data = transfer.take(part)?;
+            let data = receiver.accept_chunk(part)?;
             let written = run_blocking_io(move || {
                 file.write_all(&data)
                     .map_err(StorageError::io(incoming.path()))?;
@@ -176,16 +180,16 @@ impl PeerService {
             });
             (incoming, file) = written.await.map_err(failed)?;
         }
-        transfer.end()?;
+        receiver.finish()?;
         let synced = run_blocking_io(move || incoming.sync(&file).map(|()| incoming));
         synced.await.map_err(failed)
     }
 }
 
-/// Notes that a leader was heard, unless it is none any more.
-fn note(led: &LeaderContact, answer: &StreamAppendResult<Config>) {
+/// Records leader contact, unless the sender has been deposed.
+fn record_leader_contact(leader_contact: &LeaderContact, answer: &StreamAppendResult<Config>) {
     if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
-        led.record_contact();
+        leader_contact.record_contact();
     }
 }
 
@@ -193,7 +197,7 @@ fn malformed(error: convert::Malformed) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-fn stopped(error: impl std::fmt::Display) -> Status {
+fn stopped_status(error: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("Raft has stopped on this node: {error}"))
 }
 
@@ -205,39 +209,39 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<pb::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let service = self.clone();
-        // openraft's stream of requests has no place for an error: the first one ends it and is
-        // reported after the answers to what came before.
-        let refusal = Arc::new(Mutex::new(None));
-        let refused = refusal.clone();
+        // openraft's request stream cannot carry errors. The first one ends the stream and is
+        // reported after the earlier responses.
+        let first_error = Arc::new(Mutex::new(None));
+        let error_slot = first_error.clone();
         let requests = request
             .into_inner()
             .map(move |message| {
                 let message = message?;
-                service.check_route(&shown, message.route.as_ref())?;
+                service.check_route(&identity, message.route.as_ref())?;
                 let request = wire::append_in(message).map_err(malformed)?;
-                service.note_sender(&request.vote);
+                service.record_leader_request(&request.vote);
                 Ok(request)
             })
             .scan((), move |(), request| {
                 let request = request
-                    .map_err(|status: Status| *refused.lock() = Some(status))
+                    .map_err(|status: Status| *error_slot.lock() = Some(status))
                     .ok();
                 std::future::ready(request)
             });
-        let led = self.led.clone();
+        let leader_contact = self.leader_contact.clone();
         let answers = self
             .raft
             .stream_append(requests)
             .map(move |answer| match answer {
                 Ok(result) => {
-                    note(&led, &result);
+                    record_leader_contact(&leader_contact, &result);
                     Ok(wire::append_reply_out(result))
                 }
-                Err(fatal) => Err(stopped(fatal)),
+                Err(fatal) => Err(stopped_status(fatal)),
             });
-        let end = futures::stream::once(async move { refusal.lock().take() })
+        let end = futures::stream::once(async move { first_error.lock().take() })
             .filter_map(|status| std::future::ready(status.map(Err)));
         Ok(Response::new(Box::pin(answers.chain(end))))
     }
@@ -246,15 +250,15 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<pb::AppendRequest>,
     ) -> Result<Response<pb::AppendReply>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
-        self.check_route(&shown, message.route.as_ref())?;
+        self.check_route(&identity, message.route.as_ref())?;
         let request = wire::append_in(message).map_err(malformed)?;
-        self.note_sender(&request.vote);
+        self.record_leader_request(&request.vote);
         let (prev, last) = (request.prev_log_id, wire::append_last(&request));
-        let response = self.raft.append_entries(request).await.map_err(stopped)?;
+        let response = self.raft.append_entries(request).await.map_err(stopped_status)?;
         let result = response.into_stream_result(prev, last);
-        note(&self.led, &result);
+        record_leader_contact(&self.leader_contact, &result);
         Ok(Response::new(wire::append_reply_out(result)))
     }
 
@@ -262,18 +266,18 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteReply>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
-        self.check_route(&shown, message.route.as_ref())?;
+        self.check_route(&identity, message.route.as_ref())?;
         let request = wire::vote_request_in(&message).map_err(malformed)?;
-        if let Some(denied) = self.lost_its_log(&request) {
+        if let Some(denied) = self.deny_if_log_empty(&request) {
             return Ok(self.vote_reply(&denied, None));
         }
-        let (applied, before) = (self.reader.last_applied(), self.vote_now());
+        let (applied, before) = (self.reader.last_applied(), self.current_vote());
         let vote = request.vote;
-        let response = self.raft.vote(request).await.map_err(stopped)?;
-        // A vote given is synced before it is told, and with it all that was written before: a sync
-        // more would double the time this answer takes out of the candidate's.
+        let response = self.raft.vote(request).await.map_err(stopped_status)?;
+        // Granting a new vote has already synced all earlier writes. A second fsync would double
+        // the response time.
         let committed = if response.vote_granted && before != vote {
             applied
         } else {
@@ -286,22 +290,22 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteReply>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
-        let from = self.check_route(&shown, message.route.as_ref())?;
+        let from = self.check_route(&identity, message.route.as_ref())?;
         let request = wire::vote_request_in(&message).map_err(malformed)?;
-        if let Some(denied) = self.lost_its_log(&request) {
+        if let Some(denied) = self.deny_if_log_empty(&request) {
             return Ok(self.vote_reply(&denied, None));
         }
-        let asked_with = request.last_log_id;
+        let candidate_log = request.last_log_id;
         let (response, committed) =
             tokio::join!(self.raft.pre_vote(request), self.reader.sync_applied());
-        let mut response = response.map_err(stopped)?;
-        // Two that campaign within half a round trip of each other would grant each other's pre-vote
-        // and then split the vote. Of two with equal logs the one with the greater number goes on.
-        // Denying a pre-vote is always safe, and this denial ends with our own campaign.
-        let rivals = self.peers.campaigning() && self.peers.node_id() > from;
-        if rivals && response.last_log_id == asked_with {
+        let mut response = response.map_err(stopped_status)?;
+        // Two nodes that campaign within half a round trip would grant each other's pre-vote, then
+        // split the vote. With equal logs, the higher ID proceeds. Denying a pre-vote is always
+        // safe, and this lasts only during our own campaign.
+        let rivals = self.peers.is_campaigning() && self.peers.node_id() > from;
+        if rivals && response.last_log_id == candidate_log {
             response.vote_granted = false;
         }
         Ok(self.vote_reply(&response, committed))
@@ -311,15 +315,15 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<pb::TransferLeaderRequest>,
     ) -> Result<Response<pb::TransferLeaderReply>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
-        self.check_route(&shown, message.route.as_ref())?;
+        self.check_route(&identity, message.route.as_ref())?;
         let request = wire::transfer_in(&message).map_err(malformed)?;
         let response = self
             .raft
             .handle_transfer_leader(request)
             .await
-            .map_err(stopped)?;
+            .map_err(stopped_status)?;
         Ok(Response::new(wire::transfer_reply_out(response)))
     }
 
@@ -327,13 +331,13 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<pb::SnapshotRequest>>,
     ) -> Result<Response<pb::SnapshotReply>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let mut parts = request.into_inner();
         let first = parts.message().await?.and_then(|first| first.part);
         let Some(pb::snapshot_request::Part::Start(start)) = first else {
             return Err(Status::invalid_argument("a start was expected"));
         };
-        self.check_route(&shown, start.route.as_ref())?;
+        self.check_route(&identity, start.route.as_ref())?;
         let vote = convert::vote_in(start.vote.as_ref()).map_err(malformed)?;
         let header = start.header.clone().unwrap_or_default();
         if header.group != self.peers.group() {
@@ -345,15 +349,15 @@ impl peer_server::Peer for PeerService {
         }
         let meta = convert::snapshot_in(header).map_err(malformed)?;
 
-        let incoming = self.receive(start.length, parts).await?;
+        let incoming = self.receive_snapshot(start.length, parts).await?;
         let file = run_blocking_io(move || SnapshotFile::open_temporary(incoming))
             .await
             .map_err(|error| Status::data_loss(error.to_string()))?;
         if Some(file.header()) != start.header.as_ref() {
-            return Err(Status::data_loss("the file covers something else"));
+            return Err(Status::data_loss("the snapshot file does not match the announced header"));
         }
-        // Checked whole before Raft hears of it: Raft would take a failing install for a broken
-        // disk and stop this node.
+        // Verify the whole file first. Raft treats a failed install as a disk failure and stops
+        // this node.
         let checked = file.clone();
         run_blocking_io(move || checked.read(|_| Ok(())))
             .await
@@ -366,7 +370,7 @@ impl peer_server::Peer for PeerService {
             .raft
             .install_full_snapshot(vote, snapshot)
             .await
-            .map_err(stopped)?;
+            .map_err(stopped_status)?;
         Ok(Response::new(pb::SnapshotReply {
             vote: Some(convert::vote_out(&response.vote)),
         }))
@@ -376,9 +380,9 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<pb::ForwardRequest>,
     ) -> Result<Response<pb::ForwardReply>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
-        let from = self.check_route(&shown, message.route.as_ref())?;
+        let from = self.check_route(&identity, message.route.as_ref())?;
         let reply = self
             .handler
             .forward(self.peers.group(), from, message.command)
@@ -392,13 +396,13 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<pb::ForwardPart>>,
     ) -> Result<Response<Self::ForwardManyStream>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let service = self.clone();
         let answers = request.into_inner().map(move |part| {
-            let (service, shown) = (service.clone(), shown.clone());
+            let (service, identity) = (service.clone(), identity.clone());
             async move {
                 let part = part?;
-                let from = service.check_route(&shown, part.route.as_ref())?;
+                let from = service.check_route(&identity, part.route.as_ref())?;
                 let (group, handler) = (service.peers.group(), &service.handler);
                 let done = handler.forward(group, from, part.command).await;
                 Ok(pb::ForwardAnswer {
@@ -418,9 +422,9 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexReply>, Status> {
-        let shown = self.check_cluster(&request)?;
+        let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
-        let from = self.check_route(&shown, message.route.as_ref())?;
+        let from = self.check_route(&identity, message.route.as_ref())?;
         let index = self.handler.read_index(self.peers.group(), from).await?;
         Ok(Response::new(pb::ReadIndexReply { index }))
     }
@@ -429,15 +433,15 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<pb::PingRequest>,
     ) -> Result<Response<pb::PingReply>, Status> {
-        let shown = self.check_cluster(&request)?;
-        self.check_route(&shown, request.into_inner().route.as_ref())?;
+        let identity = self.check_cluster(&request)?;
+        self.check_route(&identity, request.into_inner().route.as_ref())?;
         let last_log = self.raft.metrics().borrow_watched().last_log_index;
-        let ago = self.led.last_contact().map(|at| at.elapsed().as_millis());
+        let ago = self.leader_contact.last_contact().map(|at| at.elapsed().as_millis());
         Ok(Response::new(pb::PingReply {
             supported_feature_level: self.supported_feature_level,
             last_log: last_log.unwrap_or(0),
             led_ms_ago: ago.and_then(|ago| ago.try_into().ok()),
-            round_trips: self.peers.usual_round_trips(),
+            round_trips: self.peers.median_round_trips(),
             forwards_many: true,
             clock_ms: self.clock.now(),
         }))

@@ -240,7 +240,7 @@ pub(super) fn spawn_watcher(
             let members = copy.members.iter().map(|(id, m)| (id, &m.node));
             if !members.clone().eq(&known) {
                 known = members.map(|(id, node)| (*id, node.clone())).collect();
-                peers.members_are(known.clone());
+                peers.set_members(known.clone());
             }
             leadership = match leadership {
                 _ if copy.role != RaftRole::Leader => None,
@@ -251,7 +251,7 @@ pub(super) fn spawn_watcher(
                 .members
                 .iter()
                 .all(|(id, m)| !m.voter || *id == copy.node_id);
-            peers.answered(
+            peers.set_last_quorum_ack(
                 leadership
                     .filter(|_| !alone)
                     .map(|(_, since)| copy.last_quorum_ack.map_or(since, |at| at.max(since))),

@@ -8,7 +8,7 @@ use meridian_node::driver::{Driver, ForwardHandler};
 use meridian_node::env::Environment;
 use meridian_node::leadership::LeadershipTracker;
 use meridian_node::replica::RoutingStateMachine;
-use meridian_node::raft::chunks::Transfer;
+use meridian_node::raft::chunks::SnapshotReceiver;
 use meridian_node::raft::{PeerHandler as _, Timing, convert, wire};
 use meridian_node::storage::Memory;
 use meridian_proto::peer::v1::handed::Request;
@@ -173,12 +173,12 @@ pub fn transfer(data: &[u8]) {
         parts.insert(source.below(parts.len() + 1), start.map(Part::Start));
     }
     let mut file = Vec::new();
-    let mut transfer = Transfer::of(length);
+    let mut transfer = SnapshotReceiver::new(length);
     let taken = parts.into_iter().try_for_each(|part| {
-        file.extend(transfer.take(peer::SnapshotRequest { part })?);
+        file.extend(transfer.accept_chunk(peer::SnapshotRequest { part })?);
         Ok(())
     });
-    let received = taken.and_then(|()| transfer.end());
+    let received = taken.and_then(|()| transfer.finish());
     assert!(
         file.len() as u64 <= length,
         "more is kept than was announced"

@@ -8,10 +8,10 @@ use openraft::raft::VoteRequest;
 use super::add;
 use super::cluster::{Cluster, soon};
 use super::proxy::Planet;
-use crate::raft::network::Network;
+use crate::raft::network::PeerNetwork;
 use crate::raft::peers::Peers;
 use crate::raft::types::{LogId, Vote};
-use crate::raft::{Direct, MemberError, RaftRole, RaftStatus, Timing};
+use crate::raft::{DirectConnector, MemberError, RaftRole, RaftStatus, Timing};
 
 #[tokio::test]
 async fn a_pre_vote_is_denied_to_a_stale_log_and_granted_to_a_whole_one() {
@@ -26,11 +26,11 @@ async fn a_pre_vote_is_denied_to_a_stale_log_and_granted_to_a_whole_one() {
         "test",
         1,
         asker,
-        std::sync::Arc::new(Direct),
+        std::sync::Arc::new(DirectConnector),
         Timing::derive(5, 50).unwrap(),
     )
     .unwrap();
-    let mut peer = Network(peers).new_client(asked, &node).await;
+    let mut peer = PeerNetwork(peers).new_client(asked, &node).await;
     let before = cluster.group(asked).status();
     let whole = Some(LogId::new(before.term.into(), before.last_log));
     let ask = |last_log_id| VoteRequest::new(Vote::new(before.term + 1, asker), last_log_id);

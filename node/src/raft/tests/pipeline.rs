@@ -18,10 +18,10 @@ use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::cluster::soon;
-use crate::raft::network::Network;
+use crate::raft::network::PeerNetwork;
 use crate::raft::peers::Peers;
 use crate::raft::types::{Config, Entry, LogId, Node, Proposal, Vote};
-use crate::raft::{Direct, Timing, convert};
+use crate::raft::{DirectConnector, Timing, convert};
 
 type Answers = mpsc::Sender<Result<pb::AppendReply, Status>>;
 
@@ -143,10 +143,10 @@ async fn a_stream_given_up_takes_no_more_requests_and_holds_up_only_what_it_must
         .initial_connection_window_size(64 << 10)
         .add_service(PeerServer::new(Puppet(streams)));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    let connector = Arc::new(Direct);
+    let connector = Arc::new(DirectConnector);
     let peers = Peers::new("test", 1, 1, connector, Timing::derive(1_000, 50).unwrap()).unwrap();
     let region = String::new();
-    let mut peer = Network(peers)
+    let mut peer = PeerNetwork(peers)
         .new_client(
             2,
             &Node {

@@ -8,10 +8,10 @@ use openraft::raft::VoteRequest;
 
 use super::cluster::{Cluster, soon};
 use super::{add, number};
-use crate::raft::network::Network;
+use crate::raft::network::PeerNetwork;
 use crate::raft::peers::Peers;
 use crate::raft::types::{LogId, Vote};
-use crate::raft::{Direct, RaftRole, Timing};
+use crate::raft::{DirectConnector, RaftRole, Timing};
 
 #[tokio::test]
 async fn an_emptied_voter_neither_ends_the_leader_nor_votes() {
@@ -49,10 +49,10 @@ async fn an_emptied_voter_neither_ends_the_leader_nor_votes() {
 
     // A candidate with a whole log asks with the leader's word.
     let asker = (1..=3).find(|id| *id != leader && *id != emptied).unwrap();
-    let connector = Arc::new(Direct);
+    let connector = Arc::new(DirectConnector);
     let peers = Peers::new("test", 1, asker, connector, Timing::derive(5, 50).unwrap()).unwrap();
     let node = cluster.node(emptied);
-    let mut peer = Network(peers).new_client(emptied, &node).await;
+    let mut peer = PeerNetwork(peers).new_client(emptied, &node).await;
     let whole = Some(LogId::new(term.into(), status.last_log));
     let mut request = VoteRequest::new(Vote::new(term + 1, asker), whole);
     request.leadership_transfer = true;
