@@ -17,7 +17,7 @@ use crate::raft::ReplayError;
 pub use crate::raft::backup::ensure_empty;
 use crate::raft::backup::{self, SeedNode, ReplayedState, StateRecord, OfflineStore, RestoreError};
 use crate::storage::Storage;
-use crate::storage::snapshot::{SnapshotFile, Temporary};
+use crate::storage::snapshot::{SnapshotFile, TempFile};
 
 #[cfg(test)]
 mod tests;
@@ -268,5 +268,5 @@ pub fn salvage(
         version: env!("CARGO_PKG_VERSION").to_owned(),
         state_hash: 0,
     };
-    Ok(remains.write_backup(whole, backup, Temporary::new(into))?)
+    Ok(remains.write_backup(whole, backup, TempFile::new(into))?)
 }

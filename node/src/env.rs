@@ -22,7 +22,7 @@ use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
 #[cfg(feature = "rocks")]
-use crate::storage::Rocks;
+use crate::storage::RocksStorage;
 use crate::storage::Storage;
 
 /// A wall clock.
@@ -191,7 +191,7 @@ impl Environment {
     /// Returns the production environment.
     #[cfg(feature = "rocks")]
     pub fn real() -> Self {
-        Self::with_storage(Arc::new(Rocks))
+        Self::with_storage(Arc::new(RocksStorage))
     }
 
     /// Returns the production environment with the given storage engine.
@@ -342,7 +342,7 @@ mod tests {
                 clock: Arc::new(FixedClock(now)),
                 random: Arc::new(SeededRandom::new(seed)),
                 network: Arc::new(Tcp),
-                storage: Arc::new(Rocks),
+                storage: Arc::new(RocksStorage),
                 apply_observer: None,
             }
             .new_id()

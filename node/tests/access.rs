@@ -131,7 +131,7 @@ async fn start(settings: &NodeSettings) -> Node {
         loop {
             match Node::start(settings, Environment::real()).await {
                 // The last connections to a node that stopped in this process let its database go a moment later.
-                Err(NodeError::Raft(StartError::Storage(StorageError::Held { .. }))) => {
+                Err(NodeError::Raft(StartError::Storage(StorageError::Locked { .. }))) => {
                     sleep(Duration::from_millis(10)).await;
                 }
                 started => return started,

@@ -7,7 +7,7 @@ use meridian_routing::feature_level;
 
 use super::*;
 use crate::replay::tests::{start_chat, write_log, put_queue};
-use crate::storage::{Db, Rocks};
+use crate::storage::{Db, RocksStorage};
 
 /// Returns commands that add every kind of history record.
 fn commands() -> Vec<Command> {
@@ -18,7 +18,7 @@ fn commands() -> Vec<Command> {
 /// Creates a data directory with only a log. Returns the state and the new history records after
 /// each command.
 async fn write_log_only_node(data: &Path, commands: Vec<Command>) -> Vec<(State, Vec<StateRecord>)> {
-    let db = Db::open(&Rocks, data).expect("a database");
+    let db = Db::open(&RocksStorage, data).expect("a database");
     let identity = log::Identity {
         cluster_id: "test".to_owned(),
         node_id: 1,
@@ -62,9 +62,9 @@ async fn salvage_rebuilds_history_from_the_log() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("1");
     let lived = write_log_only_node(&data, commands()).await;
-    let whole = salvage(&Rocks, &data, dir.path().join("whole")).expect("salvaged");
+    let whole = salvage(&RocksStorage, &data, dir.path().join("whole")).expect("salvaged");
     let mut found = BTreeMap::new();
-    let read = whole.read(|records| {
+    let read = whole.read_records(|records| {
         if records.family() == log::Family::History {
             found.extend(records.records.into_iter().map(|r| (r.key, r.value)));
         }
@@ -80,7 +80,7 @@ async fn salvage_rejects_data_of_a_newer_version() {
     let [data, whole] = ["1", "whole"].map(|name| dir.path().join(name));
     let level = feature_level::SUPPORTED + 1;
     write_log_only_node(&data, vec![Command::SetFeatureLevel { level }, put_queue("q")]).await;
-    let refused = salvage(&Rocks, &data, whole.clone()).map(drop);
+    let refused = salvage(&RocksStorage, &data, whole.clone()).map(drop);
     let why = refused.expect_err("unsupported feature level").to_string();
     assert!(why.contains("start a newer version"), "{why}");
     assert!(!whole.exists());

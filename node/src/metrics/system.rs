@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{MetricReader, register_counter, register_gauge};
 use crate::driver::Driver;
-use crate::storage::Figures;
+use crate::storage::EngineStats;
 
 /// Number of hash bits to export. Prometheus values are exact up to 53 bits.
 const HASH_BITS: u32 = 48;
@@ -23,7 +23,7 @@ pub(super) fn register_metrics(meter: &Meter, driver: &Arc<Driver>) {
 }
 
 fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
-    type EngineStatReaders = &'static [(&'static str, fn(&Figures) -> u64)];
+    type EngineStatReaders = &'static [(&'static str, fn(&EngineStats) -> u64)];
     let sizes: EngineStatReaders = &[
         ("log", |f| f.log_bytes),
         ("tables", |f| f.table_bytes),

@@ -11,9 +11,9 @@ use super::convert;
 use super::log_store::LogStore;
 use super::snapshots::{self, SnapshotDir};
 use super::types::{LogId, Membership, Node, NodeId, StoredMembership, Vote};
-use crate::storage::keys::Meta;
-use crate::storage::snapshot::{SnapshotFile, SnapshotWriter, Temporary};
-use crate::storage::{Batch, Db, HALF_MADE, Storage, StorageError, View};
+use crate::storage::keys::MetaKey;
+use crate::storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
+use crate::storage::{Batch, Db, RESTORE_MARKER, Storage, StorageError, ReadView};
 
 /// Every cluster currently has this one Raft group.
 const GROUP: u32 = 1;
@@ -41,7 +41,7 @@ pub struct ReplayedState {
 /// The database view that a backup is written from.
 pub(super) struct BackupView<'a> {
     pub db: &'a Db,
-    pub view: &'a dyn View,
+    pub view: &'a dyn ReadView,
     pub group: u32,
     pub last_applied: Option<LogId>,
     pub membership: Option<pb::StoredMembership>,
@@ -78,7 +78,7 @@ pub(super) fn write_backup(
     source: &BackupView,
     replayed: Option<&ReplayedState>,
     backup: pb::Backup,
-    temporary: Temporary,
+    temporary: TempFile,
 ) -> Result<SnapshotFile, StorageError> {
     let (last_applied, state_hash) = match replayed {
         Some(replayed) => (Some(replayed.last_applied), replayed.hash),
@@ -100,7 +100,7 @@ pub(super) fn write_backup(
         db, view, group, ..
     } = source;
     for (key, value) in replayed.iter().flat_map(|f| &f.state) {
-        writer.add(pb::Family::State, key, value)?;
+        writer.add_record(pb::Family::State, key, value)?;
     }
     snapshots::visit_records(
         db,
@@ -109,17 +109,17 @@ pub(super) fn write_backup(
         &mut |family, key, value| match (replayed, family) {
             (Some(_), pb::Family::State) => Ok(()),
             (Some(replayed), _) => match (replayed.history_filter)(key, value) {
-                Some(value) => writer.add(family, key, &value),
+                Some(value) => writer.add_record(family, key, &value),
                 None => Ok(()),
             },
-            (None, _) => writer.add(family, key, value),
+            (None, _) => writer.add_record(family, key, value),
         },
     )?;
     for (key, value) in replayed.iter().flat_map(|f| &f.history) {
-        writer.add(pb::Family::History, key, value)?;
+        writer.add_record(pb::Family::History, key, value)?;
     }
     writer.finish()?;
-    SnapshotFile::open_temporary(Temporary::new(target))
+    SnapshotFile::open_temporary(TempFile::new(target))
 }
 
 /// The first node of a restored cluster.
@@ -151,7 +151,7 @@ pub fn verify_backup(
         what,
     };
     let mut state = Vec::new();
-    file.read(|records| {
+    file.read_records(|records| {
         match records.family() {
             pb::Family::State => {
                 state.extend(records.records.into_iter().map(|r| (r.key, r.value)))
@@ -204,27 +204,27 @@ pub fn restore_backup(
     let db = Db::open(storage, data_dir)?;
     let dir = SnapshotDir::new(data_dir.join("snapshots"), GROUP, db.files().clone());
     // This marker keeps nodes from starting on an incomplete directory.
-    let unfinished = data_dir.join(HALF_MADE);
+    let unfinished = data_dir.join(RESTORE_MARKER);
     std::fs::File::create(&unfinished).map_err(StorageError::io(&unfinished))?;
     // The marker is empty, so syncing the directory is enough.
-    db.files().sync_names(data_dir)?;
+    db.files().sync_dir(data_dir)?;
     db.files().make_dir(dir.path())?;
     let target = dir.snapshot_path(last_applied.map_or(0, |id| id.index));
     let mut writer = SnapshotWriter::create(&target, dir.temp_file(), &header)?;
-    backup.read(|records| {
+    backup.read_records(|records| {
         let family = records.family();
         for record in &records.records {
-            writer.add(family, &record.key, &record.value)?;
+            writer.add_record(family, &record.key, &record.value)?;
         }
         Ok(())
     })?;
-    writer.add(pb::Family::History, key, value)?;
+    writer.add_record(pb::Family::History, key, value)?;
     let file = writer.finish()?;
     snapshots::load_generation(&db, &file, GROUP, 1)?;
     // Its first term must come after that of the last entry.
     let vote = Vote::new(last_applied.map_or(0, |id| id.term), seed.node_id);
     let mut batch = Batch::default();
-    db.put_meta(&mut batch, GROUP, Meta::Vote, &convert::vote_out(&vote));
+    db.put_meta(&mut batch, GROUP, MetaKey::Vote, &convert::vote_out(&vote));
     db.write(batch)?;
     snapshots::switch_generation(&db, &file, GROUP, 1)?;
     let identity = pb::Identity {
@@ -234,7 +234,7 @@ pub fn restore_backup(
     };
     db.claim(&identity)?;
     std::fs::remove_file(&unfinished).map_err(StorageError::io(&unfinished))?;
-    Ok(db.files().sync_names(data_dir)?)
+    Ok(db.files().sync_dir(data_dir)?)
 }
 
 /// Rejects a non-empty directory. Ignores the `lost+found` of a mounted file system.
@@ -269,7 +269,7 @@ impl OfflineStore {
         let nothing = || RestoreError::NoState(data_dir.to_owned());
         let db = Db::open_existing(storage, data_dir)?.ok_or_else(nothing)?;
         let identity = db.owner()?.ok_or_else(nothing)?;
-        let applied: pb::Applied = db.meta(GROUP, Meta::Applied)?.unwrap_or_default();
+        let applied: pb::Applied = db.get_meta(GROUP, MetaKey::Applied)?.unwrap_or_default();
         let last = convert::log_id_opt_in(applied.last_applied.as_ref());
         let checked = LogStore::new(db.clone(), GROUP).check_integrity(last)?;
         let end = checked.last.max(last).ok_or_else(nothing)?;
@@ -338,7 +338,7 @@ impl OfflineStore {
         &self,
         replayed: ReplayedState,
         backup: pb::Backup,
-        temporary: Temporary,
+        temporary: TempFile,
     ) -> Result<SnapshotFile, StorageError> {
         let view = self.db.view();
         let source = BackupView {

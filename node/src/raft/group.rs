@@ -37,7 +37,7 @@ use crate::blocking::spawn_blocking;
 use crate::cluster_time::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
 use crate::env::{Clock, WallClock};
 use crate::storage::snapshot::SnapshotFile;
-use crate::storage::{Db, Figures, Storage, StorageError};
+use crate::storage::{Db, EngineStats, Storage, StorageError};
 
 /// The longest command, in bytes. One must always fit into a message between nodes.
 pub const COMMAND_BYTES_MAX: usize = 8 << 20;
@@ -559,8 +559,8 @@ impl RaftGroup {
     }
 
     /// Returns database statistics, or `None` for in-memory storage.
-    pub fn storage_stats(&self) -> Option<Figures> {
-        self.reader.db().figures()
+    pub fn storage_stats(&self) -> Option<EngineStats> {
+        self.reader.db().stats()
     }
 
     /// Returns statistics of the database's file system, if available.

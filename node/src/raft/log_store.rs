@@ -17,7 +17,7 @@ use prost::Message;
 use super::convert::{self, Malformed};
 use super::log_cache::LogCache;
 use super::types::{Config, Entry, LogId, Vote};
-use crate::storage::keys::{self, Meta};
+use crate::storage::keys::{self, MetaKey};
 use crate::storage::{Batch, Db, StorageError, record};
 
 /// Maximum bytes per read, except for a single larger entry. The result is sent as one message,
@@ -87,7 +87,7 @@ impl LogStore {
     }
 
     fn trimmed_index(&self) -> Result<Option<u64>, StorageError> {
-        let trimmed = match self.meta_log_id(Meta::Trimmed)? {
+        let trimmed = match self.meta_log_id(MetaKey::Trimmed)? {
             Some(trimmed) => Some(trimmed),
             None => self.purged()?,
         };
@@ -106,7 +106,7 @@ impl LogStore {
             index: to.max(trimmed.unwrap_or(0)),
             ..Default::default()
         };
-        self.db.put_meta(batch, self.group, Meta::Trimmed, &id);
+        self.db.put_meta(batch, self.group, MetaKey::Trimmed, &id);
         Ok(())
     }
 
@@ -184,7 +184,7 @@ impl LogStore {
                 && before.log_id.index.checked_add(1) != Some(entry.log_id.index)
             {
                 return Err(StorageError::Corrupt {
-                    place: self.db.place(&key, "the log"),
+                    place: self.db.describe_record(&key, "the log"),
                     what: format!("entries after {} are missing", before.log_id.index),
                 });
             }
@@ -254,7 +254,7 @@ impl LogStore {
     }
 
     fn purged(&self) -> Result<Option<LogId>, StorageError> {
-        self.meta_log_id(Meta::Purged)
+        self.meta_log_id(MetaKey::Purged)
     }
 
     fn corrupt(&self, what: String) -> StorageError {
@@ -266,10 +266,10 @@ impl LogStore {
 
     fn decode_entry(&self, key: &[u8], value: &[u8]) -> Result<Entry, StorageError> {
         let corrupt = |what: String| StorageError::Corrupt {
-            place: self.db.place(key, "a log entry"),
+            place: self.db.describe_record(key, "a log entry"),
             what,
         };
-        let message: pb::Entry = self.db.decode(key, value, "a log entry")?;
+        let message: pb::Entry = self.db.decode_record(key, value, "a log entry")?;
         let entry = convert::entry_in(message).map_err(|Malformed(what)| corrupt(what))?;
         if keys::log_index(key) != Some(entry.log_id.index) {
             return Err(corrupt("it is stored under another index".to_owned()));
@@ -277,8 +277,8 @@ impl LogStore {
         Ok(entry)
     }
 
-    fn meta_log_id(&self, meta: Meta) -> Result<Option<LogId>, StorageError> {
-        let id: Option<pb::LogId> = self.db.meta(self.group, meta)?;
+    fn meta_log_id(&self, meta: MetaKey) -> Result<Option<LogId>, StorageError> {
+        let id: Option<pb::LogId> = self.db.get_meta(self.group, meta)?;
         Ok(id.as_ref().map(convert::log_id_in))
     }
 }
@@ -292,7 +292,7 @@ impl RaftLogReader<Config> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        let vote: Option<pb::Vote> = self.db.meta(self.group, Meta::Vote)?;
+        let vote: Option<pb::Vote> = self.db.get_meta(self.group, MetaKey::Vote)?;
         vote.as_ref()
             .map(|vote| convert::vote_in(Some(vote)).map_err(io::Error::other))
             .transpose()
@@ -363,7 +363,7 @@ impl RaftLogStorage<Config> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::default();
         self.db
-            .put_meta(&mut batch, self.group, Meta::Vote, &convert::vote_out(vote));
+            .put_meta(&mut batch, self.group, MetaKey::Vote, &convert::vote_out(vote));
         if mutants::is(Mutant::VoteForgotten) {
             return Ok(());
         }
@@ -371,7 +371,7 @@ impl RaftLogStorage<Config> for LogStore {
         if mutants::is(Mutant::VoteBeforeSync) {
             return Ok(());
         }
-        Ok(self.db.synced().await?)
+        Ok(self.db.wait_synced().await?)
     }
 
     // Written with the next entries. If it is lost, the node learns the commit index from the
@@ -385,7 +385,7 @@ impl RaftLogStorage<Config> for LogStore {
         let newest = *self.committed.lock();
         match newest {
             Some(id) => Ok(Some(convert::log_id_in(&id))),
-            None => Ok(self.meta_log_id(Meta::Committed)?),
+            None => Ok(self.meta_log_id(MetaKey::Committed)?),
         }
     }
 
@@ -403,7 +403,7 @@ impl RaftLogStorage<Config> for LogStore {
         }
         if let Some(id) = self.committed.lock().take() {
             self.db
-                .put_meta(&mut batch, self.group, Meta::Committed, &id);
+                .put_meta(&mut batch, self.group, MetaKey::Committed, &id);
         }
         self.db.write(batch)?;
         self.cache.lock().append(entries);
@@ -432,7 +432,7 @@ impl RaftLogStorage<Config> for LogStore {
             keys::log_end(self.group),
         );
         self.db.write(batch)?;
-        Ok(self.db.synced().await?)
+        Ok(self.db.wait_synced().await?)
     }
 
     // Not synced: a lost purge leaves only unused entries, and is repeated.
@@ -460,7 +460,7 @@ impl RaftLogStorage<Config> for LogStore {
             log_id.index.min(if own { keep_after } else { u64::MAX }),
         )?;
         let id = convert::log_id_out(&log_id);
-        self.db.put_meta(&mut batch, self.group, Meta::Purged, &id);
+        self.db.put_meta(&mut batch, self.group, MetaKey::Purged, &id);
         Ok(self.db.write(batch)?)
     }
 }

@@ -124,10 +124,10 @@ impl ReplayLog {
             .dir
             .join(format!("{}-{index:020}.{EXTENSION}", self.group));
         let mut writer = SnapshotWriter::create(&target, dir.temp_file(), &header)?;
-        snapshot.read(|records| {
+        snapshot.read_records(|records| {
             if records.family() == pb::Family::State {
                 for record in &records.records {
-                    writer.add(pb::Family::State, &record.key, &record.value)?;
+                    writer.add_record(pb::Family::State, &record.key, &record.value)?;
                 }
             }
             Ok(())
@@ -234,7 +234,7 @@ impl ReplayLog {
         let start = match base {
             Some(base) => {
                 let mut entries = Vec::new();
-                SnapshotFile::open(&base.path)?.read(|records| {
+                SnapshotFile::open(&base.path)?.read_records(|records| {
                     let records = records.records.into_iter();
                     entries.extend(records.map(|r| (r.key, r.value)));
                     Ok(())

@@ -25,7 +25,7 @@ use super::wire;
 use crate::env::Clock;
 use crate::tls::LogThrottle;
 use crate::storage::StorageError;
-use crate::storage::snapshot::{SnapshotFile, Temporary};
+use crate::storage::snapshot::{SnapshotFile, TempFile};
 
 /// Maximum number of commands in flight per forwarding stream. Further ones wait in the stream.
 const FORWARDED_MAX: usize = 4_096;
@@ -165,7 +165,7 @@ impl PeerService {
         &self,
         length: u64,
         mut parts: Streaming<pb::SnapshotRequest>,
-    ) -> Result<Temporary, Status> {
+    ) -> Result<TempFile, Status> {
         let failed = |error: std::io::Error| Status::internal(error.to_string());
         let incoming = self.reader.incoming_snapshot();
         let made = run_blocking_io(move || incoming.create().map(|file| (incoming, file)));
@@ -359,7 +359,7 @@ impl peer_server::Peer for PeerService {
         // Verify the whole file first. Raft treats a failed install as a disk failure and stops
         // this node.
         let checked = file.clone();
-        run_blocking_io(move || checked.read(|_| Ok(())))
+        run_blocking_io(move || checked.read_records(|_| Ok(())))
             .await
             .map_err(|error| Status::data_loss(error.to_string()))?;
         let snapshot = openraft::Snapshot {

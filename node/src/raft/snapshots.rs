@@ -15,9 +15,9 @@ use tokio::task::JoinHandle;
 
 use super::state_machine::StoredSnapshot;
 use super::types::{Config, SnapshotMeta};
-use crate::storage::keys::{self, Meta};
-use crate::storage::snapshot::{SnapshotFile, SnapshotWriter, TEMPORARY, Temporary};
-use crate::storage::{Batch, Db, Files, StorageError, View, record};
+use crate::storage::keys::{self, MetaKey};
+use crate::storage::snapshot::{SnapshotFile, SnapshotWriter, TEMP_EXTENSION, TempFile};
+use crate::storage::{Batch, Db, FileSyncer, StorageError, ReadView, record};
 
 const EXTENSION: &str = "snap";
 const FAMILIES: [(pb::Family, &str); 2] = [
@@ -29,14 +29,14 @@ const FAMILIES: [(pb::Family, &str); 2] = [
 pub struct SnapshotDir {
     path: PathBuf,
     group: u32,
-    files: Files,
+    files: FileSyncer,
     /// Counter for unique temporary file names.
     attempts: AtomicU64,
 }
 
 impl SnapshotDir {
     /// Creates a handle to the snapshots of `group` in `path`, synced through `files`.
-    pub fn new(path: PathBuf, group: u32, files: Files) -> Self {
+    pub fn new(path: PathBuf, group: u32, files: FileSyncer) -> Self {
         Self {
             path,
             group,
@@ -51,10 +51,10 @@ impl SnapshotDir {
     }
 
     /// Returns a unique temporary file for a new snapshot.
-    pub fn temp_file(&self) -> Temporary {
+    pub fn temp_file(&self) -> TempFile {
         let attempt = self.attempts.fetch_add(1, Ordering::Relaxed);
-        let name = format!("{}-incoming-{attempt}.{TEMPORARY}", self.group);
-        Temporary::new(self.path.join(name)).on(self.files.clone())
+        let name = format!("{}-incoming-{attempt}.{TEMP_EXTENSION}", self.group);
+        TempFile::new(self.path.join(name)).with_syncer(self.files.clone())
     }
 
     /// Returns the path of the snapshot at `index`.
@@ -74,7 +74,7 @@ impl SnapshotDir {
         let mut newest: Option<PathBuf> = None;
         for path in self.list_files()? {
             match path.extension().and_then(|e| e.to_str()) {
-                Some(TEMPORARY) => std::fs::remove_file(&path).map_err(StorageError::io(&path))?,
+                Some(TEMP_EXTENSION) => std::fs::remove_file(&path).map_err(StorageError::io(&path))?,
                 Some(EXTENSION) => newest = newest.max(Some(path)),
                 _ => {}
             }
@@ -83,7 +83,7 @@ impl SnapshotDir {
             return Ok(None);
         };
         let file = SnapshotFile::open(&path)?;
-        file.read(|_| Ok(()))?;
+        file.read_records(|_| Ok(()))?;
         Ok(Some(file))
     }
 
@@ -128,7 +128,7 @@ impl SnapshotDir {
         // The open handle is readable even if the file was unlinked.
         if own.is_none_or(|own| own.rename(&target).is_err()) {
             let copy = self.temp_file();
-            file.copy(&copy)?;
+            file.copy_to(&copy)?;
             copy.rename(&target)?;
         }
         SnapshotFile::open(&target)
@@ -139,11 +139,11 @@ impl SnapshotDir {
 ///
 /// # Errors
 /// [`StorageError::Corrupt`] or an engine error.
-pub fn read_applied(db: &Db, view: &dyn View, group: u32) -> Result<pb::Applied, StorageError> {
-    let key = Meta::Applied.key(group);
-    let value = view.get(keys::META, &key).map_err(|e| db.database(e))?;
+pub fn read_applied(db: &Db, view: &dyn ReadView, group: u32) -> Result<pb::Applied, StorageError> {
+    let key = MetaKey::Applied.key(group);
+    let value = view.get(keys::META, &key).map_err(|e| db.engine_error(e))?;
     Ok(value
-        .map(|value| db.decode(&key, &value, Meta::Applied.name()))
+        .map(|value| db.decode_record(&key, &value, MetaKey::Applied.name()))
         .transpose()?
         .unwrap_or_default())
 }
@@ -153,7 +153,7 @@ pub fn read_applied(db: &Db, view: &dyn View, group: u32) -> Result<pb::Applied,
 /// # Errors
 /// [`StorageError::Corrupt`] for a damaged record, so that snapshots never spread damage.
 /// [`StorageError::Io`] if the write fails. No partial file remains.
-pub fn write_snapshot(db: &Db, view: &dyn View, dir: &SnapshotDir) -> Result<SnapshotFile, StorageError> {
+pub fn write_snapshot(db: &Db, view: &dyn ReadView, dir: &SnapshotDir) -> Result<SnapshotFile, StorageError> {
     let group = dir.group;
     let applied = read_applied(db, view, group)?;
     let header = pb::SnapshotHeader {
@@ -169,7 +169,7 @@ pub fn write_snapshot(db: &Db, view: &dyn View, dir: &SnapshotDir) -> Result<Sna
         if mutants::is(Mutant::SnapshotLacks) && data_key.first() == Some(&b'c') {
             return Ok(());
         }
-        writer.add(family, data_key, payload)
+        writer.add_record(family, data_key, payload)
     })?;
     writer.finish()
 }
@@ -181,15 +181,15 @@ pub type RecordVisitor<'a> = dyn FnMut(pb::Family, &[u8], &[u8]) -> Result<(), S
 ///
 /// # Errors
 /// [`StorageError::Corrupt`] for a damaged record, or the error of `visit`.
-pub fn visit_records(db: &Db, view: &dyn View, group: u32, visit: &mut RecordVisitor<'_>) -> Result<(), StorageError> {
+pub fn visit_records(db: &Db, view: &dyn ReadView, group: u32, visit: &mut RecordVisitor<'_>) -> Result<(), StorageError> {
     let generation = read_applied(db, view, group)?.generation;
     let from = keys::generation(group, generation);
     let to = keys::generation(group, generation + 1);
     for (family, name) in FAMILIES {
         for item in view.range(name, &from, &to) {
-            let (key, value) = item.map_err(|e| db.database(e))?;
+            let (key, value) = item.map_err(|e| db.engine_error(e))?;
             let data_key = keys::data_key(&key);
-            let payload = record::open(data_key, &value, || db.place(&key, name))?;
+            let payload = record::unseal(data_key, &value, || db.describe_record(&key, name))?;
             visit(family, data_key, payload)?;
         }
     }
@@ -203,7 +203,7 @@ pub fn visit_records(db: &Db, view: &dyn View, group: u32, visit: &mut RecordVis
 pub fn load_generation(db: &Db, file: &SnapshotFile, group: u32, generation: u64) -> Result<(), StorageError> {
     // An earlier attempt may have left something.
     delete_generations(db, group, generation, generation + 1)?;
-    file.read(|records| {
+    file.read_records(|records| {
         let name = FAMILIES
             .iter()
             .find(|(family, _)| *family == records.family())
@@ -238,7 +238,7 @@ pub fn switch_generation(
         generation,
     };
     let mut batch = Batch::default();
-    db.put_meta(&mut batch, group, Meta::Applied, &applied);
+    db.put_meta(&mut batch, group, MetaKey::Applied, &applied);
     db.write(batch)?;
     db.sync_blocking()
 }
@@ -309,7 +309,7 @@ impl RaftSnapshotBuilder<Config> for SnapshotBuilder {
                      interval");
                 Ok(StoredSnapshot {
                     meta: SnapshotMeta::default(),
-                    snapshot: SnapshotFile::none(&self.dir),
+                    snapshot: SnapshotFile::placeholder(&self.dir),
                 })
             }
             written => Ok(written?),

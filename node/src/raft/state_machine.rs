@@ -25,8 +25,8 @@ use super::log_cache::command_bytes;
 use super::snapshots::{self, SnapshotBuilder, SnapshotDir};
 use super::types::{Config, Entry, LogId, Node, NodeId, Reply, SnapshotMeta, StoredMembership};
 use crate::blocking::{spawn_blocking, block_in_place};
-use crate::storage::keys::{self, Meta};
-use crate::storage::snapshot::{SnapshotFile, Temporary};
+use crate::storage::keys::{self, MetaKey};
+use crate::storage::snapshot::{SnapshotFile, TempFile};
 use crate::storage::{Batch, Db, StorageError, record};
 
 /// Limits on the lag of the state on disk, in entries and in bytes of commands and history. A key
@@ -117,7 +117,7 @@ impl StateReader {
     /// durable. Returns `None` if nothing is applied or the fsync fails.
     pub async fn sync_applied(&self) -> Option<LogId> {
         let last_applied = self.last_applied()?;
-        self.0.db.synced().await.ok()?;
+        self.0.db.wait_synced().await.ok()?;
         Some(last_applied)
     }
 
@@ -211,7 +211,7 @@ impl StateReader {
     }
 
     /// Returns a unique temporary file for an incoming snapshot.
-    pub fn incoming_snapshot(&self) -> Temporary {
+    pub fn incoming_snapshot(&self) -> TempFile {
         self.0.dir.temp_file()
     }
 }
@@ -227,9 +227,9 @@ impl StateMachineStore {
         snapshot_dir: PathBuf,
         machine: Box<dyn StateMachine>,
     ) -> Result<Self, StorageError> {
-        let applied: pb::Applied = db.meta(group, Meta::Applied)?.unwrap_or_default();
+        let applied: pb::Applied = db.get_meta(group, MetaKey::Applied)?.unwrap_or_default();
         let corrupt = |what: String| StorageError::Corrupt {
-            place: db.place(&Meta::Applied.key(group), Meta::Applied.name()),
+            place: db.describe_record(&MetaKey::Applied.key(group), MetaKey::Applied.name()),
             what,
         };
         let membership = convert::stored_membership_in(applied.membership)
@@ -402,11 +402,11 @@ impl StoreInner {
         };
         if live.unflushed.members || !mutants::is(Mutant::AppliedTwice) {
             self.db
-                .put_meta(&mut batch, self.group, Meta::Applied, &applied);
+                .put_meta(&mut batch, self.group, MetaKey::Applied, &applied);
         }
         let written = self.db.write(batch);
         written.inspect_err(|error| self.record_failure(&error.to_string()))?;
-        self.db.push();
+        self.db.flush_to_os();
         self.history.lock().clear();
         live.unflushed = FlushBacklog::default();
         Ok(())
@@ -438,7 +438,7 @@ impl StoreInner {
         for item in self.db.range(keys::STATE, &from, &to) {
             let (key, value) = item?;
             let data_key = keys::data_key(&key).to_vec();
-            let value = record::open(&data_key, &value, || self.db.place(&key, "the state"))?.to_vec();
+            let value = record::unseal(&data_key, &value, || self.db.describe_record(&key, "the state"))?.to_vec();
             entries.push((data_key, value));
         }
         let mut live = self.live.lock();

@@ -12,7 +12,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage as _};
 use super::*;
 use crate::raft::log_store::LogStore;
 use crate::raft::types::{Entry, LogId, Proposal};
-use crate::storage::{Db, Rocks};
+use crate::storage::{Db, RocksStorage};
 
 /// Returns a command that creates a queue.
 pub(crate) fn put_queue(id: &str) -> Command {
@@ -56,7 +56,7 @@ pub(crate) async fn write_log(db: Arc<Db>, commands: Vec<Command>) -> (LogStore,
 
 /// Returns a replay store with these commands, and the resulting state.
 async fn store_with(dir: &Path, commands: Vec<Command>) -> (ReplayLog, State) {
-    let db = Db::open(&Rocks, dir).expect("a database");
+    let db = Db::open(&RocksStorage, dir).expect("a database");
     let (log, commands) = write_log(db, commands).await;
     let mut state = State::default();
     for command in &commands {

@@ -7,53 +7,54 @@ use meridian_proto::log::v1 as pb;
 use prost::Message;
 use tokio::sync::watch;
 
-use super::engine::{Batch, Engine, EngineError, Figures, RawRecord, Storage, View};
+use super::engine::{Batch, Engine, EngineError, EngineStats, RawRecord, Storage, ReadView};
 use super::error::StorageError;
-use super::files::Files;
+use super::files::FileSyncer;
 use super::flusher::{Flusher, OnSynced};
-use super::identity::{self, State};
-use super::keys::{self, Meta};
+use super::identity::{self, DirectoryState};
+use super::keys::{self, MetaKey};
 use super::record;
-use super::synced::Synced;
+use super::watermark::SyncWatermark;
 
-/// An open database. Shared by reference count; the last one out syncs and closes it.
+/// An open database. Dropping the last reference syncs and closes it.
 pub struct Db {
-    // Order matters: the thread ends first (in `drop`), the database closes next, and only then
-    // does `closed` tell whoever waits for the directory to be free.
+    // Drop order matters: the flusher stops first, then the engine closes. Only then does `closed`
+    // signal that the directory is free.
     flusher: Option<Flusher>,
     engine: Arc<dyn Engine>,
     data_dir: PathBuf,
     dir: PathBuf,
-    files: Files,
+    files: FileSyncer,
     closed: watch::Sender<()>,
 }
 
 impl Db {
-    /// Opens the database in `data_dir/db`; makes it only in a directory that is new.
+    /// Opens the database in `data_dir/db`, creating it only in a new directory. A torn, unsynced
+    /// log tail is truncated without error.
     ///
     /// # Errors
-    /// [`StorageError::Held`] if another process has it open, [`StorageError::Strange`] if something
-    /// else is kept there, [`StorageError::Incomplete`] or [`StorageError::Lost`] if there was a
-    /// database and a part or all of it is missing, [`StorageError::Corrupt`] if its log ends before
-    /// what was synced, [`StorageError::Database`] if the engine cannot recover it. A log whose end,
-    /// never synced, was torn off by a crash is no error: it ends at its last whole record.
+    /// - [`StorageError::Locked`] if another process has it open
+    /// - [`StorageError::NotADatabase`] if the directory holds other data
+    /// - [`StorageError::Incomplete`] or [`StorageError::Lost`] if part or all of it is missing
+    /// - [`StorageError::Corrupt`] if synced writes are missing
+    /// - [`StorageError::Database`] if the engine cannot recover it
     pub fn open(storage: &dyn Storage, data_dir: &Path) -> Result<Arc<Self>, StorageError> {
         let dir = data_dir.join("db");
-        let state = identity::examine(storage, data_dir)?;
+        let state = identity::check_directory(storage, data_dir)?;
         let files = storage.files();
         files.make_dir(&dir)?;
-        if state == State::New {
-            identity::write(&files, data_dir, None)?;
+        if state == DirectoryState::New {
+            identity::write_owner(&files, data_dir, None)?;
         }
-        let synced = match Synced::open(data_dir)? {
+        let synced = match SyncWatermark::open(data_dir)? {
             Some(synced) => synced,
-            None => Synced::create(&files, data_dir)?,
+            None => SyncWatermark::create(&files, data_dir)?,
         };
-        // Recovery deletes what it has read; an error must still name it.
-        let logs = storage.logs(&dir)?;
-        let engine = storage.open(&dir, !matches!(state, State::Claimed(_)))?;
+        // Recovery deletes the log files, so list them now for the error message.
+        let logs = storage.wal_files(&dir)?;
+        let engine = storage.open(&dir, !matches!(state, DirectoryState::Claimed(_)))?;
         let recovered = engine.sequence();
-        if recovered < synced.number() {
+        if recovered < synced.sequence() {
             return Err(StorageError::Corrupt {
                 place: format!(
                     "the write-ahead log ({}) in {}",
@@ -62,11 +63,11 @@ impl Db {
                 ),
                 what: format!(
                     "it can be read up to write {recovered}, but {} were on disk",
-                    synced.number()
+                    synced.sequence()
                 ),
             });
         }
-        let flusher = Flusher::start(engine.clone(), synced, storage.sync_takes());
+        let flusher = Flusher::start(engine.clone(), synced, storage.sync_latency());
         let flusher = flusher.map_err(StorageError::io(&dir))?;
         Ok(Arc::new(Self {
             flusher: Some(flusher),
@@ -86,71 +87,71 @@ impl Db {
         storage: &dyn Storage,
         data_dir: &Path,
     ) -> Result<Option<Arc<Self>>, StorageError> {
-        match identity::examine(storage, data_dir)? {
-            State::Claimed(_) => Self::open(storage, data_dir).map(Some),
-            State::New | State::Creating => Ok(None),
+        match identity::check_directory(storage, data_dir)? {
+            DirectoryState::Claimed(_) => Self::open(storage, data_dir).map(Some),
+            DirectoryState::New | DirectoryState::Creating => Ok(None),
         }
     }
 
-    /// Checks that the directory belongs to this node and group; writes that down at the first
-    /// start.
+    /// Checks that the directory belongs to `expected`. Records the owner at the first start.
     ///
     /// # Errors
-    /// [`StorageError::Foreign`] if it belongs to another one, [`StorageError::Incomplete`] if the
-    /// database does not say what the directory says.
-    pub fn claim(&self, mine: &pb::Identity) -> Result<(), StorageError> {
+    /// [`StorageError::WrongOwner`] for another owner. [`StorageError::Incomplete`] if the database
+    /// lacks its identity record.
+    pub fn claim(&self, expected: &pb::Identity) -> Result<(), StorageError> {
         let check = |found: &pb::Identity| {
-            if found == mine {
+            if found == expected {
                 return Ok(());
             }
-            Err(StorageError::Foreign {
+            Err(StorageError::WrongOwner {
                 dir: self.dir.clone(),
                 found: describe(found),
-                expected: describe(mine),
+                expected: describe(expected),
             })
         };
-        let state = identity::read(&self.data_dir)?;
-        if let State::Claimed(owner) = &state {
+        let state = identity::read_state(&self.data_dir)?;
+        if let DirectoryState::Claimed(owner) = &state {
             check(owner)?;
         }
         match (self.owner()?, state) {
-            (Some(owner), State::Claimed(_)) => check(&owner),
-            // A crash came between the two.
+            (Some(owner), DirectoryState::Claimed(_)) => check(&owner),
+            // The node crashed between writing the record and the file.
             (Some(owner), _) => {
                 check(&owner)?;
-                identity::write(&self.files, &self.data_dir, Some(mine))
+                identity::write_owner(&self.files, &self.data_dir, Some(expected))
             }
-            (None, State::Claimed(_)) => Err(StorageError::Incomplete {
+            (None, DirectoryState::Claimed(_)) => Err(StorageError::Incomplete {
                 dir: self.dir.clone(),
                 missing: "identity record",
             }),
             (None, _) => {
                 let mut batch = Batch::default();
-                self.put_meta(&mut batch, mine.group, Meta::Identity, mine);
+                self.put_meta(&mut batch, expected.group, MetaKey::Identity, expected);
                 self.write(batch)?;
                 self.sync_blocking()?;
-                identity::write(&self.files, &self.data_dir, Some(mine))
+                identity::write_owner(&self.files, &self.data_dir, Some(expected))
             }
         }
     }
 
-    /// Whose the database says it is. One group per directory so far: the first one found counts.
+    /// Returns the owner recorded in the database. A directory holds one group, so the first record
+    /// counts.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if that does not read back.
+    /// [`StorageError::Corrupt`] if the record is damaged.
     pub fn owner(&self) -> Result<Option<pb::Identity>, StorageError> {
         // To the end of the family: no record's name begins with 0xff.
         for item in self.range(keys::META, &[], &keys::log_end(u32::MAX)) {
             let (key, value) = item?;
-            if key.ends_with(Meta::Identity.name().as_bytes()) {
-                return self.decode(&key, &value, "the identity").map(Some);
+            if key.ends_with(MetaKey::Identity.name().as_bytes()) {
+                return self.decode_record(&key, &value, "the identity").map(Some);
             }
         }
         Ok(None)
     }
 
-    /// What has the files beside the database on disk.
-    pub fn files(&self) -> &Files {
+    /// Returns the syncer for files outside the database.
+    pub fn files(&self) -> &FileSyncer {
         &self.files
     }
 
@@ -159,29 +160,29 @@ impl Db {
         &self.dir
     }
 
-    /// How the engine fares; `None` where it keeps nothing on a disk.
-    pub fn figures(&self) -> Option<Figures> {
-        self.engine.figures()
+    /// Returns engine statistics, or `None` for in-memory storage.
+    pub fn stats(&self) -> Option<EngineStats> {
+        self.engine.stats()
     }
 
-    /// Ends (with an error) when the database has been closed and its directory is free again.
+    /// Returns a channel that closes when the database has released its directory.
     pub fn closed(&self) -> watch::Receiver<()> {
         self.closed.subscribe()
     }
 
-    /// Writes a batch: atomic, visible at once, on disk after the next sync.
+    /// Writes a batch: atomic, visible at once, durable after the next fsync.
     ///
     /// # Errors
-    /// What the engine reports.
+    /// Any engine error.
     pub fn write(&self, batch: Batch) -> Result<(), StorageError> {
-        self.engine.write(batch).map_err(|e| self.database(e))
+        self.engine.write(batch).map_err(|e| self.engine_error(e))
     }
 
     /// Calls back when everything written before this call is on disk; calls are answered in
     /// order, many share one sync.
     pub fn on_synced(&self, on_synced: OnSynced) {
         if let Some(flusher) = &self.flusher {
-            flusher.sync(on_synced);
+            flusher.request_sync(on_synced);
         }
     }
 
@@ -189,39 +190,39 @@ impl Db {
     ///
     /// # Errors
     /// [`StorageError::SyncFailed`], for good: the node must stop.
-    pub async fn synced(&self) -> Result<(), StorageError> {
+    pub async fn wait_synced(&self) -> Result<(), StorageError> {
         let (done, synced) = tokio::sync::oneshot::channel();
         self.on_synced(Box::new(move |result| {
             let _ = done.send(result);
         }));
-        synced.await.unwrap_or_else(|_| Err(ended()))
+        synced.await.unwrap_or_else(|_| Err(flusher_ended()))
     }
 
-    /// As [`Db::synced`], for threads that may block.
+    /// Blocking version of [`Db::wait_synced`].
     ///
     /// # Errors
-    /// As for [`Db::synced`].
+    /// See [`Db::wait_synced`].
     pub fn sync_blocking(&self) -> Result<(), StorageError> {
         let (done, synced) = std::sync::mpsc::sync_channel(1);
         self.on_synced(Box::new(move |result| {
             let _ = done.send(result);
         }));
         if let Some(flusher) = &self.flusher {
-            flusher.hurry();
+            flusher.sync_inline();
         }
-        synced.recv().unwrap_or_else(|_| Err(ended()))
+        synced.recv().unwrap_or_else(|_| Err(flusher_ended()))
     }
 
-    /// Has everything written so far handed to the operating system soon, without waiting: enough
-    /// to survive the process, not the machine.
-    pub fn push(&self) {
+    /// Schedules a flush to the operating system, without waiting. Flushed writes survive a process
+    /// crash, but not a power loss.
+    pub fn flush_to_os(&self) {
         if let Some(flusher) = &self.flusher {
-            flusher.push();
+            flusher.flush_to_os();
         }
     }
 
     /// Adds a record of `raft_meta` to a batch.
-    pub fn put_meta(&self, batch: &mut Batch, group: u32, meta: Meta, value: &impl Message) {
+    pub fn put_meta(&self, batch: &mut Batch, group: u32, meta: MetaKey, value: &impl Message) {
         let key = meta.key(group);
         let sealed = record::seal(&key, &value.encode_to_vec());
         batch.put(keys::META, key, sealed);
@@ -231,27 +232,27 @@ impl Db {
     ///
     /// # Errors
     /// [`StorageError::Corrupt`], [`StorageError::NewerFormat`], or what the engine reports.
-    pub fn meta<M: Message + Default>(
+    pub fn get_meta<M: Message + Default>(
         &self,
         group: u32,
-        meta: Meta,
+        meta: MetaKey,
     ) -> Result<Option<M>, StorageError> {
         let key = meta.key(group);
         let value = self.engine.get(keys::META, &key);
         value
-            .map_err(|e| self.database(e))?
-            .map(|value| self.decode(&key, &value, meta.name()))
+            .map_err(|e| self.engine_error(e))?
+            .map(|value| self.decode_record(&key, &value, meta.name()))
             .transpose()
     }
 
     /// Writes the memtables out, which the engine otherwise does when they are full.
     #[cfg(test)]
-    pub(crate) fn write_out(&self) -> Result<(), StorageError> {
-        self.engine.write_out().map_err(|e| self.database(e))
+    pub(crate) fn flush_memtables(&self) -> Result<(), StorageError> {
+        self.engine.flush_memtables().map_err(|e| self.engine_error(e))
     }
 
     /// A consistent view of the database as it is now.
-    pub fn view(&self) -> Box<dyn View + '_> {
+    pub fn view(&self) -> Box<dyn ReadView + '_> {
         self.engine.view()
     }
 
@@ -264,13 +265,13 @@ impl Db {
     ) -> impl Iterator<Item = Result<RawRecord, StorageError>> {
         self.engine
             .range(family, from, to)
-            .map(|item| item.map_err(|e| self.database(e)))
+            .map(|item| item.map_err(|e| self.engine_error(e)))
     }
 
-    /// The last raw record of `family` in that range.
+    /// Returns the last raw record of `family` in `from..to`.
     ///
     /// # Errors
-    /// What the engine reports.
+    /// Any engine error.
     pub fn last(
         &self,
         family: &str,
@@ -279,26 +280,26 @@ impl Db {
     ) -> Result<Option<RawRecord>, StorageError> {
         self.engine
             .last(family, from, to)
-            .map_err(|e| self.database(e))
+            .map_err(|e| self.engine_error(e))
     }
 
-    /// Reads a value of `family` as `view` shows it, unwrapped. It was sealed under `sealed`, the
-    /// part of its key that does not change with its place.
+    /// Reads and verifies a value from `view`. `sealed` is the part of the key that the checksum
+    /// covers, which excludes the generation.
     ///
     /// # Errors
-    /// As for [`Db::meta`].
+    /// See [`Db::get_meta`].
     pub fn get_in(
         &self,
-        view: &dyn View,
+        view: &dyn ReadView,
         family: &str,
         key: &[u8],
         sealed: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
         let value = view.get(family, key);
         value
-            .map_err(|e| self.database(e))?
+            .map_err(|e| self.engine_error(e))?
             .map(|value| {
-                record::open(sealed, &value, || self.place(key, family)).map(<[u8]>::to_vec)
+                record::unseal(sealed, &value, || self.describe_record(key, family)).map(<[u8]>::to_vec)
             })
             .transpose()
     }
@@ -307,26 +308,26 @@ impl Db {
     ///
     /// # Errors
     /// [`StorageError::Corrupt`] or [`StorageError::NewerFormat`].
-    pub fn decode<M: Message + Default>(
+    pub fn decode_record<M: Message + Default>(
         &self,
         key: &[u8],
         value: &[u8],
         what: &str,
     ) -> Result<M, StorageError> {
-        let payload = record::open(key, value, || self.place(key, what))?;
+        let payload = record::unseal(key, value, || self.describe_record(key, what))?;
         M::decode(payload).map_err(|error| StorageError::Corrupt {
-            place: self.place(key, what),
+            place: self.describe_record(key, what),
             what: error.to_string(),
         })
     }
 
     /// Names a record in an error.
-    pub fn place(&self, key: &[u8], what: &str) -> String {
+    pub fn describe_record(&self, key: &[u8], what: &str) -> String {
         format!("{what} (key {}) in {}", hex(key), self.dir.display())
     }
 
-    /// An error of the engine with the directory it concerns.
-    pub fn database(&self, source: EngineError) -> StorageError {
+    /// Adds the database directory to an engine error.
+    pub fn engine_error(&self, source: EngineError) -> StorageError {
         StorageError::Database {
             dir: self.dir.clone(),
             source,
@@ -341,7 +342,7 @@ impl Drop for Db {
     }
 }
 
-fn ended() -> StorageError {
+fn flusher_ended() -> StorageError {
     StorageError::SyncFailed {
         what: "the flush thread has ended".to_owned(),
     }

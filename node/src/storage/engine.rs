@@ -1,8 +1,8 @@
-//! What a node asks of the store beneath it: few enough calls that a simulator can play a disk.
+//! The storage engine interface, small enough to simulate.
 //!
-//! An engine keeps ordered maps, one a family. A batch is written whole or not at all, is readable
-//! at once, and is durable after the next sync; whatever a crash leaves is one prefix of what was
-//! written, and holds at least what was synced.
+//! An engine keeps one ordered map per column family. A batch is atomic, readable at once, and
+//! durable after the next fsync. A crash leaves a prefix of the writes that includes all synced
+//! ones.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -10,8 +10,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::error::StorageError;
-use super::files::Files;
-use super::memory::SyncTakes;
+use super::files::FileSyncer;
+use super::memory::SyncLatency;
 
 /// A key and its value as they are stored, the value not yet unwrapped.
 pub type RawRecord = (Box<[u8]>, Box<[u8]>);
@@ -19,7 +19,7 @@ pub type RawRecord = (Box<[u8]>, Box<[u8]>);
 /// Records in key order, as they were when the iterator was made.
 pub type Records<'a> = Box<dyn Iterator<Item = Result<RawRecord, EngineError>> + 'a>;
 
-/// What an engine reports, in its own words.
+/// An engine-specific error.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct EngineError(Box<dyn Error + Send + Sync>);
@@ -31,40 +31,40 @@ impl EngineError {
     }
 }
 
-/// Where databases are kept.
+/// A backend that opens and inspects databases.
 pub trait Storage: Send + Sync {
-    /// Opens the database in `dir`; makes one only if it may `create`.
+    /// Opens the database in `dir`, creating it only if `create` is set.
     ///
     /// # Errors
-    /// [`StorageError::Held`] if it is open already, [`StorageError::Corrupt`] or
+    /// [`StorageError::Locked`] if it is already open. [`StorageError::Corrupt`] or
     /// [`StorageError::Database`] if it cannot be recovered.
     fn open(&self, dir: &Path, create: bool) -> Result<Arc<dyn Engine>, StorageError>;
 
-    /// Whether anything at all is kept in `dir`.
-    fn filled(&self, dir: &Path) -> bool;
+    /// True if `dir` is not empty.
+    fn has_data(&self, dir: &Path) -> bool;
 
-    /// The families of the database in `dir`, found without opening or changing it; `None` if
-    /// there is none that can be told.
+    /// Lists the column families in `dir` without opening the database. Returns `None` if they
+    /// cannot be read.
     fn families(&self, dir: &Path) -> Option<BTreeSet<String>>;
 
-    /// The part without which what is in `dir` is no database, if it is missing.
-    fn missing(&self, dir: &Path) -> Option<&'static str>;
+    /// Returns the name of a required file that `dir` lacks, if any.
+    fn missing_file(&self, dir: &Path) -> Option<&'static str>;
 
-    /// The names of the logs from which the database in `dir` would be recovered, for an error.
+    /// Lists the write-ahead log files in `dir`, for error messages.
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    fn logs(&self, dir: &Path) -> Result<Vec<String>, StorageError>;
+    fn wal_files(&self, dir: &Path) -> Result<Vec<String>, StorageError>;
 
-    /// How long a sync takes on the runtime's clock, for a disk that is played; `None` = it takes the time it takes, on a
-    /// thread of its own.
-    fn sync_takes(&self) -> Option<SyncTakes> {
+    /// Returns a simulated disk's fsync latency on the runtime's clock. `None` means real fsyncs on
+    /// a dedicated thread.
+    fn sync_latency(&self) -> Option<SyncLatency> {
         None
     }
 
-    /// What has the files beside a database on disk.
-    fn files(&self) -> Files {
-        Files::default()
+    /// Returns the syncer for files outside the database.
+    fn files(&self) -> FileSyncer {
+        FileSyncer::default()
     }
 }
 
@@ -92,53 +92,53 @@ pub trait Engine: Send + Sync {
     fn last(&self, family: &str, from: &[u8], to: &[u8]) -> Result<Option<RawRecord>, EngineError>;
 
     /// A consistent view of the database as it is now.
-    fn view(&self) -> Box<dyn View + '_>;
+    fn view(&self) -> Box<dyn ReadView + '_>;
 
-    /// Returns once everything written before this call is durable.
+    /// Blocks until all earlier writes are durable.
     ///
     /// # Errors
-    /// It may not be; nothing written since the last sync can be relied on.
+    /// After an error, all writes since the last fsync may be lost.
     fn sync(&self) -> Result<(), EngineError>;
 
-    /// Hands everything written so far to the operating system: survives the process, not the
-    /// machine.
+    /// Flushes all writes to the operating system. They then survive a process crash, but not a
+    /// power loss.
     ///
     /// # Errors
-    /// As for [`Engine::sync`].
-    fn push(&self) -> Result<(), EngineError>;
+    /// See [`Engine::sync`].
+    fn flush_to_os(&self) -> Result<(), EngineError>;
 
-    /// The number of the last write. A batch counts as many as it has parts.
+    /// Returns the sequence number of the last write. Each operation of a batch counts.
     fn sequence(&self) -> u64;
 
-    /// How it fares; `None` where it keeps nothing on a disk.
-    fn figures(&self) -> Option<Figures> {
+    /// Returns statistics, or `None` for an in-memory engine.
+    fn stats(&self) -> Option<EngineStats> {
         None
     }
 
-    /// Writes out what is kept in memory, which an engine otherwise does when it is full.
+    /// Flushes the memtables, which otherwise happens when they are full.
     #[cfg(test)]
-    fn write_out(&self) -> Result<(), EngineError>;
+    fn flush_memtables(&self) -> Result<(), EngineError>;
 }
 
-/// How an engine fares.
+/// Statistics of a storage engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct EngineStats {
     /// Bytes of its write-ahead log.
     pub log_bytes: u64,
     /// Bytes of its tables.
     pub table_bytes: u64,
-    /// Bytes it holds in memory until they are written out.
+    /// Bytes in memtables.
     pub memory_bytes: u64,
-    /// Bytes it has yet to rewrite to keep its tables in order.
+    /// Bytes pending compaction.
     pub compaction_bytes: u64,
-    /// Times it slowed writes down since it was opened, because it could not keep up.
+    /// Number of write slowdowns since the database was opened.
     pub delays: u64,
-    /// Times it stopped them.
+    /// Number of write stops since the database was opened.
     pub stops: u64,
 }
 
-/// The database as it was at one moment, whatever is written meanwhile.
-pub trait View {
+/// A point-in-time view of the database, unaffected by later writes.
+pub trait ReadView {
     /// As [`Engine::get`].
     ///
     /// # Errors
@@ -149,15 +149,15 @@ pub trait View {
     fn range(&self, family: &str, from: &[u8], to: &[u8]) -> Records<'_>;
 }
 
-/// What is written as one, in order.
+/// Operations that are written atomically, in order.
 #[derive(Debug, Clone, Default)]
 pub struct Batch {
-    parts: Vec<Part>,
+    ops: Vec<BatchOp>,
 }
 
-/// One part of a batch.
+/// One operation of a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Part {
+pub enum BatchOp {
     /// Sets a key to a value.
     Put {
         /// The family.
@@ -180,7 +180,7 @@ pub enum Part {
         family: &'static str,
         /// The first key.
         from: Vec<u8>,
-        /// What the last key is below; not itself below the first.
+        /// The exclusive end, at least `from`.
         to: Vec<u8>,
     },
 }
@@ -194,13 +194,13 @@ impl Batch {
         value: impl Into<Vec<u8>>,
     ) {
         let (key, value) = (key.into(), value.into());
-        self.parts.push(Part::Put { family, key, value });
+        self.ops.push(BatchOp::Put { family, key, value });
     }
 
     /// Removes `key`.
     pub fn delete(&mut self, family: &'static str, key: impl Into<Vec<u8>>) {
         let key = key.into();
-        self.parts.push(Part::Delete { family, key });
+        self.ops.push(BatchOp::Delete { family, key });
     }
 
     /// Removes every key from `from` up to, not including, `to`, which must not be below `from`.
@@ -211,16 +211,16 @@ impl Batch {
         to: impl Into<Vec<u8>>,
     ) {
         let (from, to) = (from.into(), to.into());
-        self.parts.push(Part::DeleteRange { family, from, to });
+        self.ops.push(BatchOp::DeleteRange { family, from, to });
     }
 
-    /// Whether there is nothing in it.
+    /// True if the batch has no operations.
     pub fn is_empty(&self) -> bool {
-        self.parts.is_empty()
+        self.ops.is_empty()
     }
 
-    /// Its parts, in order.
-    pub fn into_parts(self) -> Vec<Part> {
-        self.parts
+    /// Returns the operations in order.
+    pub fn into_ops(self) -> Vec<BatchOp> {
+        self.ops
     }
 }

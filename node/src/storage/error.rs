@@ -1,16 +1,17 @@
-//! What can be wrong with a data directory, and what to do about it.
+//! Storage errors and their fixes.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::engine::EngineError;
 
-/// The way out when what a node has can no longer be trusted.
+/// The fix for a node whose data cannot be trusted.
 const REPAIR: &str = "To repair: remove this node from the cluster, move its data directory away, and add it again as a learner with an empty directory and a new node id";
 
-/// An error of the storage layer. Each names the file or directory and, where there is one, the way
-/// out. A node never goes on with data it cannot trust: rejoining with an empty directory costs one
-/// snapshot, a silent hole costs the cluster's promise.
+/// An error of the storage layer. Each names the path and, if possible, the fix.
+///
+/// A node never continues with untrusted data. Rejoining empty costs one snapshot, whereas an
+/// undetected gap can lose acknowledged writes.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// The data directory holds something that is not Meridian's.
@@ -18,16 +19,17 @@ pub enum StorageError {
         "{} is not Meridian's: give the node an empty data directory of its own",
         file.display()
     )]
-    Strange {
-        /// What was found.
+    NotADatabase {
+        /// The unexpected file or directory.
         file: PathBuf,
     },
-    /// A restore or recovery was cut short there.
+    /// A restore or recovery was interrupted.
     #[error(
-        "{} was being made by `restore` or `recover`, which was cut short: empty it, and do the same again",
+        "{} was left incomplete by an interrupted `restore` or `recover`: empty it and run the \
+         command again",
         dir.display()
     )]
-    HalfMade {
+    RestoreInterrupted {
         /// The data directory.
         dir: PathBuf,
     },
@@ -35,22 +37,22 @@ pub enum StorageError {
     #[error(
         "{dir} is in use by another process (RocksDB LOCK): stop that process, or give this node a directory of its own"
     )]
-    Held {
+    Locked {
         /// The database directory.
         dir: PathBuf,
     },
-    /// A part without which the rest proves nothing is missing.
+    /// A required file or record is missing.
     #[error(
         "{dir} holds a database but no {missing}: it is incomplete. {}",
         REPAIR
     )]
     Incomplete {
-        /// Where it is missing.
+        /// The incomplete directory.
         dir: PathBuf,
-        /// What is missing.
+        /// The missing file or record.
         missing: &'static str,
     },
-    /// The database is gone, and with it the node's votes, so it must not go on as the voter it was.
+    /// The database is gone, including the vote, so the node must not continue as the same voter.
     #[error(
         "{dir} is empty, but {left} is there: the database was lost. Restore it whole, or else: {}",
         REPAIR
@@ -58,37 +60,37 @@ pub enum StorageError {
     Lost {
         /// The database directory.
         dir: PathBuf,
-        /// What is left.
+        /// A remaining file that proves that the database existed.
         left: PathBuf,
     },
     /// The directory belongs to another node, group or cluster.
     #[error(
         "{dir} belongs to {found}, this is {expected}: correct the configuration, or rejoin as a learner with an empty directory and a new node id"
     )]
-    Foreign {
+    WrongOwner {
         /// The database directory.
         dir: PathBuf,
-        /// Whose it is.
+        /// The recorded owner.
         found: String,
-        /// Who opened it.
+        /// The node that opened the directory.
         expected: String,
     },
-    /// A record does not read back as it was written.
+    /// A record is damaged.
     #[error("{place} is corrupt: {what}. {}", REPAIR)]
     Corrupt {
         /// The file, or the directory and the record in it.
         place: String,
-        /// What is wrong with it.
+        /// The problem.
         what: String,
     },
-    /// A snapshot file does not read back as it was written.
+    /// A snapshot file is damaged.
     #[error(
         "snapshot {path} is corrupt: {what}. If it is a backup, keep it and use another one. If it is a snapshot of a node, remove it: the node writes a new one"
     )]
     CorruptSnapshot {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The problem.
         what: String,
     },
     /// Written by a newer version of this program.
@@ -103,16 +105,18 @@ pub enum StorageError {
         /// The newest format this version reads.
         supported: u8,
     },
-    /// Written by a build with other durable messages.
+    /// Written by a build with a different storage schema.
     #[error(
-        "{} was written by another build of Meridian, and no data is migrated before release 0.1. To start anew: save the configuration with `meridian config show` of that build, give every node an empty data directory, form the cluster, and `meridian apply` the file",
+        "{} was written by another build of Meridian, and no data is migrated before release 0.1. \
+         To start over: save the configuration with `meridian config show` of that build, give \
+         every node an empty data directory, form the cluster, and `meridian apply` the file",
         place.display()
     )]
     OtherBuild {
         /// The data directory, or the file of a snapshot or backup.
         place: PathBuf,
     },
-    /// The operating system refused.
+    /// A file operation failed.
     #[error("{path}: {source}")]
     Io {
         /// The file or directory.
@@ -120,7 +124,7 @@ pub enum StorageError {
         /// The reason.
         source: io::Error,
     },
-    /// The engine refused.
+    /// An engine operation failed.
     #[error("database {dir}: {source}")]
     Database {
         /// The database directory.

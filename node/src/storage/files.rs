@@ -1,4 +1,4 @@
-//! Files beside the database, on disk when they have to be, and what is left of them when the power goes.
+//! Syncs files outside the database, and simulates the effect of a power loss on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -15,15 +15,15 @@ use tokio::sync::Notify;
 
 use super::error::StorageError;
 
-/// What is written at once or not at all.
+/// Size of an atomic disk write, in bytes.
 const SECTOR: usize = 512;
 
-/// Has files on disk. Clones do so for the same disk; the default one is whichever they are on.
+/// Makes files durable. The default uses real fsyncs. Clones share one disk.
 #[derive(Clone, Debug, Default)]
-pub struct Files(Option<Played>);
+pub struct FileSyncer(Option<SimulatedFiles>);
 
-impl Files {
-    /// Returns once a file is on disk as it is, though perhaps not yet its name.
+impl FileSyncer {
+    /// Syncs a file's content, but not its directory entry.
     ///
     /// # Errors
     /// [`StorageError::Io`].
@@ -33,21 +33,21 @@ impl Files {
         }
         let synced = match &self.0 {
             None => file.sync_all(),
-            Some(played) => played.sync(path),
+            Some(simulated) => simulated.sync(path),
         };
         synced.map_err(StorageError::io(path))
     }
 
-    /// Returns once the names in a directory are on disk.
+    /// Syncs a directory's entries.
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn sync_names(&self, dir: &Path) -> Result<(), StorageError> {
+    pub fn sync_dir(&self, dir: &Path) -> Result<(), StorageError> {
         let open = File::open(dir).map_err(StorageError::io(dir))?;
         self.sync(&open, dir)
     }
 
-    /// Makes a directory with those it lies in, as far as there are none. Their names are on disk when this returns.
+    /// Durably creates a directory and any missing parents.
     ///
     /// # Errors
     /// [`StorageError::Io`].
@@ -59,31 +59,31 @@ impl Files {
         let parent = parent.unwrap_or(Path::new("."));
         self.make_dir(parent)?;
         match std::fs::create_dir(dir) {
-            // By another node that starts at the same moment.
+            // Another node created it concurrently.
             Err(made) if made.kind() == ErrorKind::AlreadyExists && dir.is_dir() => {}
             done => done.map_err(StorageError::io(dir))?,
         }
-        self.sync_names(parent)
+        self.sync_dir(parent)
     }
 
-    /// Files on a disk that is played.
-    pub(super) fn played(power: Power) -> Self {
-        Self(Some(Played {
+    /// Creates a syncer for a simulated disk.
+    pub(super) fn simulated(power: CrashSwitch) -> Self {
+        Self(Some(SimulatedFiles {
             power,
             durable: Arc::default(),
         }))
     }
 
-    /// Whether no space is left on a disk that is played.
+    /// Sets whether the simulated disk is full.
     pub(super) fn set_full(&self, full: bool) {
-        if let Some(played) = &self.0 {
-            played.durable.lock().full = full;
+        if let Some(simulated) = &self.0 {
+            simulated.durable.lock().full = full;
         }
     }
 
-    /// Puts what a restart finds of a directory into another one: what was synced, and of everything else what `choose` says,
-    /// which is given a number of choices and answers with one of them. From then on all of that is on disk.
-    pub(super) fn left(
+    /// Copies `from` to `to` as a restart after a power loss would find it. Synced data survives.
+    /// For other data, `choose(n)` selects one of `n` outcomes.
+    pub(super) fn write_crash_image(
         &self,
         from: &Path,
         to: &Path,
@@ -91,42 +91,42 @@ impl Files {
     ) -> io::Result<()> {
         match &self.0 {
             None => Ok(()),
-            Some(played) => played.durable.lock().left(from, to, choose),
+            Some(simulated) => simulated.durable.lock().write_crash_image(from, to, choose),
         }
     }
 
-    /// Everything in a directory is on disk.
-    pub(super) fn holds(&self, dir: &Path) -> io::Result<()> {
+    /// Marks everything in `dir` as durable.
+    pub(super) fn mark_durable(&self, dir: &Path) -> io::Result<()> {
         match &self.0 {
             None => Ok(()),
-            Some(played) => played.durable.lock().holds(dir),
+            Some(simulated) => simulated.durable.lock().mark_durable(dir),
         }
     }
 }
 
-/// The power of a machine whose disk is played. Clones are the same one's.
+/// Cuts the power of a simulated machine. Clones share one machine.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Power {
-    steps: Arc<Mutex<Steps>>,
-    /// Told of every step, and of the end.
+pub(super) struct CrashSwitch {
+    steps: Arc<Mutex<CrashCountdown>>,
+    /// Notified on every step and on power loss.
     stepped: Arc<Notify>,
 }
 
 #[derive(Debug, Default)]
-struct Steps {
+struct CrashCountdown {
     off: bool,
-    /// Goes off after so many, if that is decided.
-    left: Option<u64>,
-    /// The same, counted from the next file that is synced.
-    left_after_file: Option<u64>,
+    /// Steps until the crash, if one is scheduled.
+    remaining: Option<u64>,
+    /// Steps until the crash, counted from the next file sync.
+    remaining_after_file: Option<u64>,
 }
 
-impl Power {
-    /// One more step is to be done: something written, or synced.
-    pub(super) fn step(&self) -> io::Result<()> {
+impl CrashSwitch {
+    /// Counts one write or fsync. Fails once the power is off.
+    pub(super) fn count_step(&self) -> io::Result<()> {
         let mut steps = self.steps.lock();
-        steps.off |= steps.left == Some(0);
-        steps.left = steps.left.map(|left| left.saturating_sub(1));
+        steps.off |= steps.remaining == Some(0);
+        steps.remaining = steps.remaining.map(|left| left.saturating_sub(1));
         self.stepped.notify_waiters();
         match steps.off {
             true => Err(io::Error::other("the machine has crashed")),
@@ -134,37 +134,37 @@ impl Power {
         }
     }
 
-    pub(super) fn set_left(&self, steps: u64) {
-        self.steps.lock().left = Some(steps);
+    pub(super) fn crash_after(&self, steps: u64) {
+        self.steps.lock().remaining = Some(steps);
     }
 
-    pub(super) fn set_left_after_file(&self, steps: u64) {
-        self.steps.lock().left_after_file = Some(steps);
+    pub(super) fn crash_after_file_sync(&self, steps: u64) {
+        self.steps.lock().remaining_after_file = Some(steps);
     }
 
-    /// Whatever was decided, it goes on.
-    pub(super) fn stays(&self) {
+    /// Cancels a scheduled crash.
+    pub(super) fn cancel_crash(&self) {
         let mut steps = self.steps.lock();
-        (steps.left, steps.left_after_file) = (None, None);
+        (steps.remaining, steps.remaining_after_file) = (None, None);
     }
 
-    fn file_is_synced(&self) {
+    fn on_file_synced(&self) {
         let mut steps = self.steps.lock();
-        steps.left = steps.left_after_file.take().or(steps.left);
+        steps.remaining = steps.remaining_after_file.take().or(steps.remaining);
     }
 
-    pub(super) fn goes_off(&self) {
+    pub(super) fn power_off(&self) {
         self.steps.lock().off = true;
         self.stepped.notify_waiters();
     }
 
-    /// Returns once this holds, which is asked at once and after every step.
-    pub(super) async fn until(&self, holds: impl Fn() -> bool) {
+    /// Waits until `condition` is true. Checks it at once and after every step.
+    pub(super) async fn wait_until(&self, condition: impl Fn() -> bool) {
         loop {
             let mut stepped = pin!(self.stepped.notified());
-            // From here on none is missed.
+            // Register before checking, so that no step is missed.
             stepped.as_mut().enable();
-            if holds() {
+            if condition() {
                 return;
             }
             stepped.await;
@@ -177,40 +177,40 @@ impl Power {
 }
 
 #[derive(Clone, Debug)]
-struct Played {
-    power: Power,
-    durable: Arc<Mutex<Durable>>,
+struct SimulatedFiles {
+    power: CrashSwitch,
+    durable: Arc<Mutex<DurableFiles>>,
 }
 
-/// What is on disk. Files are known by their inodes, as they change their names.
+/// The durable content of a simulated disk. Files are keyed by inode, because they get renamed.
 #[derive(Debug, Default)]
-struct Durable {
+struct DurableFiles {
     contents: BTreeMap<u64, Vec<u8>>,
-    names: BTreeMap<PathBuf, Names>,
-    /// No space is left for what is in a file; names still find some.
+    names: BTreeMap<PathBuf, DirEntries>,
+    /// True if the disk is full. File syncs then fail, but directory syncs succeed.
     full: bool,
 }
 
-type Names = BTreeMap<OsString, u64>;
+type DirEntries = BTreeMap<OsString, u64>;
 
-impl Played {
+impl SimulatedFiles {
     fn sync(&self, path: &Path) -> io::Result<()> {
-        self.power.step()?;
+        self.power.count_step()?;
         let mut durable = self.durable.lock();
         if durable.full && path.is_file() {
             return Err(ErrorKind::StorageFull.into());
         }
-        durable.has(path)?;
+        durable.record_sync(path)?;
         drop(durable);
-        self.power.file_is_synced();
+        self.power.on_file_synced();
         Ok(())
     }
 }
 
-impl Durable {
-    fn has(&mut self, path: &Path) -> io::Result<()> {
+impl DurableFiles {
+    fn record_sync(&mut self, path: &Path) -> io::Result<()> {
         if path.is_dir() {
-            self.names.insert(path.to_owned(), names(path)?);
+            self.names.insert(path.to_owned(), list_entries(path)?);
         } else {
             let inode = std::fs::metadata(path)?.ino();
             self.contents.insert(inode, std::fs::read(path)?);
@@ -218,26 +218,26 @@ impl Durable {
         Ok(())
     }
 
-    fn holds(&mut self, dir: &Path) -> io::Result<()> {
-        self.has(dir)?;
-        for name in names(dir)?.keys() {
+    fn mark_durable(&mut self, dir: &Path) -> io::Result<()> {
+        self.record_sync(dir)?;
+        for name in list_entries(dir)?.keys() {
             let path = dir.join(name);
             match path.is_dir() {
-                true => self.holds(&path)?,
-                false => self.has(&path)?,
+                true => self.mark_durable(&path)?,
+                false => self.record_sync(&path)?,
             }
         }
         Ok(())
     }
 
-    fn left(
+    fn write_crash_image(
         &self,
         from: &Path,
         to: &Path,
         choose: &mut dyn FnMut(usize) -> usize,
     ) -> io::Result<()> {
         std::fs::create_dir_all(to)?;
-        let now = names(from)?;
+        let now = list_entries(from)?;
         let synced = self.names.get(from).cloned().unwrap_or_default();
         let all: BTreeSet<&OsString> = now.keys().chain(synced.keys()).collect();
         for name in all {
@@ -250,20 +250,20 @@ impl Durable {
             let (path, target) = (from.join(name), to.join(name));
             let content = self.contents.get(inode);
             if found != now {
-                // Another has its name, or nobody.
+                // The file was replaced or removed after the directory was synced.
                 std::fs::write(target, content.map_or(&[][..], |bytes| bytes))?;
             } else if path.is_dir() {
-                self.left(&path, &target, choose)?;
+                self.write_crash_image(&path, &target, choose)?;
             } else {
-                std::fs::write(target, some_of(std::fs::read(path)?, content, choose))?;
+                std::fs::write(target, surviving_content(std::fs::read(path)?, content, choose))?;
             }
         }
         Ok(())
     }
 }
 
-/// What is left of a file that may have been written to since it was synced.
-fn some_of(
+/// Returns a file's content after a power loss: current, last synced, or truncated.
+fn surviving_content(
     mut now: Vec<u8>,
     synced: Option<&Vec<u8>>,
     choose: &mut dyn FnMut(usize) -> usize,
@@ -272,8 +272,8 @@ fn some_of(
     if now == synced {
         return now;
     }
-    let at_once = now.len() == synced.len() && now.len() <= SECTOR;
-    match choose(if at_once { 2 } else { 3 }) {
+    let atomic = now.len() == synced.len() && now.len() <= SECTOR;
+    match choose(if atomic { 2 } else { 3 }) {
         0 => {}
         1 => now = synced.to_vec(),
         _ => now.truncate(choose(now.len().max(1))),
@@ -281,10 +281,10 @@ fn some_of(
     now
 }
 
-/// The names in a directory; none where there is no directory yet.
-fn names(dir: &Path) -> io::Result<Names> {
+/// Lists a directory's entries. A missing directory has none.
+fn list_entries(dir: &Path) -> io::Result<DirEntries> {
     let entries = match std::fs::read_dir(dir) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Names::new()),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(DirEntries::new()),
         entries => entries?,
     };
     let named = entries.map(|entry| {
@@ -298,13 +298,13 @@ fn names(dir: &Path) -> io::Result<Names> {
 mod tests {
     use super::*;
 
-    /// What is in a directory after the power was lost, where of two things the older one is always left.
-    fn least(files: &Files, dir: &Path) -> BTreeMap<String, String> {
+    /// Returns a directory's content after a power loss that drops all unsynced changes.
+    fn worst_crash_image(files: &FileSyncer, dir: &Path) -> BTreeMap<String, String> {
         let to = tempfile::tempdir().unwrap();
         files
-            .left(dir, to.path(), &mut |choices| 1.min(choices - 1))
+            .write_crash_image(dir, to.path(), &mut |choices| 1.min(choices - 1))
             .unwrap();
-        let found = names(to.path()).unwrap().into_keys().map(|name| {
+        let found = list_entries(to.path()).unwrap().into_keys().map(|name| {
             let content = std::fs::read_to_string(to.path().join(&name)).unwrap();
             (name.into_string().unwrap(), content)
         });
@@ -312,26 +312,26 @@ mod tests {
     }
 
     #[test]
-    fn what_is_synced_stays_under_the_name_that_was_synced() {
+    fn only_synced_content_and_names_survive() {
         let dir = tempfile::tempdir().unwrap();
-        let files = Files::played(Power::default());
+        let files = FileSyncer::simulated(CrashSwitch::default());
         let path = |name: &str| dir.path().join(name);
         let holds = |found: &[(&str, &str)]| {
             let found = found.iter().map(|(a, b)| (a.to_string(), b.to_string()));
-            assert_eq!(least(&files, dir.path()), found.collect());
+            assert_eq!(worst_crash_image(&files, dir.path()), found.collect());
         };
         let sync = |name| files.sync(&File::open(path(name)).unwrap(), &path(name));
 
         std::fs::write(path("a"), "one").unwrap();
         sync("a").unwrap();
         holds(&[]);
-        files.sync_names(dir.path()).unwrap();
+        files.sync_dir(dir.path()).unwrap();
         holds(&[("a", "one")]);
 
         std::fs::write(path("b"), "two").unwrap();
         std::fs::rename(path("b"), path("a")).unwrap();
         holds(&[("a", "one")]);
-        files.sync_names(dir.path()).unwrap();
+        files.sync_dir(dir.path()).unwrap();
         holds(&[("a", "")]);
         sync("a").unwrap();
         holds(&[("a", "two")]);
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_start_together_make_the_directory_they_share() {
+    fn creates_a_shared_directory_concurrently() {
         let dir = tempfile::tempdir().unwrap();
         for round in 0..200 {
             let shared = dir.path().join(round.to_string());
@@ -350,7 +350,7 @@ mod tests {
                     let (own, start) = (shared.join(node.to_string()), &start);
                     scope.spawn(move || {
                         start.wait();
-                        Files::default().make_dir(&own).unwrap();
+                        FileSyncer::default().make_dir(&own).unwrap();
                     });
                 }
             });
@@ -358,14 +358,14 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_takes_names_and_no_content() {
+    fn full_disk_syncs_directories_but_not_files() {
         let dir = tempfile::tempdir().unwrap();
-        let files = Files::played(Power::default());
+        let files = FileSyncer::simulated(CrashSwitch::default());
         let path = dir.path().join("a");
         let file = File::create(&path).unwrap();
         files.set_full(true);
         files.sync(&file, &path).unwrap_err();
-        files.sync_names(dir.path()).unwrap();
+        files.sync_dir(dir.path()).unwrap();
         files.set_full(false);
         files.sync(&file, &path).unwrap();
     }
@@ -373,34 +373,34 @@ mod tests {
     #[test]
     fn nothing_is_synced_after_the_last_step() {
         let dir = tempfile::tempdir().unwrap();
-        let power = Power::default();
-        let files = Files::played(power.clone());
-        power.set_left(1);
-        files.sync_names(dir.path()).unwrap();
+        let power = CrashSwitch::default();
+        let files = FileSyncer::simulated(power.clone());
+        power.crash_after(1);
+        files.sync_dir(dir.path()).unwrap();
         assert!(!power.is_off());
-        files.sync_names(dir.path()).unwrap_err();
+        files.sync_dir(dir.path()).unwrap_err();
         assert!(power.is_off());
     }
 
     #[test]
-    fn the_last_steps_may_begin_with_a_file() {
+    fn countdown_can_start_at_a_file_sync() {
         let dir = tempfile::tempdir().unwrap();
-        let power = Power::default();
-        let files = Files::played(power.clone());
-        power.set_left_after_file(1);
-        power.step().unwrap();
-        power.step().unwrap();
-        files.sync_names(dir.path()).unwrap();
-        power.step().unwrap();
-        power.step().unwrap_err();
+        let power = CrashSwitch::default();
+        let files = FileSyncer::simulated(power.clone());
+        power.crash_after_file_sync(1);
+        power.count_step().unwrap();
+        power.count_step().unwrap();
+        files.sync_dir(dir.path()).unwrap();
+        power.count_step().unwrap();
+        power.count_step().unwrap_err();
     }
 
     #[test]
-    fn what_was_decided_may_be_taken_back() {
-        let power = Power::default();
-        power.set_left(1);
-        power.step().unwrap();
-        power.stays();
-        power.step().unwrap();
+    fn scheduled_crash_can_be_cancelled() {
+        let power = CrashSwitch::default();
+        power.crash_after(1);
+        power.count_step().unwrap();
+        power.cancel_crash();
+        power.count_step().unwrap();
     }
 }

@@ -1,12 +1,11 @@
-//! The one thread that syncs the write-ahead log: group commit.
+//! Group commit: one thread syncs the write-ahead log.
 //!
-//! Writers put their batch into the engine (memory only, the log is flushed by hand) and then queue
-//! what is to happen once it is on disk. The thread takes everything that is queued, syncs once,
-//! and reports in the order of the queue. Since a batch is written before it is queued, one sync
-//! covers all of them; since there is one thread and one queue, a vote and log entries can never
-//! be reported out of order, which Raft relies on.
+//! Writers put a batch into the engine's buffer, then queue a callback. The thread drains the
+//! queue, syncs once, and runs the callbacks in order. One fsync covers them all, because each
+//! batch is written before its callback is queued. Raft relies on this order for votes and log
+//! entries.
 //!
-//! A store that plays a disk has no thread: a task waits as long as a sync takes on the runtime's clock.
+//! A simulated disk uses a task instead, which sleeps for the fsync latency on the runtime's clock.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -18,29 +17,29 @@ use tokio::sync::Notify;
 
 use super::engine::Engine;
 use super::error::StorageError;
-use super::memory::SyncTakes;
-use super::synced::Synced;
+use super::memory::SyncLatency;
+use super::watermark::SyncWatermark;
 
-/// What to do once everything written so far is on disk, or is known not to be.
+/// A callback that runs once all earlier writes are durable, or the fsync has failed.
 pub type OnSynced = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
 
-pub(super) enum Job {
+pub(super) enum FlushJob {
     /// Sync, then report.
     Sync(OnSynced),
-    /// Hand the log to the operating system soon: survives the process, not the machine.
-    Push,
+    /// Flush to the operating system, without an fsync.
+    FlushToOs,
 }
 
-/// The queue and what works it off. Dropping it works off the queue and syncs once more.
+/// The fsync queue and its worker. Dropping it drains the queue and syncs once more.
 pub(super) enum Flusher {
     /// A thread of its own.
     Thread {
-        queue: Option<Sender<Job>>,
+        queue: Option<Sender<FlushJob>>,
         thread: Option<JoinHandle<()>>,
     },
-    /// A task, for a disk that is played: a sync takes as long as that disk says.
+    /// A task that applies a simulated disk's latency.
     Task {
-        disk: Arc<Mutex<Played>>,
+        disk: Arc<Mutex<SimulatedFlushQueue>>,
         wake: Arc<Notify>,
         task: tokio::task::JoinHandle<()>,
     },
@@ -49,43 +48,43 @@ pub(super) enum Flusher {
 impl Flusher {
     pub(super) fn start(
         engine: Arc<dyn Engine>,
-        synced: Synced,
-        sync_takes: Option<SyncTakes>,
+        synced: SyncWatermark,
+        sync_latency: Option<SyncLatency>,
     ) -> std::io::Result<Self> {
-        let work = Work::new(engine, synced);
-        let Some(takes) = sync_takes else {
+        let syncer = WalSyncer::new(engine, synced);
+        let Some(latency) = sync_latency else {
             let (queue, jobs) = channel();
             let thread = std::thread::Builder::new()
                 .name("meridian-flush".to_owned())
-                .spawn(move || run(work, &jobs))?;
+                .spawn(move || run_flush_thread(syncer, &jobs))?;
             return Ok(Self::Thread {
                 queue: Some(queue),
                 thread: Some(thread),
             });
         };
-        let disk = Arc::new(Mutex::new(Played {
-            work,
+        let disk = Arc::new(Mutex::new(SimulatedFlushQueue {
+            syncer,
             queue: Vec::new(),
         }));
         let wake = Arc::new(Notify::new());
-        let (played, woken) = (disk.clone(), wake.clone());
+        let (task_disk, woken) = (disk.clone(), wake.clone());
         let task = tokio::spawn(async move {
             loop {
                 woken.notified().await;
-                tokio::time::sleep(takes.now()).await;
-                flush(&played);
+                tokio::time::sleep(latency.get()).await;
+                flush_queue(&task_disk);
             }
         });
         Ok(Self::Task { disk, wake, task })
     }
 
-    pub(super) fn sync(&self, on_synced: OnSynced) {
+    pub(super) fn request_sync(&self, on_synced: OnSynced) {
         match self {
             Self::Thread { queue, .. } => {
-                if let Some(Err(refused)) = queue.as_ref().map(|q| q.send(Job::Sync(on_synced)))
-                    && let Job::Sync(on_synced) = refused.0
+                if let Some(Err(unsent)) = queue.as_ref().map(|q| q.send(FlushJob::Sync(on_synced)))
+                    && let FlushJob::Sync(on_synced) = unsent.0
                 {
-                    on_synced(Err(failed("the flush thread has ended")));
+                    on_synced(Err(sync_error("the flush thread has ended")));
                 }
             }
             Self::Task { disk, wake, .. } => {
@@ -95,23 +94,23 @@ impl Flusher {
         }
     }
 
-    /// Has what is queued done before anything else; for threads that may wait for it.
-    pub(super) fn hurry(&self) {
+    /// Drains a simulated disk's queue immediately, for callers that are about to block.
+    pub(super) fn sync_inline(&self) {
         if let Self::Task { disk, .. } = self {
-            // Nothing else can turn while this thread waits.
-            flush(disk);
+            // The task cannot run while this thread blocks.
+            flush_queue(disk);
         }
     }
 
-    pub(super) fn push(&self) {
+    pub(super) fn flush_to_os(&self) {
         match self {
             Self::Thread { queue, .. } => {
                 if let Some(queue) = queue {
                     // The thread outlives the sender unless it panicked, and then the next sync says so.
-                    let _ = queue.send(Job::Push);
+                    let _ = queue.send(FlushJob::FlushToOs);
                 }
             }
-            Self::Task { disk, .. } => disk.lock().work.push(),
+            Self::Task { disk, .. } => disk.lock().syncer.flush_to_os(),
         }
     }
 }
@@ -127,56 +126,56 @@ impl Drop for Flusher {
             }
             Self::Task { disk, task, .. } => {
                 task.abort();
-                flush(disk);
-                disk.lock().work.last();
+                flush_queue(disk);
+                disk.lock().syncer.final_sync();
             }
         }
     }
 }
 
-/// A queue for a disk that is played.
-pub(super) struct Played {
-    work: Work,
+/// The fsync queue of a simulated disk.
+pub(super) struct SimulatedFlushQueue {
+    syncer: WalSyncer,
     queue: Vec<OnSynced>,
 }
 
-/// Syncs what is queued, then reports; whoever is told may queue more.
-fn flush(disk: &Mutex<Played>) {
-    let mut played = disk.lock();
-    let waiting = std::mem::take(&mut played.queue);
+/// Syncs, then runs the callbacks without the lock, because they may queue more.
+fn flush_queue(disk: &Mutex<SimulatedFlushQueue>) {
+    let mut state = disk.lock();
+    let waiting = std::mem::take(&mut state.queue);
     if waiting.is_empty() {
         return;
     }
-    played.work.attempt(sync);
-    let failure = played.work.failure.clone();
-    drop(played);
-    report(waiting, failure.as_deref());
+    state.syncer.try_flush(sync_wal);
+    let failure = state.syncer.failure.clone();
+    drop(state);
+    notify_waiters(waiting, failure.as_deref());
 }
 
-fn report(waiting: Vec<OnSynced>, failure: Option<&str>) {
+fn notify_waiters(waiting: Vec<OnSynced>, failure: Option<&str>) {
     let failure = failure.filter(|_| !mutants::is(Mutant::SyncFailureIgnored));
     for on_synced in waiting {
-        on_synced(failure.map_or(Ok(()), |what| Err(failed(what))));
+        on_synced(failure.map_or(Ok(()), |what| Err(sync_error(what))));
     }
 }
 
-/// What syncs, and whether it still may.
-struct Work {
+/// Syncs the write-ahead log until the first failure.
+struct WalSyncer {
     engine: Arc<dyn Engine>,
-    synced: Synced,
+    synced: SyncWatermark,
     /// After a failed sync the kernel may have dropped the pages: a later success would prove
     /// nothing about them, so the first failure is final.
     failure: Option<String>,
 }
 
-fn failed(what: &str) -> StorageError {
+fn sync_error(what: &str) -> StorageError {
     StorageError::SyncFailed {
         what: what.to_owned(),
     }
 }
 
-impl Work {
-    fn new(engine: Arc<dyn Engine>, synced: Synced) -> Self {
+impl WalSyncer {
+    fn new(engine: Arc<dyn Engine>, synced: SyncWatermark) -> Self {
         Self {
             engine,
             synced,
@@ -184,16 +183,16 @@ impl Work {
         }
     }
 
-    fn sync(&mut self, waiting: Vec<OnSynced>) {
-        self.attempt(sync);
-        report(waiting, self.failure.as_deref());
+    fn sync_and_notify(&mut self, waiting: Vec<OnSynced>) {
+        self.try_flush(sync_wal);
+        notify_waiters(waiting, self.failure.as_deref());
     }
 
-    fn push(&mut self) {
-        self.attempt(|engine, _| engine.push().map_err(|error| error.to_string()));
+    fn flush_to_os(&mut self) {
+        self.try_flush(|engine, _| engine.flush_to_os().map_err(|error| error.to_string()));
     }
 
-    fn attempt(&mut self, flush: impl FnOnce(&dyn Engine, &mut Synced) -> Result<(), String>) {
+    fn try_flush(&mut self, flush: impl FnOnce(&dyn Engine, &mut SyncWatermark) -> Result<(), String>) {
         if self.failure.is_none() {
             self.failure = flush(&*self.engine, &mut self.synced)
                 .inspect_err(|error| tracing::error!(%error, "the log cannot be written"))
@@ -201,40 +200,41 @@ impl Work {
         }
     }
 
-    /// Once more, before the database is closed.
-    fn last(&mut self) {
+    /// Syncs one last time before the database closes.
+    fn final_sync(&mut self) {
         if self.failure.is_none()
-            && let Err(error) = sync(&*self.engine, &mut self.synced)
+            && let Err(error) = sync_wal(&*self.engine, &mut self.synced)
         {
             tracing::error!(%error, "the last sync failed");
         }
     }
 }
 
-fn run(mut work: Work, jobs: &Receiver<Job>) {
+fn run_flush_thread(mut syncer: WalSyncer, jobs: &Receiver<FlushJob>) {
     while let Ok(first) = jobs.recv() {
         let mut waiting = Vec::new();
         for job in std::iter::once(first).chain(jobs.try_iter()) {
-            if let Job::Sync(on_synced) = job {
+            if let FlushJob::Sync(on_synced) = job {
                 waiting.push(on_synced);
             }
         }
         if waiting.is_empty() {
-            work.push();
+            syncer.flush_to_os();
         } else {
-            work.sync(waiting);
+            syncer.sync_and_notify(waiting);
         }
     }
-    work.last();
+    syncer.final_sync();
 }
 
-/// Syncs the log, then writes down how far: nothing is acknowledged that recovery would not miss.
-fn sync(engine: &dyn Engine, synced: &mut Synced) -> Result<(), String> {
+/// Syncs the log, then records the watermark, so that recovery detects the loss of acknowledged
+/// writes.
+fn sync_wal(engine: &dyn Engine, synced: &mut SyncWatermark) -> Result<(), String> {
     let began = std::time::Instant::now();
-    // Read first: what is written meanwhile may be left out of the sync.
+    // Read first, because the fsync may not cover concurrent writes.
     let number = engine.sequence();
     engine.sync().map_err(|error| error.to_string())?;
-    synced.reached(number).map_err(|error| error.to_string())?;
+    synced.advance_to(number).map_err(|error| error.to_string())?;
     crate::metrics::observe_sync(began.elapsed());
     Ok(())
 }

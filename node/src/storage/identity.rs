@@ -1,8 +1,8 @@
-//! Whether a data directory has to hold a database, and whose.
+//! The `IDENTITY` file records that a data directory must hold a database, and its owner.
 //!
-//! The database says whose it is, too. But a database can be lost, half copied, or another
-//! program's, and must then not pass for a new one: a node that forgot its vote may vote twice. So
-//! a file beside it says first that a database is being made, and then who owns it.
+//! The database records its owner too, but it can be lost, partly copied or replaced. It must not
+//! then pass as new, because a node that forgot its vote may vote twice. So the file is written
+//! before the database is created, and updated with the owner afterwards.
 
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Write};
@@ -13,18 +13,18 @@ use prost::Message;
 
 use super::engine::Storage;
 use super::error::StorageError;
-use super::files::Files;
-use super::snapshot::{TEMPORARY, Temporary};
-use super::{keys, record, synced};
+use super::files::FileSyncer;
+use super::snapshot::{TEMP_EXTENSION, TempFile};
+use super::{keys, record, watermark};
 
-/// Its name in the data directory.
+/// The file's name in the data directory.
 const NAME: &str = "IDENTITY";
-/// Stands in a directory until what is made of a backup, or of what a node left, is whole.
-pub const HALF_MADE: &str = "RESTORING";
+/// Name of the marker file that exists until a restore or recovery completes.
+pub const RESTORE_MARKER: &str = "RESTORING";
 
-/// What a data directory is.
+/// The state of a data directory.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum State {
+pub(super) enum DirectoryState {
     /// Nothing is there yet.
     New,
     /// A database is being made in it; nothing in it was ever acknowledged.
@@ -33,25 +33,24 @@ pub(super) enum State {
     Claimed(pb::Identity),
 }
 
-/// Reads what the directory is, and refuses what cannot be the database it says, before anything
-/// is written into it.
-pub(super) fn examine(storage: &dyn Storage, data_dir: &Path) -> Result<State, StorageError> {
-    refuse_strange_files(data_dir)?;
+/// Returns the directory's state, and rejects content that contradicts it. Writes nothing.
+pub(super) fn check_directory(storage: &dyn Storage, data_dir: &Path) -> Result<DirectoryState, StorageError> {
+    reject_unknown_files(data_dir)?;
     let db = data_dir.join("db");
-    let state = read(data_dir)?;
+    let state = read_state(data_dir)?;
     let incomplete = |dir: &Path, missing: &'static str| StorageError::Incomplete {
         dir: dir.to_owned(),
         missing,
     };
     let own: BTreeSet<String> = keys::FAMILIES.map(str::to_owned).into();
     match &state {
-        State::New if storage.filled(&db) => {
+        DirectoryState::New if storage.has_data(&db) => {
             if storage.families(&db).as_ref() == Some(&own) {
                 return Err(incomplete(data_dir, NAME));
             }
-            return Err(StorageError::Strange { file: db });
+            return Err(StorageError::NotADatabase { file: db });
         }
-        State::New => {
+        DirectoryState::New => {
             let snapshots = data_dir.join("snapshots");
             if std::fs::read_dir(&snapshots).is_ok_and(|mut files| files.next().is_some()) {
                 return Err(StorageError::Lost {
@@ -60,29 +59,29 @@ pub(super) fn examine(storage: &dyn Storage, data_dir: &Path) -> Result<State, S
                 });
             }
         }
-        State::Creating => {
+        DirectoryState::Creating => {
             if storage
                 .families(&db)
                 .is_some_and(|found| !found.is_subset(&own))
             {
-                return Err(StorageError::Strange { file: db });
+                return Err(StorageError::NotADatabase { file: db });
             }
         }
-        State::Claimed(_) => {
-            if !storage.filled(&db) {
+        DirectoryState::Claimed(_) => {
+            if !storage.has_data(&db) {
                 return Err(StorageError::Lost {
                     dir: db,
                     left: data_dir.join(NAME),
                 });
             }
-            if let Some(part) = storage.missing(&db) {
+            if let Some(part) = storage.missing_file(&db) {
                 return Err(incomplete(&db, part));
             }
-            if !data_dir.join(synced::NAME).is_file() {
-                return Err(incomplete(data_dir, synced::NAME));
+            if !data_dir.join(watermark::NAME).is_file() {
+                return Err(incomplete(data_dir, watermark::NAME));
             }
             if storage.families(&db).is_some_and(|found| found != own) {
-                return Err(StorageError::Strange { file: db });
+                return Err(StorageError::NotADatabase { file: db });
             }
         }
     }
@@ -90,14 +89,14 @@ pub(super) fn examine(storage: &dyn Storage, data_dir: &Path) -> Result<State, S
 }
 
 /// Reads the file.
-pub(super) fn read(data_dir: &Path) -> Result<State, StorageError> {
+pub(super) fn read_state(data_dir: &Path) -> Result<DirectoryState, StorageError> {
     let path = data_dir.join(NAME);
     let bytes = match std::fs::read(&path) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(State::New),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(DirectoryState::New),
         Err(error) => return Err(StorageError::io(&path)(error)),
     };
-    let payload = record::open(NAME.as_bytes(), &bytes, || path.display().to_string())?;
+    let payload = record::unseal(NAME.as_bytes(), &bytes, || path.display().to_string())?;
     let directory = pb::DataDirectory::decode(payload).map_err(|error| StorageError::Corrupt {
         place: path.display().to_string(),
         what: error.to_string(),
@@ -107,13 +106,12 @@ pub(super) fn read(data_dir: &Path) -> Result<State, StorageError> {
             place: data_dir.to_owned(),
         });
     }
-    Ok(directory.owner.map_or(State::Creating, State::Claimed))
+    Ok(directory.owner.map_or(DirectoryState::Creating, DirectoryState::Claimed))
 }
 
-/// Writes the file anew: without an owner while the database is being made. It is on disk when this
-/// returns.
-pub(super) fn write(
-    files: &Files,
+/// Durably replaces the file. `owner` is `None` while the database is being created.
+pub(super) fn write_owner(
+    files: &FileSyncer,
     data_dir: &Path,
     owner: Option<&pb::Identity>,
 ) -> Result<(), StorageError> {
@@ -122,8 +120,8 @@ pub(super) fn write(
         schema: SCHEMA,
     };
     let sealed = record::seal(NAME.as_bytes(), &directory.encode_to_vec());
-    let temporary = Temporary::new(data_dir.join(NAME).with_extension(TEMPORARY));
-    let temporary = temporary.on(files.clone());
+    let temporary = TempFile::new(data_dir.join(NAME).with_extension(TEMP_EXTENSION));
+    let temporary = temporary.with_syncer(files.clone());
     let mut file = temporary.create()?;
     file.write_all(&sealed)
         .map_err(StorageError::io(temporary.path()))?;
@@ -131,31 +129,31 @@ pub(super) fn write(
     temporary.rename(&data_dir.join(NAME))
 }
 
-/// A directory that holds anything else was most likely given by mistake.
-fn refuse_strange_files(data_dir: &Path) -> Result<(), StorageError> {
+/// Rejects a directory with unknown files, which was most likely given by mistake.
+fn reject_unknown_files(data_dir: &Path) -> Result<(), StorageError> {
     let Ok(files) = std::fs::read_dir(data_dir) else {
-        // Not there yet, or not readable, which making it will tell.
+        // The directory is missing or unreadable. Creating the database reports any error.
         return Ok(());
     };
-    let unfinished = format!("{NAME}.{TEMPORARY}");
+    let unfinished = format!("{NAME}.{TEMP_EXTENSION}");
     // A file system mounted here has a `lost+found` of its own.
     let own = [
         "db",
         "snapshots",
         NAME,
         &unfinished,
-        synced::NAME,
+        watermark::NAME,
         "lost+found",
     ];
     for file in files {
         let file = file.map_err(StorageError::io(data_dir))?;
-        if file.file_name() == HALF_MADE {
-            return Err(StorageError::HalfMade {
+        if file.file_name() == RESTORE_MARKER {
+            return Err(StorageError::RestoreInterrupted {
                 dir: data_dir.to_owned(),
             });
         }
         if !own.iter().any(|own| file.file_name() == *own) {
-            return Err(StorageError::Strange { file: file.path() });
+            return Err(StorageError::NotADatabase { file: file.path() });
         }
     }
     Ok(())

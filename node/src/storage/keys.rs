@@ -12,29 +12,29 @@ pub const LOG: &str = "raft_log";
 pub const META: &str = "raft_meta";
 /// The column family of the machine's state, all of it read at start.
 pub const STATE: &str = "state";
-/// The column family of what the machine only ever adds to and looks up.
+/// The column family of history records, which are read by key on demand.
 pub const HISTORY: &str = "history";
 /// Every column family of a database.
 pub const FAMILIES: [&str; 4] = [LOG, META, STATE, HISTORY];
 
 /// A record of `raft_meta`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Meta {
-    /// Whose directory this is.
+pub enum MetaKey {
+    /// The directory's owner.
     Identity,
     /// The node's vote.
     Vote,
     /// The last index known to be committed.
     Committed,
-    /// The last entry that Raft has done with, because a snapshot covers it.
+    /// The last entry that Raft purged because a snapshot covers it.
     Purged,
-    /// The last of those that is gone from the disk; without it all are.
+    /// The last purged entry deleted from disk. If absent, all purged entries are deleted.
     Trimmed,
     /// Last applied entry, membership and live generation.
     Applied,
 }
 
-impl Meta {
+impl MetaKey {
     /// Its name in the key, which is also its name in errors.
     pub fn name(self) -> &'static str {
         match self {
@@ -63,19 +63,20 @@ pub fn log(group: u32, index: u64) -> [u8; 12] {
     key
 }
 
-/// The least key after that of the log entry at `index`, the last index there is included.
+/// Returns the smallest key after the entry at `index`. Also works for `u64::MAX`.
 pub fn log_after(group: u32, index: u64) -> [u8; 13] {
     let mut key = [0; 13];
     key[..12].copy_from_slice(&log(group, index));
     key
 }
 
-/// The index in a log key; `None` for a key that is none.
+/// Returns the index in a log key, or `None` for a malformed key.
 pub fn log_index(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.get(4..)?.try_into().ok()?))
 }
 
-/// What every log key of `group` is below. Eight bytes `0xff` alone would leave out the last index.
+/// Returns the exclusive upper bound of the log keys of `group`. Eight `0xff` bytes alone would
+/// exclude the last index.
 pub fn log_end(group: u32) -> [u8; 13] {
     let mut end = [0xff; 13];
     end[..4].copy_from_slice(&group.to_be_bytes());

@@ -1,4 +1,4 @@
-//! An engine in memory, for tests and simulation: it knows what would survive a crash.
+//! An in-memory engine for tests and simulation. It tracks which writes would survive a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,41 +10,40 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::engine::{Batch, Engine, EngineError, Part, RawRecord, Records, Storage, View};
+use super::engine::{Batch, Engine, EngineError, BatchOp, RawRecord, Records, Storage, ReadView};
 use super::error::StorageError;
-use super::files::{Files, Power};
+use super::files::{FileSyncer, CrashSwitch};
 use super::keys;
 
-/// Databases in memory, one a directory. Clones are the same ones, so that a database can be
-/// opened again.
+/// In-memory databases, one per directory. Clones share them, so a database can be reopened.
 #[derive(Clone, Default)]
-pub struct Memory {
+pub struct MemoryStorage {
     disks: Arc<Mutex<Disks>>,
-    sync_takes: Option<SyncTakes>,
-    power: Power,
-    files: Files,
+    sync_latency: Option<SyncLatency>,
+    power: CrashSwitch,
+    files: FileSyncer,
 }
 
-/// How long a sync of a disk takes that is played. Clones are the same disk's.
+/// The fsync latency of a simulated disk, shared by clones.
 #[derive(Clone)]
-pub struct SyncTakes(Arc<AtomicU64>);
+pub struct SyncLatency(Arc<AtomicU64>);
 
-impl SyncTakes {
-    /// As of now.
-    pub fn now(&self) -> Duration {
+impl SyncLatency {
+    /// Returns the latency.
+    pub fn get(&self) -> Duration {
         Duration::from_micros(self.0.load(Ordering::Relaxed))
     }
 
-    /// From now on.
-    pub fn set(&self, takes: Duration) {
-        let micros = u64::try_from(takes.as_micros()).unwrap_or(u64::MAX);
+    /// Sets the latency.
+    pub fn set(&self, latency: Duration) {
+        let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
         self.0.store(micros, Ordering::Relaxed);
     }
 }
 
 type Disks = BTreeMap<PathBuf, Arc<Mutex<Disk>>>;
 
-/// One family. Shared with whoever reads it; copied if it is written meanwhile.
+/// One column family, shared with readers and copied on write.
 type Map = Arc<BTreeMap<Arc<[u8]>, Arc<[u8]>>>;
 
 /// The content of a database at one moment.
@@ -54,66 +53,67 @@ struct Content {
     sequence: u64,
 }
 
-/// A database and what of it is durable.
+/// A database's current and durable content.
 struct Disk {
     written: Content,
     durable: Content,
     /// The batches written since the last sync.
-    pending: Vec<Vec<Part>>,
-    /// So many of those are with the operating system.
-    pushed: usize,
+    pending: Vec<Vec<BatchOp>>,
+    /// Number of pending batches flushed to the operating system.
+    flushed: usize,
     open: bool,
     /// No space is left: nothing more reaches the disk.
     full: bool,
-    /// Once it is off, what is still held of the machine reaches no disk any more.
-    power: Power,
+    /// Once the power is off, writes through remaining handles fail.
+    power: CrashSwitch,
 }
 
-impl Memory {
-    /// No databases yet.
+impl MemoryStorage {
+    /// Creates an empty storage.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The same, with syncs that take so long on the runtime's clock and no thread of their own.
-    pub fn played(sync_takes: Duration) -> Self {
-        let takes = SyncTakes(Arc::default());
-        takes.set(sync_takes);
-        Self::playing(Some(takes), Disks::new(), Power::default())
+    /// Creates an empty storage whose fsyncs take `sync_latency` on the runtime's clock, without a
+    /// thread.
+    pub fn simulated(sync_latency: Duration) -> Self {
+        let latency = SyncLatency(Arc::default());
+        latency.set(sync_latency);
+        Self::from_parts(Some(latency), Disks::new(), CrashSwitch::default())
     }
 
-    fn playing(sync_takes: Option<SyncTakes>, disks: Disks, power: Power) -> Self {
-        let played = sync_takes.is_some();
+    fn from_parts(sync_latency: Option<SyncLatency>, disks: Disks, power: CrashSwitch) -> Self {
+        let simulated = sync_latency.is_some();
         Self {
             disks: Arc::new(Mutex::new(disks)),
-            sync_takes,
-            files: match played {
-                true => Files::played(power.clone()),
-                false => Files::default(),
+            sync_latency,
+            files: match simulated {
+                true => FileSyncer::simulated(power.clone()),
+                false => FileSyncer::default(),
             },
             power,
         }
     }
 
-    /// How long a sync takes from now on, if the disk is played.
-    pub fn set_sync_takes(&self, takes: Duration) {
-        if let Some(played) = &self.sync_takes {
-            played.set(takes);
+    /// Sets the fsync latency of a simulated disk.
+    pub fn set_sync_latency(&self, latency: Duration) {
+        if let Some(current) = &self.sync_latency {
+            current.set(latency);
         }
     }
 
-    /// Takes the power away: returns what a restart would find, which is what was synced. Whatever
-    /// still uses this one fails from now on.
+    /// Simulates a power loss. Returns a storage with only the synced writes. Further writes to
+    /// `self` fail.
     pub fn crash(&self) -> Self {
         self.crash_with(0)
     }
 
-    /// The same, but so many of the batches that were not synced had reached the disk by chance.
+    /// Simulates a power loss that the first `batches` unsynced batches survive.
     pub fn crash_with(&self, batches: usize) -> Self {
-        self.end(|disk| batches.min(disk.pending.len()))
+        self.crash_keeping(|disk| batches.min(disk.pending.len()))
     }
 
-    /// Whether no space is left, so that nothing written from now on can be synced, the files beside the databases included.
+    /// Sets whether the disk is full. New writes to databases and files then cannot be synced.
     pub fn set_full(&self, full: bool) {
         self.files.set_full(full);
         for disk in self.disks.lock().values() {
@@ -121,40 +121,41 @@ impl Memory {
         }
     }
 
-    /// Lets so many more writes and syncs be done, and has everything after them fail, as if the machine had crashed.
-    pub fn set_steps_left(&self, steps: u64) {
-        self.power.set_left(steps);
+    /// Schedules a crash after `steps` more writes and fsyncs.
+    pub fn crash_after(&self, steps: u64) {
+        self.power.crash_after(steps);
     }
 
-    /// The same, counted from the moment the next file beside the database is synced.
-    pub fn set_steps_left_after_file(&self, steps: u64) {
-        self.power.set_left_after_file(steps);
+    /// Schedules a crash `steps` writes and fsyncs after the next sync of a file outside the
+    /// database.
+    pub fn crash_after_file_sync(&self, steps: u64) {
+        self.power.crash_after_file_sync(steps);
     }
 
-    /// Takes either back, unless it has crashed.
-    pub fn set_steps_unbounded(&self) {
-        self.power.stays();
+    /// Cancels a scheduled crash that has not happened yet.
+    pub fn cancel_crash(&self) {
+        self.power.cancel_crash();
     }
 
-    /// Whether it has crashed, by that or otherwise.
+    /// True if the machine has crashed.
     pub fn has_crashed(&self) -> bool {
         self.power.is_off()
     }
 
-    /// Returns when it has.
-    pub async fn crashed(&self) {
-        self.power.until(|| self.has_crashed()).await;
+    /// Waits until the machine has crashed.
+    pub async fn wait_crashed(&self) {
+        self.power.wait_until(|| self.has_crashed()).await;
     }
 
-    /// Kills the process: returns what a restart would find, which is what was synced or pushed.
-    /// Whatever still uses this one fails from now on.
+    /// Simulates a process kill. Returns a storage with the synced and flushed writes. Further
+    /// writes to `self` fail.
     pub fn kill(&self) -> Self {
-        self.end(|disk| disk.pushed)
+        self.crash_keeping(|disk| disk.flushed)
     }
 
     /// Returns when anything written is not durable yet.
-    pub async fn unsynced(&self) {
-        self.power.until(|| self.has_unsynced()).await;
+    pub async fn wait_unsynced(&self) {
+        self.power.wait_until(|| self.has_unsynced()).await;
     }
 
     fn has_unsynced(&self) -> bool {
@@ -162,12 +163,12 @@ impl Memory {
         disks.values().any(|disk| !disk.lock().pending.is_empty())
     }
 
-    /// Turns over one bit of one value on the disk, while nobody uses it: which is asked of `choose`, which is given a
-    /// number of choices and answers with one of them. Whose bit it was; `None` if nothing is kept.
+    /// Flips one bit of one value in a closed database. `choose(n)` selects one of `n` options.
+    /// Returns the bit's location, or `None` if nothing is stored.
     ///
-    /// Keys are left alone: what is stored beside a value checks only what is read, and RocksDB's own checksums, which
-    /// this engine has no need of, would find out that a record is gone.
-    pub fn turn_over(&self, mut choose: impl FnMut(usize) -> usize) -> Option<String> {
+    /// Keys are never changed. Record checksums cannot detect a vanished record, and this engine
+    /// lacks RocksDB's own checksums, which would.
+    pub fn flip_bit(&self, mut choose: impl FnMut(usize) -> usize) -> Option<String> {
         let disks = self.disks.lock();
         let disk = disks.values().next()?;
         let mut disk = disk.lock();
@@ -188,35 +189,35 @@ impl Memory {
         let bit = choose(bytes.len() * 8);
         bytes[bit / 8] ^= 1 << (bit % 8);
         *value = bytes.into();
-        let whose = format!("bit {bit} of {key:02x?} in {family}");
+        let location = format!("bit {bit} of {key:02x?} in {family}");
         disk.written = disk.durable.clone();
-        Some(whose)
+        Some(location)
     }
 
-    /// Puts what a restart finds of the files in a directory into another one: all that was synced, and of the rest what
-    /// `choose` says, as for [`Memory::turn_over`].
+    /// Copies the files in `from` to `to` as a restart would find them. Synced data survives. For
+    /// other data, `choose(n)` selects one of `n` outcomes.
     ///
     /// # Errors
-    /// They cannot be read or written.
-    pub fn leave_files(
+    /// Any I/O error.
+    pub fn write_crash_image(
         &self,
         from: &Path,
         to: &Path,
         mut choose: impl FnMut(usize) -> usize,
     ) -> io::Result<()> {
-        self.files.left(from, to, &mut choose)
+        self.files.write_crash_image(from, to, &mut choose)
     }
 
-    /// Everything in a directory is on disk by now.
+    /// Marks everything in `dir` as durable.
     ///
     /// # Errors
-    /// It cannot be read.
-    pub fn holds_files(&self, dir: &Path) -> io::Result<()> {
-        self.files.holds(dir)
+    /// Fails if it cannot be read.
+    pub fn mark_files_durable(&self, dir: &Path) -> io::Result<()> {
+        self.files.mark_durable(dir)
     }
 
-    /// The same databases, one of them in another directory.
-    pub fn moved(self, from: &Path, to: &Path) -> Self {
+    /// Moves the database at `from` to `to`.
+    pub fn move_database(self, from: &Path, to: &Path) -> Self {
         let mut disks = self.disks.lock();
         if let Some(disk) = disks.remove(from) {
             disks.insert(to.to_owned(), disk);
@@ -225,20 +226,20 @@ impl Memory {
         self
     }
 
-    fn end(&self, kept: impl Fn(&Disk) -> usize) -> Self {
-        self.power.goes_off();
-        let power = Power::default();
+    fn crash_keeping(&self, surviving: impl Fn(&Disk) -> usize) -> Self {
+        self.power.power_off();
+        let power = CrashSwitch::default();
         let disks = self.disks.lock();
         let found = disks.iter().map(|(dir, disk)| {
             let disk = disk.lock();
             let mut content = disk.durable.clone();
-            for part in disk.pending[..kept(&disk)].iter().flatten() {
-                content.apply(part);
+            for part in disk.pending[..surviving(&disk)].iter().flatten() {
+                content.apply_op(part);
             }
-            let disk = Disk::holding(content, power.clone());
+            let disk = Disk::new(content, power.clone());
             (dir.clone(), Arc::new(Mutex::new(disk)))
         });
-        Self::playing(self.sync_takes.clone(), found.collect(), power.clone())
+        Self::from_parts(self.sync_latency.clone(), found.collect(), power.clone())
     }
 
     fn disk(&self, dir: &Path) -> Option<Arc<Mutex<Disk>>> {
@@ -246,7 +247,7 @@ impl Memory {
     }
 }
 
-impl Storage for Memory {
+impl Storage for MemoryStorage {
     fn open(&self, dir: &Path, create: bool) -> Result<Arc<dyn Engine>, StorageError> {
         let mut disks = self.disks.lock();
         if !create && !disks.contains_key(dir) {
@@ -260,16 +261,16 @@ impl Storage for Memory {
                 families: keys::FAMILIES.map(|name| (name, Map::default())).into(),
                 sequence: 0,
             };
-            Arc::new(Mutex::new(Disk::holding(empty, self.power.clone())))
+            Arc::new(Mutex::new(Disk::new(empty, self.power.clone())))
         });
         if std::mem::replace(&mut disk.lock().open, true) {
             let dir = dir.to_owned();
-            return Err(StorageError::Held { dir });
+            return Err(StorageError::Locked { dir });
         }
-        Ok(Arc::new(Open(disk.clone())))
+        Ok(Arc::new(MemoryEngine(disk.clone())))
     }
 
-    fn filled(&self, dir: &Path) -> bool {
+    fn has_data(&self, dir: &Path) -> bool {
         self.disk(dir).is_some()
     }
 
@@ -278,19 +279,19 @@ impl Storage for Memory {
         Some(keys::FAMILIES.map(str::to_owned).into())
     }
 
-    fn missing(&self, _dir: &Path) -> Option<&'static str> {
+    fn missing_file(&self, _dir: &Path) -> Option<&'static str> {
         None
     }
 
-    fn logs(&self, _dir: &Path) -> Result<Vec<String>, StorageError> {
+    fn wal_files(&self, _dir: &Path) -> Result<Vec<String>, StorageError> {
         Ok(vec!["in memory".to_owned()])
     }
 
-    fn sync_takes(&self) -> Option<SyncTakes> {
-        self.sync_takes.clone()
+    fn sync_latency(&self) -> Option<SyncLatency> {
+        self.sync_latency.clone()
     }
 
-    fn files(&self) -> Files {
+    fn files(&self) -> FileSyncer {
         self.files.clone()
     }
 }
@@ -307,18 +308,18 @@ impl Content {
         Arc::make_mut(map.expect("every family is made with the database"))
     }
 
-    fn apply(&mut self, part: &Part) {
+    fn apply_op(&mut self, part: &BatchOp) {
         match part {
-            Part::Put { family, key, value } => {
+            BatchOp::Put { family, key, value } => {
                 self.family_mut(family)
                     .insert(key.as_slice().into(), value.as_slice().into());
             }
-            Part::Delete { family, key } => {
+            BatchOp::Delete { family, key } => {
                 self.family_mut(family).remove(key.as_slice());
             }
-            Part::DeleteRange { family, from, to } => {
+            BatchOp::DeleteRange { family, from, to } => {
                 let map = self.family_mut(family);
-                let keys: Vec<_> = within(map, from, to).map(|(key, _)| key.clone()).collect();
+                let keys: Vec<_> = map_range(map, from, to).map(|(key, _)| key.clone()).collect();
                 for key in keys {
                     map.remove(&key);
                 }
@@ -329,20 +330,20 @@ impl Content {
 }
 
 impl Disk {
-    fn holding(content: Content, power: Power) -> Self {
+    fn new(content: Content, power: CrashSwitch) -> Self {
         Self {
             written: content.clone(),
             durable: content,
             pending: Vec::new(),
-            pushed: 0,
+            flushed: 0,
             open: false,
             full: false,
             power,
         }
     }
 
-    fn takes_more(&self) -> Result<(), EngineError> {
-        self.power.step().map_err(EngineError::new)?;
+    fn check_writable(&self) -> Result<(), EngineError> {
+        self.power.count_step().map_err(EngineError::new)?;
         if self.full && !self.pending.is_empty() {
             return Err(EngineError::new("no space is left on the disk"));
         }
@@ -350,13 +351,13 @@ impl Disk {
     }
 }
 
-/// Refused as a whole, since RocksDB refuses it.
-fn is_reversed(part: &Part) -> bool {
-    matches!(part, Part::DeleteRange { from, to, .. } if to < from)
+/// True for a reversed range deletion, which fails the whole batch, as in RocksDB.
+fn is_reversed(part: &BatchOp) -> bool {
+    matches!(part, BatchOp::DeleteRange { from, to, .. } if to < from)
 }
 
 /// The records of a range; none if it is the wrong way round, as in RocksDB.
-fn within<'a>(
+fn map_range<'a>(
     map: &'a BTreeMap<Arc<[u8]>, Arc<[u8]>>,
     from: &[u8],
     to: &[u8],
@@ -366,29 +367,29 @@ fn within<'a>(
 }
 
 /// A database in use.
-struct Open(Arc<Mutex<Disk>>);
+struct MemoryEngine(Arc<Mutex<Disk>>);
 
-impl Drop for Open {
+impl Drop for MemoryEngine {
     fn drop(&mut self) {
         let mut disk = self.0.lock();
-        // A database that is closed keeps nothing to itself, unless it has crashed before.
+        // Closing flushes all writes to the operating system, unless the machine has crashed.
         if !disk.power.is_off() {
-            disk.pushed = disk.pending.len();
+            disk.flushed = disk.pending.len();
         }
         disk.open = false;
     }
 }
 
-impl Engine for Open {
+impl Engine for MemoryEngine {
     fn write(&self, batch: Batch) -> Result<(), EngineError> {
         let mut disk = self.0.lock();
-        disk.power.step().map_err(EngineError::new)?;
-        let parts = batch.into_parts();
+        disk.power.count_step().map_err(EngineError::new)?;
+        let parts = batch.into_ops();
         if parts.iter().any(is_reversed) {
             return Err(EngineError::new("a range ends before it starts"));
         }
         for part in &parts {
-            disk.written.apply(part);
+            disk.written.apply_op(part);
         }
         disk.pending.push(parts);
         Ok(())
@@ -401,33 +402,33 @@ impl Engine for Open {
 
     fn range(&self, family: &str, from: &[u8], to: &[u8]) -> Records<'_> {
         let map = self.0.lock().written.family(family).clone();
-        records(map, from, to)
+        iter_records(map, from, to)
     }
 
     fn last(&self, family: &str, from: &[u8], to: &[u8]) -> Result<Option<RawRecord>, EngineError> {
         let disk = self.0.lock();
-        let found = within(disk.written.family(family), from, to).next_back();
+        let found = map_range(disk.written.family(family), from, to).next_back();
         Ok(found.map(|(key, value)| ((**key).into(), (**value).into())))
     }
 
-    fn view(&self) -> Box<dyn View + '_> {
-        Box::new(Moment(self.0.lock().written.clone()))
+    fn view(&self) -> Box<dyn ReadView + '_> {
+        Box::new(MemoryView(self.0.lock().written.clone()))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
         let mut disk = self.0.lock();
-        disk.takes_more()?;
+        disk.check_writable()?;
         for part in std::mem::take(&mut disk.pending).into_iter().flatten() {
-            disk.durable.apply(&part);
+            disk.durable.apply_op(&part);
         }
-        disk.pushed = 0;
+        disk.flushed = 0;
         Ok(())
     }
 
-    fn push(&self) -> Result<(), EngineError> {
+    fn flush_to_os(&self) -> Result<(), EngineError> {
         let mut disk = self.0.lock();
-        disk.takes_more()?;
-        disk.pushed = disk.pending.len();
+        disk.check_writable()?;
+        disk.flushed = disk.pending.len();
         Ok(())
     }
 
@@ -436,25 +437,25 @@ impl Engine for Open {
     }
 
     #[cfg(test)]
-    fn write_out(&self) -> Result<(), EngineError> {
+    fn flush_memtables(&self) -> Result<(), EngineError> {
         self.sync()
     }
 }
 
-struct Moment(Content);
+struct MemoryView(Content);
 
-impl View for Moment {
+impl ReadView for MemoryView {
     fn get(&self, family: &str, key: &[u8]) -> Result<Option<Vec<u8>>, EngineError> {
         Ok(self.0.family(family).get(key).map(|value| value.to_vec()))
     }
 
     fn range(&self, family: &str, from: &[u8], to: &[u8]) -> Records<'_> {
-        records(self.0.family(family).clone(), from, to)
+        iter_records(self.0.family(family).clone(), from, to)
     }
 }
 
-/// Walks over a range of a map it keeps hold of.
-fn records(map: Map, from: &[u8], to: &[u8]) -> Records<'static> {
+/// Iterates over a range of an owned map.
+fn iter_records(map: Map, from: &[u8], to: &[u8]) -> Records<'static> {
     let mut from = Bound::Included(Arc::<[u8]>::from(from));
     let to = to.to_vec();
     Box::new(std::iter::from_fn(move || {

@@ -1,18 +1,18 @@
-//! What a node keeps on disk: one database and the snapshot files beside it.
+//! A node's durable storage: one database and the snapshot files.
 //!
 //! ```text
-//! <data>/IDENTITY     whose directory this is: no database is ever made anew beside it
-//! <data>/synced       how far the database's log is on disk
+//! <data>/IDENTITY     the directory's owner; prevents recreating a lost database
+//! <data>/synced       the last synced position of the write-ahead log
 //! <data>/db/          the database
-//! <data>/snapshots/   the newest snapshot, and files on their way in or out
+//! <data>/snapshots/   the newest snapshot and temporary files
 //! ```
 //!
-//! The log is synced before it is acknowledged; the state is not, because it can be rebuilt from
-//! the log. Both go through one write-ahead log, so whatever a crash leaves is one prefix of what
-//! was written. Every record carries a format version and a checksum.
+//! The Raft log is synced before it is acknowledged. The state is not, because it can be rebuilt
+//! from the log. Both share one write-ahead log, so a crash leaves a prefix of the writes. Every
+//! record has a format version and a checksum.
 //!
-//! The database stands on an [`Engine`], which a [`Storage`] given at assembly opens: RocksDB, or
-//! one in memory. The files beside it are files of the file system.
+//! A [`Storage`] opens the database's [`Engine`]: RocksDB or in-memory. The other files always use
+//! the real file system.
 
 mod db;
 mod engine;
@@ -26,17 +26,17 @@ pub mod record;
 #[cfg(feature = "rocks")]
 mod rocks;
 pub mod snapshot;
-mod synced;
+mod watermark;
 
 #[cfg(test)]
 mod tests;
 
 pub use db::Db;
-pub use engine::{Batch, Engine, EngineError, Figures, Part, RawRecord, Records, Storage, View};
+pub use engine::{Batch, Engine, EngineError, EngineStats, BatchOp, RawRecord, Records, Storage, ReadView};
 pub use error::StorageError;
-pub use files::Files;
+pub use files::FileSyncer;
 pub use flusher::OnSynced;
-pub use identity::HALF_MADE;
-pub use memory::{Memory, SyncTakes};
+pub use identity::RESTORE_MARKER;
+pub use memory::{MemoryStorage, SyncLatency};
 #[cfg(feature = "rocks")]
-pub use rocks::Rocks;
+pub use rocks::RocksStorage;

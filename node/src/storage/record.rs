@@ -21,11 +21,13 @@ pub fn seal(key: &[u8], payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Unwraps what [`seal`] made for `key`. `place` names the record in an error.
+/// Verifies and unwraps a value that [`seal`] produced for `key`. `place` names the record in
+/// errors.
 ///
 /// # Errors
-/// [`StorageError::NewerFormat`] before anything else is believed, else [`StorageError::Corrupt`].
-pub fn open<'a>(
+/// [`StorageError::NewerFormat`], which is checked before the checksum, or
+/// [`StorageError::Corrupt`].
+pub fn unseal<'a>(
     key: &[u8],
     value: &'a [u8],
     place: impl Fn() -> String,
@@ -66,30 +68,30 @@ mod tests {
     }
 
     #[test]
-    fn a_value_reads_back_only_under_its_key_and_unchanged() {
+    fn detects_a_wrong_key_or_damaged_value() {
         let sealed = seal(b"k", b"payload");
-        assert_eq!(open(b"k", &sealed, place).unwrap(), b"payload");
+        assert_eq!(unseal(b"k", &sealed, place).unwrap(), b"payload");
         assert!(matches!(
-            open(b"other", &sealed, place),
+            unseal(b"other", &sealed, place),
             Err(StorageError::Corrupt { .. })
         ));
         for at in 1..sealed.len() {
             let mut bad = sealed.clone();
             bad[at] ^= 1;
             assert!(matches!(
-                open(b"k", &bad, place),
+                unseal(b"k", &bad, place),
                 Err(StorageError::Corrupt { .. })
             ));
         }
-        assert!(open(b"k", b"", place).is_err());
+        assert!(unseal(b"k", b"", place).is_err());
     }
 
     #[test]
-    fn a_newer_format_is_named_as_such() {
+    fn reports_a_newer_format() {
         let mut sealed = seal(b"k", b"payload");
         sealed[0] = FORMAT + 1;
         assert!(matches!(
-            open(b"k", &sealed, place),
+            unseal(b"k", &sealed, place),
             Err(StorageError::NewerFormat { found, .. }) if found == FORMAT + 1
         ));
     }

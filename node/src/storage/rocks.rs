@@ -12,7 +12,7 @@ use rocksdb::{
     IteratorMode, Options, ReadOptions, Snapshot, WriteBatch,
 };
 
-use super::engine::{Batch, Engine, EngineError, Figures, Part, RawRecord, Records, Storage, View};
+use super::engine::{Batch, Engine, EngineError, EngineStats, BatchOp, RawRecord, Records, Storage, ReadView};
 use super::error::StorageError;
 use super::keys;
 
@@ -22,16 +22,16 @@ const WAL_BYTES_MAX: u64 = 512 << 20;
 const MEMTABLE_BYTES: usize = 32 << 20;
 /// The file that says which files make up the database.
 const CURRENT: &str = "CURRENT";
-/// How often a family's writes were slowed down or stopped, as text.
+/// The property that reports a family's write slowdowns and stops, as text.
 const STALLS: &str = "rocksdb.cf-write-stall-stats";
 /// A family every RocksDB has; nothing is kept in it.
 const DEFAULT: &str = "default";
 
 /// Databases of RocksDB, in directories of the file system.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Rocks;
+pub struct RocksStorage;
 
-impl Storage for Rocks {
+impl Storage for RocksStorage {
     fn open(&self, dir: &Path, create: bool) -> Result<Arc<dyn Engine>, StorageError> {
         let families = keys::FAMILIES.map(|name| {
             let mut options = Options::default();
@@ -42,12 +42,12 @@ impl Storage for Rocks {
             ColumnFamilyDescriptor::new(name, options)
         });
         match DB::open_cf_descriptors(&options(create), dir, families) {
-            Ok(db) => Ok(Arc::new(Open(db))),
+            Ok(db) => Ok(Arc::new(RocksEngine(db))),
             Err(source) => {
                 let (text, dir) = (source.to_string(), dir.to_owned());
                 Err(
                     if text.contains("lock file") || text.contains("lock hold") {
-                        StorageError::Held { dir }
+                        StorageError::Locked { dir }
                     } else if source.kind() == rocksdb::ErrorKind::Corruption {
                         StorageError::Corrupt {
                             place: format!("the database in {}", dir.display()),
@@ -62,7 +62,7 @@ impl Storage for Rocks {
         }
     }
 
-    fn filled(&self, dir: &Path) -> bool {
+    fn has_data(&self, dir: &Path) -> bool {
         std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_some())
     }
 
@@ -72,11 +72,11 @@ impl Storage for Rocks {
         Some(listed.into_iter().filter(|name| name != DEFAULT).collect())
     }
 
-    fn missing(&self, dir: &Path) -> Option<&'static str> {
+    fn missing_file(&self, dir: &Path) -> Option<&'static str> {
         (!dir.join(CURRENT).is_file()).then_some(CURRENT)
     }
 
-    fn logs(&self, dir: &Path) -> Result<Vec<String>, StorageError> {
+    fn wal_files(&self, dir: &Path) -> Result<Vec<String>, StorageError> {
         let mut names = Vec::new();
         for file in std::fs::read_dir(dir).map_err(StorageError::io(dir))? {
             let name = file.map_err(StorageError::io(dir))?.file_name();
@@ -110,9 +110,9 @@ fn error(source: rocksdb::Error) -> EngineError {
     EngineError::new(source)
 }
 
-struct Open(DB);
+struct RocksEngine(DB);
 
-impl Open {
+impl RocksEngine {
     /// A column family. All of them are made on opening.
     fn cf(&self, name: &str) -> &ColumnFamily {
         self.0
@@ -121,14 +121,14 @@ impl Open {
     }
 }
 
-impl Engine for Open {
+impl Engine for RocksEngine {
     fn write(&self, batch: Batch) -> Result<(), EngineError> {
         let mut writes = WriteBatch::default();
-        for part in batch.into_parts() {
+        for part in batch.into_ops() {
             match part {
-                Part::Put { family, key, value } => writes.put_cf(self.cf(family), key, value),
-                Part::Delete { family, key } => writes.delete_cf(self.cf(family), key),
-                Part::DeleteRange { family, from, to } => {
+                BatchOp::Put { family, key, value } => writes.put_cf(self.cf(family), key, value),
+                BatchOp::Delete { family, key } => writes.delete_cf(self.cf(family), key),
+                BatchOp::DeleteRange { family, from, to } => {
                     writes.delete_range_cf(self.cf(family), from, to);
                 }
             }
@@ -156,9 +156,9 @@ impl Engine for Open {
             .map_err(error)
     }
 
-    fn view(&self) -> Box<dyn View + '_> {
-        Box::new(Moment {
-            open: self,
+    fn view(&self) -> Box<dyn ReadView + '_> {
+        Box::new(RocksView {
+            engine: self,
             snapshot: self.0.snapshot(),
         })
     }
@@ -167,7 +167,7 @@ impl Engine for Open {
         self.0.flush_wal(true).map_err(error)
     }
 
-    fn push(&self) -> Result<(), EngineError> {
+    fn flush_to_os(&self) -> Result<(), EngineError> {
         self.0.flush_wal(false).map_err(error)
     }
 
@@ -175,8 +175,8 @@ impl Engine for Open {
         self.0.latest_sequence_number()
     }
 
-    fn figures(&self) -> Option<Figures> {
-        let (mut sum, db) = (Figures::default(), &self.0);
+    fn stats(&self) -> Option<EngineStats> {
+        let (mut sum, db) = (EngineStats::default(), &self.0);
         for name in keys::FAMILIES {
             let family = self.cf(name);
             let number = |property| db.property_int_value_cf(family, property).ok().flatten();
@@ -186,8 +186,8 @@ impl Engine for Open {
             sum.compaction_bytes += number(ESTIMATE_PENDING_COMPACTION_BYTES);
             let stalls = db.property_value_cf(family, STALLS).ok().flatten();
             let stalls = stalls.unwrap_or_default();
-            sum.delays += counted(&stalls, "total-delays");
-            sum.stops += counted(&stalls, "total-stops");
+            sum.delays += parse_counter(&stalls, "total-delays");
+            sum.stops += parse_counter(&stalls, "total-stops");
         }
         let files = std::fs::read_dir(db.path()).into_iter().flatten().flatten();
         let logs = files.filter(|file| file.file_name().as_encoded_bytes().ends_with(b".log"));
@@ -198,7 +198,7 @@ impl Engine for Open {
     }
 
     #[cfg(test)]
-    fn write_out(&self) -> Result<(), EngineError> {
+    fn flush_memtables(&self) -> Result<(), EngineError> {
         let families = keys::FAMILIES.map(|name| self.cf(name));
         self.0
             .flush_cfs_opt(&families, &rocksdb::FlushOptions::default())
@@ -206,8 +206,9 @@ impl Engine for Open {
     }
 }
 
-/// A count out of a line such as `Write Stall (count): total-delays: 0, total-stops: 0`; 0 where it is not told.
-fn counted(line: &str, name: &str) -> u64 {
+/// Parses a counter from a line such as `Write Stall (count): total-delays: 0, total-stops: 0`.
+/// Returns 0 if it is absent.
+fn parse_counter(line: &str, name: &str) -> u64 {
     let parts = line.split([',', '\n']).map(str::trim);
     let mut values = parts.filter_map(|part| part.strip_prefix(name)?.strip_prefix(':'));
     values
@@ -216,15 +217,15 @@ fn counted(line: &str, name: &str) -> u64 {
         .unwrap_or(0)
 }
 
-struct Moment<'a> {
-    open: &'a Open,
+struct RocksView<'a> {
+    engine: &'a RocksEngine,
     snapshot: Snapshot<'a>,
 }
 
-impl View for Moment<'_> {
+impl ReadView for RocksView<'_> {
     fn get(&self, family: &str, key: &[u8]) -> Result<Option<Vec<u8>>, EngineError> {
         self.snapshot
-            .get_cf(self.open.cf(family), key)
+            .get_cf(self.engine.cf(family), key)
             .map_err(error)
     }
 
@@ -234,7 +235,7 @@ impl View for Moment<'_> {
         options.fill_cache(false);
         let records =
             self.snapshot
-                .iterator_cf_opt(self.open.cf(family), options, IteratorMode::Start);
+                .iterator_cf_opt(self.engine.cf(family), options, IteratorMode::Start);
         Box::new(records.map(|item| item.map_err(error)))
     }
 }
@@ -248,7 +249,7 @@ fn bounds(from: &[u8], to: &[u8]) -> ReadOptions {
 
 /// Makes a database of some other program.
 #[cfg(test)]
-pub(super) fn foreign(at: &Path) {
+pub(super) fn create_foreign_db(at: &Path) {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
@@ -261,30 +262,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stalls_are_read_out_of_what_the_database_says() {
+    fn parses_write_stall_counters() {
         let dir = tempfile::tempdir().unwrap();
-        let open = Rocks.open(dir.path(), true).unwrap();
+        let open = RocksStorage.open(dir.path(), true).unwrap();
         let mut batch = Batch::default();
         batch.put(keys::META, b"key", vec![7; 100_000]);
         open.write(batch).unwrap();
         open.sync().unwrap();
-        let told = open.figures().unwrap();
+        let stats = open.stats().unwrap();
         assert!(
-            told.log_bytes >= 100_000 && told.memory_bytes >= 100_000,
-            "{told:?}"
+            stats.log_bytes >= 100_000 && stats.memory_bytes >= 100_000,
+            "{stats:?}"
         );
-        assert_eq!((told.delays, told.stops), (0, 0));
+        assert_eq!((stats.delays, stats.stops), (0, 0));
         let text = "Write Stall (count): memtable-limit-stops: 2, total-delays: 3, total-stops: 12\ninterval: 15 total count\n";
         assert_eq!(
-            (counted(text, "total-delays"), counted(text, "total-stops")),
+            (parse_counter(text, "total-delays"), parse_counter(text, "total-stops")),
             (3, 12)
         );
-        // Told at all, or a newer database would never be known to stall.
+        // Guards against a RocksDB upgrade that renames the counters and so hides stalls.
         let db = rocksdb::DB::open_default(dir.path().join("other")).unwrap();
-        let said = db.property_value(STALLS).unwrap().unwrap();
+        let property = db.property_value(STALLS).unwrap().unwrap();
         assert!(
-            said.contains("total-delays: 0") && said.contains("total-stops: 0"),
-            "{said}"
+            property.contains("total-delays: 0") && property.contains("total-stops: 0"),
+            "{property}"
         );
     }
 }

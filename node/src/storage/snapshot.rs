@@ -14,47 +14,46 @@ use meridian_proto::log::{SCHEMA, v1 as pb};
 use prost::Message;
 
 use super::error::StorageError;
-use super::files::Files;
+use super::files::FileSyncer;
 
 const MAGIC: &[u8; 8] = b"MRDNSNAP";
 /// The newest snapshot format this version writes and reads.
 pub const FORMAT: u8 = 1;
 /// A record frame is written once it holds this many bytes.
 const FRAME_BYTES: usize = 256 << 10;
-/// No frame is longer: a torn length must not make the reader allocate gigabytes. One record of
-/// a machine must fit.
+/// Maximum frame size, so that a corrupt length cannot cause a huge allocation. Every record must
+/// fit.
 const FRAME_BYTES_MAX: usize = 64 << 20;
 
 const HEADER: u8 = 1;
 const RECORDS: u8 = 2;
 const FOOTER: u8 = 3;
 
-/// The name of a file that is not complete, or not yet known to be wanted: whoever holds it last
-/// removes the file, unless it got its final name by then.
+/// The path of a temporary file, which is removed on drop unless it was renamed.
 #[derive(Debug)]
-pub struct Temporary {
+pub struct TempFile {
     path: PathBuf,
-    files: Files,
+    files: FileSyncer,
     renamed: AtomicBool,
 }
 
-impl Temporary {
-    /// Takes charge of whatever is or will be at `path`.
+impl TempFile {
+    /// Takes ownership of the file at `path`, which need not exist yet.
     pub fn new(path: PathBuf) -> Self {
         Self {
             path,
-            files: Files::default(),
+            files: FileSyncer::default(),
             renamed: AtomicBool::new(false),
         }
     }
 
-    /// The same, on the disk of these files.
-    pub fn on(mut self, files: Files) -> Self {
+    /// Uses `files` for fsyncs.
+    pub fn with_syncer(mut self, files: FileSyncer) -> Self {
         self.files = files;
         self
     }
 
-    /// Where the file is.
+    /// Returns the temporary path.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -67,7 +66,7 @@ impl Temporary {
         File::create(&self.path).map_err(StorageError::io(&self.path))
     }
 
-    /// Returns once what was written to the file is on disk.
+    /// Syncs the file's content.
     ///
     /// # Errors
     /// [`StorageError::Io`].
@@ -83,29 +82,29 @@ impl Temporary {
         std::fs::rename(&self.path, to).map_err(StorageError::io(&self.path))?;
         self.renamed.store(true, Ordering::Relaxed);
         let dir = to.parent().filter(|dir| *dir != Path::new(""));
-        self.files.sync_names(dir.unwrap_or(Path::new(".")))
+        self.files.sync_dir(dir.unwrap_or(Path::new(".")))
     }
 }
 
-impl Drop for Temporary {
+impl Drop for TempFile {
     fn drop(&mut self) {
         if self.renamed.load(Ordering::Relaxed) {
             return;
         }
-        // If it cannot be removed now it is at the next start.
+        // If this fails, the next start removes the file.
         let _ = std::fs::remove_file(&self.path);
     }
 }
 
-/// A complete snapshot file. Holds it open: it stays readable when a newer one replaces it. One
-/// that came in under a temporary name is removed with its last handle, and not before.
+/// An open, complete snapshot file. It stays readable when a newer one replaces it. A temporary one
+/// is removed when its last handle is dropped.
 #[derive(Debug, Clone)]
 pub struct SnapshotFile {
     path: PathBuf,
     file: Option<Arc<File>>,
     length: u64,
     header: pb::SnapshotHeader,
-    temporary: Option<Arc<Temporary>>,
+    temporary: Option<Arc<TempFile>>,
 }
 
 impl SnapshotFile {
@@ -116,7 +115,7 @@ impl SnapshotFile {
     pub fn open(path: &Path) -> Result<Self, StorageError> {
         let file = File::open(path).map_err(StorageError::io(path))?;
         let length = file.metadata().map_err(StorageError::io(path))?.len();
-        let header = Frames::start(path, &file)?.header;
+        let header = FrameReader::new(path, &file)?.header;
         Ok(Self {
             path: path.to_owned(),
             file: Some(Arc::new(file)),
@@ -130,15 +129,14 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// As for [`SnapshotFile::open`].
-    pub fn open_temporary(temporary: Temporary) -> Result<Self, StorageError> {
+    pub fn open_temporary(temporary: TempFile) -> Result<Self, StorageError> {
         let mut file = Self::open(temporary.path())?;
         file.temporary = Some(Arc::new(temporary));
         Ok(file)
     }
 
-    /// No snapshot: what an attempt that came to nothing is answered with. It covers nothing and
-    /// cannot be read.
-    pub fn none(dir: &Path) -> Self {
+    /// Returns an empty, unreadable snapshot that stands for a failed attempt.
+    pub fn placeholder(dir: &Path) -> Self {
         Self {
             path: dir.to_owned(),
             file: None,
@@ -149,7 +147,7 @@ impl SnapshotFile {
     }
 
     /// Its temporary name, if it has one.
-    pub fn temporary(&self) -> Option<&Temporary> {
+    pub fn temporary(&self) -> Option<&TempFile> {
         self.temporary.as_deref()
     }
 
@@ -158,7 +156,7 @@ impl SnapshotFile {
         file.ok_or_else(|| corrupt(&self.path, "no snapshot was written"))
     }
 
-    /// Where the file was when it was opened.
+    /// Returns the path at which the file was opened.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -168,7 +166,7 @@ impl SnapshotFile {
         self.length
     }
 
-    /// What it covers.
+    /// Returns the snapshot's metadata.
     pub fn header(&self) -> &pb::SnapshotHeader {
         &self.header
     }
@@ -187,28 +185,28 @@ impl SnapshotFile {
         Ok(data)
     }
 
-    /// Reads the whole file and hands every frame of records to `each`, in order. Whatever `each`
-    /// did must only count once this has returned `Ok`: the last check is at the end.
+    /// Passes every record frame to `each`, in order. The final checksum comes last, so trust the
+    /// records only after this returns `Ok`.
     ///
     /// # Errors
-    /// As for [`SnapshotFile::open`], or what `each` returns.
-    pub fn read(
+    /// Those of [`SnapshotFile::open`], or the error of `each`.
+    pub fn read_records(
         &self,
         mut each: impl FnMut(pb::SnapshotRecords) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        let mut frames = Frames::start(&self.path, self.file()?)?;
-        while let Some(records) = frames.next()? {
+        let mut frames = FrameReader::new(&self.path, self.file()?)?;
+        while let Some(records) = frames.next_records()? {
             each(records)?;
         }
         Ok(())
     }
 
-    /// Writes a copy, synced, whatever became of the file's name.
+    /// Writes a synced copy, even if the file was renamed or unlinked.
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn copy(&self, to: &Temporary) -> Result<(), StorageError> {
-        let mut source = At {
+    pub fn copy_to(&self, to: &TempFile) -> Result<(), StorageError> {
+        let mut source = OffsetReader {
             file: self.file()?,
             offset: 0,
         };
@@ -218,10 +216,10 @@ impl SnapshotFile {
     }
 }
 
-/// Writes a snapshot file under a temporary name and gives it its own when it is complete.
+/// Writes a snapshot to a temporary file and renames it when complete.
 pub struct SnapshotWriter {
     target: PathBuf,
-    temporary: Temporary,
+    temporary: TempFile,
     out: BufWriter<File>,
     crc: u32,
     count: u64,
@@ -230,14 +228,14 @@ pub struct SnapshotWriter {
 }
 
 impl SnapshotWriter {
-    /// Starts a file that will be called `target`, and `temporary` until it is complete. One that is
-    /// given up is removed.
+    /// Starts writing to `temporary`, which becomes `target` when finished. Dropping the writer
+    /// removes the file.
     ///
     /// # Errors
     /// [`StorageError::Io`].
     pub fn create(
         target: &Path,
-        temporary: Temporary,
+        temporary: TempFile,
         header: &pb::SnapshotHeader,
     ) -> Result<Self, StorageError> {
         let file = temporary.create()?;
@@ -250,10 +248,10 @@ impl SnapshotWriter {
             pending: pb::SnapshotRecords::default(),
             pending_bytes: 0,
         };
-        writer.put(MAGIC)?;
-        writer.put(&[FORMAT])?;
-        writer.put(&SCHEMA.to_be_bytes())?;
-        writer.frame(HEADER, &header.encode_to_vec())?;
+        writer.write_bytes(MAGIC)?;
+        writer.write_bytes(&[FORMAT])?;
+        writer.write_bytes(&SCHEMA.to_be_bytes())?;
+        writer.write_frame(HEADER, &header.encode_to_vec())?;
         Ok(writer)
     }
 
@@ -261,7 +259,7 @@ impl SnapshotWriter {
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn add(
+    pub fn add_record(
         &mut self,
         family: pb::Family,
         key: &[u8],
@@ -290,7 +288,7 @@ impl SnapshotWriter {
             records: self.count,
             crc32c: self.crc,
         };
-        self.frame(FOOTER, &footer.encode_to_vec())?;
+        self.write_frame(FOOTER, &footer.encode_to_vec())?;
         self.out
             .flush()
             .map_err(StorageError::io(self.temporary.path()))?;
@@ -305,21 +303,21 @@ impl SnapshotWriter {
         if records.records.is_empty() {
             return Ok(());
         }
-        self.frame(RECORDS, &records.encode_to_vec())
+        self.write_frame(RECORDS, &records.encode_to_vec())
     }
 
-    fn frame(&mut self, kind: u8, payload: &[u8]) -> Result<(), StorageError> {
+    fn write_frame(&mut self, kind: u8, payload: &[u8]) -> Result<(), StorageError> {
         let length = u32::try_from(payload.len())
             .ok()
             .filter(|&length| length as usize <= FRAME_BYTES_MAX)
             .ok_or_else(|| corrupt(self.temporary.path(), "a record is too long for a snapshot"))?;
-        self.put(&[kind])?;
-        self.put(&length.to_be_bytes())?;
-        self.put(&crc32c::crc32c(payload).to_be_bytes())?;
-        self.put(payload)
+        self.write_bytes(&[kind])?;
+        self.write_bytes(&length.to_be_bytes())?;
+        self.write_bytes(&crc32c::crc32c(payload).to_be_bytes())?;
+        self.write_bytes(payload)
     }
 
-    fn put(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
+    fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         self.crc = crc32c::crc32c_append(self.crc, bytes);
         self.out
             .write_all(bytes)
@@ -328,7 +326,7 @@ impl SnapshotWriter {
 }
 
 /// The extension of files that are not complete.
-pub const TEMPORARY: &str = "tmp";
+pub const TEMP_EXTENSION: &str = "tmp";
 
 fn corrupt(path: &Path, what: &str) -> StorageError {
     StorageError::CorruptSnapshot {
@@ -337,13 +335,13 @@ fn corrupt(path: &Path, what: &str) -> StorageError {
     }
 }
 
-/// Reads from a place of its own: handles of one file share the kernel's position.
-struct At<'a> {
+/// A reader with its own offset, because handles of one file share the kernel's position.
+struct OffsetReader<'a> {
     file: &'a File,
     offset: u64,
 }
 
-impl Read for At<'_> {
+impl Read for OffsetReader<'_> {
     fn read(&mut self, bytes: &mut [u8]) -> std::io::Result<usize> {
         use std::os::unix::fs::FileExt;
         let length = self.file.read_at(bytes, self.offset)?;
@@ -353,17 +351,17 @@ impl Read for At<'_> {
 }
 
 /// Reads frame after frame from the start of a file.
-struct Frames<'a> {
+struct FrameReader<'a> {
     path: &'a Path,
-    input: BufReader<At<'a>>,
+    input: BufReader<OffsetReader<'a>>,
     crc: u32,
     count: u64,
     header: pb::SnapshotHeader,
 }
 
-impl<'a> Frames<'a> {
-    fn start(path: &'a Path, file: &'a File) -> Result<Self, StorageError> {
-        let input = BufReader::new(At { file, offset: 0 });
+impl<'a> FrameReader<'a> {
+    fn new(path: &'a Path, file: &'a File) -> Result<Self, StorageError> {
+        let input = BufReader::new(OffsetReader { file, offset: 0 });
         let mut frames = Self {
             path,
             input,
@@ -372,10 +370,10 @@ impl<'a> Frames<'a> {
             header: pb::SnapshotHeader::default(),
         };
         let mut start = [0; MAGIC.len() + 1];
-        frames.take(&mut start)?;
+        frames.read_bytes(&mut start)?;
         let (magic, format) = start.split_at(MAGIC.len());
         if magic != MAGIC {
-            return Err(corrupt(path, "it is no snapshot file"));
+            return Err(corrupt(path, "it is not a snapshot file"));
         }
         if format[0] > FORMAT {
             return Err(StorageError::NewerFormat {
@@ -385,13 +383,13 @@ impl<'a> Frames<'a> {
             });
         }
         let mut schema = [0; size_of_val(&SCHEMA)];
-        frames.take(&mut schema)?;
+        frames.read_bytes(&mut schema)?;
         if schema != SCHEMA.to_be_bytes() {
             return Err(StorageError::OtherBuild {
                 place: path.to_owned(),
             });
         }
-        let (kind, payload, _) = frames.frame()?;
+        let (kind, payload, _) = frames.read_frame()?;
         if kind != HEADER {
             return Err(corrupt(path, "the header is missing"));
         }
@@ -399,9 +397,9 @@ impl<'a> Frames<'a> {
         Ok(frames)
     }
 
-    /// The next frame of records; `None` after a footer that fits all that came before.
-    fn next(&mut self) -> Result<Option<pb::SnapshotRecords>, StorageError> {
-        let (kind, payload, before) = self.frame()?;
+    /// Returns the next record frame, or `None` after a valid footer.
+    fn next_records(&mut self) -> Result<Option<pb::SnapshotRecords>, StorageError> {
+        let (kind, payload, before) = self.read_frame()?;
         match kind {
             RECORDS => {
                 let records: pb::SnapshotRecords = self.decode(&payload)?;
@@ -425,10 +423,10 @@ impl<'a> Frames<'a> {
     }
 
     /// Kind, payload, and the checksum of all bytes before this frame.
-    fn frame(&mut self) -> Result<(u8, Vec<u8>, u32), StorageError> {
+    fn read_frame(&mut self) -> Result<(u8, Vec<u8>, u32), StorageError> {
         let before = self.crc;
         let mut head = [0; 9];
-        self.take(&mut head)?;
+        self.read_bytes(&mut head)?;
         let number =
             |at: usize| u32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
         let length = number(1) as usize;
@@ -436,14 +434,14 @@ impl<'a> Frames<'a> {
             return Err(corrupt(self.path, "a frame is too long"));
         }
         let mut payload = vec![0; length];
-        self.take(&mut payload)?;
+        self.read_bytes(&mut payload)?;
         if crc32c::crc32c(&payload) != number(5) {
             return Err(corrupt(self.path, "the checksum of a frame does not match"));
         }
         Ok((head[0], payload, before))
     }
 
-    fn take(&mut self, bytes: &mut [u8]) -> Result<(), StorageError> {
+    fn read_bytes(&mut self, bytes: &mut [u8]) -> Result<(), StorageError> {
         self.input.read_exact(bytes).map_err(|error| {
             if error.kind() == std::io::ErrorKind::UnexpectedEof {
                 corrupt(self.path, "it ends too early")

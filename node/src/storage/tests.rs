@@ -1,4 +1,4 @@
-//! The database against damage and misuse.
+//! Tests the database against damage and misuse.
 
 mod crash;
 mod directory;
@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use meridian_proto::log::v1 as pb;
 use tempfile::TempDir;
 
-use super::keys::{self, Meta};
-use super::snapshot::{SnapshotFile, SnapshotWriter, Temporary};
-use super::{Batch, Db, Rocks, StorageError, record};
+use super::keys::{self, MetaKey};
+use super::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
+use super::{Batch, Db, RocksStorage, StorageError, record};
 
 fn identity(cluster: &str, node_id: u64) -> pb::Identity {
     pb::Identity {
@@ -28,12 +28,12 @@ fn put_vote(db: &Db, term: u64) {
         committed: false,
     };
     let mut batch = Batch::default();
-    db.put_meta(&mut batch, 1, Meta::Vote, &vote);
+    db.put_meta(&mut batch, 1, MetaKey::Vote, &vote);
     db.write(batch).unwrap();
 }
 
 fn term(db: &Db) -> Option<u64> {
-    let vote: Option<pb::Vote> = db.meta(1, Meta::Vote).unwrap();
+    let vote: Option<pb::Vote> = db.get_meta(1, MetaKey::Vote).unwrap();
     vote.map(|vote| vote.term)
 }
 
@@ -47,40 +47,40 @@ fn newest(dir: &Path, extension: &str) -> PathBuf {
 }
 
 #[test]
-fn a_held_directory_is_refused() {
+fn rejects_a_locked_directory() {
     let dir = TempDir::new().unwrap();
-    let first = Db::open(&Rocks, dir.path()).unwrap();
-    let error = Db::open(&Rocks, dir.path()).err().unwrap();
-    assert!(matches!(error, StorageError::Held { .. }), "{error}");
+    let first = Db::open(&RocksStorage, dir.path()).unwrap();
+    let error = Db::open(&RocksStorage, dir.path()).err().unwrap();
+    assert!(matches!(error, StorageError::Locked { .. }), "{error}");
     assert!(error.to_string().contains("in use"), "{error}");
     drop(first);
-    Db::open(&Rocks, dir.path()).unwrap();
+    Db::open(&RocksStorage, dir.path()).unwrap();
 }
 
 #[test]
-fn another_nodes_directory_is_refused() {
+fn rejects_another_nodes_directory() {
     let dir = TempDir::new().unwrap();
-    let db = Db::open(&Rocks, dir.path()).unwrap();
+    let db = Db::open(&RocksStorage, dir.path()).unwrap();
     db.claim(&identity("blue", 1)).unwrap();
     drop(db);
-    let db = Db::open(&Rocks, dir.path()).unwrap();
+    let db = Db::open(&RocksStorage, dir.path()).unwrap();
     db.claim(&identity("blue", 1)).unwrap();
     for other in [identity("green", 1), identity("blue", 2)] {
         let error = db.claim(&other).unwrap_err();
-        assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
+        assert!(matches!(error, StorageError::WrongOwner { .. }), "{error}");
     }
 }
 
 #[test]
 fn a_corrupt_or_newer_value_is_named() {
     let dir = TempDir::new().unwrap();
-    let db = Db::open(&Rocks, dir.path()).unwrap();
-    let key = Meta::Vote.key(1);
+    let db = Db::open(&RocksStorage, dir.path()).unwrap();
+    let key = MetaKey::Vote.key(1);
     let put = |value: &[u8]| {
         let mut batch = Batch::default();
         batch.put(keys::META, key.clone(), value);
         db.write(batch).unwrap();
-        db.meta::<pb::Vote>(1, Meta::Vote).unwrap_err()
+        db.get_meta::<pb::Vote>(1, MetaKey::Vote).unwrap_err()
     };
 
     let mut value = record::seal(&key, b"\x08\x01");
@@ -98,9 +98,9 @@ fn a_corrupt_or_newer_value_is_named() {
 }
 
 #[test]
-fn many_callers_are_answered_in_order() {
+fn sync_callbacks_run_in_order() {
     let dir = TempDir::new().unwrap();
-    let db = Db::open(&Rocks, dir.path()).unwrap();
+    let db = Db::open(&RocksStorage, dir.path()).unwrap();
     let (sender, answers) = std::sync::mpsc::channel();
     for number in 0..100 {
         put_vote(&db, number);
@@ -120,13 +120,13 @@ fn write_snapshot(dir: &Path) -> SnapshotFile {
         group: 1,
         ..pb::SnapshotHeader::default()
     };
-    let temporary = Temporary::new(dir.join("1.tmp"));
+    let temporary = TempFile::new(dir.join("1.tmp"));
     let mut writer = SnapshotWriter::create(&dir.join("1.snap"), temporary, &header).unwrap();
     for number in 0..20_000_u32 {
         let key = number.to_be_bytes();
-        writer.add(pb::Family::State, &key, &[7; 30]).unwrap();
+        writer.add_record(pb::Family::State, &key, &[7; 30]).unwrap();
     }
-    writer.add(pb::Family::History, b"h", b"").unwrap();
+    writer.add_record(pb::Family::History, b"h", b"").unwrap();
     writer.finish().unwrap()
 }
 
@@ -135,7 +135,7 @@ fn a_snapshot_reads_back_in_frames() {
     let dir = TempDir::new().unwrap();
     let file = write_snapshot(dir.path());
     let mut counts = Vec::new();
-    file.read(|records| {
+    file.read_records(|records| {
         counts.push((records.family(), records.records.len()));
         Ok(())
     })
@@ -146,7 +146,7 @@ fn a_snapshot_reads_back_in_frames() {
 }
 
 #[test]
-fn a_damaged_snapshot_is_found_out_wherever_it_is_damaged() {
+fn detects_snapshot_damage_at_any_offset() {
     let dir = TempDir::new().unwrap();
     let file = write_snapshot(dir.path());
     let bytes = std::fs::read(file.path()).unwrap();
@@ -154,7 +154,7 @@ fn a_damaged_snapshot_is_found_out_wherever_it_is_damaged() {
     let refused = |bytes: &[u8]| {
         std::fs::write(&bad, bytes).unwrap();
         SnapshotFile::open(&bad)
-            .and_then(|file| file.read(|_| Ok(())))
+            .and_then(|file| file.read_records(|_| Ok(())))
             .is_err()
     };
     assert!(!refused(&bytes));
@@ -172,13 +172,13 @@ fn a_damaged_snapshot_is_found_out_wherever_it_is_damaged() {
 }
 
 #[test]
-fn a_snapshot_given_up_leaves_nothing() {
+fn failed_snapshot_leaves_no_file() {
     let dir = TempDir::new().unwrap();
     let temporary = dir.path().join("1.tmp");
     // Every write to it fails as on a full disk.
     std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
     let header = pb::SnapshotHeader::default();
-    let (target, temporary) = (dir.path().join("1.snap"), Temporary::new(temporary));
+    let (target, temporary) = (dir.path().join("1.snap"), TempFile::new(temporary));
     let writer = SnapshotWriter::create(&target, temporary, &header).unwrap();
     let error = writer.finish().unwrap_err();
     assert!(matches!(error, StorageError::Io { .. }), "{error}");
@@ -186,15 +186,15 @@ fn a_snapshot_given_up_leaves_nothing() {
 }
 
 #[test]
-fn a_file_that_came_in_stays_for_as_long_as_somebody_holds_it() {
+fn temporary_snapshot_lives_until_its_last_handle() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("in.tmp");
     std::fs::copy(write_snapshot(dir.path()).path(), &path).unwrap();
-    let first = SnapshotFile::open_temporary(Temporary::new(path.clone())).unwrap();
+    let first = SnapshotFile::open_temporary(TempFile::new(path.clone())).unwrap();
     let second = first.clone();
     drop(first);
     assert!(path.exists());
-    second.read(|_| Ok(())).unwrap();
+    second.read_records(|_| Ok(())).unwrap();
     drop(second);
     assert!(!path.exists());
 }

@@ -10,7 +10,7 @@ use meridian_node::access::oidc::{OidcError, OidcProvider};
 use meridian_node::access::tokens::{self, Credential};
 use meridian_node::access::{Scope, AccessRole};
 use meridian_node::env::Environment;
-use meridian_node::storage::Memory;
+use meridian_node::storage::MemoryStorage;
 use meridian_routing::access::{ApiKey, Digest, Secret};
 use meridian_routing::command::{Command, Stamped};
 use meridian_routing::ids::{ChatId, Millis};
@@ -160,7 +160,7 @@ impl Company {
             role_claim: "realm.groups".to_owned(),
             roles: Vec::new(),
         };
-        let network = Environment::with_storage(Arc::new(Memory::new())).network;
+        let network = Environment::with_storage(Arc::new(MemoryStorage::new())).network;
         let sign_on = OidcProvider::open(&settings, network, true).expect("good settings");
         Self {
             sign_on: sign_on.expect("a sign-on"),

@@ -10,9 +10,9 @@ use meridian_node::replica;
 use meridian_node::raft::backup::RestoreError;
 use meridian_node::raft::convert;
 use meridian_node::raft::log_store::LogStore;
-use meridian_node::storage::keys::{self, Meta};
-use meridian_node::storage::snapshot::{SnapshotFile, SnapshotWriter, Temporary};
-use meridian_node::storage::{Batch, Db, Memory, StorageError, record};
+use meridian_node::storage::keys::{self, MetaKey};
+use meridian_node::storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
+use meridian_node::storage::{Batch, Db, MemoryStorage, StorageError, record};
 use meridian_proto::log::v1 as pb;
 use openraft::RaftLogReader as _;
 use openraft::storage::RaftLogStorage as _;
@@ -28,24 +28,24 @@ const GROUP: u32 = 1;
 fn sealed(key: &[u8], payload: &[u8], source: &mut Source<'_>) {
     let place = || "here".to_owned();
     let whole = record::seal(key, payload);
-    assert_eq!(record::open(key, &whole, place).ok(), Some(payload));
+    assert_eq!(record::unseal(key, &whole, place).ok(), Some(payload));
     let mut damaged = whole.clone();
     let at = source.below(whole.len());
     damaged[at] ^= 1 << source.below(8);
-    match record::open(key, &damaged, place) {
+    match record::unseal(key, &damaged, place) {
         Ok(_) => panic!("a changed byte at {at} goes unnoticed"),
         Err(error) => assert!(error.to_string().contains("here"), "{error}"),
     }
     let cut = &whole[..source.below(whole.len())];
-    assert!(record::open(key, cut, place).is_err());
+    assert!(record::unseal(key, cut, place).is_err());
     // What never was an envelope.
-    let _ = record::open(key, payload, place);
+    let _ = record::unseal(key, payload, place);
 }
 
 /// One database in memory for all inputs of a thread: a directory for each would cost more than all the rest.
 fn database() -> (Arc<Db>, TempDir) {
     let dir = TempDir::new().expect("a directory");
-    let db = Db::open(&Memory::new(), dir.path()).expect("a database");
+    let db = Db::open(&MemoryStorage::new(), dir.path()).expect("a database");
     (db, dir)
 }
 
@@ -77,14 +77,14 @@ fn index(source: &mut Source<'_>) -> u64 {
 fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
     let mut batch = Batch::default();
     batch.delete_range(keys::LOG, keys::log(GROUP, 0), keys::log_end(GROUP));
-    for meta in [Meta::Purged, Meta::Trimmed, Meta::Vote] {
+    for meta in [MetaKey::Purged, MetaKey::Trimmed, MetaKey::Vote] {
         match source.below(6) {
             5 => {
                 let key = meta.key(GROUP);
                 let sealed = record::seal(&key, source.bytes(16));
                 batch.put(keys::META, key, sealed);
             }
-            1 if meta != Meta::Vote => {
+            1 if meta != MetaKey::Vote => {
                 let term = source.below(3) as u64;
                 let id = pb::LogId {
                     term,
@@ -183,7 +183,7 @@ fn entry(at: u64, kind: usize, source: &mut Source<'_>) -> pb::Entry {
 
 /// A database in memory, and what its directory says of it.
 struct Owned {
-    storage: Memory,
+    storage: MemoryStorage,
     dir: TempDir,
     /// By name, as they were written.
     files: [(&'static str, Vec<u8>); 2],
@@ -191,7 +191,7 @@ struct Owned {
 
 impl Owned {
     fn new() -> Self {
-        let (storage, dir) = (Memory::new(), TempDir::new().expect("a directory"));
+        let (storage, dir) = (MemoryStorage::new(), TempDir::new().expect("a directory"));
         enter(&storage, dir.path()).expect("a new directory");
         let read = |name| std::fs::read(dir.path().join(name)).expect("a file");
         let files = ["IDENTITY", "synced"].map(|name| (name, read(name)));
@@ -204,7 +204,7 @@ impl Owned {
 }
 
 /// Opens a directory as a node does that starts.
-fn enter(storage: &Memory, dir: &Path) -> Result<(), StorageError> {
+fn enter(storage: &MemoryStorage, dir: &Path) -> Result<(), StorageError> {
     let mine = pb::Identity {
         cluster_id: "chat".to_owned(),
         node_id: 1,
@@ -290,7 +290,7 @@ fn read(path: &Path) -> Option<Vec<(i32, pb::KeyValue)>> {
     };
     let _ = convert::snapshot_in(file.header().clone());
     let mut records = Vec::new();
-    let whole = file.read(|frame| {
+    let whole = file.read_records(|frame| {
         let family = frame.family;
         records.extend(frame.records.into_iter().map(|r| (family, r)));
         Ok(())
@@ -389,10 +389,10 @@ fn written(dir: &Path, source: &mut Source<'_>) {
         }),
         ..Default::default()
     };
-    let (target, temporary) = (dir.join("written"), Temporary::new(dir.join("written.tmp")));
+    let (target, temporary) = (dir.join("written"), TempFile::new(dir.join("written.tmp")));
     let mut writer = SnapshotWriter::create(&target, temporary, &header).expect("a file");
     for (family, key, value) in &records {
-        writer.add(*family, key, value).expect("room for it");
+        writer.add_record(*family, key, value).expect("room for it");
     }
     let file = writer.finish().expect("a whole file");
     assert_eq!(file.header(), &header);

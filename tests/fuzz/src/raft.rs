@@ -10,7 +10,7 @@ use meridian_node::leadership::LeadershipTracker;
 use meridian_node::replica::RoutingStateMachine;
 use meridian_node::raft::chunks::SnapshotReceiver;
 use meridian_node::raft::{PeerHandler as _, Timing, convert, wire};
-use meridian_node::storage::Memory;
+use meridian_node::storage::MemoryStorage;
 use meridian_proto::peer::v1::handed::Request;
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
 use meridian_routing::feature_level;
@@ -107,7 +107,7 @@ thread_local! {
     static STARTING: ForwardHandler = {
         let delivery = Arc::new(Subscriptions::default());
         let (_, state, progress) = RoutingStateMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
-        let env = Environment::with_storage(Arc::new(Memory::new()));
+        let env = Environment::with_storage(Arc::new(MemoryStorage::new()));
         let leadership = LeadershipTracker::new(false);
         let timing = Timing::derive(0, 0).expect("they fit");
         let driver = Driver::new(1, env, state, progress, delivery, leadership, &timing);

@@ -11,7 +11,7 @@ use meridian_node::membership::settings::JoinSettings;
 use meridian_node::node::Node;
 use meridian_node::raft::{RaftRole, RaftStatus};
 use meridian_node::settings::NodeSettings;
-use meridian_node::storage::Memory;
+use meridian_node::storage::MemoryStorage;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::feature_level;
 use parking_lot::Mutex;
@@ -76,7 +76,7 @@ pub struct Machine {
     seed: u64,
     lives: u64,
     dir: PathBuf,
-    disk: Memory,
+    disk: MemoryStorage,
     sync_takes: Duration,
     /// The newest feature level that its next life supports.
     feature_level: u32,
@@ -147,7 +147,7 @@ impl Machine {
             seed,
             lives: 0,
             dir: ground.dir.join(format!("node-{id}")),
-            disk: Memory::played(sync_takes),
+            disk: MemoryStorage::simulated(sync_takes),
             sync_takes,
             feature_level: NEXT_LEVEL,
             joining: JoinSettings::default(),
@@ -238,22 +238,22 @@ impl Machine {
 
     /// Returns when something written is not on disk yet, or after a while without such a moment.
     pub async fn caught_writing(&self) {
-        let _ = timeout(WRITES_WITHIN, self.disk.unsynced()).await;
+        let _ = timeout(WRITES_WITHIN, self.disk.wait_unsynced()).await;
     }
 
     /// Lets it do so many more steps of what it writes to its disk, and nothing after them.
     pub fn set_steps_left(&self, steps: u64) {
-        self.disk.set_steps_left(steps);
+        self.disk.crash_after(steps);
     }
 
     /// The same, counted from the next file that is on its disk: of a new one, the first snapshot it is sent.
     pub fn set_steps_left_after_file(&self, steps: u64) {
-        self.disk.set_steps_left_after_file(steps);
+        self.disk.crash_after_file_sync(steps);
     }
 
     /// Takes either back, unless it has come to the last step.
     pub fn set_steps_unbounded(&self) {
-        self.disk.set_steps_unbounded();
+        self.disk.cancel_crash();
     }
 
     /// Whether it has come to the last of those.
@@ -263,7 +263,7 @@ impl Machine {
 
     /// Returns when it has, or after a while in which it did not.
     pub async fn has_done_its_steps(&self) {
-        let _ = timeout(STEPS_WITHIN, self.disk.crashed()).await;
+        let _ = timeout(STEPS_WITHIN, self.disk.wait_crashed()).await;
     }
 
     /// Stops the process in good order: it hands on what it has, and finishes what it has in hand.
@@ -274,14 +274,14 @@ impl Machine {
         if let Some(node) = self.running.take() {
             let stopped = timeout(STOPS_WITHIN, node.stop()).await;
             stopped.with_context(|| format!("node {} does not stop", self.id))?;
-            self.leave(Memory::kill, None);
+            self.leave(MemoryStorage::kill, None);
         }
         Ok(())
     }
 
     /// Kills the process: what was handed to the operating system stays.
     pub fn kill(&mut self) {
-        self.end(Memory::kill, None);
+        self.end(MemoryStorage::kill, None);
     }
 
     /// Takes the power away: of what was not synced, so many batches had reached the disk by chance, and some of the files.
@@ -290,7 +290,7 @@ impl Machine {
         self.end(|disk| disk.crash_with(batches), Some(chance));
     }
 
-    fn end(&mut self, left: impl FnOnce(&Memory) -> Memory, files: Option<ChaCha8Rng>) {
+    fn end(&mut self, left: impl FnOnce(&MemoryStorage) -> MemoryStorage, files: Option<ChaCha8Rng>) {
         let node = self.running.take();
         // One that came to nothing while it started leaves a disk behind as well.
         if node.is_none() && !self.has_no_steps_left() {
@@ -303,7 +303,7 @@ impl Machine {
     }
 
     /// What is left for its next life. Without a chance for them all files stay as they are.
-    fn leave(&mut self, left: impl FnOnce(&Memory) -> Memory, mut files: Option<ChaCha8Rng>) {
+    fn leave(&mut self, left: impl FnOnce(&MemoryStorage) -> MemoryStorage, mut files: Option<ChaCha8Rng>) {
         self.ground.net.crash(self.id);
         // What is left of it writes to a disk that is gone, and to files that nobody reads any more.
         let disk = left(&self.disk);
@@ -313,9 +313,9 @@ impl Machine {
             // The first choice is what is there now.
             chance.map_or(0, |chance| chance.random_range(0..choices))
         };
-        let left = self.disk.leave_files(&self.dir, &dir, choose);
-        self.disk = disk.moved(&self.dir.join("db"), &dir.join("db"));
-        left.and_then(|()| self.disk.holds_files(&dir))
+        let left = self.disk.write_crash_image(&self.dir, &dir, choose);
+        self.disk = disk.move_database(&self.dir.join("db"), &dir.join("db"));
+        left.and_then(|()| self.disk.mark_files_durable(&dir))
             .expect("files in memory can be written");
         self.dir = dir;
     }
@@ -328,11 +328,11 @@ impl Machine {
         // The database itself is none: it is in memory.
         if random.random_bool(0.3) && filled(&self.dir) {
             let what = damage::damage(&self.dir, random)?;
-            self.disk.holds_files(&self.dir)?;
+            self.disk.mark_files_durable(&self.dir)?;
             return Ok(what);
         }
         let choose = |choices| random.random_range(0..choices);
-        let whose = self.disk.turn_over(choose);
+        let whose = self.disk.flip_bit(choose);
         Ok(
             whose.map_or("nothing is there to damage".to_owned(), |bit| {
                 format!("{bit} is another")
@@ -413,7 +413,7 @@ impl Machine {
 
     /// Makes its disk slower than it is, or as fast as it is.
     pub fn set_disk_slower(&self, by: Duration) {
-        self.disk.set_sync_takes(self.sync_takes + by);
+        self.disk.set_sync_latency(self.sync_takes + by);
     }
 
     /// Index and hash of its state.

@@ -15,7 +15,7 @@ use super::Counter;
 use crate::raft::{
     Connector, RaftGroup, GroupConfig, Node, NodeId, PeerHandler, RaftRole, RaftStatus, Timing, peers,
 };
-use crate::storage::Rocks;
+use crate::storage::RocksStorage;
 
 /// The mark of every cluster here.
 const FOUNDED: &str = "f";
@@ -158,7 +158,7 @@ impl Cluster {
         };
         let mut config = GroupConfig::new(
             self.dirs[&id].path().to_owned(),
-            Arc::new(Rocks),
+            Arc::new(RocksStorage),
             "test".to_owned(),
             id,
             self.timing.clone(),

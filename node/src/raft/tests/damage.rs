@@ -13,7 +13,7 @@ use super::{Counter, add};
 use crate::raft::log_store::LogStore;
 use crate::raft::types::{LogId, Vote};
 use crate::raft::{RaftGroup, StartError};
-use crate::storage::{Batch, Db, Rocks, StorageError, keys};
+use crate::storage::{Batch, Db, RocksStorage, StorageError, keys};
 
 /// A node with entries 0 to 20, the first 15 of them applied, those up to `purged` deleted.
 async fn node(dir: &Path, purged: Option<u64>) {
@@ -37,7 +37,7 @@ fn delete(db: &Db, index: u64) {
 async fn refusal(purged: Option<u64>, damage: impl AsyncFnOnce(Arc<Db>)) -> String {
     let dir = TempDir::new().unwrap();
     node(dir.path(), purged).await;
-    damage(Db::open(&Rocks, dir.path()).unwrap()).await;
+    damage(Db::open(&RocksStorage, dir.path()).unwrap()).await;
     let error = try_open(dir.path()).err().unwrap().to_string();
     assert!(
         error.contains("corrupt") && error.contains("/db"),
@@ -165,14 +165,14 @@ async fn a_torn_end_of_the_log_costs_nothing_that_was_synced() {
     LogStore::new(db.clone(), 1).save_vote(&vote).await.unwrap();
     apply(&db, &mut machine, 0..11, "a").await;
     machine.flush_state().unwrap();
-    db.synced().await.unwrap();
+    db.wait_synced().await.unwrap();
     let number = std::fs::read(source.path().join("synced")).unwrap();
     let synced = std::fs::read(wal(source.path())).unwrap().len();
     for index in 11..21 {
         apply(&db, &mut machine, index..index + 1, "a").await;
         machine.flush_state().unwrap();
     }
-    db.synced().await.unwrap();
+    db.wait_synced().await.unwrap();
 
     // As a power loss would leave it: the end of the log written in part or not at all.
     let whole = std::fs::read(wal(source.path())).unwrap();

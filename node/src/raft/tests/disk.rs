@@ -14,7 +14,7 @@ use super::{Counter, add, number};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::{StateMachineStore, StateReader};
 use crate::raft::{ApplyOutput, StateMachine, RaftRole, WriteSet};
-use crate::storage::{Db, Rocks};
+use crate::storage::{Db, RocksStorage};
 
 #[tokio::test]
 async fn a_full_disk_only_puts_a_snapshot_off() {
@@ -165,7 +165,7 @@ async fn a_node_whose_disk_fails_is_seen_as_stopped() {
 /// Makes RocksDB fail for good: it cannot make the file it must write.
 fn break_disk(db: &Db, dir: &std::path::Path) {
     std::fs::remove_dir_all(dir.join("db")).unwrap();
-    db.write_out().unwrap_err();
+    db.flush_memtables().unwrap_err();
 }
 
 /// A machine whose state says how far it has seen, as `says` has it.
@@ -250,7 +250,7 @@ fn slow(dir: &std::path::Path) -> (StateMachineStore, Arc<Notify>, Sender<()>) {
         begun: begun.clone(),
         end,
     };
-    let db = Db::open(&Rocks, dir).unwrap();
+    let db = Db::open(&RocksStorage, dir).unwrap();
     let machine = StateMachineStore::open(db, 1, dir.join("snapshots"), Box::new(machine)).unwrap();
     (machine, begun, end_it)
 }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::cluster::{Cluster, soon};
 use super::{Counter, add, number};
 use crate::raft::{RaftGroup, ProposeError, StartError};
-use crate::storage::{Batch, Db, Rocks, StorageError, keys};
+use crate::storage::{Batch, Db, RocksStorage, StorageError, keys};
 
 #[tokio::test]
 async fn a_cluster_survives_its_leader_and_brings_it_back_by_snapshot() {
@@ -66,14 +66,14 @@ async fn a_foreign_or_held_directory_stops_the_start() {
     let held = RaftGroup::start(config.clone(), Counter::default()).await;
     assert!(matches!(
         held.err().unwrap(),
-        StartError::Storage(StorageError::Held { .. })
+        StartError::Storage(StorageError::Locked { .. })
     ));
     cluster.kill(1).await;
     config.node_id = 2;
     let foreign = RaftGroup::start(config, Counter::default()).await;
     assert!(matches!(
         foreign.err().unwrap(),
-        StartError::Storage(StorageError::Foreign { .. })
+        StartError::Storage(StorageError::WrongOwner { .. })
     ));
 }
 
@@ -85,7 +85,7 @@ async fn a_corrupt_log_entry_stops_the_start_and_is_named() {
     let config = cluster.config(1);
     let key = keys::log(config.group, index);
     {
-        let db = Db::open(&Rocks, &config.data_dir).unwrap();
+        let db = Db::open(&RocksStorage, &config.data_dir).unwrap();
         let mut value = db
             .range(keys::LOG, &key, &keys::log_end(config.group))
             .next()

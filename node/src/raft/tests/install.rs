@@ -13,8 +13,8 @@ use crate::raft::log_store::LogStore;
 use crate::raft::snapshots::{self, SnapshotDir};
 use crate::raft::state_machine::{StateMachineStore, StoredSnapshot};
 use crate::storage::keys;
-use crate::storage::snapshot::{SnapshotFile, Temporary};
-use crate::storage::{Batch, Db, Files, Memory, Rocks};
+use crate::storage::snapshot::{SnapshotFile, TempFile};
+use crate::storage::{Batch, Db, FileSyncer, MemoryStorage, RocksStorage};
 
 /// A snapshot of a state of its own, 500 entries far.
 async fn source(dir: &Path) -> (StoredSnapshot, (u64, u64)) {
@@ -91,7 +91,7 @@ async fn a_crash_after_the_switch_leaves_the_new_state() {
     let (db, mut machine) = open(to.path());
     apply(&db, &mut machine, 0..20, "old").await;
     snapshots::load_generation(&db, &snapshot.snapshot, 1, 1).unwrap();
-    let dir = SnapshotDir::new(to.path().join("snapshots"), 1, Files::default());
+    let dir = SnapshotDir::new(to.path().join("snapshots"), 1, FileSyncer::default());
     let adopted = dir.persist_file(&snapshot.snapshot).unwrap();
     snapshots::switch_generation(&db, &adopted, 1, 1).unwrap();
     drop((db, machine));
@@ -144,7 +144,7 @@ async fn a_state_the_machine_refuses_is_an_error() {
     batch.put(keys::STATE, key, value);
     db.write(batch).unwrap();
     drop((db, machine));
-    let db = Db::open(&Rocks, dir.path()).unwrap();
+    let db = Db::open(&RocksStorage, dir.path()).unwrap();
     let snapshots = dir.path().join("snapshots");
     let opened = StateMachineStore::open(db, 1, snapshots, Box::new(Counter::default()));
     assert!(opened.err().unwrap().to_string().contains("eight bytes"));
@@ -176,7 +176,7 @@ async fn a_file_removed_under_an_install_is_written_anew() {
     let (db, mut machine) = open(to.path());
     let incoming = to.path().join("snapshots/1-incoming-99.tmp");
     std::fs::copy(snapshot.snapshot.path(), &incoming).unwrap();
-    let file = SnapshotFile::open_temporary(Temporary::new(incoming.clone())).unwrap();
+    let file = SnapshotFile::open_temporary(TempFile::new(incoming.clone())).unwrap();
     std::fs::remove_file(incoming).unwrap();
     machine
         .install_snapshot(&snapshot.meta, file)
@@ -193,7 +193,7 @@ async fn a_file_removed_under_an_install_is_written_anew() {
 async fn a_snapshot_and_its_directory_outlive_the_power() {
     let (dir, left) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let data = dir.path().join("node");
-    let memory = Memory::played(Duration::ZERO);
+    let memory = MemoryStorage::simulated(Duration::ZERO);
     let db = Db::open(&memory, &data).unwrap();
     let identity = pb::Identity {
         cluster_id: "blue".to_owned(),
@@ -208,13 +208,13 @@ async fn a_snapshot_and_its_directory_outlive_the_power() {
 
     // Whatever need not be there is gone.
     let oldest = |choices: usize| 1.min(choices - 1);
-    memory.leave_files(dir.path(), left.path(), oldest).unwrap();
+    memory.write_crash_image(dir.path(), left.path(), oldest).unwrap();
     let data_left = left.path().join("node");
-    let found = snapshots(&data_left, Files::default()).open_newest();
+    let found = snapshots(&data_left, FileSyncer::default()).open_newest();
     assert!(found.unwrap().is_some());
     let after = memory
         .crash()
-        .moved(&data.join("db"), &data_left.join("db"));
+        .move_database(&data.join("db"), &data_left.join("db"));
     Db::open(&after, &data_left)
         .unwrap()
         .claim(&identity)

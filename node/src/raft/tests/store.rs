@@ -12,11 +12,11 @@ use super::{Counter, add};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::StateMachineStore;
 use crate::raft::types::{Entry, LogId, Node, Proposal};
-use crate::storage::{Db, Rocks, StorageError};
+use crate::storage::{Db, RocksStorage, StorageError};
 
 /// Opens what a node opens.
 pub(super) fn try_open(dir: &Path) -> Result<(Arc<Db>, StateMachineStore), StorageError> {
-    let db = Db::open(&Rocks, dir)?;
+    let db = Db::open(&RocksStorage, dir)?;
     let machine = Box::new(Counter::default());
     let machine = StateMachineStore::open(db.clone(), 1, dir.join("snapshots"), machine)?;
     Ok((db, machine))

@@ -8,7 +8,7 @@ use super::Counter;
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::StateMachineStore;
 use crate::raft::types::Config;
-use crate::storage::{Db, Memory, Rocks, Storage};
+use crate::storage::{Db, MemoryStorage, RocksStorage, Storage};
 
 struct Builder<S>(S);
 
@@ -25,10 +25,10 @@ impl<S: Storage> StoreBuilder<Config, LogStore, StateMachineStore, TempDir> for 
 
 #[tokio::test]
 async fn the_store_passes_openrafts_suite() {
-    Suite::test_all(Builder(Rocks)).await.unwrap();
+    Suite::test_all(Builder(RocksStorage)).await.unwrap();
 }
 
 #[tokio::test]
 async fn the_store_in_memory_passes_openrafts_suite() {
-    Suite::test_all(Builder(Memory::new())).await.unwrap();
+    Suite::test_all(Builder(MemoryStorage::new())).await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! What was synced is there or is missed; what was not may be torn, and costs nothing.
+//! Tests that the loss of synced writes is detected, and that torn unsynced writes are harmless.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use super::{newest, put_vote, term};
-use crate::storage::synced::Synced;
-use crate::storage::{Batch, Db, Rocks, StorageError, keys};
+use crate::storage::watermark::SyncWatermark;
+use crate::storage::{Batch, Db, RocksStorage, StorageError, keys};
 
-/// The directory in which this very test binary is to play the process that is killed.
-const ROLE: &str = "MERIDIAN_TEST_KILLED_IN";
+/// The environment variable with the data directory of the child process that gets killed.
+const CHILD_DIR_ENV: &str = "MERIDIAN_TEST_KILLED_IN";
 const MARK: &[u8] = b"the last thing this process wrote";
 
-fn votes(dir: &Path, terms: std::ops::RangeInclusive<u64>) {
-    let db = Db::open(&Rocks, dir).unwrap();
+fn write_votes(dir: &Path, terms: std::ops::RangeInclusive<u64>) {
+    let db = Db::open(&RocksStorage, dir).unwrap();
     for term in terms {
         put_vote(&db, term);
         db.sync_blocking().unwrap();
@@ -24,11 +24,11 @@ fn votes(dir: &Path, terms: std::ops::RangeInclusive<u64>) {
 }
 
 /// Runs the calling test once more, in a process of its own that works in `dir`.
-fn again(dir: &Path, stdout: Stdio) -> Child {
+fn spawn_child(dir: &Path, stdout: Stdio) -> Child {
     let name = std::thread::current().name().unwrap().to_owned();
     Command::new(std::env::current_exe().unwrap())
         .args([&name, "--exact", "--nocapture"])
-        .env(ROLE, dir)
+        .env(CHILD_DIR_ENV, dir)
         .stdin(Stdio::piped())
         .stdout(stdout)
         .spawn()
@@ -42,16 +42,16 @@ fn log_of(dir: &Path) -> (std::path::PathBuf, Vec<u8>) {
 }
 
 #[test]
-fn damage_to_what_was_synced_is_refused() {
+fn rejects_damage_to_synced_writes() {
     let damaged = |damage: &dyn Fn(&mut Vec<u8>)| {
         let dir = TempDir::new().unwrap();
-        votes(dir.path(), 1..=20);
+        write_votes(dir.path(), 1..=20);
         let (log, mut bytes) = log_of(dir.path());
         damage(&mut bytes);
         std::fs::write(&log, bytes).unwrap();
-        // The first attempt recovers what it can; that must not convince the second one.
+        // The first attempt's partial recovery must not make the second one succeed.
         for attempt in 0..2 {
-            let error = Db::open(&Rocks, dir.path()).err().unwrap();
+            let error = Db::open(&RocksStorage, dir.path()).err().unwrap();
             assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
             let text = error.to_string();
             assert!(text.contains(dir.path().to_str().unwrap()), "{text}");
@@ -74,15 +74,15 @@ fn damage_to_what_was_synced_is_refused() {
 }
 
 #[test]
-fn a_torn_end_that_was_never_synced_is_cut_off() {
+fn truncates_an_unsynced_torn_tail() {
     let image = |damage: &dyn Fn(&mut Vec<u8>, usize)| {
         let dir = TempDir::new().unwrap();
-        votes(dir.path(), 1..=3);
-        let db = Db::open(&Rocks, dir.path()).unwrap();
+        write_votes(dir.path(), 1..=3);
+        let db = Db::open(&RocksStorage, dir.path()).unwrap();
         put_vote(&db, 4);
         db.sync_blocking().unwrap();
-        // As after a power loss: the end of the log reached the disk only in part, and the number
-        // beside it is that of the last sync.
+        // Simulate a power loss: the log tail is partly written, and the watermark is from the last
+        // fsync.
         let number = std::fs::read(dir.path().join("synced")).unwrap();
         let synced = log_of(dir.path()).1.len();
         put_vote(&db, 5);
@@ -93,9 +93,9 @@ fn a_torn_end_that_was_never_synced_is_cut_off() {
         assert!(bytes.len() > synced + 20);
         damage(&mut bytes, synced);
         std::fs::write(log, bytes).unwrap();
-        let found = term(&Db::open(&Rocks, dir.path()).unwrap()).unwrap();
-        // And nothing is held against it later.
-        assert_eq!(term(&Db::open(&Rocks, dir.path()).unwrap()), Some(found));
+        let found = term(&Db::open(&RocksStorage, dir.path()).unwrap()).unwrap();
+        // Reopening succeeds too.
+        assert_eq!(term(&Db::open(&RocksStorage, dir.path()).unwrap()), Some(found));
         found
     };
     assert_eq!(image(&|_, _| {}), 6);
@@ -108,50 +108,50 @@ fn a_torn_end_that_was_never_synced_is_cut_off() {
 }
 
 #[test]
-fn an_older_number_beside_the_log_is_no_damage() {
+fn accepts_a_stale_watermark() {
     let dir = TempDir::new().unwrap();
-    votes(dir.path(), 1..=3);
+    write_votes(dir.path(), 1..=3);
     let older = std::fs::read(dir.path().join("synced")).unwrap();
-    votes(dir.path(), 4..=6);
+    write_votes(dir.path(), 4..=6);
     std::fs::write(dir.path().join("synced"), older).unwrap();
-    assert_eq!(term(&Db::open(&Rocks, dir.path()).unwrap()), Some(6));
+    assert_eq!(term(&Db::open(&RocksStorage, dir.path()).unwrap()), Some(6));
 }
 
 #[test]
-fn what_was_written_out_of_the_log_is_not_missed() {
+fn flushed_memtables_do_not_count_as_lost() {
     let dir = TempDir::new().unwrap();
     for round in 0..3 {
-        let db = Db::open(&Rocks, dir.path()).unwrap();
+        let db = Db::open(&RocksStorage, dir.path()).unwrap();
         put_vote(&db, round);
         let mut batch = Batch::default();
         batch.delete(keys::LOG, b"never there");
         batch.delete_range(keys::HISTORY, b"a".as_slice(), b"b".as_slice());
         db.write(batch).unwrap();
         db.sync_blocking().unwrap();
-        db.write_out().unwrap();
+        db.flush_memtables().unwrap();
         drop(db);
-        // Nothing new in the log: all of it stands in files.
-        assert_eq!(term(&Db::open(&Rocks, dir.path()).unwrap()), Some(round));
+        // The log is empty, because all data is in table files.
+        assert_eq!(term(&Db::open(&RocksStorage, dir.path()).unwrap()), Some(round));
     }
 }
 
 #[test]
-fn what_was_acknowledged_survives_a_kill_at_any_moment() {
-    if let Some(dir) = std::env::var_os(ROLE) {
-        let db = Db::open(&Rocks, Path::new(&dir)).unwrap();
+fn acknowledged_writes_survive_a_kill() {
+    if let Some(dir) = std::env::var_os(CHILD_DIR_ENV) {
+        let db = Db::open(&RocksStorage, Path::new(&dir)).unwrap();
         for next in term(&db).unwrap_or(0) + 1.. {
             put_vote(&db, next);
             db.sync_blocking().unwrap();
-            // Past the test's own capture of what is printed.
+            // Bypass the test harness's output capture.
             writeln!(std::io::stdout().lock(), "\nacknowledged {next}").unwrap();
             if next % 40 == 0 {
-                db.write_out().unwrap();
+                db.flush_memtables().unwrap();
             }
         }
     }
     let dir = TempDir::new().unwrap();
     for lines in [1, 30, 45, 90, 160] {
-        let mut process = again(dir.path(), Stdio::piped());
+        let mut process = spawn_child(dir.path(), Stdio::piped());
         let out = BufReader::new(process.stdout.take().unwrap());
         let acknowledged = out.lines().filter_map(|line| {
             let number = line.unwrap().strip_prefix("acknowledged ")?.parse::<u64>();
@@ -160,26 +160,26 @@ fn what_was_acknowledged_survives_a_kill_at_any_moment() {
         let last = acknowledged.take(lines).last().unwrap();
         process.kill().unwrap();
         process.wait().unwrap();
-        let found = term(&Db::open(&Rocks, dir.path()).unwrap()).unwrap();
+        let found = term(&Db::open(&RocksStorage, dir.path()).unwrap()).unwrap();
         assert!(found >= last, "{found} < {last}");
     }
 }
 
 #[test]
-fn what_was_pushed_survives_the_process() {
-    if let Some(dir) = std::env::var_os(ROLE) {
-        let db = Db::open(&Rocks, Path::new(&dir)).unwrap();
+fn writes_flushed_to_os_survive_a_kill() {
+    if let Some(dir) = std::env::var_os(CHILD_DIR_ENV) {
+        let db = Db::open(&RocksStorage, Path::new(&dir)).unwrap();
         put_vote(&db, 7);
         let mut batch = Batch::default();
         batch.put(keys::HISTORY, b"mark", MARK);
         db.write(batch).unwrap();
-        db.push();
+        db.flush_to_os();
         // Until it is killed; nothing is dropped and nothing synced.
         std::io::copy(&mut std::io::stdin(), &mut std::io::sink()).unwrap();
         panic!("the other process has given up");
     }
     let dir = TempDir::new().unwrap();
-    let mut process = again(dir.path(), Stdio::null());
+    let mut process = spawn_child(dir.path(), Stdio::null());
     let started = Instant::now();
     let pushed = || {
         let files = std::fs::read_dir(dir.path().join("db"))
@@ -195,7 +195,7 @@ fn what_was_pushed_survives_the_process() {
     // SIGKILL.
     process.kill().unwrap();
     process.wait().unwrap();
-    let synced = Synced::open(dir.path()).unwrap().unwrap();
-    assert_eq!(synced.number(), 0, "it was pushed, not synced");
-    assert_eq!(term(&Db::open(&Rocks, dir.path()).unwrap()), Some(7));
+    let synced = SyncWatermark::open(dir.path()).unwrap().unwrap();
+    assert_eq!(synced.sequence(), 0, "it was pushed, not synced");
+    assert_eq!(term(&Db::open(&RocksStorage, dir.path()).unwrap()), Some(7));
 }

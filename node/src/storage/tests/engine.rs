@@ -1,4 +1,4 @@
-//! Either engine keeps what is written, and the one in memory loses what a crash would.
+//! Tests both engines, and the crash simulation of the in-memory one.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,17 +7,17 @@ use tempfile::TempDir;
 
 use super::{identity, put_vote, term};
 use crate::storage::keys::{self, LOG, META, STATE};
-use crate::storage::{Batch, Db, Engine, Memory, Records, Rocks, Storage, StorageError};
+use crate::storage::{Batch, Db, Engine, MemoryStorage, Records, RocksStorage, Storage, StorageError};
 
-/// What a test does to a storage and a directory of it.
-fn on_both(test: impl Fn(&dyn Storage, &Path)) {
-    for storage in [&Rocks as &dyn Storage, &Memory::new()] {
+/// Runs `test` on each storage backend with a new directory.
+fn on_both_engines(test: impl Fn(&dyn Storage, &Path)) {
+    for storage in [&RocksStorage as &dyn Storage, &MemoryStorage::new()] {
         let dir = TempDir::new().unwrap();
         test(storage, dir.path());
     }
 }
 
-fn put(engine: &dyn Engine, entries: &[(&'static str, &str, &str)]) {
+fn put_entries(engine: &dyn Engine, entries: &[(&'static str, &str, &str)]) {
     let mut batch = Batch::default();
     for (family, key, value) in entries {
         batch.put(family, *key, *value);
@@ -25,40 +25,40 @@ fn put(engine: &dyn Engine, entries: &[(&'static str, &str, &str)]) {
     engine.write(batch).unwrap();
 }
 
-fn text(bytes: &[u8]) -> String {
+fn utf8(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-fn list(records: Records<'_>) -> String {
+fn format_records(records: Records<'_>) -> String {
     let records = records.map(|record| {
         let (key, value) = record.unwrap();
-        format!("{}={}", text(&key), text(&value))
+        format!("{}={}", utf8(&key), utf8(&value))
     });
     records.collect::<Vec<_>>().join(" ")
 }
 
-fn all(engine: &dyn Engine, family: &str) -> String {
-    list(engine.range(family, b"", b"~"))
+fn dump_family(engine: &dyn Engine, family: &str) -> String {
+    format_records(engine.range(family, b"", b"~"))
 }
 
 #[test]
-fn what_is_written_is_read_in_order_and_apart_by_family() {
-    on_both(|storage, dir| {
+fn reads_in_key_order_per_family() {
+    on_both_engines(|storage, dir| {
         let engine = storage.open(dir, true).unwrap();
-        put(
+        put_entries(
             &*engine,
             &[(STATE, "b", "2"), (STATE, "a", "1"), (LOG, "c", "3")],
         );
         assert_eq!(engine.get(STATE, b"a").unwrap(), Some(b"1".to_vec()));
         assert_eq!(engine.get(LOG, b"a").unwrap(), None);
-        assert_eq!(all(&*engine, STATE), "a=1 b=2");
-        assert_eq!(list(engine.range(STATE, b"a", b"b")), "a=1");
-        assert_eq!(list(engine.range(STATE, b"aa", b"c")), "b=2");
-        assert_eq!(list(engine.range(STATE, b"b", b"b")), "");
-        assert_eq!(list(engine.range(STATE, b"c", b"a")), "");
+        assert_eq!(dump_family(&*engine, STATE), "a=1 b=2");
+        assert_eq!(format_records(engine.range(STATE, b"a", b"b")), "a=1");
+        assert_eq!(format_records(engine.range(STATE, b"aa", b"c")), "b=2");
+        assert_eq!(format_records(engine.range(STATE, b"b", b"b")), "");
+        assert_eq!(format_records(engine.range(STATE, b"c", b"a")), "");
         let last = |from: &[u8], to: &[u8]| {
             let found = engine.last(STATE, from, to).unwrap();
-            found.map(|(key, _)| text(&key))
+            found.map(|(key, _)| utf8(&key))
         };
         assert_eq!(last(b"", b"~").as_deref(), Some("b"));
         assert_eq!(last(b"", b"b").as_deref(), Some("a"));
@@ -68,11 +68,11 @@ fn what_is_written_is_read_in_order_and_apart_by_family() {
 }
 
 #[test]
-fn the_parts_of_a_batch_count_and_take_effect_in_their_order() {
-    on_both(|storage, dir| {
+fn batch_ops_are_counted_and_applied_in_order() {
+    on_both_engines(|storage, dir| {
         let engine = storage.open(dir, true).unwrap();
         let before = engine.sequence();
-        put(
+        put_entries(
             &*engine,
             &[
                 (STATE, "a", "1"),
@@ -89,7 +89,7 @@ fn the_parts_of_a_batch_count_and_take_effect_in_their_order() {
         batch.delete(STATE, *b"never there");
         batch.delete_range(STATE, *b"d", *b"d");
         engine.write(batch).unwrap();
-        assert_eq!(all(&*engine, STATE), "c=3 d=1");
+        assert_eq!(dump_family(&*engine, STATE), "c=3 d=1");
         assert_eq!(engine.sequence(), before + 10);
         engine.write(Batch::default()).unwrap();
         assert_eq!(engine.sequence(), before + 10);
@@ -100,85 +100,85 @@ fn the_parts_of_a_batch_count_and_take_effect_in_their_order() {
 }
 
 #[test]
-fn a_view_and_an_iterator_show_their_moment() {
-    on_both(|storage, dir| {
+fn views_and_iterators_ignore_later_writes() {
+    on_both_engines(|storage, dir| {
         let engine = storage.open(dir, true).unwrap();
-        put(&*engine, &[(STATE, "a", "1"), (STATE, "b", "1")]);
+        put_entries(&*engine, &[(STATE, "a", "1"), (STATE, "b", "1")]);
         let view = engine.view();
         let mut records = engine.range(STATE, b"", b"~");
         let first = records.next().unwrap().unwrap();
-        assert_eq!(text(&first.0), "a");
-        put(&*engine, &[(STATE, "aa", "2"), (STATE, "b", "2")]);
-        assert_eq!(list(records), "b=1");
+        assert_eq!(utf8(&first.0), "a");
+        put_entries(&*engine, &[(STATE, "aa", "2"), (STATE, "b", "2")]);
+        assert_eq!(format_records(records), "b=1");
         assert_eq!(view.get(STATE, b"b").unwrap(), Some(b"1".to_vec()));
         assert_eq!(view.get(STATE, b"aa").unwrap(), None);
-        assert_eq!(list(view.range(STATE, b"", b"~")), "a=1 b=1");
-        assert_eq!(list(view.range(STATE, b"aa", b"~")), "b=1");
-        assert_eq!(all(&*engine, STATE), "a=1 aa=2 b=2");
+        assert_eq!(format_records(view.range(STATE, b"", b"~")), "a=1 b=1");
+        assert_eq!(format_records(view.range(STATE, b"aa", b"~")), "b=1");
+        assert_eq!(dump_family(&*engine, STATE), "a=1 aa=2 b=2");
     });
 }
 
 #[test]
-fn a_database_is_held_once_and_opens_again_as_it_was_left() {
-    on_both(|storage, dir| {
-        assert!(!storage.filled(dir));
+fn database_is_locked_and_reopens_unchanged() {
+    on_both_engines(|storage, dir| {
+        assert!(!storage.has_data(dir));
         assert_eq!(storage.families(dir), None);
         let error = storage.open(dir, false).err().unwrap();
         assert!(matches!(error, StorageError::Database { .. }), "{error}");
 
         let engine = storage.open(dir, true).unwrap();
-        put(&*engine, &[(STATE, "a", "1")]);
-        engine.push().unwrap();
+        put_entries(&*engine, &[(STATE, "a", "1")]);
+        engine.flush_to_os().unwrap();
         let sequence = engine.sequence();
         let error = storage.open(dir, true).err().unwrap();
-        assert!(matches!(error, StorageError::Held { .. }), "{error}");
+        assert!(matches!(error, StorageError::Locked { .. }), "{error}");
         drop(engine);
 
-        assert!(storage.filled(dir));
-        assert_eq!(storage.missing(dir), None);
-        assert!(!storage.logs(dir).unwrap().is_empty());
+        assert!(storage.has_data(dir));
+        assert_eq!(storage.missing_file(dir), None);
+        assert!(!storage.wal_files(dir).unwrap().is_empty());
         let families = storage.families(dir).unwrap();
         assert_eq!(families, keys::FAMILIES.map(str::to_owned).into());
         let engine = storage.open(dir, false).unwrap();
-        assert_eq!(all(&*engine, STATE), "a=1");
+        assert_eq!(dump_family(&*engine, STATE), "a=1");
         assert_eq!(engine.sequence(), sequence);
     });
 }
 
 #[test]
-fn a_crash_leaves_what_was_synced_and_a_kill_what_was_pushed() {
+fn crash_keeps_synced_and_kill_keeps_flushed_writes() {
     let dir = Path::new("anywhere");
-    let found = |end: fn(&Memory) -> Memory| {
-        let memory = Memory::new();
+    let found = |end: fn(&MemoryStorage) -> MemoryStorage| {
+        let memory = MemoryStorage::new();
         let engine = memory.open(dir, true).unwrap();
-        put(&*engine, &[(STATE, "a", "1"), (META, "m", "1")]);
+        put_entries(&*engine, &[(STATE, "a", "1"), (META, "m", "1")]);
         engine.sync().unwrap();
-        put(&*engine, &[(STATE, "a", "2")]);
-        engine.push().unwrap();
+        put_entries(&*engine, &[(STATE, "a", "2")]);
+        engine.flush_to_os().unwrap();
         let mut batch = Batch::default();
         batch.delete_range(STATE, *b"a", *b"b");
         engine.write(batch).unwrap();
-        assert_eq!(all(&*engine, STATE), "");
+        assert_eq!(dump_family(&*engine, STATE), "");
 
         let after = end(&memory);
-        // What still runs reaches nothing any more.
+        // Handles from before the crash fail.
         engine.sync().unwrap_err();
-        engine.push().unwrap_err();
+        engine.flush_to_os().unwrap_err();
         engine.write(Batch::default()).unwrap_err();
         drop(engine);
         let engine = after.open(dir, false).unwrap();
-        assert_eq!(all(&*engine, META), "m=1");
-        (all(&*engine, STATE), engine.sequence())
+        assert_eq!(dump_family(&*engine, META), "m=1");
+        (dump_family(&*engine, STATE), engine.sequence())
     };
-    assert_eq!(found(Memory::crash), ("a=1".to_owned(), 2));
-    assert_eq!(found(Memory::kill), ("a=2".to_owned(), 3));
+    assert_eq!(found(MemoryStorage::crash), ("a=1".to_owned(), 2));
+    assert_eq!(found(MemoryStorage::kill), ("a=2".to_owned(), 3));
 }
 
 #[test]
 fn a_database_in_memory_passes_the_checks_of_its_directory() {
     let dir = TempDir::new().unwrap();
-    let memory = Memory::new();
-    let open = |memory: &Memory| {
+    let memory = MemoryStorage::new();
+    let open = |memory: &MemoryStorage| {
         let db = Db::open(memory, dir.path())?;
         db.claim(&identity("blue", 1))?;
         Ok::<Arc<Db>, StorageError>(db)
@@ -199,13 +199,13 @@ fn a_database_in_memory_passes_the_checks_of_its_directory() {
     let db = open(&after).unwrap();
     assert_eq!(term(&db), Some(3), "closing syncs");
     let error = db.claim(&identity("blue", 2)).unwrap_err();
-    assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
+    assert!(matches!(error, StorageError::WrongOwner { .. }), "{error}");
     drop(db);
 
     // A disk that came back without what it had acknowledged, and one that came back empty.
     let error = open(&memory.crash()).err().unwrap();
     assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
     assert!(error.to_string().contains("in memory"), "{error}");
-    let error = open(&Memory::new()).err().unwrap();
+    let error = open(&MemoryStorage::new()).err().unwrap();
     assert!(matches!(error, StorageError::Lost { .. }), "{error}");
 }
