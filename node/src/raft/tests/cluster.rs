@@ -1,5 +1,5 @@
-//! A cluster in this process: every node with its own runtime, disk and port, so that a node can
-//! die at once and as a whole.
+//! An in-process cluster. Each node has its own runtime, directory and port, so it can be killed
+//! abruptly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
@@ -17,37 +17,37 @@ use crate::raft::{
 };
 use crate::storage::RocksStorage;
 
-/// The mark of every cluster here.
-const FOUNDED: &str = "f";
+/// The UUID of every test cluster.
+const CLUSTER_UUID: &str = "f";
 
-/// How long a test waits for what must happen.
-pub(super) const PATIENCE: Duration = Duration::from_secs(15);
+/// Timeout for expected events.
+pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Waits for an event, or says which one did not come.
-pub(super) async fn soon<T>(what: &str, event: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(PATIENCE, event).await {
+/// Awaits `event`. Panics with `what` on timeout.
+pub(super) async fn expect_soon<T>(what: &str, event: impl Future<Output = T>) -> T {
+    match tokio::time::timeout(TEST_TIMEOUT, event).await {
         Ok(value) => value,
         Err(_) => panic!("this did not happen: {what}"),
     }
 }
 
-/// Which links are cut, from whom to whom.
+/// The cut links, as `(from, to)`.
 #[derive(Clone, Default)]
-pub(super) struct Links(Arc<Mutex<BTreeSet<(NodeId, NodeId)>>>);
+pub(super) struct CutLinks(Arc<Mutex<BTreeSet<(NodeId, NodeId)>>>);
 
-/// Through which proxy one node dials another, if not directly.
-pub(super) type Via = Arc<Mutex<BTreeMap<(NodeId, NodeId), SocketAddr>>>;
+/// The proxy address of each proxied link.
+pub(super) type ProxyRoutes = Arc<Mutex<BTreeMap<(NodeId, NodeId), SocketAddr>>>;
 
-struct Dial {
+struct TestConnector {
     from: NodeId,
-    cut: Links,
-    via: Via,
+    cut: CutLinks,
+    via: ProxyRoutes,
 }
 
-impl Connector for Dial {
+impl Connector for TestConnector {
     fn uri(&self, id: NodeId, node: &Node) -> String {
         if self.cut.0.lock().contains(&(self.from, id)) {
-            // Nobody listens on the discard port: refused at once.
+            // The discard port is closed, so connecting fails at once.
             return "http://127.0.0.1:9".to_owned();
         }
         match self.via.lock().get(&(self.from, id)) {
@@ -82,10 +82,10 @@ pub(super) struct TestNode {
     runtime: Runtime,
 }
 
-pub(super) struct Cluster {
+pub(super) struct RaftTestCluster {
     pub(super) running: BTreeMap<NodeId, TestNode>,
-    pub(super) cut: Links,
-    pub(super) via: Via,
+    pub(super) cut: CutLinks,
+    pub(super) via: ProxyRoutes,
     timing: Timing,
     snapshot_every: Option<u64>,
     pub(super) in_flight_max: Option<usize>,
@@ -93,17 +93,17 @@ pub(super) struct Cluster {
     dirs: BTreeMap<NodeId, TempDir>,
 }
 
-impl Cluster {
-    /// `voters` nodes side by side, initialized, with a leader.
+impl RaftTestCluster {
+    /// Starts and initializes `voters` nodes, and waits for a leader.
     pub(super) async fn new(voters: u64) -> Self {
-        let cluster = Self::apart(voters, Timing::derive(5, 50).unwrap(), Some(100)).await;
+        let cluster = Self::uninitialized(voters, Timing::derive(5, 50).unwrap(), Some(100)).await;
         cluster.initialize().await;
         cluster
     }
 
-    /// `voters` nodes with times of their own, not yet initialized. A node that lags by much more
-    /// than `snapshot_every` is sent a snapshot.
-    pub(super) async fn apart(voters: u64, timing: Timing, snapshot_every: Option<u64>) -> Self {
+    /// Starts `voters` uninitialized nodes. A node that lags by much more than `snapshot_every`
+    /// receives a snapshot.
+    pub(super) async fn uninitialized(voters: u64, timing: Timing, snapshot_every: Option<u64>) -> Self {
         let mut cluster = Self::empty(timing, snapshot_every);
         for id in 1..=voters {
             cluster.start(id).await;
@@ -111,12 +111,12 @@ impl Cluster {
         cluster
     }
 
-    /// No node yet.
+    /// Creates a cluster without nodes.
     pub(super) fn empty(timing: Timing, snapshot_every: Option<u64>) -> Self {
         Self {
             running: BTreeMap::new(),
-            cut: Links::default(),
-            via: Via::default(),
+            cut: CutLinks::default(),
+            via: ProxyRoutes::default(),
             timing,
             snapshot_every,
             in_flight_max: None,
@@ -134,15 +134,15 @@ impl Cluster {
     pub(super) async fn initialize(&self) {
         let members = self.running.keys().map(|id| (*id, self.node(*id)));
         let members = members.collect();
-        self.group(1).initialize(members, FOUNDED).await.unwrap();
-        self.leader().await;
+        self.group(1).initialize(members, CLUSTER_UUID).await.unwrap();
+        self.wait_leader().await;
     }
 
     pub(super) fn node(&self, id: NodeId) -> Node {
         Node {
             address: self.addresses[&id].to_string(),
             region: format!("region{id}"),
-            founded: FOUNDED.to_owned(),
+            founded: CLUSTER_UUID.to_owned(),
         }
     }
 
@@ -151,7 +151,7 @@ impl Cluster {
     }
 
     pub(super) fn config(&self, id: NodeId) -> GroupConfig {
-        let dial = Dial {
+        let dial = TestConnector {
             from: id,
             cut: self.cut.clone(),
             via: self.via.clone(),
@@ -174,7 +174,7 @@ impl Cluster {
         config
     }
 
-    /// Starts a node, new or again.
+    /// Starts or restarts a node.
     pub(super) async fn start(&mut self, id: NodeId) {
         self.dirs
             .entry(id)
@@ -210,17 +210,17 @@ impl Cluster {
         self.running.insert(id, TestNode { group, runtime });
     }
 
-    /// Kills a node without any farewell and waits until its directory is free.
+    /// Kills a node and waits until its directory is released.
     pub(super) async fn kill(&mut self, id: NodeId) {
         let TestNode { group, runtime } = self.running.remove(&id).unwrap();
         runtime.shutdown_background();
         let mut closed = group.closed();
         drop(group);
-        let _ = soon("the directory of a killed node is free", closed.changed()).await;
+        let _ = expect_soon("the directory of a killed node is free", closed.changed()).await;
     }
 
-    /// Waits until all running nodes not cut off agree on a running leader.
-    pub(super) async fn leader(&self) -> NodeId {
+    /// Waits until all running, non-isolated nodes agree on a running leader.
+    pub(super) async fn wait_leader(&self) -> NodeId {
         let cut = self.cut.0.lock().clone();
         let apart: Vec<NodeId> = cut.iter().map(|(from, _)| *from).collect();
         let here: Vec<NodeId> = self
@@ -229,7 +229,7 @@ impl Cluster {
             .copied()
             .filter(|id| apart.iter().filter(|from| *from == id).count() < 2)
             .collect();
-        soon("a leader everybody follows", async {
+        expect_soon("a leader everybody follows", async {
             loop {
                 let mut leaders = BTreeSet::new();
                 for id in &here {
@@ -252,18 +252,18 @@ impl Cluster {
     }
 
     /// Waits until a node's status is as wanted.
-    pub(super) async fn until(&self, id: NodeId, what: &str, wanted: impl Fn(&RaftStatus) -> bool) {
+    pub(super) async fn wait_status(&self, id: NodeId, what: &str, wanted: impl Fn(&RaftStatus) -> bool) {
         let mut watch = self.group(id).watch_status();
-        soon(what, watch.wait_for(|status| wanted(status)))
+        expect_soon(what, watch.wait_for(|status| wanted(status)))
             .await
             .unwrap();
     }
 
-    /// Proposes, wherever the leader is by now.
+    /// Proposes on the current leader, retrying until it succeeds.
     pub(super) async fn propose(&self, command: &[u8]) -> (u64, Vec<u8>) {
-        soon("a command is applied", async {
+        expect_soon("a command is applied", async {
             loop {
-                let leader = self.leader().await;
+                let leader = self.wait_leader().await;
                 match self.group(leader).propose(command.to_vec()).await {
                     Ok(done) => return done,
                     Err(error) => tracing::info!(%error, "again"),
@@ -273,27 +273,28 @@ impl Cluster {
         .await
     }
 
-    /// Waits until every running node has applied `index`, and its status tells so, and says that their states are equal.
-    pub(super) async fn agree_at(&self, index: u64) {
+    /// Waits until every running node reports `index` as applied, and asserts that their states are
+    /// equal.
+    pub(super) async fn assert_converged(&self, index: u64) {
         let mut hashes = BTreeSet::new();
         for (id, node) in &self.running {
-            soon("an index is applied", node.group.wait_applied(index))
+            expect_soon("an index is applied", node.group.wait_applied(index))
                 .await
                 .unwrap();
             hashes.insert(node.group.state_hash());
-            // The status comes after: tests look there for the last entry.
-            let told = |status: &RaftStatus| status.applied >= index;
-            self.until(*id, "the status follows", told).await;
+            // The status lags behind, and tests read the last entry from it.
+            let caught_up = |status: &RaftStatus| status.applied >= index;
+            self.wait_status(*id, "the status follows", caught_up).await;
         }
         assert_eq!(hashes.len(), 1, "{hashes:?}");
     }
 
-    /// Cuts a node off from all others, both ways, or joins it again.
-    pub(super) fn isolate(&self, id: NodeId, apart: bool) {
+    /// Isolates a node in both directions, or reconnects it.
+    pub(super) fn isolate(&self, id: NodeId, isolated: bool) {
         let mut cut = self.cut.0.lock();
         for other in self.addresses.keys().copied().filter(|other| *other != id) {
             for link in [(id, other), (other, id)] {
-                if apart {
+                if isolated {
                     cut.insert(link);
                 } else {
                     cut.remove(&link);
@@ -302,8 +303,8 @@ impl Cluster {
         }
     }
 
-    /// Ends everything.
-    pub(super) async fn end(mut self) {
+    /// Kills all nodes.
+    pub(super) async fn shutdown(mut self) {
         for id in self.running.keys().copied().collect::<Vec<_>>() {
             self.kill(id).await;
         }

@@ -1,4 +1,4 @@
-//! A log that is not whole is found out before a node takes part.
+//! Tests that a damaged log is detected at startup.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,18 +7,18 @@ use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use tempfile::TempDir;
 
-use super::cluster::Cluster;
-use super::store::{append, apply, entry, open, try_open};
-use super::{Counter, add};
+use super::cluster::RaftTestCluster;
+use super::store::{append, append_and_apply, entry, open_store, try_open};
+use super::{Counter, add_command};
 use crate::raft::log_store::LogStore;
 use crate::raft::types::{LogId, Vote};
 use crate::raft::{RaftGroup, StartError};
 use crate::storage::{Batch, Db, RocksStorage, StorageError, keys};
 
 /// A node with entries 0 to 20, the first 15 of them applied, those up to `purged` deleted.
-async fn node(dir: &Path, purged: Option<u64>) {
-    let (db, mut machine) = open(dir);
-    apply(&db, &mut machine, 0..15, "a").await;
+async fn create_node(dir: &Path, purged: Option<u64>) {
+    let (db, mut machine) = open_store(dir);
+    append_and_apply(&db, &mut machine, 0..15, "a").await;
     machine.flush_state().unwrap();
     append(&db, (15..=20).map(|index| entry(2, index, "a"))).await;
     if let Some(purged) = purged {
@@ -33,10 +33,10 @@ fn delete(db: &Db, index: u64) {
     db.write(batch).unwrap();
 }
 
-/// What the start says after `damage`.
-async fn refusal(purged: Option<u64>, damage: impl AsyncFnOnce(Arc<Db>)) -> String {
+/// Returns the startup error after `damage`.
+async fn startup_error(purged: Option<u64>, damage: impl AsyncFnOnce(Arc<Db>)) -> String {
     let dir = TempDir::new().unwrap();
-    node(dir.path(), purged).await;
+    create_node(dir.path(), purged).await;
     damage(Db::open(&RocksStorage, dir.path()).unwrap()).await;
     let error = try_open(dir.path()).err().unwrap().to_string();
     assert!(
@@ -47,9 +47,9 @@ async fn refusal(purged: Option<u64>, damage: impl AsyncFnOnce(Arc<Db>)) -> Stri
 }
 
 #[tokio::test]
-async fn a_log_with_a_hole_is_refused() {
+async fn rejects_a_log_with_a_gap() {
     for (purged, hole) in [(None, 0), (None, 7), (Some(5), 6), (Some(5), 12)] {
-        let error = refusal(purged, async |db| delete(&db, hole)).await;
+        let error = startup_error(purged, async |db| delete(&db, hole)).await;
         assert!(
             error.contains(&format!("entry {hole} is missing")),
             "{error}"
@@ -58,9 +58,9 @@ async fn a_log_with_a_hole_is_refused() {
 }
 
 #[tokio::test]
-async fn a_damaged_entry_is_refused_wherever_it_is() {
+async fn rejects_a_damaged_entry_at_any_index() {
     for index in [0, 9, 20] {
-        let error = refusal(None, async |db| {
+        let error = startup_error(None, async |db| {
             let key = keys::log(1, index);
             let found = db.range(keys::LOG, &key, &keys::log_end(1)).next();
             let mut value = found.unwrap().unwrap().1;
@@ -75,17 +75,17 @@ async fn a_damaged_entry_is_refused_wherever_it_is() {
 }
 
 #[tokio::test]
-async fn a_log_that_does_not_fit_itself_or_the_state_is_refused() {
-    let error = refusal(None, async |db| append(&db, [entry(1, 20, "a")]).await).await;
+async fn rejects_an_inconsistent_log() {
+    let error = startup_error(None, async |db| append(&db, [entry(1, 20, "a")]).await).await;
     assert!(error.contains("earlier term"), "{error}");
     // The last entry applied is another one in the log.
-    let error = refusal(None, async |db| append(&db, [entry(2, 14, "a")]).await).await;
+    let error = startup_error(None, async |db| append(&db, [entry(2, 14, "a")]).await).await;
     assert!(error.contains("not the one"), "{error}");
     // The log ends before the state.
-    let error = refusal(None, async |db| (12..=20).for_each(|i| delete(&db, i))).await;
+    let error = startup_error(None, async |db| (12..=20).for_each(|i| delete(&db, i))).await;
     assert!(error.contains("ends at 11"), "{error}");
     // The log begins after the state.
-    let error = refusal(Some(5), async |db| {
+    let error = startup_error(Some(5), async |db| {
         let id = LogId::new(2.into(), 17);
         LogStore::new(db, 1).purge(id).await.unwrap();
     })
@@ -94,12 +94,12 @@ async fn a_log_that_does_not_fit_itself_or_the_state_is_refused() {
 }
 
 #[tokio::test]
-async fn a_reader_is_not_given_a_range_with_a_hole_at_its_start() {
+async fn read_fails_on_a_gap_at_range_start() {
     let dir = TempDir::new().unwrap();
-    node(dir.path(), Some(5)).await;
-    let (db, _machine) = open(dir.path());
+    create_node(dir.path(), Some(5)).await;
+    let (db, _machine) = open_store(dir.path());
     let mut log = LogStore::new(db.clone(), 1);
-    // What is deleted on purpose is not missing.
+    // Purged entries do not count as missing.
     let entries = log.try_get_log_entries(0..9).await.unwrap();
     assert_eq!(entries.first().unwrap().log_id.index, 6);
     delete(&db, 8);
@@ -112,9 +112,9 @@ async fn a_reader_is_not_given_a_range_with_a_hole_at_its_start() {
 }
 
 #[tokio::test]
-async fn one_read_fits_one_message_of_a_slow_link() {
+async fn limited_read_respects_the_byte_limit() {
     let dir = TempDir::new().unwrap();
-    let (db, _machine) = open(dir.path());
+    let (db, _machine) = open_store(dir.path());
     let name = "n".repeat(100 << 10);
     append(&db, (0..=9).map(|index| entry(1, index, &name))).await;
     let huge = "n".repeat(1 << 20);
@@ -124,7 +124,7 @@ async fn one_read_fits_one_message_of_a_slow_link() {
     assert_eq!(log.limited_get_log_entries(0, 12).await.unwrap().len(), 3);
     assert_eq!(log.limited_get_log_entries(1, 12).await.unwrap().len(), 2);
     let one = log.limited_get_log_entries(10, 12).await.unwrap();
-    assert_eq!(one.len(), 1, "what is longer travels alone");
+    assert_eq!(one.len(), 1, "an oversized entry is read alone");
 }
 
 /// The one write-ahead log of a database.
@@ -137,9 +137,9 @@ fn wal(dir: &Path) -> PathBuf {
 
 #[tokio::test]
 async fn a_node_with_a_damaged_log_does_not_start() {
-    let mut cluster = Cluster::new(1).await;
+    let mut cluster = RaftTestCluster::new(1).await;
     for _ in 0..20 {
-        cluster.propose(&add("a", 1)).await;
+        cluster.propose(&add_command("a", 1)).await;
     }
     cluster.kill(1).await;
     let config = cluster.config(1);
@@ -158,18 +158,18 @@ async fn a_node_with_a_damaged_log_does_not_start() {
 }
 
 #[tokio::test]
-async fn a_torn_end_of_the_log_costs_nothing_that_was_synced() {
+async fn torn_log_tail_keeps_synced_entries() {
     let source = TempDir::new().unwrap();
-    let (db, mut machine) = open(source.path());
+    let (db, mut machine) = open_store(source.path());
     let vote = Vote::new(3, 1);
     LogStore::new(db.clone(), 1).save_vote(&vote).await.unwrap();
-    apply(&db, &mut machine, 0..11, "a").await;
+    append_and_apply(&db, &mut machine, 0..11, "a").await;
     machine.flush_state().unwrap();
     db.wait_synced().await.unwrap();
     let number = std::fs::read(source.path().join("synced")).unwrap();
     let synced = std::fs::read(wal(source.path())).unwrap().len();
     for index in 11..21 {
-        apply(&db, &mut machine, index..index + 1, "a").await;
+        append_and_apply(&db, &mut machine, index..index + 1, "a").await;
         machine.flush_state().unwrap();
     }
     db.wait_synced().await.unwrap();
@@ -187,7 +187,7 @@ async fn a_torn_end_of_the_log_costs_nothing_that_was_synced() {
         std::fs::copy(identity, dir.path().join("IDENTITY")).unwrap();
         std::fs::write(dir.path().join("synced"), &number).unwrap();
         std::fs::write(wal(dir.path()), bytes).unwrap();
-        let (db, mut machine) = open(dir.path());
+        let (db, mut machine) = open_store(dir.path());
         let mut log = LogStore::new(db, 1);
         assert_eq!(log.read_vote().await.unwrap(), Some(vote));
         let last = log.get_log_state().await.unwrap().last_log_id.unwrap();

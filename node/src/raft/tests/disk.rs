@@ -1,4 +1,4 @@
-//! A disk that fails or fills up, and work that takes long.
+//! Tests disk failures, full disks and slow applies.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,19 +8,19 @@ use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use tempfile::TempDir;
 use tokio::sync::Notify;
 
-use super::cluster::{Cluster, soon};
-use super::store::{apply, entry, open};
-use super::{Counter, add, number};
+use super::cluster::{RaftTestCluster, expect_soon};
+use super::store::{append_and_apply, entry, open_store};
+use super::{Counter, add_command, decode_number};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::{StateMachineStore, StateReader};
 use crate::raft::{ApplyOutput, StateMachine, RaftRole, WriteSet};
 use crate::storage::{Db, RocksStorage};
 
 #[tokio::test]
-async fn a_full_disk_only_puts_a_snapshot_off() {
+async fn full_disk_postpones_a_snapshot() {
     let dir = TempDir::new().unwrap();
-    let (db, mut machine) = open(dir.path());
-    apply(&db, &mut machine, 0..20, "a").await;
+    let (db, mut machine) = open_store(dir.path());
+    append_and_apply(&db, &mut machine, 0..20, "a").await;
     let files = || {
         std::fs::read_dir(dir.path().join("snapshots"))
             .unwrap()
@@ -40,7 +40,7 @@ async fn a_full_disk_only_puts_a_snapshot_off() {
     assert_eq!(files(), 0, "nothing is left of it");
     assert!(machine.get_current_snapshot().await.unwrap().is_none());
 
-    // One that must be there is an error.
+    // A required snapshot returns the error.
     fill(1);
     let mut builder = machine.try_create_snapshot_builder(true).await.unwrap();
     builder.build_snapshot().await.unwrap_err();
@@ -52,37 +52,37 @@ async fn a_full_disk_only_puts_a_snapshot_off() {
 }
 
 #[tokio::test]
-async fn a_node_goes_on_with_a_disk_too_full_for_a_snapshot() {
-    let cluster = Cluster::new(1).await;
-    cluster.propose(&add("a", 1)).await;
+async fn node_survives_a_failed_snapshot() {
+    let cluster = RaftTestCluster::new(1).await;
+    cluster.propose(&add_command("a", 1)).await;
     let dir = cluster.config(1).data_dir.join("snapshots");
     let full = dir.join("1-incoming-0.tmp");
     std::os::unix::fs::symlink("/dev/full", &full).unwrap();
     // A snapshot is due every hundred entries: the first fails, the next ones do not.
     for sum in 2..=350 {
-        let (_, reply) = cluster.propose(&add("a", 1)).await;
-        assert_eq!(number(&reply), sum);
+        let (_, reply) = cluster.propose(&add_command("a", 1)).await;
+        assert_eq!(decode_number(&reply), sum);
     }
     cluster
-        .until(1, "a later snapshot is written", |s| s.snapshot > 150)
+        .wait_status(1, "a later snapshot is written", |s| s.snapshot > 150)
         .await;
     assert!(
         full.symlink_metadata().is_err(),
         "nothing is left of the first"
     );
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_state_that_cannot_be_written_ends_for_good() {
+async fn state_write_failure_is_permanent() {
     let dir = TempDir::new().unwrap();
-    let (db, mut machine) = open(dir.path());
-    apply(&db, &mut machine, 0..20, "a").await;
+    let (db, mut machine) = open_store(dir.path());
+    append_and_apply(&db, &mut machine, 0..20, "a").await;
     let reader = machine.reader();
     let before = reader.last_applied();
     break_disk(&db, dir.path());
 
-    // So many that the state must be written.
+    // Enough entries to force a flush.
     let mut next = async |indexes: Range<u64>| {
         let entries = indexes.map(|index| Ok((entry(1, index, "a"), None)));
         let entries = futures::stream::iter(entries.collect::<Vec<_>>());
@@ -93,25 +93,25 @@ async fn a_state_that_cannot_be_written_ends_for_good() {
     assert_eq!(reader.failure(), Some(&*first));
     let second = next(1_000..1_001).await;
     assert!(second.contains(&first), "{second}");
-    assert_eq!(reader.last_applied(), before, "nothing is told of it");
+    assert_eq!(reader.last_applied(), before, "the failed entries are not published");
 }
 
 #[tokio::test]
-async fn what_the_state_on_disk_is_behind_is_carried_out_again() {
+async fn unflushed_entries_are_reapplied() {
     let dir = TempDir::new().unwrap();
-    let (db, mut machine) = open(dir.path());
-    apply(&db, &mut machine, 0..2_000, "a").await;
+    let (db, mut machine) = open_store(dir.path());
+    append_and_apply(&db, &mut machine, 0..2_000, "a").await;
     let reader = machine.reader();
     let hash = reader.state_hash();
-    let all: Vec<_> = (1..2_000).map(|index| kept(&reader, index)).collect();
+    let all: Vec<_> = (1..2_000).map(|index| history_at(&reader, index)).collect();
     drop((machine, reader, db));
 
-    let (db, mut machine) = open(dir.path());
+    let (db, mut machine) = open_store(dir.path());
     let (applied, _) = machine.applied_state().await.unwrap();
     let from = applied.unwrap().index + 1;
     assert!((1_000..2_000).contains(&from), "some is behind: {from}");
     assert_ne!(machine.reader().state_hash(), hash);
-    assert_eq!(kept(&machine.reader(), 1_999), None);
+    assert_eq!(history_at(&machine.reader(), 1_999), None);
     let log = LogStore::new(db.clone(), 1);
     let mut entries = Vec::new();
     log.visit_entries(from, 1_999, &mut |entry, _| {
@@ -122,40 +122,40 @@ async fn what_the_state_on_disk_is_behind_is_carried_out_again() {
     machine.apply(futures::stream::iter(entries)).await.unwrap();
     let reader = machine.reader();
     assert_eq!(reader.state_hash(), hash);
-    let again: Vec<_> = (1..2_000).map(|index| kept(&reader, index)).collect();
+    let again: Vec<_> = (1..2_000).map(|index| history_at(&reader, index)).collect();
     assert_eq!(again, all);
     assert!(all.iter().all(Option::is_some));
 }
 
-/// What the history says of the command at an index.
-fn kept(reader: &StateReader, index: u64) -> Option<Vec<u8>> {
+/// Returns the history record of the command at `index`.
+fn history_at(reader: &StateReader, index: u64) -> Option<Vec<u8>> {
     reader.read_history(&index.to_be_bytes()).unwrap()
 }
 
 #[tokio::test]
 async fn members_are_on_disk_as_soon_as_they_are_applied() {
     let dir = TempDir::new().unwrap();
-    let (db, mut machine) = open(dir.path());
-    apply(&db, &mut machine, 0..3, "a").await;
+    let (db, mut machine) = open_store(dir.path());
+    append_and_apply(&db, &mut machine, 0..3, "a").await;
     drop((machine, db));
-    let (_, machine) = open(dir.path());
+    let (_, machine) = open_store(dir.path());
     assert_eq!(machine.reader().members().len(), 1);
 }
 
 #[tokio::test]
 async fn a_node_whose_disk_fails_is_seen_as_stopped() {
-    let mut cluster = Cluster::new(1).await;
-    cluster.propose(&add("a", 1)).await;
+    let mut cluster = RaftTestCluster::new(1).await;
+    cluster.propose(&add_command("a", 1)).await;
     let dir = cluster.config(1).data_dir;
     std::fs::remove_dir_all(dir.join("db")).unwrap();
     // Until RocksDB wants a new file.
-    let big = add(&"n".repeat(4 << 20), 1);
-    soon("the node stops", async {
+    let big = add_command(&"n".repeat(4 << 20), 1);
+    expect_soon("the node stops", async {
         while cluster.group(1).propose(big.clone()).await.is_ok() {}
     })
     .await;
     cluster
-        .until(1, "the failure is told", |s| {
+        .wait_status(1, "the failure is reported", |s| {
             s.role == RaftRole::Stopped && s.failure.is_some()
         })
         .await;
@@ -168,13 +168,13 @@ fn break_disk(db: &Db, dir: &std::path::Path) {
     db.flush_memtables().unwrap_err();
 }
 
-/// A machine whose state says how far it has seen, as `says` has it.
-struct Knowing {
+/// A state machine that reports a fixed last index.
+struct FixedIndexMachine {
     counter: Counter,
-    says: u64,
+    index: u64,
 }
 
-impl StateMachine for Knowing {
+impl StateMachine for FixedIndexMachine {
     fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput {
         self.counter.apply(index, command)
     }
@@ -188,7 +188,7 @@ impl StateMachine for Knowing {
     }
 
     fn last_index(&self) -> Option<u64> {
-        Some(self.says)
+        Some(self.index)
     }
 
     fn state_hash(&mut self) -> u64 {
@@ -197,32 +197,32 @@ impl StateMachine for Knowing {
 }
 
 #[tokio::test]
-async fn a_state_that_does_not_stand_where_it_is_said_to_is_refused() {
+async fn rejects_a_state_at_the_wrong_index() {
     let dir = TempDir::new().unwrap();
-    let (db, mut machine) = open(dir.path());
-    apply(&db, &mut machine, 0..20, "a").await;
+    let (db, mut machine) = open_store(dir.path());
+    append_and_apply(&db, &mut machine, 0..20, "a").await;
     machine.flush_state().unwrap();
     drop(machine);
-    let open_saying = |says| {
+    let open_at = |index| {
         let counter = Counter::default();
-        let machine = Box::new(Knowing { counter, says });
+        let machine = Box::new(FixedIndexMachine { counter, index });
         StateMachineStore::open(db.clone(), 1, dir.path().join("snapshots"), machine)
     };
-    for says in [0, 18, 20] {
-        let error = open_saying(says).err().unwrap().to_string();
+    for index in [0, 18, 20] {
+        let error = open_at(index).err().unwrap().to_string();
         assert!(error.contains("applied index is 19"), "{error}");
     }
-    open_saying(19).unwrap();
+    open_at(19).unwrap();
 }
 
-/// Says that it is at work, and then is until it is told to end.
-struct Slow {
+/// A state machine whose `apply` signals `begun`, then blocks on `end`.
+struct BlockingMachine {
     counter: Counter,
     begun: Arc<Notify>,
     end: Receiver<()>,
 }
 
-impl StateMachine for Slow {
+impl StateMachine for BlockingMachine {
     fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput {
         self.begun.notify_one();
         let _ = self.end.recv();
@@ -242,10 +242,10 @@ impl StateMachine for Slow {
     }
 }
 
-fn slow(dir: &std::path::Path) -> (StateMachineStore, Arc<Notify>, Sender<()>) {
+fn open_blocking_machine(dir: &std::path::Path) -> (StateMachineStore, Arc<Notify>, Sender<()>) {
     let (end_it, end) = channel();
     let begun = Arc::new(Notify::new());
-    let machine = Slow {
+    let machine = BlockingMachine {
         counter: Counter::default(),
         begun: begun.clone(),
         end,
@@ -256,12 +256,12 @@ fn slow(dir: &std::path::Path) -> (StateMachineStore, Arc<Notify>, Sender<()>) {
 }
 
 #[test]
-fn a_long_apply_keeps_nobody_waiting() {
+fn long_apply_does_not_block_the_runtime() {
     let dir = TempDir::new().unwrap();
-    let (mut machine, begun, end_it) = slow(dir.path());
+    let (mut machine, begun, end_it) = open_blocking_machine(dir.path());
     let reader = machine.reader();
     let empty = reader.state_hash();
-    // One thread for everything: it must be given up while the machine works.
+    // The only worker thread must be released during the apply.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_time()
@@ -277,7 +277,7 @@ fn a_long_apply_keeps_nobody_waiting() {
         begun.notified().await;
         (reader.last_applied(), reader.sync_applied().await, reader)
     });
-    let seen = runtime.block_on(async { soon("somebody else gets a turn", seen).await });
+    let seen = runtime.block_on(async { expect_soon("another task runs", seen).await });
     let (before, durable, reader) = seen.unwrap();
     assert_eq!((before, durable), (None, None));
     drop(end_it);

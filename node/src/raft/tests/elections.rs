@@ -1,48 +1,48 @@
-//! Who may not disturb whom.
+//! Tests elections and leadership transfer.
 
 use std::time::Duration;
 
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::VoteRequest;
 
-use super::add;
-use super::cluster::{Cluster, soon};
-use super::proxy::Planet;
+use super::add_command;
+use super::cluster::{RaftTestCluster, expect_soon};
+use super::proxy::ProxyNetwork;
 use crate::raft::network::PeerNetwork;
 use crate::raft::peers::Peers;
 use crate::raft::types::{LogId, Vote};
 use crate::raft::{DirectConnector, MemberError, RaftRole, RaftStatus, Timing};
 
 #[tokio::test]
-async fn a_pre_vote_is_denied_to_a_stale_log_and_granted_to_a_whole_one() {
-    let mut cluster = Cluster::new(3).await;
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
-    let leader = cluster.leader().await;
+async fn pre_vote_requires_an_up_to_date_log() {
+    let mut cluster = RaftTestCluster::new(3).await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
+    let leader = cluster.wait_leader().await;
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
-    let (asker, asked) = (others[0], others[1]);
-    let node = cluster.node(asked);
+    let (candidate, voter) = (others[0], others[1]);
+    let node = cluster.node(voter);
     let peers = Peers::new(
         "test",
         1,
-        asker,
+        candidate,
         std::sync::Arc::new(DirectConnector),
         Timing::derive(5, 50).unwrap(),
     )
     .unwrap();
-    let mut peer = PeerNetwork(peers).new_client(asked, &node).await;
-    let before = cluster.group(asked).status();
+    let mut peer = PeerNetwork(peers).new_client(voter, &node).await;
+    let before = cluster.group(voter).status();
     let whole = Some(LogId::new(before.term.into(), before.last_log));
-    let ask = |last_log_id| VoteRequest::new(Vote::new(before.term + 1, asker), last_log_id);
+    let ask = |last_log_id| VoteRequest::new(Vote::new(before.term + 1, candidate), last_log_id);
     let option = RPCOption::new(Duration::from_secs(2));
 
     let denied = peer.pre_vote(ask(whole), option.clone()).await.unwrap();
     assert!(!denied.vote_granted, "the leader is alive");
 
-    // Without a majority nobody leads, and the lease runs out.
+    // Without a majority there is no leader, and the lease expires.
     cluster.kill(leader).await;
-    cluster.kill(asker).await;
-    let granted = soon("a whole log gets a pre-vote", async {
+    cluster.kill(candidate).await;
+    let granted = expect_soon("a whole log gets a pre-vote", async {
         loop {
             let answer = peer.pre_vote(ask(whole), option.clone()).await.unwrap();
             if answer.vote_granted {
@@ -57,27 +57,27 @@ async fn a_pre_vote_is_denied_to_a_stale_log_and_granted_to_a_whole_one() {
         assert!(!answer.vote_granted, "{log:?}");
     }
     assert_eq!(
-        cluster.group(asked).status().term,
+        cluster.group(voter).status().term,
         before.term,
         "asking changes nothing"
     );
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_node_cut_off_comes_back_without_a_new_election() {
-    let mut cluster = Cluster::new(3).await;
-    cluster.propose(&add("a", 1)).await;
-    let leader = cluster.leader().await;
+async fn isolated_node_rejoins_without_an_election() {
+    let mut cluster = RaftTestCluster::new(3).await;
+    cluster.propose(&add_command("a", 1)).await;
+    let leader = cluster.wait_leader().await;
     let term = cluster.group(leader).status().term;
-    let lonely = (1..=3).find(|id| *id != leader).unwrap();
+    let isolated = (1..=3).find(|id| *id != leader).unwrap();
 
-    // Started anew it has no open connections left.
-    cluster.isolate(lonely, true);
-    cluster.kill(lonely).await;
-    cluster.start(lonely).await;
-    let campaigns = cluster.group(lonely).timing().failover_bound() * 2;
-    let candidate = cluster.group(lonely).watch_status();
+    // A restart closes its open connections.
+    cluster.isolate(isolated, true);
+    cluster.kill(isolated).await;
+    cluster.start(isolated).await;
+    let campaigns = cluster.group(isolated).timing().failover_bound() * 2;
+    let candidate = cluster.group(isolated).watch_status();
     let grown = async move {
         let mut watch = candidate;
         let _ = watch.wait_for(|status| status.term > term).await;
@@ -87,76 +87,76 @@ async fn a_node_cut_off_comes_back_without_a_new_election() {
         "it got no pre-vote, so its term must not grow"
     );
 
-    let (index, _) = cluster.group(leader).propose(add("a", 1)).await.unwrap();
+    let (index, _) = cluster.group(leader).propose(add_command("a", 1)).await.unwrap();
     assert!(
-        cluster.group(lonely).status().last_log < index,
+        cluster.group(isolated).status().last_log < index,
         "it was alone"
     );
 
-    cluster.isolate(lonely, false);
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
-    assert_eq!(cluster.leader().await, leader);
+    cluster.isolate(isolated, false);
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
+    assert_eq!(cluster.wait_leader().await, leader);
     assert_eq!(cluster.group(leader).status().term, term);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
-/// Times long enough that a busy machine does not change whose turn it is. By chance alone it would come out like this
-/// once in sixteen times.
+/// The timeouts are long, so that load does not change the campaign order. Random elections would
+/// pass one run in sixteen.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_leads_next_is_agreed_while_the_lease_runs_out() {
-    let mut cluster = Cluster::apart(3, Timing::derive(600, 50).unwrap(), None).await;
+async fn voters_agree_on_the_next_leader() {
+    let mut cluster = RaftTestCluster::uninitialized(3, Timing::derive(600, 50).unwrap(), None).await;
     cluster.initialize().await;
     for _ in 0..4 {
-        let (index, _) = cluster.propose(&add("a", 1)).await;
-        cluster.agree_at(index).await;
-        let old = cluster.leader().await;
+        let (index, _) = cluster.propose(&add_command("a", 1)).await;
+        cluster.assert_converged(index).await;
+        let old = cluster.wait_leader().await;
         let next = (1..=3).filter(|id| *id != old).max();
         cluster.kill(old).await;
-        cluster.propose(&add("a", 1)).await;
-        assert_eq!(Some(cluster.leader().await), next, "after {old}");
+        cluster.propose(&add_command("a", 1)).await;
+        assert_eq!(Some(cluster.wait_leader().await), next, "after {old}");
         cluster.start(old).await;
     }
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
 async fn leadership_moves_on_request_and_nothing_is_lost() {
-    let cluster = Cluster::new(3).await;
+    let cluster = RaftTestCluster::new(3).await;
     for _ in 0..20 {
-        cluster.propose(&add("a", 1)).await;
+        cluster.propose(&add_command("a", 1)).await;
     }
-    let old = cluster.leader().await;
+    let old = cluster.wait_leader().await;
     let to = (1..=3).find(|id| *id != old).unwrap();
-    let (index, _) = cluster.propose(&add("a", 0)).await;
-    cluster.agree_at(index).await;
-    soon("leadership moves", cluster.group(old).transfer_leader(to))
+    let (index, _) = cluster.propose(&add_command("a", 0)).await;
+    cluster.assert_converged(index).await;
+    expect_soon("leadership moves", cluster.group(old).transfer_leader(to))
         .await
         .unwrap();
-    assert_eq!(cluster.leader().await, to);
+    assert_eq!(cluster.wait_leader().await, to);
     assert_eq!(cluster.group(to).status().role, RaftRole::Leader);
-    let (index, reply) = cluster.propose(&add("a", 1)).await;
-    assert_eq!(super::number(&reply), 21);
-    cluster.agree_at(index).await;
+    let (index, reply) = cluster.propose(&add_command("a", 1)).await;
+    assert_eq!(super::decode_number(&reply), 21);
+    cluster.assert_converged(index).await;
     assert!(
         cluster.group(old).transfer_leader(to).await.is_err(),
         "only the leader may"
     );
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hand_over_that_stalls_goes_to_the_next_voter() {
-    let cluster = Cluster::apart(3, Timing::derive(5, 50).unwrap(), None).await;
-    let planet = Planet::between(&cluster, Duration::ZERO).await;
+async fn stalled_transfer_tries_the_next_voter() {
+    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
     cluster.initialize().await;
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
-    let old = cluster.leader().await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
+    let old = cluster.wait_leader().await;
     let to = (1..=3).find(|id| *id != old).unwrap();
     let third = (1..=3).find(|id| *id != old && *id != to).unwrap();
     cluster
-        .until(old, "both acknowledged", |status| {
+        .wait_status(old, "both acknowledged", |status| {
             let caught_up = |id| {
                 let member = status.members.get(&id);
                 member.is_some_and(|member| member.matched == Some(status.last_log))
@@ -165,60 +165,60 @@ async fn a_hand_over_that_stalls_goes_to_the_next_voter() {
         })
         .await;
 
-    // Lost a moment ago: nobody has noticed.
-    planet.isolate(to, true);
-    let result = soon("the hand-over ends", cluster.group(old).transfer_leader(to)).await;
+    // The leader has not noticed the partition yet.
+    network.isolate(to, true);
+    let result = expect_soon("the hand-over ends", cluster.group(old).transfer_leader(to)).await;
     let Err(MemberError::Stalled { leader, .. }) = result else {
         panic!("{result:?}");
     };
     assert_eq!(leader, Some((third, cluster.node(third))));
-    planet.isolate(to, false);
-    let (_, reply) = cluster.propose(&add("a", 1)).await;
-    assert_eq!(super::number(&reply), 2);
-    cluster.end().await;
+    network.isolate(to, false);
+    let (_, reply) = cluster.propose(&add_command("a", 1)).await;
+    assert_eq!(super::decode_number(&reply), 2);
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_is_offered_to_nobody_who_is_silent_and_to_whom_is_at_hand() {
-    let cluster = Cluster::apart(3, Timing::derive(5, 50).unwrap(), None).await;
-    let planet = Planet::between(&cluster, Duration::ZERO).await;
+async fn transfer_skips_unresponsive_voters() {
+    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
     cluster.initialize().await;
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
-    let old = cluster.leader().await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
+    let old = cluster.wait_leader().await;
     let group = cluster.group(old).clone();
     let term = group.status().term;
     let silent = (1..=3).find(|id| *id != old).unwrap();
     let third = (1..=3).find(|id| *id != old && *id != silent).unwrap();
 
-    planet.isolate(silent, true);
-    // Silence is no event.
+    network.isolate(silent, true);
+    // There is no event to wait for.
     tokio::time::sleep(group.timing().silence_max()).await;
     let error = group.transfer_leader(silent).await.unwrap_err();
     let says = matches!(error, MemberError::Unresponsive { id, .. } if id == silent);
     assert!(says, "{error}");
     assert_eq!(group.status().term, term, "nothing was done");
-    group.propose(add("a", 1)).await.unwrap();
+    group.propose(add_command("a", 1)).await.unwrap();
 
-    let heir = soon("leadership is handed over", group.transfer_to_best_candidate(|_| true)).await;
-    assert_eq!(heir, Ok(Some(third)));
-    planet.isolate(silent, false);
-    let (_, reply) = cluster.propose(&add("a", 1)).await;
-    assert_eq!(super::number(&reply), 3);
+    let successor = expect_soon("leadership is handed over", group.transfer_to_best_candidate(|_| true)).await;
+    assert_eq!(successor, Ok(Some(third)));
+    network.isolate(silent, false);
+    let (_, reply) = cluster.propose(&add_command("a", 1)).await;
+    assert_eq!(super::decode_number(&reply), 3);
     drop(group);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn heartbeats_wake_nobody() {
-    let cluster = Cluster::new(3).await;
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
-    let leader = cluster.leader().await;
+async fn heartbeats_do_not_wake_status_watchers() {
+    let cluster = RaftTestCluster::new(3).await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
+    let leader = cluster.wait_leader().await;
     cluster
-        .until(
+        .wait_status(
             leader,
-            "everybody acknowledged everything, and said what they know",
+            "all followers caught up and reported their feature level",
             |status| {
                 let last = status.last_log;
                 let mut others = status.members.iter().filter(|(id, _)| **id != leader);
@@ -232,7 +232,7 @@ async fn heartbeats_wake_nobody() {
     let heard = |status: &RaftStatus| -> Vec<_> { status.members.values().map(|m| m.last_ack).collect() };
     let mut watch = group.watch_status();
     let beats = group.timing().heartbeat() * 5;
-    // What is still being told of how far everybody has come may wake, and comes to an end.
+    // Remaining progress updates may still wake the watcher, but they stop.
     let quiet = async {
         loop {
             let before = heard(&watch.borrow_and_update());
@@ -241,11 +241,11 @@ async fn heartbeats_wake_nobody() {
             }
         }
     };
-    let before = soon("nothing changes but times", quiet).await;
+    let before = expect_soon("nothing changes but times", quiet).await;
     let after = heard(&watch.borrow());
     assert!(
         before < after,
         "yet the times are followed: {before:?} {after:?}"
     );
-    cluster.end().await;
+    cluster.shutdown().await;
 }

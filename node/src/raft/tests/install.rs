@@ -1,4 +1,4 @@
-//! Installing a snapshot: whole, or not at all.
+//! Tests that snapshot installs are atomic.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use openraft::storage::{RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use tempfile::TempDir;
 
 use super::Counter;
-use super::store::{apply, open};
+use super::store::{append_and_apply, open_store};
 use crate::raft::log_store::LogStore;
 use crate::raft::snapshots::{self, SnapshotDir};
 use crate::raft::state_machine::{StateMachineStore, StoredSnapshot};
@@ -16,25 +16,25 @@ use crate::storage::keys;
 use crate::storage::snapshot::{SnapshotFile, TempFile};
 use crate::storage::{Batch, Db, FileSyncer, MemoryStorage, RocksStorage};
 
-/// A snapshot of a state of its own, 500 entries far.
-async fn source(dir: &Path) -> (StoredSnapshot, (u64, u64)) {
-    let (db, mut machine) = open(dir);
-    apply(&db, &mut machine, 0..501, "new").await;
+/// Returns a snapshot at index 500, with its index and state hash.
+async fn source_snapshot(dir: &Path) -> (StoredSnapshot, (u64, u64)) {
+    let (db, mut machine) = open_store(dir);
+    append_and_apply(&db, &mut machine, 0..501, "new").await;
     let mut builder = machine.try_create_snapshot_builder(true).await.unwrap();
     // The view is of the moment the builder was made.
     let hash = machine.reader().state_hash();
-    apply(&db, &mut machine, 501..502, "later").await;
+    append_and_apply(&db, &mut machine, 501..502, "later").await;
     (builder.build_snapshot().await.unwrap(), hash)
 }
 
 #[tokio::test]
 async fn a_snapshot_replaces_state_and_history_and_lasts() {
     let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-    let (snapshot, hash) = source(from.path()).await;
+    let (snapshot, hash) = source_snapshot(from.path()).await;
     assert_eq!(hash.0, 500);
 
-    let (db, mut machine) = open(to.path());
-    apply(&db, &mut machine, 0..20, "old").await;
+    let (db, mut machine) = open_store(to.path());
+    append_and_apply(&db, &mut machine, 0..20, "old").await;
     machine
         .install_snapshot(&snapshot.meta, snapshot.snapshot)
         .await
@@ -55,11 +55,11 @@ async fn a_snapshot_replaces_state_and_history_and_lasts() {
         .purge(snapshot.meta.last_log_id.unwrap())
         .await
         .unwrap();
-    apply(&db, &mut machine, 501..510, "after").await;
+    append_and_apply(&db, &mut machine, 501..510, "after").await;
     let hash = machine.reader().state_hash();
     machine.flush_state().unwrap();
     drop((db, machine));
-    let (_db, mut machine) = open(to.path());
+    let (_db, mut machine) = open_store(to.path());
     assert_eq!(machine.reader().state_hash(), hash);
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(current.meta, snapshot.meta);
@@ -68,35 +68,35 @@ async fn a_snapshot_replaces_state_and_history_and_lasts() {
 #[tokio::test]
 async fn a_crash_before_the_switch_leaves_the_old_state() {
     let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-    let (snapshot, _) = source(from.path()).await;
-    let (db, mut machine) = open(to.path());
-    apply(&db, &mut machine, 0..20, "old").await;
+    let (snapshot, _) = source_snapshot(from.path()).await;
+    let (db, mut machine) = open_store(to.path());
+    append_and_apply(&db, &mut machine, 0..20, "old").await;
     let hash = machine.reader().state_hash();
     machine.flush_state().unwrap();
     snapshots::load_generation(&db, &snapshot.snapshot, 1, 1).unwrap();
     drop((db, machine));
 
-    let (db, machine) = open(to.path());
+    let (db, machine) = open_store(to.path());
     assert_eq!(machine.reader().state_hash(), hash);
     let aside = db
         .range(keys::STATE, &keys::generation(1, 1), &keys::log_end(1))
         .count();
-    assert_eq!(aside, 0, "what was written aside is deleted");
+    assert_eq!(aside, 0, "the unused generation is deleted");
 }
 
 #[tokio::test]
 async fn a_crash_after_the_switch_leaves_the_new_state() {
     let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-    let (snapshot, hash) = source(from.path()).await;
-    let (db, mut machine) = open(to.path());
-    apply(&db, &mut machine, 0..20, "old").await;
+    let (snapshot, hash) = source_snapshot(from.path()).await;
+    let (db, mut machine) = open_store(to.path());
+    append_and_apply(&db, &mut machine, 0..20, "old").await;
     snapshots::load_generation(&db, &snapshot.snapshot, 1, 1).unwrap();
     let dir = SnapshotDir::new(to.path().join("snapshots"), 1, FileSyncer::default());
     let adopted = dir.persist_file(&snapshot.snapshot).unwrap();
     snapshots::switch_generation(&db, &adopted, 1, 1).unwrap();
     drop((db, machine));
 
-    let (db, machine) = open(to.path());
+    let (db, machine) = open_store(to.path());
     assert_eq!(machine.reader().state_hash(), hash);
     let old = db
         .range(
@@ -111,7 +111,7 @@ async fn a_crash_after_the_switch_leaves_the_new_state() {
 #[tokio::test]
 async fn a_damaged_file_changes_nothing() {
     let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-    let (snapshot, _) = source(from.path()).await;
+    let (snapshot, _) = source_snapshot(from.path()).await;
     let path = from.path().join("damaged.snap");
     let mut bytes = std::fs::read(snapshot.snapshot.path()).unwrap();
     let last = bytes.len() - 1;
@@ -119,8 +119,8 @@ async fn a_damaged_file_changes_nothing() {
     std::fs::write(&path, bytes).unwrap();
     let damaged = SnapshotFile::open(&path).unwrap();
 
-    let (db, mut machine) = open(to.path());
-    apply(&db, &mut machine, 0..20, "old").await;
+    let (db, mut machine) = open_store(to.path());
+    append_and_apply(&db, &mut machine, 0..20, "old").await;
     let hash = machine.reader().state_hash();
     let error = machine
         .install_snapshot(&snapshot.meta, damaged)
@@ -129,15 +129,15 @@ async fn a_damaged_file_changes_nothing() {
     assert!(error.to_string().contains("corrupt"), "{error}");
     assert_eq!(machine.reader().state_hash(), hash);
     drop((db, machine));
-    let (_db, machine) = open(to.path());
+    let (_db, machine) = open_store(to.path());
     assert_eq!(machine.reader().state_hash(), hash);
 }
 
 #[tokio::test]
-async fn a_state_the_machine_refuses_is_an_error() {
+async fn rejected_state_fails_startup() {
     let dir = TempDir::new().unwrap();
-    let (db, mut machine) = open(dir.path());
-    apply(&db, &mut machine, 0..20, "old").await;
+    let (db, mut machine) = open_store(dir.path());
+    append_and_apply(&db, &mut machine, 0..20, "old").await;
     let mut batch = Batch::default();
     let key = keys::data(1, 0, b"broken");
     let value = crate::storage::record::seal(b"broken", b"no counter");
@@ -151,10 +151,10 @@ async fn a_state_the_machine_refuses_is_an_error() {
 }
 
 #[tokio::test]
-async fn an_install_keeps_its_file_whatever_becomes_of_the_call_that_brought_it() {
+async fn install_keeps_its_file_after_the_call_ends() {
     let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-    let (snapshot, hash) = source(from.path()).await;
-    let (_db, mut machine) = open(to.path());
+    let (snapshot, hash) = source_snapshot(from.path()).await;
+    let (_db, mut machine) = open_store(to.path());
     let incoming = machine.reader().incoming_snapshot();
     let path = incoming.path().to_owned();
     std::fs::copy(snapshot.snapshot.path(), &path).unwrap();
@@ -170,10 +170,10 @@ async fn an_install_keeps_its_file_whatever_becomes_of_the_call_that_brought_it(
 }
 
 #[tokio::test]
-async fn a_file_removed_under_an_install_is_written_anew() {
+async fn install_copies_an_unlinked_file() {
     let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-    let (snapshot, hash) = source(from.path()).await;
-    let (db, mut machine) = open(to.path());
+    let (snapshot, hash) = source_snapshot(from.path()).await;
+    let (db, mut machine) = open_store(to.path());
     let incoming = to.path().join("snapshots/1-incoming-99.tmp");
     std::fs::copy(snapshot.snapshot.path(), &incoming).unwrap();
     let file = SnapshotFile::open_temporary(TempFile::new(incoming.clone())).unwrap();
@@ -184,13 +184,13 @@ async fn a_file_removed_under_an_install_is_written_anew() {
         .unwrap();
     assert_eq!(machine.reader().state_hash(), hash);
     drop((db, machine));
-    let (_db, mut machine) = open(to.path());
+    let (_db, mut machine) = open_store(to.path());
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(current.meta, snapshot.meta);
 }
 
 #[tokio::test]
-async fn a_snapshot_and_its_directory_outlive_the_power() {
+async fn snapshot_survives_power_loss() {
     let (dir, left) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let data = dir.path().join("node");
     let memory = MemoryStorage::simulated(Duration::ZERO);
@@ -206,7 +206,7 @@ async fn a_snapshot_and_its_directory_outlive_the_power() {
     assert!(own.open_newest().unwrap().is_none());
     snapshots::write_snapshot(&db, &*db.view(), &own).unwrap();
 
-    // Whatever need not be there is gone.
+    // Lose everything that was not synced.
     let oldest = |choices: usize| 1.min(choices - 1);
     memory.write_crash_image(dir.path(), left.path(), oldest).unwrap();
     let data_left = left.path().join("node");

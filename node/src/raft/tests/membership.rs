@@ -1,4 +1,4 @@
-//! Nodes come, vote, and go.
+//! Tests membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,19 +7,19 @@ use openraft::entry::RaftEntry as _;
 use openraft::raft::AppendEntriesRequest;
 use openraft::{ChangeMembers, EntryPayload};
 
-use super::add;
-use super::cluster::{Cluster, soon};
-use super::proxy::Planet;
+use super::add_command;
+use super::cluster::{RaftTestCluster, expect_soon};
+use super::proxy::ProxyNetwork;
 use crate::raft::types::{Entry, LogId, Membership, Vote};
 use crate::raft::{MemberError, ProposeError, RaftRole, RaftStatus, Timing};
 
 #[tokio::test]
 async fn a_node_joins_as_a_learner_votes_and_leaves() {
-    let mut cluster = Cluster::new(3).await;
+    let mut cluster = RaftTestCluster::new(3).await;
     for _ in 0..250 {
-        cluster.propose(&add("a", 1)).await;
+        cluster.propose(&add_command("a", 1)).await;
     }
-    let leader = cluster.leader().await;
+    let leader = cluster.wait_leader().await;
     cluster.start(4).await;
     let unknown = cluster.group(leader).promote(4).await.unwrap_err();
     assert!(matches!(unknown, MemberError::Unsuitable { .. }));
@@ -28,14 +28,14 @@ async fn a_node_joins_as_a_learner_votes_and_leaves() {
     group.add_learner(4, cluster.node(4)).await.unwrap();
     let learner = group.transfer_leader(4).await.unwrap_err();
     assert!(matches!(learner, MemberError::Unsuitable { .. }));
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
     let status = group.status();
     assert!(!status.members[&4].voter);
     assert_eq!(status.members[&4].node, cluster.node(4));
     assert_eq!(cluster.group(4).status().role, RaftRole::Learner);
 
-    soon("the learner is promoted", async {
+    expect_soon("the learner is promoted", async {
         while let Err(error) = group.promote(4).await {
             assert!(matches!(error, MemberError::Lagging { .. }), "{error}");
             tokio::task::yield_now().await;
@@ -43,7 +43,7 @@ async fn a_node_joins_as_a_learner_votes_and_leaves() {
     })
     .await;
     cluster
-        .until(4, "the new voter knows", |status| {
+        .wait_status(4, "the new voter knows", |status| {
             status.members.get(&4).is_some_and(|m| m.voter)
         })
         .await;
@@ -52,78 +52,78 @@ async fn a_node_joins_as_a_learner_votes_and_leaves() {
     drop(group);
     cluster.group(leader).remove_member(leader).await.unwrap();
     cluster.kill(leader).await;
-    let (index, reply) = cluster.propose(&add("a", 1)).await;
-    assert_eq!(super::number(&reply), 252);
-    cluster.agree_at(index).await;
-    let next = cluster.leader().await;
+    let (index, reply) = cluster.propose(&add_command("a", 1)).await;
+    assert_eq!(super::decode_number(&reply), 252);
+    cluster.assert_converged(index).await;
+    let next = cluster.wait_leader().await;
     assert_ne!(next, leader);
     let status = cluster.group(next).status();
     assert!(!status.members.contains_key(&leader));
     assert_eq!(status.members.values().filter(|m| m.voter).count(), 3);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_node_belongs_once_that_is_decided() {
-    let mut cluster = Cluster::empty(Timing::derive(5, 50).unwrap(), None);
+async fn learner_is_confirmed_after_commit() {
+    let mut cluster = RaftTestCluster::empty(Timing::derive(5, 50).unwrap(), None);
     cluster.start(1).await;
     let raft = cluster.group(1).raft.clone();
-    // What a leader says that takes it in, first before and then after others have heard of it.
+    // Simulate a leader that adds this node, before and after the commit.
     let members = BTreeMap::from([1, 2].map(|id| (id, cluster.node(1))));
     let members = Membership::new(vec![BTreeSet::from([2])], members).unwrap();
     let at = LogId::new(1.into(), 0);
-    let says = |entries, prev_log_id, leader_commit| AppendEntriesRequest {
+    let append = |entries, prev_log_id, leader_commit| AppendEntriesRequest {
         vote: Vote::new_committed(1, 2),
         prev_log_id,
         entries,
         leader_commit,
     };
-    let takes_in = Entry::new(at, EntryPayload::Membership(members));
-    let told = raft.append_entries(says(vec![takes_in], None, None)).await;
-    assert!(told.unwrap().is_success());
+    let membership_entry = Entry::new(at, EntryPayload::Membership(members));
+    let response = raft.append_entries(append(vec![membership_entry], None, None)).await;
+    assert!(response.unwrap().is_success());
     let named = |status: &RaftStatus| status.members.contains_key(&1);
-    cluster.until(1, "it is named", named).await;
+    cluster.wait_status(1, "it is named", named).await;
     assert!(!cluster.group(1).status().is_confirmed_member());
 
-    let told = raft.append_entries(says(vec![], Some(at), Some(at))).await;
-    assert!(told.unwrap().is_success());
-    cluster.until(1, "it belongs", RaftStatus::is_confirmed_member).await;
+    let response = raft.append_entries(append(vec![], Some(at), Some(at))).await;
+    assert!(response.unwrap().is_success());
+    cluster.wait_status(1, "it belongs", RaftStatus::is_confirmed_member).await;
     drop(raft);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_change_is_not_said_to_be_made_before_it_is_decided() {
-    let mut cluster = Cluster::new(2).await;
-    let leader = cluster.leader().await;
+async fn change_succeeds_only_after_commit() {
+    let mut cluster = RaftTestCluster::new(2).await;
+    let leader = cluster.wait_leader().await;
     let group = cluster.group(leader).clone();
     cluster.kill(3 - leader).await;
     cluster.start(3).await;
-    // As an earlier leader would leave it, which fell before others heard of it.
+    // Simulate an earlier leader that failed before replicating the change.
     let learner = ChangeMembers::AddNodes(BTreeMap::from([(3, cluster.node(3))]));
     {
         let change = std::pin::pin!(group.raft.change_membership(learner, true));
         assert!(futures::poll!(change).is_pending());
     }
     let named = |status: &RaftStatus| status.members.contains_key(&3);
-    cluster.until(leader, "it is in the log", named).await;
+    cluster.wait_status(leader, "it is in the log", named).await;
     {
         let again = std::pin::pin!(group.add_learner(3, cluster.node(3)));
         assert!(futures::poll!(again).is_pending());
     }
     drop(group);
     cluster.start(3 - leader).await;
-    let group = cluster.group(cluster.leader().await);
+    let group = cluster.group(cluster.wait_leader().await);
     group.add_learner(3, cluster.node(3)).await.unwrap();
     assert!(group.status().membership_committed);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_learner_takes_the_seat_of_a_lost_voter_and_a_needed_one_stays() {
-    let mut cluster = Cluster::new(3).await;
-    cluster.propose(&add("a", 1)).await;
-    let leader = cluster.leader().await;
+async fn learner_replaces_a_lost_voter_and_quorum_is_protected() {
+    let mut cluster = RaftTestCluster::new(3).await;
+    cluster.propose(&add_command("a", 1)).await;
+    let leader = cluster.wait_leader().await;
     let lost = (1..=3).find(|id| *id != leader).unwrap();
     let other = 6 - leader - lost;
     cluster.kill(lost).await;
@@ -131,7 +131,7 @@ async fn a_learner_takes_the_seat_of_a_lost_voter_and_a_needed_one_stays() {
     let group = cluster.group(leader).clone();
     group.add_learner(4, cluster.node(4)).await.unwrap();
     let new = BTreeSet::from([4]);
-    soon("it takes the seat", async {
+    expect_soon("the learner replaces the voter", async {
         while let Err(error) = group.promote_voters(&new, Some(lost)).await {
             assert!(matches!(error, MemberError::Lagging { .. }), "{error}");
             tokio::task::yield_now().await;
@@ -149,18 +149,18 @@ async fn a_learner_takes_the_seat_of_a_lost_voter_and_a_needed_one_stays() {
     group.check_quorum_without(&none).await.unwrap();
     group.check_quorum_without(&BTreeSet::from([other])).await.unwrap_err();
     drop(group);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_node_of_another_cluster_gets_no_vote_and_says_why() {
-    let cluster = Cluster::new(1).await;
-    cluster.propose(&add("a", 1)).await;
-    let other = Cluster::apart(2, Timing::derive(5, 50).unwrap(), None).await;
+async fn rejects_promoting_a_node_of_another_cluster() {
+    let cluster = RaftTestCluster::new(1).await;
+    cluster.propose(&add_command("a", 1)).await;
+    let other = RaftTestCluster::uninitialized(2, Timing::derive(5, 50).unwrap(), None).await;
     let members = BTreeMap::from([(1, other.node(1)), (2, other.node(2))]);
     other.group(1).initialize(members, "other").await.unwrap();
     let knows = |status: &RaftStatus| status.members.len() == 2;
-    other.until(2, "it knows its cluster", knows).await;
+    other.wait_status(2, "it knows its cluster", knows).await;
 
     let group = cluster.group(1).clone();
     group.add_learner(2, other.node(2)).await.unwrap();
@@ -171,64 +171,64 @@ async fn a_node_of_another_cluster_gets_no_vote_and_says_why() {
     );
     let why = "this node belongs to another cluster";
     assert!(error.to_string().contains(why), "{error}");
-    soon("the same is known of it when it is invited", async {
+    expect_soon("the same is known of it when it is invited", async {
         while !matches!(group.check_promotable(2), Err(MemberError::WrongCluster { id: 2, .. })) {
             tokio::task::yield_now().await;
         }
     })
     .await;
     drop(group);
-    other.end().await;
-    cluster.end().await;
+    other.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
 async fn the_last_voter_stays() {
-    let cluster = Cluster::new(1).await;
-    cluster.propose(&add("a", 1)).await;
+    let cluster = RaftTestCluster::new(1).await;
+    cluster.propose(&add_command("a", 1)).await;
     let error = cluster.group(1).remove_member(1).await.unwrap_err();
     assert_eq!(error, MemberError::LastVoter { id: 1 });
     cluster.group(1).remove_member(9).await.unwrap();
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
 async fn a_member_added_again_is_reached_at_its_new_address() {
-    let mut cluster = Cluster::new(1).await;
+    let mut cluster = RaftTestCluster::new(1).await;
     cluster.start(2).await;
     let group = cluster.group(1).clone();
     group.add_learner(2, cluster.node(2)).await.unwrap();
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
 
     let old = cluster.node(2);
     cluster.kill(2).await;
-    // Nobody else may come to listen there meanwhile.
+    // Keep other tests from binding the old port.
     let _taken = std::net::TcpListener::bind(&old.address).unwrap();
     cluster.addresses.remove(&2);
     cluster.start(2).await;
     assert_ne!(cluster.node(2), old);
     group.add_learner(2, cluster.node(2)).await.unwrap();
     assert_eq!(group.status().members[&2].node, cluster.node(2));
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
     drop(group);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_change_whose_caller_is_gone_is_carried_out() {
-    let mut cluster = Cluster::new(1).await;
+async fn change_completes_after_cancellation() {
+    let mut cluster = RaftTestCluster::new(1).await;
     cluster.start(2).await;
     let group = cluster.group(1).clone();
     group.add_learner(2, cluster.node(2)).await.unwrap();
     cluster
-        .until(1, "the learner has caught up", |status| {
+        .wait_status(1, "the learner has caught up", |status| {
             let learner = status.members.get(&2);
             learner.is_some_and(|m| m.matched == Some(status.last_log))
         })
         .await;
-    soon(
+    expect_soon(
         "its distance is known, so that nothing is left to ask",
         async {
             while group.status().members[&2].round_trip.is_none() {
@@ -242,65 +242,65 @@ async fn a_change_whose_caller_is_gone_is_carried_out() {
         assert!(futures::poll!(promote).is_pending());
     }
     cluster
-        .until(1, "it votes", |status| {
+        .wait_status(1, "it votes", |status| {
             status.members.get(&2).is_some_and(|m| m.voter) && !status.joint
         })
         .await;
     group.promote(2).await.unwrap();
     drop(group);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_change_left_half_way_is_completed_by_the_leader() {
-    let mut cluster = Cluster::new(1).await;
+async fn leader_completes_a_joint_change() {
+    let mut cluster = RaftTestCluster::new(1).await;
     cluster.start(2).await;
     let group = cluster.group(1).clone();
     group.add_learner(2, cluster.node(2)).await.unwrap();
-    // As a leader that dies between the two steps would leave it: who asks for the second is gone.
+    // Simulate a leader that dies between the two steps of a joint change.
     let two = BTreeSet::from([1, 2]);
     {
         let change = std::pin::pin!(group.raft.change_membership(two, true));
         assert!(futures::poll!(change).is_pending());
     }
     cluster
-        .until(1, "the change is complete", |status| {
+        .wait_status(1, "the change is complete", |status| {
             !status.joint && status.members.get(&2).is_some_and(|m| m.voter)
         })
         .await;
-    let (index, _) = cluster.propose(&add("a", 1)).await;
-    cluster.agree_at(index).await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
     drop(group);
-    cluster.end().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_given_up_still_count_against_the_bound() {
-    let mut cluster = Cluster::empty(Timing::derive(5, 50).unwrap(), None);
+async fn cancelled_commands_count_as_in_flight() {
+    let mut cluster = RaftTestCluster::empty(Timing::derive(5, 50).unwrap(), None);
     cluster.in_flight_max = Some(4);
     for id in 1..=3 {
         cluster.start(id).await;
     }
-    let planet = Planet::between(&cluster, Duration::ZERO).await;
+    let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
     cluster.initialize().await;
-    cluster.propose(&add("a", 1)).await;
-    let leader = cluster.leader().await;
+    cluster.propose(&add_command("a", 1)).await;
+    let leader = cluster.wait_leader().await;
     let group = cluster.group(leader).clone();
 
     for other in (1..=3).filter(|id| *id != leader) {
-        planet.isolate(other, true);
+        network.isolate(other, true);
     }
     for _ in 0..4 {
-        let given_up = std::pin::pin!(group.propose(add("a", 1)));
+        let given_up = std::pin::pin!(group.propose(add_command("a", 1)));
         assert!(futures::poll!(given_up).is_pending());
     }
-    let error = group.propose(add("a", 1)).await.unwrap_err();
+    let error = group.propose(add_command("a", 1)).await.unwrap_err();
     assert_eq!(error, ProposeError::Busy { in_flight_max: 4 });
 
     for other in (1..=3).filter(|id| *id != leader) {
-        planet.isolate(other, false);
+        network.isolate(other, false);
     }
-    cluster.propose(&add("a", 1)).await;
+    cluster.propose(&add_command("a", 1)).await;
     drop(group);
-    cluster.end().await;
+    cluster.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! The whole of Raft on real disks and real loopback connections.
+//! Tests Raft with real disks and loopback connections.
 
 mod cluster;
 mod damage;
@@ -7,10 +7,10 @@ mod elections;
 mod failover;
 mod install;
 mod membership;
-mod past;
+mod replay;
 mod pipeline;
 mod proxy;
-mod refusals;
+mod rejections;
 mod reversion;
 mod speed;
 mod store;
@@ -29,18 +29,18 @@ pub(super) struct Counter {
 }
 
 /// The command that adds `number` to the counter `name`.
-pub(super) fn add(name: &str, number: u64) -> Vec<u8> {
+pub(super) fn add_command(name: &str, number: u64) -> Vec<u8> {
     [&number.to_be_bytes(), name.as_bytes()].concat()
 }
 
-/// The same, `bytes` long: what follows a zero byte means nothing.
-pub(super) fn large(name: &str, number: u64, bytes: usize) -> Vec<u8> {
-    let mut command = add(name, number);
+/// Returns an add command padded to `bytes`. Everything after a zero byte in the name is ignored.
+pub(super) fn large_command(name: &str, number: u64, bytes: usize) -> Vec<u8> {
+    let mut command = add_command(name, number);
     command.resize(bytes, 0);
     command
 }
 
-pub(super) fn number(bytes: &[u8]) -> u64 {
+pub(super) fn decode_number(bytes: &[u8]) -> u64 {
     u64::from_be_bytes(bytes.try_into().unwrap())
 }
 
@@ -48,8 +48,8 @@ impl StateMachine for Counter {
     fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput {
         let (amount, name) = command.split_at(8);
         let name = name.split(|byte| *byte == 0).next().unwrap();
-        let old = self.state.get(name).map_or(0, |old| number(old));
-        let new = (old + number(amount)).to_be_bytes().to_vec();
+        let old = self.state.get(name).map_or(0, |old| decode_number(old));
+        let new = (old + decode_number(amount)).to_be_bytes().to_vec();
         self.state.insert(name.to_vec(), new.clone());
         self.changed.insert(name.to_vec());
         ApplyOutput {

@@ -17,23 +17,23 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::cluster::soon;
+use super::cluster::expect_soon;
 use crate::raft::network::PeerNetwork;
 use crate::raft::peers::Peers;
 use crate::raft::types::{Config, Entry, LogId, Node, Proposal, Vote};
 use crate::raft::{DirectConnector, Timing, convert};
 
-type Answers = mpsc::Sender<Result<pb::AppendReply, Status>>;
+type AppendReplySender = mpsc::Sender<Result<pb::AppendReply, Status>>;
 
-/// A follower whose reading and answers are in the hands of the test.
-struct Puppet(mpsc::Sender<(Streaming<pb::AppendRequest>, Answers)>);
+/// A follower whose reads and responses the test controls.
+struct MockFollower(mpsc::Sender<(Streaming<pb::AppendRequest>, AppendReplySender)>);
 
-fn never<T>() -> Result<Response<T>, Status> {
-    Err(Status::unimplemented("not played here"))
+fn not_mocked<T>() -> Result<Response<T>, Status> {
+    Err(Status::unimplemented("not mocked"))
 }
 
 #[tonic::async_trait]
-impl peer_server::Peer for Puppet {
+impl peer_server::Peer for MockFollower {
     type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendReply, Status>> + Send>>;
 
     async fn append(
@@ -49,39 +49,39 @@ impl peer_server::Peer for Puppet {
         &self,
         _: Request<pb::AppendRequest>,
     ) -> Result<Response<pb::AppendReply>, Status> {
-        never()
+        not_mocked()
     }
 
     async fn vote(&self, _: Request<pb::VoteRequest>) -> Result<Response<pb::VoteReply>, Status> {
-        never()
+        not_mocked()
     }
 
     async fn pre_vote(
         &self,
         _: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteReply>, Status> {
-        never()
+        not_mocked()
     }
 
     async fn transfer_leader(
         &self,
         _: Request<pb::TransferLeaderRequest>,
     ) -> Result<Response<pb::TransferLeaderReply>, Status> {
-        never()
+        not_mocked()
     }
 
     async fn snapshot(
         &self,
         _: Request<Streaming<pb::SnapshotRequest>>,
     ) -> Result<Response<pb::SnapshotReply>, Status> {
-        never()
+        not_mocked()
     }
 
     async fn forward(
         &self,
         _: Request<pb::ForwardRequest>,
     ) -> Result<Response<pb::ForwardReply>, Status> {
-        never()
+        not_mocked()
     }
 
     type ForwardManyStream = Pin<Box<dyn Stream<Item = Result<pb::ForwardAnswer, Status>> + Send>>;
@@ -90,26 +90,27 @@ impl peer_server::Peer for Puppet {
         &self,
         _: Request<Streaming<pb::ForwardPart>>,
     ) -> Result<Response<Self::ForwardManyStream>, Status> {
-        never()
+        not_mocked()
     }
 
     async fn read_index(
         &self,
         _: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexReply>, Status> {
-        never()
+        not_mocked()
     }
 
     async fn ping(&self, _: Request<pb::PingRequest>) -> Result<Response<pb::PingReply>, Status> {
-        never()
+        not_mocked()
     }
 }
 
-fn at(index: u64) -> LogId {
+fn log_id_at(index: u64) -> LogId {
     LogId::new(1.into(), index)
 }
 
-/// Appends of one large entry each, from `index` on without end; and whether it still exists.
+/// Returns an endless stream of large appends from `index`, and a reference that expires when the
+/// stream is dropped.
 fn appends(
     index: u64,
 ) -> (
@@ -123,8 +124,8 @@ fn appends(
         let command = Proposal(vec![7; 100 << 10].into());
         AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),
-            prev_log_id: Some(at(index - 1)),
-            entries: vec![Entry::new(at(index), EntryPayload::Normal(command))],
+            prev_log_id: Some(log_id_at(index - 1)),
+            entries: vec![Entry::new(log_id_at(index), EntryPayload::Normal(command))],
             leader_commit: None,
         }
     });
@@ -132,7 +133,7 @@ fn appends(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_given_up_takes_no_more_requests_and_holds_up_only_what_it_must() {
+async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
     let (streams, mut opened) = mpsc::channel(1);
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     let listener = tokio::net::TcpListener::bind(any).await.unwrap();
@@ -141,7 +142,7 @@ async fn a_stream_given_up_takes_no_more_requests_and_holds_up_only_what_it_must
     let server = tonic::transport::Server::builder()
         .initial_stream_window_size(64 << 10)
         .initial_connection_window_size(64 << 10)
-        .add_service(PeerServer::new(Puppet(streams)));
+        .add_service(PeerServer::new(MockFollower(streams)));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
     let connector = Arc::new(DirectConnector);
     let peers = Peers::new("test", 1, 1, connector, Timing::derive(1_000, 50).unwrap()).unwrap();
@@ -160,28 +161,28 @@ async fn a_stream_given_up_takes_no_more_requests_and_holds_up_only_what_it_must
 
     let (requests, first) = appends(10);
     let mut replies = peer.stream_append(requests, option.clone()).await.unwrap();
-    let answer = soon("the follower is given up", replies.next())
+    let answer = expect_soon("the follower is given up", replies.next())
         .await
         .unwrap();
     assert!(matches!(answer, Err(RPCError::Timeout(_))), "{answer:?}");
     assert!(first.upgrade().is_none(), "it could still take requests");
     drop(replies);
-    let (unread, _) = soon("the stream was opened", opened.recv()).await.unwrap();
+    let (unread, _) = expect_soon("the stream was opened", opened.recv()).await.unwrap();
 
     // Over a new connection: the old one holds what it cannot send.
     let (requests, second) = appends(20);
     let mut replies = peer.stream_append(requests, option.clone()).await.unwrap();
-    let answer = soon("the follower is given up again", replies.next())
+    let answer = expect_soon("the follower is given up again", replies.next())
         .await
         .unwrap();
     assert!(matches!(answer, Err(RPCError::Timeout(_))), "{answer:?}");
     assert!(second.upgrade().is_none());
     drop(replies);
-    let (again, _) = soon("a second stream was opened", opened.recv())
+    let (again, _) = expect_soon("a second stream was opened", opened.recv())
         .await
         .unwrap();
 
-    // But not over more and more of them.
+    // The number of abandoned connections is bounded.
     let (requests, third) = appends(30);
     let answer = peer.stream_append(requests, option.clone()).await;
     assert!(
@@ -198,7 +199,7 @@ async fn a_stream_given_up_takes_no_more_requests_and_holds_up_only_what_it_must
         let (mut requests, answers) = opened.recv().await.unwrap();
         let request = requests.message().await.unwrap().unwrap();
         let prev = convert::log_id_opt_in(request.prev.as_ref());
-        let log_id = Some(convert::log_id_out(&at(40)));
+        let log_id = Some(convert::log_id_out(&log_id_at(40)));
         let matched = pb::append_reply::Outcome::Matched(pb::Matched { log_id });
         let reply = pb::AppendReply {
             outcome: Some(matched),
@@ -207,7 +208,7 @@ async fn a_stream_given_up_takes_no_more_requests_and_holds_up_only_what_it_must
         (prev, requests, answers)
     };
     let both = async { tokio::join!(replies.next(), follower) };
-    let (answer, (prev, ..)) = soon("the last stream is answered", both).await;
-    assert_eq!(answer.unwrap().unwrap(), Ok(Some(at(40))));
-    assert_eq!(prev, Some(at(39)), "it begins with its own first request");
+    let (answer, (prev, ..)) = expect_soon("the last stream is answered", both).await;
+    assert_eq!(answer.unwrap().unwrap(), Ok(Some(log_id_at(40))));
+    assert_eq!(prev, Some(log_id_at(39)), "it begins with its own first request");
 }

@@ -1,5 +1,5 @@
-//! Distance and cuts between the nodes of a test: each dials each other one through a proxy of its
-//! own that passes bytes on later, or holds them.
+//! Simulates latency and partitions. Each link between nodes has a proxy that delays or holds
+//! bytes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,69 +10,68 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::cluster::Cluster;
+use super::cluster::RaftTestCluster;
 use crate::raft::NodeId;
 
-/// The way from one node to another: what holds the bytes of connections dialled along it and, on
-/// connections dialled the other way round, those that come back.
-pub(super) struct Planet {
+/// Controls the traffic in each direction between two nodes, regardless of which one dialled.
+pub(super) struct ProxyNetwork {
     held: BTreeMap<(NodeId, NodeId), watch::Sender<bool>>,
 }
 
-impl Planet {
+impl ProxyNetwork {
     /// Puts `delay` between any two of the nodes that run, each way.
-    pub(super) async fn between(cluster: &Cluster, delay: Duration) -> Self {
-        Self::shaped(cluster, delay, u64::MAX).await
+    pub(super) async fn with_delay(cluster: &RaftTestCluster, delay: Duration) -> Self {
+        Self::with_bandwidth(cluster, delay, u64::MAX).await
     }
 
-    /// The same, and lets so many bytes a second through each way of a connection. What is too much
-    /// waits in line, the last comers behind it.
-    pub(super) async fn shaped(cluster: &Cluster, delay: Duration, rate: u64) -> Self {
+    /// Adds `delay` and limits each direction of a connection to `rate` bytes per second. Excess
+    /// bytes queue in order.
+    pub(super) async fn with_bandwidth(cluster: &RaftTestCluster, delay: Duration, rate: u64) -> Self {
         let ids: Vec<NodeId> = cluster.running.keys().copied().collect();
         let pairs = |from: &NodeId| {
             let from = *from;
             ids.iter().map(move |to| (from, *to))
         };
         let pairs: Vec<_> = ids.iter().flat_map(pairs).filter(|(a, b)| a != b).collect();
-        let held = pairs.iter().map(|way| (*way, watch::channel(false).0));
-        let planet = Self {
+        let held = pairs.iter().map(|link| (*link, watch::channel(false).0));
+        let network = Self {
             held: held.collect(),
         };
         for (from, to) in pairs {
-            let ways = [
-                planet.held[&(from, to)].subscribe(),
-                planet.held[&(to, from)].subscribe(),
+            let directions = [
+                network.held[&(from, to)].subscribe(),
+                network.held[&(to, from)].subscribe(),
             ];
             let target = cluster.addresses[&to];
-            let address = proxy(target, (delay, rate), ways).await;
+            let address = start_proxy(target, (delay, rate), directions).await;
             cluster.via.lock().insert((from, to), address);
         }
-        planet
+        network
     }
 
-    /// Holds all that `from` sends to `to`, or lets it go.
-    pub(super) fn cut(&self, from: NodeId, to: NodeId, hold: bool) {
+    /// Holds or releases the traffic from `from` to `to`.
+    pub(super) fn cut_link(&self, from: NodeId, to: NodeId, hold: bool) {
         self.held[&(from, to)].send_replace(hold);
     }
 
-    /// Holds all that a node sends and is sent, or lets it go.
+    /// Holds or releases all traffic of a node.
     pub(super) fn isolate(&self, id: NodeId, hold: bool) {
-        for ((from, to), way) in &self.held {
+        for ((from, to), link) in &self.held {
             if *from == id || *to == id {
-                way.send_replace(hold);
+                link.send_replace(hold);
             }
         }
     }
 }
 
-/// Passes bytes on after `delay`, however many are on their way, unless they are held.
-async fn carry(
+/// Relays bytes after `delay`, with an unbounded buffer, unless they are held.
+async fn relay_bytes(
     mut from: impl AsyncRead + Unpin + Send + 'static,
     mut to: impl AsyncWrite + Unpin,
     (delay, rate): (Duration, u64),
     mut held: watch::Receiver<bool>,
 ) {
-    let (sender, mut under_way) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut in_flight) = tokio::sync::mpsc::unbounded_channel();
     tokio::spawn(async move {
         let mut bytes = vec![0; 64 << 10];
         let mut passed = Instant::now();
@@ -85,7 +84,7 @@ async fn carry(
             }
         }
     });
-    while let Some((due, bytes)) = under_way.recv().await {
+    while let Some((due, bytes)) = in_flight.recv().await {
         tokio::time::sleep_until(due).await;
         if held.wait_for(|held| !held).await.is_err() || to.write_all(&bytes).await.is_err() {
             return;
@@ -94,8 +93,8 @@ async fn carry(
     let _ = to.shutdown().await;
 }
 
-/// A port that leads to `target`, far away.
-async fn proxy(
+/// Starts a delaying proxy for `target` and returns its address.
+async fn start_proxy(
     target: SocketAddr,
     shape: (Duration, u64),
     [there, back]: [watch::Receiver<bool>; 2],
@@ -110,8 +109,8 @@ async fn proxy(
             near.set_nodelay(true).unwrap();
             far.set_nodelay(true).unwrap();
             let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-            tokio::spawn(carry(near_in, far_out, shape, there.clone()));
-            tokio::spawn(carry(far_in, near_out, shape, back.clone()));
+            tokio::spawn(relay_bytes(near_in, far_out, shape, there.clone()));
+            tokio::spawn(relay_bytes(far_in, near_out, shape, back.clone()));
         }
     });
     address

@@ -1,4 +1,4 @@
-//! Log and state of one node without Raft, as tests drive them.
+//! Helpers that drive one node's log and state without Raft.
 
 use std::ops::Range;
 use std::path::Path;
@@ -8,13 +8,13 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, Membership};
 
-use super::{Counter, add};
+use super::{Counter, add_command};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::StateMachineStore;
 use crate::raft::types::{Entry, LogId, Node, Proposal};
 use crate::storage::{Db, RocksStorage, StorageError};
 
-/// Opens what a node opens.
+/// Opens the database and state machine as a node does.
 pub(super) fn try_open(dir: &Path) -> Result<(Arc<Db>, StateMachineStore), StorageError> {
     let db = Db::open(&RocksStorage, dir)?;
     let machine = Box::new(Counter::default());
@@ -22,7 +22,7 @@ pub(super) fn try_open(dir: &Path) -> Result<(Arc<Db>, StateMachineStore), Stora
     Ok((db, machine))
 }
 
-pub(super) fn open(dir: &Path) -> (Arc<Db>, StateMachineStore) {
+pub(super) fn open_store(dir: &Path) -> (Arc<Db>, StateMachineStore) {
     try_open(dir).unwrap()
 }
 
@@ -33,7 +33,7 @@ pub(super) fn entry(term: u64, index: u64, name: &str) -> Entry {
         EntryPayload::Membership(Membership::from(std::collections::BTreeMap::from(members)))
     } else {
         EntryPayload::Normal(Proposal(
-            add(&format!("{name}{}", index % 100), index).into(),
+            add_command(&format!("{name}{}", index % 100), index).into(),
         ))
     };
     Entry::new(LogId::new(term.into(), index), payload)
@@ -49,7 +49,7 @@ pub(super) async fn append(db: &Arc<Db>, entries: impl IntoIterator<Item = Entry
 }
 
 /// Appends entries and applies them.
-pub(super) async fn apply(
+pub(super) async fn append_and_apply(
     db: &Arc<Db>,
     machine: &mut StateMachineStore,
     indexes: Range<u64>,

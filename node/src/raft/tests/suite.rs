@@ -1,4 +1,4 @@
-//! openraft's own tests of a store, on the real one over either engine.
+//! Runs openraft's storage test suite on both engines.
 
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};

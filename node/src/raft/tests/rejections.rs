@@ -5,11 +5,11 @@ use meridian_proto::peer::v1::peer_client::PeerClient;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
 
-use super::add;
-use super::cluster::Cluster;
+use super::add_command;
+use super::cluster::RaftTestCluster;
 use crate::raft::peers::CLUSTER_HEADER;
 
-fn from<T>(cluster: &'static str, message: T) -> Request<T> {
+fn request_from<T>(cluster: &'static str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     let cluster = cluster.parse().unwrap();
     request.metadata_mut().insert(CLUSTER_HEADER, cluster);
@@ -26,14 +26,14 @@ async fn ping(
     cluster: &'static str,
     route: Option<pb::Route>,
 ) -> Code {
-    let answer = client.ping(from(cluster, pb::PingRequest { route })).await;
+    let answer = client.ping(request_from(cluster, pb::PingRequest { route })).await;
     answer.map_or_else(|status| status.code(), |_| Code::Ok)
 }
 
 #[tokio::test]
-async fn what_is_meant_for_others_is_refused() {
-    let cluster = Cluster::new(1).await;
-    cluster.propose(&add("a", 1)).await;
+async fn rejects_misaddressed_messages() {
+    let cluster = RaftTestCluster::new(1).await;
+    cluster.propose(&add_command("a", 1)).await;
     let before = cluster.group(1).status();
     let address = format!("http://{}", cluster.node(1).address);
     let mut client = PeerClient::connect(address).await.unwrap();
@@ -51,7 +51,7 @@ async fn what_is_meant_for_others_is_refused() {
     let none = ping(&mut client, "test", None).await;
     assert_eq!(none, Code::InvalidArgument, "no route");
 
-    // What would depose the leader, were it for this node.
+    // This request would depose the leader if it were accepted.
     let newer = pb::AppendRequest {
         route: route(1, 3),
         vote: Some(meridian_proto::log::v1::Vote {
@@ -61,12 +61,12 @@ async fn what_is_meant_for_others_is_refused() {
         }),
         ..pb::AppendRequest::default()
     };
-    let beat = client.heartbeat(from("test", newer.clone())).await;
+    let beat = client.heartbeat(request_from("test", newer.clone())).await;
     assert_eq!(beat.unwrap_err().code(), Code::FailedPrecondition);
-    let beat = client.heartbeat(from("other", newer.clone())).await;
+    let beat = client.heartbeat(request_from("other", newer.clone())).await;
     assert_eq!(beat.unwrap_err().code(), Code::PermissionDenied);
     let stream = futures::stream::iter([newer.clone()]);
-    let answers = client.append(from("test", stream)).await.unwrap();
+    let answers = client.append(request_from("test", stream)).await.unwrap();
     let refused = answers.into_inner().message().await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
 
@@ -83,11 +83,11 @@ async fn what_is_meant_for_others_is_refused() {
         part: Some(pb::snapshot_request::Part::Start(start)),
     };
     let parts = futures::stream::iter([part]);
-    let refused = client.snapshot(from("test", parts)).await.unwrap_err();
+    let refused = client.snapshot(request_from("test", parts)).await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
     assert!(refused.message().contains("group 2"), "{refused}");
 
     let after = cluster.group(1).status();
     assert_eq!((after.term, after.leader), (before.term, Some(1)));
-    cluster.end().await;
+    cluster.shutdown().await;
 }

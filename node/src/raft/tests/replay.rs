@@ -1,4 +1,4 @@
-//! The past: lived through again, bounded, and never taken from entries that were not applied.
+//! Tests that replay is correct, bounded, and uses only applied entries.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,8 +6,8 @@ use std::sync::Arc;
 use openraft::storage::{RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use tempfile::TempDir;
 
-use super::store::{append, apply, entry, open};
-use super::{Counter, add};
+use super::store::{append, append_and_apply, entry, open_store};
+use super::{Counter, add_command};
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::StateMachine;
 use crate::raft::replay::{ReplayLog, ReplayError};
@@ -16,33 +16,33 @@ use crate::storage::{Db, keys};
 
 const PLENTY: u64 = 1 << 30;
 
-/// A node that keeps the past, with its log.
-fn keeping(dir: &Path, bytes: u64) -> (Arc<Db>, StateMachineStore, LogStore) {
-    let (db, machine) = open(dir);
+/// Opens a node that retains `bytes` for replay.
+fn open_with_retention(dir: &Path, bytes: u64) -> (Arc<Db>, StateMachineStore, LogStore) {
+    let (db, machine) = open_store(dir);
     let log = LogStore::new(db.clone(), 1);
     machine.enable_replay(&log, bytes);
     (db, machine, log)
 }
 
-/// A snapshot of this moment, after which Raft has done with the log up to it.
-async fn snapshot(machine: &mut StateMachineStore, log: &mut LogStore) {
+/// Takes a snapshot and purges the log through it.
+async fn snapshot_and_purge(machine: &mut StateMachineStore, log: &mut LogStore) {
     let mut builder = machine.try_create_snapshot_builder(true).await.unwrap();
     let built = builder.build_snapshot().await.unwrap();
     log.purge(built.meta.last_log_id.unwrap()).await.unwrap();
 }
 
-/// A node that keeps the past, with snapshots at 200 and 400.
+/// Opens a node with replay retention and snapshots at 200 and 400.
 async fn two_snapshots(dir: &Path) -> (Arc<Db>, StateMachineStore, LogStore) {
-    let (db, mut machine, mut log) = keeping(dir, PLENTY);
-    apply(&db, &mut machine, 0..201, "a").await;
-    snapshot(&mut machine, &mut log).await;
-    apply(&db, &mut machine, 201..401, "a").await;
-    snapshot(&mut machine, &mut log).await;
+    let (db, mut machine, mut log) = open_with_retention(dir, PLENTY);
+    append_and_apply(&db, &mut machine, 0..201, "a").await;
+    snapshot_and_purge(&mut machine, &mut log).await;
+    append_and_apply(&db, &mut machine, 201..401, "a").await;
+    snapshot_and_purge(&mut machine, &mut log).await;
     (db, machine, log)
 }
 
-/// The hash that the state had at an index, as the past tells it.
-fn hash_then(past: &ReplayLog, index: u64) -> Result<u64, ReplayError> {
+/// Returns the state hash at `index`, computed by replay.
+fn replayed_hash(past: &ReplayLog, index: u64) -> Result<u64, ReplayError> {
     let mut state = Counter::default();
     let mut commands = Vec::new();
     past.replay(
@@ -60,28 +60,28 @@ fn hash_then(past: &ReplayLog, index: u64) -> Result<u64, ReplayError> {
     Ok(state.state_hash())
 }
 
-/// The hash that a state without any past has there.
-fn hash_of(indexes: std::ops::RangeInclusive<u64>, name: &str) -> u64 {
+/// Returns the hash of a fresh state after applying `indexes`.
+fn expected_hash(indexes: std::ops::RangeInclusive<u64>, name: &str) -> u64 {
     let mut state = Counter::default();
     for index in indexes {
-        state.apply(index, &add(&format!("{name}{}", index % 100), index));
+        state.apply(index, &add_command(&format!("{name}{}", index % 100), index));
     }
     state.state_hash()
 }
 
 #[tokio::test]
-async fn every_moment_since_the_beginning_can_be_lived_through_again() {
+async fn replays_every_index() {
     let dir = TempDir::new().unwrap();
     let (db, mut machine, mut log) = two_snapshots(dir.path()).await;
-    apply(&db, &mut machine, 401..450, "a").await;
+    append_and_apply(&db, &mut machine, 401..450, "a").await;
     let check = |machine: &StateMachineStore| {
         let reader = machine.reader();
         let past = reader.replay_log().unwrap();
         assert_eq!(past.oldest_index().unwrap(), Some(1));
         for index in [1, 7, 199, 200, 201, 399, 400, 401, 449] {
-            assert_eq!(hash_then(past, index).unwrap(), hash_of(1..=index, "a"));
+            assert_eq!(replayed_hash(past, index).unwrap(), expected_hash(1..=index, "a"));
         }
-        let beyond = hash_then(past, 450);
+        let beyond = replayed_hash(past, 450);
         assert!(matches!(beyond, Err(ReplayError::NotRetained(_))), "{beyond:?}");
         let (index, _) = past.first_command(150, 449).unwrap().unwrap();
         assert_eq!(index, 150);
@@ -91,36 +91,36 @@ async fn every_moment_since_the_beginning_can_be_lived_through_again() {
     let state = log.get_log_state().await.unwrap();
     assert_eq!(state.last_purged_log_id.unwrap().index, 400);
     drop((db, machine, log));
-    let (_db, machine, _log) = keeping(dir.path(), PLENTY);
+    let (_db, machine, _log) = open_with_retention(dir.path(), PLENTY);
     check(&machine);
 }
 
 #[tokio::test]
-async fn the_oldest_goes_first_and_without_room_nothing_is_kept() {
+async fn prunes_oldest_checkpoints_first() {
     let dir = TempDir::new().unwrap();
-    let (db, mut machine, mut log) = keeping(dir.path(), PLENTY);
+    let (db, mut machine, mut log) = open_with_retention(dir.path(), PLENTY);
     for round in 0..6 {
         let from = if round == 0 { 0 } else { 1 + round * 200 };
-        apply(&db, &mut machine, from..(round + 1) * 200 + 1, "a").await;
-        snapshot(&mut machine, &mut log).await;
+        append_and_apply(&db, &mut machine, from..(round + 1) * 200 + 1, "a").await;
+        snapshot_and_purge(&mut machine, &mut log).await;
     }
     let whole = machine.reader().replay_log().unwrap().bytes().unwrap();
     drop((db, machine, log));
 
-    let (db, machine, log) = keeping(dir.path(), whole / 2);
+    let (db, machine, log) = open_with_retention(dir.path(), whole / 2);
     let reader = machine.reader();
     let past = reader.replay_log().unwrap();
     let oldest = past.oldest_index().unwrap().unwrap();
     assert!((400..1200).contains(&oldest), "{oldest}");
     assert!(past.bytes().unwrap() <= whole / 2);
     assert_eq!(log.trimmed().unwrap(), oldest);
-    assert_eq!(hash_then(past, oldest).unwrap(), hash_of(1..=oldest, "a"));
-    assert_eq!(hash_then(past, 1150).unwrap(), hash_of(1..=1150, "a"));
-    let gone = hash_then(past, oldest - 1).unwrap_err();
+    assert_eq!(replayed_hash(past, oldest).unwrap(), expected_hash(1..=oldest, "a"));
+    assert_eq!(replayed_hash(past, 1150).unwrap(), expected_hash(1..=1150, "a"));
+    let gone = replayed_hash(past, oldest - 1).unwrap_err();
     assert!(gone.to_string().contains(&oldest.to_string()), "{gone}");
     drop((db, machine, reader, log));
 
-    let (_db, machine, log) = keeping(dir.path(), 0);
+    let (_db, machine, log) = open_with_retention(dir.path(), 0);
     assert_eq!(machine.reader().replay_log().unwrap().oldest_index().unwrap(), None);
     assert_eq!(log.trimmed().unwrap(), 1200);
     let left = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
@@ -129,19 +129,19 @@ async fn the_oldest_goes_first_and_without_room_nothing_is_kept() {
 }
 
 #[tokio::test]
-async fn entries_that_were_never_applied_are_no_past() {
+async fn never_replays_unapplied_entries() {
     let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-    let (db, mut leader, mut log) = keeping(from.path(), PLENTY);
-    apply(&db, &mut leader, 0..501, "b").await;
+    let (db, mut leader, mut log) = open_with_retention(from.path(), PLENTY);
+    append_and_apply(&db, &mut leader, 0..501, "b").await;
     let mut builder = leader.try_create_snapshot_builder(true).await.unwrap();
     let snapshot_500 = builder.build_snapshot().await.unwrap();
     log.purge(snapshot_500.meta.last_log_id.unwrap())
         .await
         .unwrap();
 
-    // It has entries of a leader that lost its office, up to past where the snapshot stands.
-    let (db, mut machine, mut log) = keeping(to.path(), PLENTY);
-    apply(&db, &mut machine, 0..20, "b").await;
+    // This node has entries of a deposed leader, extending beyond the snapshot.
+    let (db, mut machine, mut log) = open_with_retention(to.path(), PLENTY);
+    append_and_apply(&db, &mut machine, 0..20, "b").await;
     append(&db, (20..600).map(|index| entry(0, index, "lost"))).await;
     let meta = &snapshot_500.meta;
     let file = snapshot_500.snapshot;
@@ -151,15 +151,15 @@ async fn entries_that_were_never_applied_are_no_past() {
     let reader = machine.reader();
     let past = reader.replay_log().unwrap();
     assert_eq!(past.oldest_index().unwrap(), Some(500));
-    assert_eq!(hash_then(past, 500).unwrap(), hash_of(1..=500, "b"));
-    let lost = hash_then(past, 100);
+    assert_eq!(replayed_hash(past, 500).unwrap(), expected_hash(1..=500, "b"));
+    let lost = replayed_hash(past, 100);
     assert!(matches!(lost, Err(ReplayError::NotRetained(_))), "{lost:?}");
-    apply(&db, &mut machine, 501..510, "b").await;
-    assert_eq!(hash_then(past, 505).unwrap(), hash_of(1..=505, "b"));
+    append_and_apply(&db, &mut machine, 501..510, "b").await;
+    assert_eq!(replayed_hash(past, 505).unwrap(), expected_hash(1..=505, "b"));
 }
 
 #[tokio::test]
-async fn damage_costs_the_past_alone_and_it_begins_anew() {
+async fn damage_only_restarts_retention() {
     let dir = TempDir::new().unwrap();
     let (db, machine, log) = two_snapshots(dir.path()).await;
     drop((db, machine, log));
@@ -173,29 +173,29 @@ async fn damage_costs_the_past_alone_and_it_begins_anew() {
     assert_eq!(bases().len(), 2);
     std::fs::write(&bases()[1], b"no snapshot").unwrap();
 
-    // It starts, and keeps what the snapshot of today shows.
-    let (db, mut machine, mut log) = keeping(dir.path(), PLENTY);
+    // The node starts and creates a checkpoint from the current snapshot.
+    let (db, mut machine, mut log) = open_with_retention(dir.path(), PLENTY);
     let reader = machine.reader();
     let past = reader.replay_log().unwrap();
     assert_eq!(past.oldest_index().unwrap(), Some(400));
     assert_eq!(log.trimmed().unwrap(), 400);
-    assert_eq!(hash_then(past, 400).unwrap(), hash_of(1..=400, "a"));
-    apply(&db, &mut machine, 401..601, "a").await;
-    snapshot(&mut machine, &mut log).await;
-    assert_eq!(hash_then(past, 555).unwrap(), hash_of(1..=555, "a"));
+    assert_eq!(replayed_hash(past, 400).unwrap(), expected_hash(1..=400, "a"));
+    append_and_apply(&db, &mut machine, 401..601, "a").await;
+    snapshot_and_purge(&mut machine, &mut log).await;
+    assert_eq!(replayed_hash(past, 555).unwrap(), expected_hash(1..=555, "a"));
     assert_eq!(bases().len(), 2);
 
-    // An entry that Raft has done with reads back as something else: the next snapshot gives the past up and begins anew.
+    // A corrupt entry makes the next snapshot discard all replay data.
     let mut batch = crate::storage::Batch::default();
     batch.put(keys::LOG, keys::log(1, 601), b"nonsense".to_vec());
-    apply(&db, &mut machine, 602..651, "a").await;
+    append_and_apply(&db, &mut machine, 602..651, "a").await;
     db.write(batch).unwrap();
-    snapshot(&mut machine, &mut log).await;
-    let lost = hash_then(past, 555);
+    snapshot_and_purge(&mut machine, &mut log).await;
+    let lost = replayed_hash(past, 555);
     assert!(matches!(lost, Err(ReplayError::NotRetained(_))), "{lost:?}");
     assert_eq!(
         log.trimmed().unwrap(),
         650,
-        "nothing is kept for a past with a hole"
+        "a log with a gap is not retained"
     );
 }
