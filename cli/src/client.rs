@@ -405,7 +405,7 @@ impl NodeEndpoint {
     /// Converts a connection error. Prefers the TLS error, which is more specific than the HTTP/2
     /// one.
     fn transport_error(&self, error: &dyn std::error::Error) -> EndpointError {
-        let refusal = self.tls.as_ref().and_then(Dialler::refusal);
+        let refusal = self.tls.as_ref().and_then(Dialler::take_rejection);
         EndpointError::Transport(refusal.unwrap_or_else(|| root_cause(error)))
     }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use meridian_tls::config::{client, system_authorities};
+use meridian_tls::config::{client_config, system_roots};
 use meridian_tls::dial::Dialler;
 use meridian_tls::files::Pem;
 use meridian_tls::{ServerName, TlsError};
@@ -122,8 +122,8 @@ impl CredentialArgs {
     pub fn build_connector(&self, protocol: &str) -> Result<Dialler, CliError> {
         let usage = |error: TlsError| CliError::Usage(error.to_string());
         let authorities = match &self.ca {
-            Some(ca) => Pem::read(ca).and_then(|ca| ca.authorities()),
-            None => system_authorities(),
+            Some(ca) => Pem::read(ca).and_then(|ca| ca.root_store()),
+            None => system_roots(),
         };
         let identity = match (&self.cert, &self.key) {
             (Some(cert), Some(key)) => {
@@ -138,7 +138,7 @@ impl CredentialArgs {
                 CliError::Usage(format!("--server-name: '{name}' is not a valid host name"))
             })
         });
-        let mut config = client(identity, authorities.map_err(usage)?).map_err(usage)?;
+        let mut config = client_config(identity, authorities.map_err(usage)?).map_err(usage)?;
         Arc::make_mut(&mut config).alpn_protocols = vec![protocol.into()];
         Ok(Dialler::new(move || config.clone(), name.transpose()?))
     }

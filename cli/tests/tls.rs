@@ -13,7 +13,7 @@ use meridian_proto::livechat::v1::StartChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::peer::v1::peer_client::PeerClient;
 use meridian_proto::peer::v1::{PingRequest, Route};
-use meridian_tls::authority::Authority;
+use meridian_tls::ca::CertificateAuthority;
 use meridian_tls::config;
 use meridian_tls::dial::Dialler;
 use meridian_tls::files::Pem;
@@ -52,10 +52,10 @@ impl Certs {
 
     /// A certificate of a node that has just expired.
     async fn expired(&self, id: u64) {
-        let authority = Authority::read(&self.file("ca.pem"), &self.file("ca.key")).unwrap();
-        let issued = authority.node(("meridian", id), &[], 0).unwrap();
-        let (cert, _) = issued.write(self.0.path(), "expired", false).unwrap();
-        let until = Pem::read(&cert).unwrap().facts().unwrap()[0].until;
+        let authority = CertificateAuthority::load(&self.file("ca.pem"), &self.file("ca.key")).unwrap();
+        let issued = authority.issue_node(("meridian", id), &[], 0).unwrap();
+        let (cert, _) = issued.write_files(self.0.path(), "expired", false).unwrap();
+        let until = Pem::read(&cert).unwrap().certificate_infos().unwrap()[0].not_after;
         // It is valid to the end of this very second.
         let left =
             jiff::Timestamp::now().duration_until(until) + jiff::SignedDuration::from_secs(1);
@@ -79,7 +79,7 @@ impl Certs {
             let key = Pem::read(&key).unwrap();
             Pem::read(&cert).unwrap().with_key(&key).unwrap()
         });
-        config::client(own, Pem::read(ca).unwrap().authorities().unwrap()).unwrap()
+        config::client_config(own, Pem::read(ca).unwrap().root_store().unwrap()).unwrap()
     }
 
     /// Runs the command line as ana.
@@ -328,7 +328,7 @@ async fn a_cluster_over_tls_routes_chats_while_all_certificates_are_replaced() {
     let former = certs.ask(&urls, &["config", "show"]).await;
     assert_eq!(former.status.code(), Some(3), "{}", out(&former));
     nodes[0]
-        .says(0, &["door=Clients", "not of an authority we trust"])
+        .says(0, &["door=Clients", "not signed by a trusted CA"])
         .await;
 }
 
@@ -424,10 +424,10 @@ async fn strangers_are_refused_and_the_log_tells_why() {
             .await
             .is_err()
     );
-    node.says(0, &["WARN", "door=Peers", "not of an authority we trust"])
+    node.says(0, &["WARN", "door=Peers", "not signed by a trusted CA"])
         .await;
     assert!(node.ping(2, certs.client(&ca, None)).await.is_err());
-    node.says(0, &["WARN", "door=Peers", "it shows no certificate"])
+    node.says(0, &["WARN", "door=Peers", "it presented no certificate"])
         .await;
 
     certs.expired(2).await;
@@ -542,9 +542,9 @@ async fn the_command_line_tells_the_cure_for_each_certificate() {
     let [file, key] = ["expired.pem", "expired.key"].map(|f| Pem::read(&certs.file(f)).unwrap());
     let roots = Pem::read(&certs.file("ca.pem"))
         .unwrap()
-        .authorities()
+        .root_store()
         .unwrap();
-    let config = config::server(file.with_key(&key).unwrap(), roots, false, &["h2"]).unwrap();
+    let config = config::server_config(file.with_key(&key).unwrap(), roots, false, &["h2"]).unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let late = format!("https://{}", listener.local_addr().unwrap());
     let serving = tokio::spawn(async move {
@@ -716,7 +716,7 @@ async fn certificates_are_kept_from_others_and_from_being_overwritten() {
     let again = meridian(&["certs", "init", "--dir", &dir]).await;
     assert_eq!(again.status.code(), Some(1));
     assert!(
-        err(&again).contains("ca.pem: is there already"),
+        err(&again).contains("ca.pem: already exists"),
         "{}",
         err(&again)
     );

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_tls::config::{client, system_authorities};
+use meridian_tls::config::{client_config, system_roots};
 use meridian_tls::dial::Dialler;
 use meridian_tls::files::Pem;
 use meridian_tls::{ClientConfig, TlsError};
@@ -72,17 +72,17 @@ pub fn open_channel(settings: &NodeSettings, network: &dyn Network) -> Result<Op
 
 /// Builds a TLS configuration that trusts the system's CAs and the node's, if it has any.
 fn load_tls_config(own: Option<&[PathBuf; 3]>) -> Result<Arc<ClientConfig>, TlsError> {
-    let system = system_authorities();
+    let system = system_roots();
     let Some([ca, cert, key]) = own else {
-        return client(None, system?);
+        return client_config(None, system?);
     };
-    let mut trusted = Arc::unwrap_or_clone(Pem::read(ca)?.authorities()?);
+    let mut trusted = Arc::unwrap_or_clone(Pem::read(ca)?.root_store()?);
     // The node's CAs suffice if the system has none.
     if let Ok(system) = system {
         trusted.roots.extend(system.roots.iter().cloned());
     }
     let own = Pem::read(cert)?.with_key(&Pem::read(key)?)?;
-    client(Some(own), Arc::new(trusted))
+    client_config(Some(own), Arc::new(trusted))
 }
 
 #[cfg(test)]

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use meridian_tls::config::{check_node, client, server, show_public};
-use meridian_tls::dial::{Dialler, Distrust, told};
+use meridian_tls::config::{check_node_certificate, client_config, server_config, add_public_certificate};
+use meridian_tls::dial::{Dialler, HandshakeError, describe_handshake_error};
 use meridian_tls::files::Pem;
 use meridian_tls::identity::node_name;
-use meridian_tls::read::Facts;
+use meridian_tls::x509::CertificateInfo;
 use meridian_tls::{ClientConfig, Identity, ServerConfig, ServerName, TlsAcceptor, TlsError};
 use parking_lot::{Mutex, RwLock};
 use tokio::signal::unix::{SignalKind, signal};
@@ -153,7 +153,7 @@ impl Tls {
                 let chain = stream.get_ref().1.peer_certificates();
                 let leaf = chain.and_then(|shown| shown.first());
                 match leaf
-                    .map(|shown| Identity::of(shown, &self.cluster))
+                    .map(|shown| Identity::from_certificate(shown, &self.cluster))
                     .transpose()
                 {
                     Ok(identity) => {
@@ -163,7 +163,7 @@ impl Tls {
                     Err(why) => why,
                 }
             }
-            Ok(Err(error)) => told(&error),
+            Ok(Err(error)) => describe_handshake_error(&error),
             Err(_) => {
                 metrics::observe_rejection("connection", "silent");
                 return None;
@@ -206,7 +206,7 @@ impl Tls {
             async move {
                 let dialled = dialled.await;
                 if let Err(error) = &dialled
-                    && let Some(Distrust(why)) = error.downcast_ref()
+                    && let Some(HandshakeError(why)) = error.downcast_ref()
                     && tls.log_throttle.should_log(format!("{peer} {why}"))
                 {
                     tracing::warn!(node = %peer, why, "a node is not trusted");
@@ -293,23 +293,23 @@ impl TlsConfigs {
             return Ok(None);
         }
         let (ca, (cert, key)) = (&files.ca, &files.own);
-        let (roots, own) = (ca.authorities()?, cert.with_key(key)?);
-        check_node(cert, &own, &roots, owner)?;
+        let (roots, own) = (ca.root_store()?, cert.with_key(key)?);
+        check_node_certificate(cert, &own, &roots, owner)?;
         let listens =
-            |require_cert, protocols: &[&str]| server(own.clone(), roots.clone(), require_cert, protocols);
+            |require_cert, protocols: &[&str]| server_config(own.clone(), roots.clone(), require_cert, protocols);
         let mut clients = listens(require_client_certs, &["h2", "http/1.1"])?;
         let mut public = None;
         if let Some((cert, key)) = &files.public {
             let shown = cert.with_key(key)?;
-            show_public(&mut clients, own.clone(), shown, &roots);
-            public = Some(Validity::new(&cert.facts()?, &[]));
+            add_public_certificate(&mut clients, own.clone(), shown, &roots);
+            public = Some(Validity::new(&cert.certificate_infos()?, &[]));
         }
         Ok(Some(Self {
             peers: listens(true, &["h2"])?,
             clients,
             metrics: listens(false, &["http/1.1"])?,
-            outgoing: client(Some(own.clone()), roots.clone())?,
-            own: Validity::new(&cert.facts()?, &ca.facts()?),
+            outgoing: client_config(Some(own.clone()), roots.clone())?,
+            own: Validity::new(&cert.certificate_infos()?, &ca.certificate_infos()?),
             public,
             files,
         }))
@@ -324,16 +324,16 @@ struct Validity {
 
 impl Validity {
     /// Ends with the certificate, or with its CA if that is earlier.
-    fn new(own: &[Facts], cas: &[Facts]) -> Self {
+    fn new(own: &[CertificateInfo], cas: &[CertificateInfo]) -> Self {
         let Some(first) = own.first() else {
             let (from, until) = (Timestamp::MIN, Timestamp::MIN);
             return Self { from, until };
         };
-        let signed = cas.iter().filter(|a| a.subject == first.signed_by);
-        let most = signed.map(|a| a.until).max().unwrap_or(Timestamp::MAX);
+        let signed = cas.iter().filter(|a| a.subject == first.issuer);
+        let most = signed.map(|a| a.not_after).max().unwrap_or(Timestamp::MAX);
         Self {
-            from: first.from,
-            until: first.until.min(most),
+            from: first.not_before,
+            until: first.not_after.min(most),
         }
     }
 

@@ -21,7 +21,7 @@ use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_tls::authority::Authority;
+use meridian_tls::ca::CertificateAuthority;
 use meridian_tls::config;
 use meridian_tls::files::Pem;
 use sha2::{Digest as _, Sha256};
@@ -117,17 +117,17 @@ async fn a_chat_is_one_trace_over_three_nodes_and_figures_are_sent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collector_is_sent_to_over_tls_and_knows_which_nodes_send() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (authority, own) = Authority::new("meridian", 1).expect("an authority");
-    own.write(dir.path(), "ca", false).expect("written");
-    let own = authority.node(("meridian", 1), &[], 1).expect("its own");
-    own.write(dir.path(), "node", false).expect("written");
+    let (authority, own) = CertificateAuthority::new("meridian", 1).expect("an authority");
+    own.write_files(dir.path(), "ca", false).expect("written");
+    let own = authority.issue_node(("meridian", 1), &[], 1).expect("its own");
+    own.write_files(dir.path(), "node", false).expect("written");
     let files = ["ca.pem", "node.pem", "node.key"].map(|file| dir.path().join(file));
     let [ca, cert, key] = files
         .each_ref()
         .map(|file| Pem::read(file).expect("a file"));
     // Whoever shows no certificate of the cluster's is refused.
     let own = cert.with_key(&key).expect("a certificate");
-    let tls = config::server(own, ca.authorities().expect("one"), true, &["h2"]);
+    let tls = config::server_config(own, ca.root_store().expect("one"), true, &["h2"]);
     let collector = Collector::start(Some(tls.expect("TLS"))).await;
 
     let [ca, cert, key] = files.map(Some);

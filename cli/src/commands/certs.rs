@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use meridian_tls::TlsError;
-use meridian_tls::authority::{AUTHORITY_DAYS, Authority, CLIENT_DAYS, Issued, NODE_DAYS};
+use meridian_tls::ca::{CA_DAYS, CertificateAuthority, CLIENT_DAYS, IssuedCertificate, NODE_DAYS};
 use meridian_tls::files::Pem;
-use meridian_tls::read::Facts;
+use meridian_tls::x509::CertificateInfo;
 use serde::Serialize;
 
 use crate::args::RoleArg;
@@ -55,7 +55,7 @@ pub struct InitCaArgs {
     #[command(flatten)]
     place: CertDirArgs,
     /// Validity in days
-    #[arg(long, default_value_t = AUTHORITY_DAYS, value_parser = clap::value_parser!(u32).range(1..=36_500))]
+    #[arg(long, default_value_t = CA_DAYS, value_parser = clap::value_parser!(u32).range(1..=36_500))]
     days: u32,
 }
 
@@ -113,16 +113,16 @@ struct CertificateRow {
 }
 
 impl CertificateRow {
-    fn new(file: &str, facts: Facts) -> Self {
-        let until_ms = facts.until.as_millisecond();
+    fn new(file: &str, facts: CertificateInfo) -> Self {
+        let until_ms = facts.not_after.as_millisecond();
         Self {
             file: file.to_owned(),
             subject: facts.subject,
             names: facts.names.iter().map(ToString::to_string).collect(),
-            authority: facts.authority,
-            valid_from: rfc3339(facts.from.as_millisecond()),
+            authority: facts.is_ca,
+            valid_from: rfc3339(facts.not_before.as_millisecond()),
             valid_until: rfc3339(until_ms),
-            signed_by: facts.signed_by,
+            signed_by: facts.issuer,
             until_ms,
         }
     }
@@ -180,7 +180,7 @@ impl From<TlsError> for CliError {
 pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
     match command {
         CertsCommand::Init(InitCaArgs { place, days }) => {
-            let (_, issued) = Authority::new(&place.cluster, days)?;
+            let (_, issued) = CertificateAuthority::new(&place.cluster, days)?;
             place.write_certificate(output, &issued, "ca", |_, key| {
                 format!(
                     "Next: meridian certs node 1 --address HOST. Never store {key} on a node."
@@ -190,7 +190,7 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
         CertsCommand::Node(node) => {
             let (place, id) = (&node.place, node.node_id);
             let subject = (place.cluster.as_str(), id);
-            let issued = place.load_ca()?.node(subject, &node.addresses, node.days)?;
+            let issued = place.load_ca()?.issue_node(subject, &node.addresses, node.days)?;
             let ca = place.dir.join("ca.pem");
             place.write_certificate(output, &issued, &format!("node-{id}"), |cert, key| {
                 format!(
@@ -204,7 +204,7 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
             let subject = (name, client.role.as_str());
             let issued = place
                 .load_ca()?
-                .client(&place.cluster, subject, client.days)?;
+                .issue_client(&place.cluster, subject, client.days)?;
             let ca = place.dir.join("ca.pem");
             place.write_certificate(output, &issued, name, |cert, key| {
                 format!(
@@ -217,7 +217,7 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
             let mut rows = Vec::new();
             for file in files {
                 let name = file.display().to_string();
-                let facts = Pem::read(&file)?.facts()?.into_iter();
+                let facts = Pem::read(&file)?.certificate_infos()?.into_iter();
                 rows.extend(facts.map(|facts| CertificateRow::new(&name, facts)));
             }
             output.print_list(&rows)
@@ -226,7 +226,7 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
 }
 
 impl CertDirArgs {
-    fn load_ca(&self) -> Result<Authority, CliError> {
+    fn load_ca(&self) -> Result<CertificateAuthority, CliError> {
         let [certificate, key] = ["ca.pem", "ca.key"].map(|file| self.dir.join(file));
         if !certificate.exists() {
             return Err(CliError::Failed(format!(
@@ -235,21 +235,21 @@ impl CertDirArgs {
                 certificate.display()
             )));
         }
-        Ok(Authority::read(&certificate, &key)?)
+        Ok(CertificateAuthority::load(&certificate, &key)?)
     }
 
     fn write_certificate(
         &self,
         output: &Output,
-        issued: &Issued,
+        issued: &IssuedCertificate,
         stem: &str,
         next: impl FnOnce(&str, &str) -> String,
     ) -> Result<(), CliError> {
-        let (certificate, key) = issued.write(&self.dir, stem, self.force)?;
-        let facts = Pem::read(&certificate)?.facts()?;
+        let (certificate, key) = issued.write_files(&self.dir, stem, self.force)?;
+        let facts = Pem::read(&certificate)?.certificate_infos()?;
         let until_ms = facts
             .first()
-            .map_or(0, |facts| facts.until.as_millisecond());
+            .map_or(0, |facts| facts.not_after.as_millisecond());
         let files = CertificateOutput {
             certificate: certificate.display().to_string(),
             key: key.display().to_string(),

@@ -7,10 +7,10 @@ use tonic::codegen::http::uri::Authority;
 /// The longest address, in bytes.
 const BYTES_MAX: usize = 256;
 
-/// Parses an address that can be dialled: a host and a port, with an IPv6 address in brackets.
+/// Parses a dialable address: a host and a port, with IPv6 addresses in brackets.
 ///
 /// # Errors
-/// The problem and the cure, to follow the name of the field.
+/// The problem and its fix, worded to follow the field's name.
 pub fn parse_address(address: &str) -> Result<String, String> {
     if let Some(bracketed) = bracketed(address) {
         return Err(format!(
@@ -33,7 +33,7 @@ pub fn parse_address(address: &str) -> Result<String, String> {
     match dialled {
         Some(_) => Ok(address.to_owned()),
         None => Err(
-            "is no address; give HOST:PORT, such as 10.0.0.1:7101 or [2001:db8::1]:7101".to_owned(),
+            "is not an address; give HOST:PORT, such as 10.0.0.1:7101 or [2001:db8::1]:7101".to_owned(),
         ),
     }
 }
@@ -62,7 +62,7 @@ mod tests {
         ] {
             assert_eq!(parse_address(good).as_deref(), Ok(good));
         }
-        for (bad, cure) in [
+        for (bad, fix) in [
             ("::1:7101", "give [::1]:7101"),
             ("2001:db8::1:7101", "give [2001:db8::1]:7101"),
             ("2001:db8::", "give [2001:db8::]:PORT"),
@@ -80,7 +80,7 @@ mod tests {
             ("[::1]", "HOST:PORT"),
         ] {
             let problem = parse_address(bad).expect_err(bad);
-            assert!(problem.contains(cure), "{bad}: {problem}");
+            assert!(problem.contains(fix), "{bad}: {problem}");
         }
         assert!(parse_address(&format!("{}:1", "a".repeat(BYTES_MAX))).is_err());
     }

@@ -1,4 +1,4 @@
-//! What a listener and a client need, made of certificates.
+//! Builds rustls server and client configurations.
 
 use std::sync::Arc;
 
@@ -11,39 +11,39 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-use crate::error::{TlsError, certificate};
+use crate::error::{TlsError, describe_certificate_error};
 use crate::files::Pem;
 use crate::identity::{Identity, node_name};
-use crate::selection::{NamingVerifier, TwoCertificates};
+use crate::selection::{CaHintVerifier, CertificateSelector};
 
-/// The one provider of cryptography.
+/// Returns the cryptography provider used everywhere.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
-fn library(error: impl std::fmt::Display) -> TlsError {
+fn library_error(error: impl std::fmt::Display) -> TlsError {
     TlsError::Library(error.to_string())
 }
 
-/// For a listener that shows `own`. Whoever connects shows a certificate of the authorities; where one is not
-/// `required`, they may show none. `protocols` are spoken inside, by their ALPN names, the one that is liked most first.
+/// Builds a server configuration that presents `own`. Client certificates must chain to `roots`,
+/// and are optional unless `required`. `protocols` lists ALPN names in order of preference.
 ///
 /// # Errors
 /// [`TlsError::Library`].
-pub fn server(
+pub fn server_config(
     own: Arc<CertifiedKey>,
-    authorities: Arc<RootCertStore>,
+    roots: Arc<RootCertStore>,
     required: bool,
     protocols: &[&str],
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    let mut clients = WebPkiClientVerifier::builder_with_provider(authorities, provider());
+    let mut clients = WebPkiClientVerifier::builder_with_provider(roots, provider());
     if !required {
         clients = clients.allow_unauthenticated();
     }
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])
-        .map_err(library)?
-        .with_client_cert_verifier(clients.build().map_err(library)?)
+        .map_err(library_error)?
+        .with_client_cert_verifier(clients.build().map_err(library_error)?)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
@@ -51,31 +51,31 @@ pub fn server(
     Ok(Arc::new(config))
 }
 
-/// Has a listener show a `public` certificate to clients that do not trust the cluster's authorities, if it is for the host they
-/// ask for. Clients are judged as before.
-pub fn show_public(
+/// Presents `public` to clients that request its host name and do not announce a cluster CA. Client
+/// verification is unchanged.
+pub fn add_public_certificate(
     config: &mut Arc<ServerConfig>,
     own: Arc<CertifiedKey>,
     public: Arc<CertifiedKey>,
-    authorities: &RootCertStore,
+    roots: &RootCertStore,
 ) {
-    let both = TwoCertificates::new(own, public, authorities);
+    let both = CertificateSelector::new(own, public, roots);
     Arc::make_mut(config).cert_resolver = Arc::new(both);
 }
 
-/// For whoever calls over HTTP/2, trusts these authorities and shows `own`, if anything.
+/// Builds an HTTP/2 client configuration that trusts `roots` and presents `own`, if given.
 ///
 /// # Errors
 /// [`TlsError::Library`].
-pub fn client(
+pub fn client_config(
     own: Option<Arc<CertifiedKey>>,
-    authorities: Arc<RootCertStore>,
+    roots: Arc<RootCertStore>,
 ) -> Result<Arc<ClientConfig>, TlsError> {
-    let usual = WebPkiServerVerifier::builder_with_provider(authorities.clone(), provider());
-    let verifier = NamingVerifier::new(usual.build().map_err(library)?, &authorities);
+    let inner = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider());
+    let verifier = CaHintVerifier::new(inner.build().map_err(library_error)?, &roots);
     let config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])
-        .map_err(library)?
+        .map_err(library_error)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match own {
@@ -87,11 +87,11 @@ pub fn client(
     Ok(Arc::new(config))
 }
 
-/// The authorities that this system trusts.
+/// Returns the CAs that the system trusts.
 ///
 /// # Errors
 /// [`TlsError::System`] if there are none.
-pub fn system_authorities() -> Result<Arc<RootCertStore>, TlsError> {
+pub fn system_roots() -> Result<Arc<RootCertStore>, TlsError> {
     let found = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(found.certs);
@@ -103,44 +103,44 @@ pub fn system_authorities() -> Result<Arc<RootCertStore>, TlsError> {
     Ok(Arc::new(roots))
 }
 
-/// Checks that a certificate is the one of a node: of the authorities, valid now, for both ends of a connection, and
-/// naming that node.
+/// Checks that a certificate names the node, chains to `roots`, and is currently valid for server
+/// and client use.
 ///
 /// # Errors
-/// [`TlsError::Unfit`] with what is wrong and the cure.
-pub fn check_node(
+/// [`TlsError::InvalidFile`] with the problem and its fix.
+pub fn check_node_certificate(
     file: &Pem,
     own: &CertifiedKey,
-    authorities: &Arc<RootCertStore>,
+    roots: &Arc<RootCertStore>,
     (cluster, id): (&str, u64),
 ) -> Result<(), TlsError> {
     let name = node_name(cluster, id)?;
-    let unfit = |error: rustls::Error| match error {
+    let invalid = |error: rustls::Error| match error {
         rustls::Error::InvalidCertificate(why) => {
-            file.unfit(format!("the certificate {}", certificate(&why)))
+            file.invalid_file(format!("the certificate {}", describe_certificate_error(&why)))
         }
-        other => file.unfit(other.to_string()),
+        other => file.invalid_file(other.to_string()),
     };
     let [first, others @ ..] = own.cert.as_slice() else {
-        return Err(file.unfit("holds no certificate"));
+        return Err(file.invalid_file("holds no certificate"));
     };
-    let identity = Identity::of(first, cluster).map_err(|why| file.unfit(why))?;
+    let identity = Identity::from_certificate(first, cluster).map_err(|why| file.invalid_file(why))?;
     if identity.node != Some(id) {
         let name = name.to_str();
-        return Err(file.unfit(format!(
+        return Err(file.invalid_file(format!(
             "is the certificate of {identity}, not of node {id}: it must have the name {name} (meridian certs node {id} makes one)"
         )));
     }
-    let (trusted, now) = (authorities.clone(), UnixTime::now());
+    let (trusted, now) = (roots.clone(), UnixTime::now());
     let servers = WebPkiServerVerifier::builder_with_provider(trusted.clone(), provider());
-    let servers = servers.build().map_err(library)?;
+    let servers = servers.build().map_err(library_error)?;
     servers
         .verify_server_cert(first, others, &name, &[], now)
-        .map_err(unfit)?;
+        .map_err(invalid)?;
     let clients = WebPkiClientVerifier::builder_with_provider(trusted, provider());
-    let clients = clients.build().map_err(library)?;
+    let clients = clients.build().map_err(library_error)?;
     clients
         .verify_client_cert(first, others, now)
-        .map_err(unfit)?;
+        .map_err(invalid)?;
     Ok(())
 }

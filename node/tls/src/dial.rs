@@ -20,14 +20,14 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::Uri;
 use tower::Service;
 
-use crate::error::why;
+use crate::error::describe_tls_error;
 
-/// Whoever answered is not to be trusted, or does not trust us; why, and what helps.
+/// A failed TLS handshake, with its cause and fix.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Distrust(pub String);
+pub struct HandshakeError(pub String);
 
-type Failed = Box<dyn Error + Send + Sync>;
+type DialError = Box<dyn Error + Send + Sync>;
 
 /// Makes the connections of a channel, for `Endpoint::connect_with_connector` and its like; the endpoint is `https://`.
 #[derive(Clone)]
@@ -35,39 +35,40 @@ pub struct Dialler {
     http: HttpConnector,
     name: Option<ServerName<'static>>,
     config: Arc<dyn Fn() -> Arc<ClientConfig> + Send + Sync>,
-    refusal: Refusal,
+    rejection: RejectionSlot,
 }
 
-/// Why whoever was called refused us, once the handshake was over.
-type Refusal = Arc<Mutex<Option<String>>>;
+/// Holds the reason for a rejection that arrived after the handshake.
+type RejectionSlot = Arc<Mutex<Option<String>>>;
 
 impl Dialler {
-    /// `config` is asked anew for each connection, so that certificates may change meanwhile. Whoever answers must have
-    /// a certificate for `name`; without one, for the host that is dialled.
+    /// Creates a dialler that calls `config` for each connection, so that certificates can rotate.
+    /// The server's certificate must match `name`, which defaults to the dialled host.
     pub fn new(
         config: impl Fn() -> Arc<ClientConfig> + Send + Sync + 'static,
         name: Option<ServerName<'static>>,
     ) -> Self {
         let mut http = HttpConnector::new();
         http.enforce_http(false);
-        // Small messages both ways: waiting to fill a packet costs ten times the throughput.
+        // Messages are small, so Nagle's algorithm would cut throughput severely.
         http.set_nodelay(true);
         Self {
             http,
             name,
             config: Arc::new(config),
-            refusal: Refusal::default(),
+            rejection: RejectionSlot::default(),
         }
     }
 
-    /// Why the last connection was refused after its handshake, which HTTP/2 tells as one that closed.
-    pub fn refusal(&self) -> Option<String> {
-        self.refusal.lock().take()
+    /// Takes the reason for the last rejection after a handshake. HTTP/2 reports only a closed
+    /// connection.
+    pub fn take_rejection(&self) -> Option<String> {
+        self.rejection.lock().take()
     }
 
-    /// The same, from this address of ours.
+    /// Binds outgoing connections to `address`.
     #[must_use]
-    pub fn from(mut self, address: IpAddr) -> Self {
+    pub fn with_local_address(mut self, address: IpAddr) -> Self {
         self.http.set_local_address(Some(address));
         self
     }
@@ -82,11 +83,11 @@ impl std::fmt::Debug for Dialler {
 }
 
 impl Service<Uri> for Dialler {
-    type Response = TokioIo<Secured>;
-    type Error = Failed;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Failed>> + Send>>;
+    type Response = TokioIo<TlsConnection>;
+    type Error = DialError;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, DialError>> + Send>>;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Failed>> {
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), DialError>> {
         self.http.poll_ready(context).map_err(Into::into)
     }
 
@@ -98,23 +99,24 @@ impl Service<Uri> for Dialler {
             None => ServerName::try_from(host),
         };
         let (connected, config) = (self.http.call(uri), (self.config)());
-        let refusal = self.refusal.clone();
+        let rejection = self.rejection.clone();
         Box::pin(async move {
             let stream = connected.await?.into_inner();
-            let greeted = TlsConnector::from(config).connect(name?, stream).await;
-            let greeted = greeted.map_err(|e| Distrust(told(&e)))?;
-            Ok(TokioIo::new(Secured(greeted, refusal)))
+            let handshake = TlsConnector::from(config).connect(name?, stream).await;
+            let tls = handshake.map_err(|e| HandshakeError(describe_handshake_error(&e)))?;
+            Ok(TokioIo::new(TlsConnection(tls, rejection)))
         })
     }
 }
 
-/// A connection over TLS. Whoever was called refuses us only after the handshake, so that comes with what is read.
-pub struct Secured(TlsStream<TcpStream>, Refusal);
+/// A TLS client connection. Servers reject a client only after the handshake, so the alert arrives
+/// on a read.
+pub struct TlsConnection(TlsStream<TcpStream>, RejectionSlot);
 
-impl Secured {
-    /// What was sent into a connection that is closed may be noticed before the reason that came on it, so that is waited for:
-    /// a connection that takes nothing more has something to read, or its end.
-    fn written<T>(
+impl TlsConnection {
+    /// Reads to the end after a failed write, because the write may fail before the server's alert
+    /// is read. Such a connection always yields data or EOF.
+    fn drain_on_error<T>(
         &mut self,
         written: Poll<io::Result<T>>,
         context: &mut Context<'_>,
@@ -125,7 +127,8 @@ impl Secured {
         loop {
             let mut rest = [0; 1_024];
             let mut rest = ReadBuf::new(&mut rest);
-            // The reason itself is noted there. Whoever writes is woken, and fails again.
+            // `poll_read` records the alert. If it is pending, the writer is woken later and fails
+            // again.
             ready!(Pin::new(&mut *self).poll_read(context, &mut rest))?;
             if rest.filled().is_empty() {
                 return written;
@@ -134,7 +137,7 @@ impl Secured {
     }
 }
 
-impl AsyncRead for Secured {
+impl AsyncRead for TlsConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -142,26 +145,26 @@ impl AsyncRead for Secured {
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.0).poll_read(context, buffer);
         if let Poll::Ready(Err(error)) = &read
-            && let Some(refusal) = refusal(error)
+            && let Some(tls_error) = as_tls_error(error)
         {
-            *self.1.lock() = Some(why(refusal));
+            *self.1.lock() = Some(describe_tls_error(tls_error));
         }
         read
     }
 }
 
-impl AsyncWrite for Secured {
+impl AsyncWrite for TlsConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.0).poll_write(context, bytes);
-        self.written(written, context)
+        self.drain_on_error(written, context)
     }
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let written = Pin::new(&mut self.0).poll_flush(context);
-        self.written(written, context)
+        self.drain_on_error(written, context)
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_shutdown(context)
@@ -172,21 +175,21 @@ impl AsyncWrite for Secured {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.0).poll_write_vectored(context, slices);
-        self.written(written, context)
+        self.drain_on_error(written, context)
     }
     fn is_write_vectored(&self) -> bool {
         self.0.is_write_vectored()
     }
 }
 
-fn refusal(error: &io::Error) -> Option<&rustls::Error> {
+fn as_tls_error(error: &io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
 }
 
-/// What came of a handshake that failed, in words that help.
-pub fn told(error: &io::Error) -> String {
-    match refusal(error) {
-        Some(refusal) => why(refusal),
+/// Describes a failed handshake and its fix.
+pub fn describe_handshake_error(error: &io::Error) -> String {
+    match as_tls_error(error) {
+        Some(tls_error) => describe_tls_error(tls_error),
         None if error.kind() == io::ErrorKind::UnexpectedEof => {
             "it ended the connection before TLS began: does it speak TLS?".to_owned()
         }

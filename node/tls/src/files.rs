@@ -1,4 +1,4 @@
-//! Certificates and keys as files: PEM, read whole, so that what was read can be compared with what stands there later.
+//! Reads PEM certificates and keys. Keeps each file's bytes, so that later changes can be detected.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,9 +10,9 @@ use rustls::sign::CertifiedKey;
 
 use crate::config::provider;
 use crate::error::TlsError;
-use crate::read::Facts;
+use crate::x509::CertificateInfo;
 
-/// A file as it was read.
+/// The path and content of a PEM file.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pem {
     path: PathBuf,
@@ -41,72 +41,72 @@ impl Pem {
         &self.bytes
     }
 
-    pub(crate) fn unfit(&self, why: impl Into<String>) -> TlsError {
-        TlsError::Unfit {
+    pub(crate) fn invalid_file(&self, why: impl Into<String>) -> TlsError {
+        TlsError::InvalidFile {
             path: self.path.clone(),
             why: why.into(),
         }
     }
 
-    /// The certificates in it, one at least.
+    /// Returns the file's certificates, at least one.
     ///
     /// # Errors
-    /// [`TlsError::Unfit`].
+    /// [`TlsError::InvalidFile`].
     pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.bytes).collect();
         match read {
             Ok(read) if !read.is_empty() => Ok(read),
             _ if PrivateKeyDer::from_pem_slice(&self.bytes).is_ok() => {
-                Err(self.unfit("holds a private key where a certificate is wanted"))
+                Err(self.invalid_file("holds a private key where a certificate is wanted"))
             }
-            _ => Err(self.unfit("holds no certificate; give a PEM file, with BEGIN CERTIFICATE")),
+            _ => Err(self.invalid_file("holds no certificate; give a PEM file, with BEGIN CERTIFICATE")),
         }
     }
 
-    /// What its certificates say.
+    /// Parses the file's certificates.
     ///
     /// # Errors
-    /// [`TlsError::Unfit`].
-    pub fn facts(&self) -> Result<Vec<Facts>, TlsError> {
+    /// [`TlsError::InvalidFile`].
+    pub fn certificate_infos(&self) -> Result<Vec<CertificateInfo>, TlsError> {
         let certificates = self.certificates()?;
         let facts = certificates.iter().map(|certificate| {
-            Facts::of(certificate)
-                .ok_or_else(|| self.unfit("holds a certificate that cannot be read"))
+            CertificateInfo::parse(certificate)
+                .ok_or_else(|| self.invalid_file("holds a certificate that cannot be read"))
         });
         facts.collect()
     }
 
-    /// The authorities in it, to be trusted.
+    /// Returns the file's CA certificates as trust roots.
     ///
     /// # Errors
-    /// [`TlsError::Unfit`].
-    pub fn authorities(&self) -> Result<Arc<RootCertStore>, TlsError> {
+    /// [`TlsError::InvalidFile`].
+    pub fn root_store(&self) -> Result<Arc<RootCertStore>, TlsError> {
         if self
-            .facts()?
+            .certificate_infos()?
             .iter()
-            .any(|certificate| !certificate.authority)
+            .any(|certificate| !certificate.is_ca)
         {
-            return Err(self.unfit(
-                "holds a certificate that is no authority's; give what signed the others (ca.pem)",
+            return Err(self.invalid_file(
+                "holds a certificate that is not a CA; give the CA certificate (ca.pem)",
             ));
         }
         let mut roots = RootCertStore::empty();
         for certificate in self.certificates()? {
             roots
                 .add(certificate)
-                .map_err(|e| self.unfit(e.to_string()))?;
+                .map_err(|e| self.invalid_file(e.to_string()))?;
         }
         Ok(Arc::new(roots))
     }
 
-    /// The certificate in it, with what leads to its authority, and its key from another file.
+    /// Combines the file's certificate chain with the private key in `key`.
     ///
     /// # Errors
-    /// [`TlsError::Unfit`].
+    /// [`TlsError::InvalidFile`].
     pub fn with_key(&self, key: &Self) -> Result<Arc<CertifiedKey>, TlsError> {
         let certificates = self.certificates()?;
         let der = PrivateKeyDer::from_pem_slice(&key.bytes).map_err(|_| {
-            key.unfit(
+            key.invalid_file(
                 "holds no private key without a password; give a PEM file, with BEGIN PRIVATE KEY",
             )
         })?;
@@ -114,11 +114,11 @@ impl Pem {
             Ok(certified) => Ok(Arc::new(certified)),
             Err(rustls::Error::InconsistentKeys(_)) => {
                 let certificate = self.path.display();
-                Err(key.unfit(format!(
+                Err(key.invalid_file(format!(
                     "is not the key of the certificate in {certificate}"
                 )))
             }
-            Err(other) => Err(key.unfit(format!("cannot be used: {other}"))),
+            Err(other) => Err(key.invalid_file(format!("cannot be used: {other}"))),
         }
     }
 }

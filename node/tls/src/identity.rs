@@ -1,30 +1,31 @@
-//! Who a certificate speaks of.
+//! Node and client identities in certificates.
 //!
-//! Both are names of the certificate (its subjectAltName), which any authority can write:
-//! - a node has the DNS name `node-ID.CLUSTER.meridian`, since every TLS library checks those of whom it calls;
-//! - a client has the URI `meridian://CLUSTER/ROLE/NAME`, and its role stands nowhere else.
+//! Both are subject alternative names, which any CA can issue:
+//! - A node has the DNS name `node-ID.CLUSTER.meridian`, because every TLS library verifies a
+//!   server's DNS name.
+//! - A client has the URI `meridian://CLUSTER/ROLE/NAME`, the only source of its role.
 //!
-//! What the subject says is for people.
+//! The subject is informational.
 
 use rustls::pki_types::ServerName;
 
 use crate::error::TlsError;
-use crate::read::{Facts, Name};
+use crate::x509::{CertificateInfo, SubjectAltName};
 
-/// What the names of nodes end with.
+/// Suffix of the DNS names of nodes.
 pub(crate) const NODE_SUFFIX: &str = ".meridian";
 const SCHEME: &str = "meridian://";
 /// The longest name or role, in bytes.
 const NAME_BYTES_MAX: usize = 64;
 
-/// Who is at the other end of a connection, as a certificate of the cluster's authority says.
+/// The identity in a certificate signed by the cluster's CA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// A client's name, or the common name of the subject where it is no client of this cluster.
+    /// The client's name, or the subject's common name if it is not a client of this cluster.
     pub name: String,
     /// A client's role in this cluster.
     pub role: Option<String>,
-    /// Which node of this cluster it is.
+    /// The node ID, for a node of this cluster.
     pub node: Option<u64>,
 }
 
@@ -38,10 +39,10 @@ impl std::fmt::Display for Identity {
     }
 }
 
-/// The DNS name of a node.
+/// Returns the DNS name of a node.
 ///
 /// # Errors
-/// [`TlsError::Name`] if the cluster's name cannot stand in it.
+/// [`TlsError::Name`] if the cluster name is not valid in a DNS name.
 pub fn node_name(cluster: &str, id: u64) -> Result<ServerName<'static>, TlsError> {
     let name = format!("node-{id}.{}{NODE_SUFFIX}", cluster.to_ascii_lowercase());
     let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
@@ -50,7 +51,7 @@ pub fn node_name(cluster: &str, id: u64) -> Result<ServerName<'static>, TlsError
         .ok_or_else(|| TlsError::Name {
             what: "cluster",
             name: cluster.to_owned(),
-            why: "cannot stand in a certificate: give letters, digits and hyphens, at most 63",
+            why: "is not valid in a certificate: use at most 63 letters, digits and hyphens",
         })
 }
 
@@ -59,7 +60,7 @@ pub fn node_name(cluster: &str, id: u64) -> Result<ServerName<'static>, TlsError
 /// # Errors
 /// [`TlsError::Name`].
 pub fn client_uri(cluster: &str, role: &str, name: &str) -> Result<String, TlsError> {
-    // The same rule as for nodes.
+    // Validate the cluster name as for nodes.
     node_name(cluster, 1)?;
     for (what, text) in [("role", role), ("name", name)] {
         if !is_plain(text) {
@@ -80,19 +81,19 @@ fn is_plain(text: &str) -> bool {
 }
 
 impl Identity {
-    /// Who a certificate (in DER) speaks of in this cluster. Whether to believe it is not asked here.
+    /// Extracts the identity within `cluster` from a DER certificate, without verifying it.
     ///
     /// # Errors
-    /// It cannot be read, or names several.
-    pub fn of(certificate: &[u8], cluster: &str) -> Result<Self, String> {
-        let facts = Facts::of(certificate).ok_or("the certificate cannot be read")?;
+    /// Fails if the certificate is malformed or has several identities.
+    pub fn from_certificate(certificate: &[u8], cluster: &str) -> Result<Self, String> {
+        let info = CertificateInfo::parse(certificate).ok_or("the certificate cannot be read")?;
         let cluster = cluster.to_ascii_lowercase();
         let (mut nodes, mut clients) = (Vec::new(), Vec::new());
-        for name in &facts.names {
+        for name in &info.names {
             match name {
-                Name::Dns(name) => nodes.extend(node_in(name, &cluster)),
-                Name::Uri(uri) => clients.extend(client_in(uri, &cluster)),
-                Name::Address(_) => {}
+                SubjectAltName::Dns(name) => nodes.extend(parse_node_name(name, &cluster)),
+                SubjectAltName::Uri(uri) => clients.extend(parse_client_uri(uri, &cluster)),
+                SubjectAltName::Address(_) => {}
             }
         }
         if nodes.len() + clients.len() > 1 {
@@ -102,7 +103,7 @@ impl Identity {
         }
         let (name, role) = match clients.pop() {
             Some((role, name)) => (name, Some(role)),
-            None => (facts.subject, None),
+            None => (info.subject, None),
         };
         Ok(Self {
             name,
@@ -112,19 +113,19 @@ impl Identity {
     }
 }
 
-fn node_in(name: &str, cluster: &str) -> Option<u64> {
+fn parse_node_name(name: &str, cluster: &str) -> Option<u64> {
     let name = name.to_ascii_lowercase();
     let id = name.strip_suffix(NODE_SUFFIX)?.strip_suffix(cluster)?;
     let id = id.strip_suffix('.')?.strip_prefix("node-")?;
-    // As it is written by us, so that a number has one name.
+    // Accept only the canonical form, so that each ID has one name.
     let number: u64 = id.parse().ok()?;
     (number.to_string() == id).then_some(number)
 }
 
-fn client_in(uri: &str, cluster: &str) -> Option<(String, String)> {
-    let (whose, client) = uri.strip_prefix(SCHEME)?.split_once('/')?;
+fn parse_client_uri(uri: &str, cluster: &str) -> Option<(String, String)> {
+    let (uri_cluster, client) = uri.strip_prefix(SCHEME)?.split_once('/')?;
     let (role, name) = client.split_once('/')?;
-    let ours = whose.eq_ignore_ascii_case(cluster) && is_plain(role) && is_plain(name);
+    let ours = uri_cluster.eq_ignore_ascii_case(cluster) && is_plain(role) && is_plain(name);
     ours.then(|| (role.to_owned(), name.to_owned()))
 }
 
@@ -133,9 +134,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_has_one_name_in_one_cluster() {
-        assert_eq!(node_in("node-3.chat.meridian", "chat"), Some(3));
-        assert_eq!(node_in("NODE-3.Chat.meridian", "chat"), Some(3));
+    fn parses_only_canonical_names_of_the_cluster() {
+        assert_eq!(parse_node_name("node-3.chat.meridian", "chat"), Some(3));
+        assert_eq!(parse_node_name("NODE-3.Chat.meridian", "chat"), Some(3));
         for other in [
             "node-3.chat2.meridian",
             "node-03.chat.meridian",
@@ -144,9 +145,9 @@ mod tests {
             "x.node-3.chat.meridian",
             "*.chat.meridian",
         ] {
-            assert_eq!(node_in(other, "chat"), None, "{other}");
+            assert_eq!(parse_node_name(other, "chat"), None, "{other}");
         }
-        let client = |uri| client_in(uri, "chat");
+        let client = |uri| parse_client_uri(uri, "chat");
         let ana = Some(("admin".to_owned(), "ana@example.com".to_owned()));
         assert_eq!(client("meridian://chat/admin/ana@example.com"), ana);
         assert_eq!(client("meridian://other/admin/ana"), None);
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_cannot_stand_in_a_certificate_are_refused() {
+    fn rejects_invalid_names() {
         assert!(node_name("chat", 1).is_ok());
         for cluster in ["", "a b", "ä", "a/b", "-"] {
             let error = node_name(cluster, 1).unwrap_err().to_string();

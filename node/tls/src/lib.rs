@@ -1,20 +1,25 @@
-//! TLS as nodes and clients of Meridian use it.
+//! TLS for Meridian's nodes and clients.
 //!
-//! [`files`] reads certificates and keys, [`read`] takes them apart, [`identity`] tells who a certificate speaks of, [`config`] makes of both what a
-//! listener or a client needs, [`address`] checks what is dialled, [`dial`] connects, and [`authority`] makes certificates. TLS 1.3 alone, by rustls with
-//! aws-lc-rs. Nothing is resumed: every connection is checked as the first one was, by the certificates in use then.
+//! - [`files`] reads certificates and keys, and [`x509`] parses certificates.
+//! - [`identity`] extracts node and client identities.
+//! - [`config`] builds server and client configurations.
+//! - [`address`] validates addresses, and [`dial`] connects.
+//! - [`ca`] issues certificates.
+//!
+//! Only TLS 1.3 is supported, through rustls with aws-lc-rs. Session resumption is off, so every
+//! connection is verified against the current certificates.
 
 pub mod address;
-pub mod authority;
+pub mod ca;
 pub mod config;
 pub mod dial;
 mod error;
 pub mod files;
 pub mod identity;
-pub mod read;
+pub mod x509;
 mod selection;
 
-pub use error::{TlsError, why};
+pub use error::{TlsError, describe_tls_error};
 pub use identity::Identity;
 pub use rustls::pki_types::ServerName;
 pub use rustls::{ClientConfig, ServerConfig};

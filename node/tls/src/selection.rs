@@ -1,7 +1,8 @@
-//! Selects the certificate that a listener shows: the cluster's own, or a public one that browsers trust.
+//! Selects a listener's certificate: the cluster's own, or a public one that browsers trust.
 //!
-//! Our own clients name the authorities they trust (RFC 8446, section 4.2.4), so they get the cluster's certificate under
-//! any host name. Everybody else gets the public one if it is for the host they ask for.
+//! Meridian's clients announce their trusted CAs (RFC 8446, section 4.2.4). They get the cluster's
+//! certificate under any host name. Other clients get the public one if it matches the requested
+//! host.
 
 use std::sync::Arc;
 
@@ -12,32 +13,33 @@ use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 
-/// Most authorities a client names. Systems trust hundreds, which would only make every handshake longer.
-const NAMED_MAX: usize = 16;
+/// Maximum number of CAs that a client announces. A system's hundreds would only enlarge every
+/// handshake.
+const CA_HINTS_MAX: usize = 16;
 
 /// The two certificates of a listener.
 #[derive(Debug)]
-pub(crate) struct TwoCertificates {
+pub(crate) struct CertificateSelector {
     own: Arc<CertifiedKey>,
     public: Arc<CertifiedKey>,
-    authorities: Vec<DistinguishedName>,
+    ca_names: Vec<DistinguishedName>,
 }
 
-impl TwoCertificates {
-    /// `own` is signed by one of the `authorities`.
+impl CertificateSelector {
+    /// Creates a selector. `own` must be signed by one of `roots`.
     pub(crate) fn new(
         own: Arc<CertifiedKey>,
         public: Arc<CertifiedKey>,
-        authorities: &RootCertStore,
+        roots: &RootCertStore,
     ) -> Self {
         Self {
             own,
             public,
-            authorities: authorities.subjects(),
+            ca_names: roots.subjects(),
         }
     }
 
-    /// Whether the public certificate is for this host.
+    /// True if the public certificate is valid for `host`.
     fn is_public(&self, host: &str) -> bool {
         let (Some(certificate), Ok(name)) = (self.public.cert.first(), ServerName::try_from(host))
         else {
@@ -48,11 +50,11 @@ impl TwoCertificates {
     }
 }
 
-impl ResolvesServerCert for TwoCertificates {
+impl ResolvesServerCert for CertificateSelector {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let trusted = hello.certificate_authorities().unwrap_or_default();
         let is_cluster = |name: &DistinguishedName| {
-            let mut own = self.authorities.iter();
+            let mut own = self.ca_names.iter();
             own.any(|own| own.as_ref() == name.as_ref())
         };
         let public = hello.server_name().is_some_and(|host| self.is_public(host));
@@ -63,24 +65,24 @@ impl ResolvesServerCert for TwoCertificates {
     }
 }
 
-/// Checks servers as usual, and tells them which authorities are trusted.
+/// Verifies servers as usual, and announces the trusted CAs to them.
 #[derive(Debug)]
-pub(crate) struct NamingVerifier {
-    usual: Arc<WebPkiServerVerifier>,
-    authorities: Option<Vec<DistinguishedName>>,
+pub(crate) struct CaHintVerifier {
+    inner: Arc<WebPkiServerVerifier>,
+    ca_names: Option<Vec<DistinguishedName>>,
 }
 
-impl NamingVerifier {
-    pub(crate) fn new(usual: Arc<WebPkiServerVerifier>, authorities: &RootCertStore) -> Self {
-        let few = authorities.len() <= NAMED_MAX;
+impl CaHintVerifier {
+    pub(crate) fn new(inner: Arc<WebPkiServerVerifier>, roots: &RootCertStore) -> Self {
+        let few = roots.len() <= CA_HINTS_MAX;
         Self {
-            usual,
-            authorities: few.then(|| authorities.subjects()),
+            inner,
+            ca_names: few.then(|| roots.subjects()),
         }
     }
 }
 
-impl ServerCertVerifier for NamingVerifier {
+impl ServerCertVerifier for CaHintVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -89,8 +91,8 @@ impl ServerCertVerifier for NamingVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let usual = &self.usual;
-        usual.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+        let inner = &self.inner;
+        inner.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
     }
 
     fn verify_tls12_signature(
@@ -99,7 +101,7 @@ impl ServerCertVerifier for NamingVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual.verify_tls12_signature(message, cert, signed)
+        self.inner.verify_tls12_signature(message, cert, signed)
     }
 
     fn verify_tls13_signature(
@@ -108,14 +110,14 @@ impl ServerCertVerifier for NamingVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual.verify_tls13_signature(message, cert, signed)
+        self.inner.verify_tls13_signature(message, cert, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.usual.supported_verify_schemes()
+        self.inner.supported_verify_schemes()
     }
 
     fn root_hint_subjects(&self) -> Option<&[DistinguishedName]> {
-        self.authorities.as_deref()
+        self.ca_names.as_deref()
     }
 }

@@ -16,8 +16,8 @@ use anyhow::{Context as _, bail, ensure};
 use meridian_people::onlookers::SUPERVISOR;
 use meridian_people::stage::{Person, Ways};
 use meridian_tls::ClientConfig;
-use meridian_tls::authority::{AUTHORITY_DAYS, Authority, CLIENT_DAYS, NODE_DAYS};
-use meridian_tls::config::client;
+use meridian_tls::ca::{CA_DAYS, CertificateAuthority, CLIENT_DAYS, NODE_DAYS};
+use meridian_tls::config::client_config;
 use meridian_tls::dial::Dialler;
 use meridian_tls::files::Pem;
 use serde::Serialize;
@@ -46,7 +46,7 @@ pub struct Ground {
     /// Between them; none on loopback.
     wires: Option<Wires>,
     /// Signs the nodes' certificates.
-    authority: Authority,
+    authority: CertificateAuthority,
     /// By which people know the nodes.
     trust: Arc<ClientConfig>,
 }
@@ -104,18 +104,18 @@ impl Ground {
     /// # Errors
     /// The system does not let us.
     pub fn new(kind: Kind, dir: &Path, seed: u64) -> anyhow::Result<Arc<Self>> {
-        let (authority, issued) = Authority::new(CLUSTER, AUTHORITY_DAYS)?;
+        let (authority, issued) = CertificateAuthority::new(CLUSTER, CA_DAYS)?;
         let certificates = dir.join(CERTIFICATES);
-        let (ca, _) = issued.write(&certificates, "ca", false)?;
+        let (ca, _) = issued.write_files(&certificates, "ca", false)?;
         // They work and visit as whomever they like.
-        let people = authority.client(CLUSTER, (SUPERVISOR, "operator"), CLIENT_DAYS)?;
-        let (people, key) = people.write(&certificates, "people", false)?;
+        let people = authority.issue_client(CLUSTER, (SUPERVISOR, "operator"), CLIENT_DAYS)?;
+        let (people, key) = people.write_files(&certificates, "people", false)?;
         let people = Pem::read(&people)?.with_key(&Pem::read(&key)?)?;
         let mut ground = Self {
             dir: dir.to_owned(),
             wires: None,
             authority,
-            trust: client(Some(people), Pem::read(&ca)?.authorities()?)?,
+            trust: client_config(Some(people), Pem::read(&ca)?.root_store()?)?,
         };
         if kind == Kind::Loopback {
             return Ok(Arc::new(ground));
@@ -158,8 +158,8 @@ impl Ground {
         let disk = self.disk(node);
         std::fs::create_dir(&disk).with_context(|| disk.display().to_string())?;
         let address = [self.address(node).to_string()];
-        let issued = self.authority.node((CLUSTER, node), &address, NODE_DAYS)?;
-        issued.write(&self.dir.join(CERTIFICATES), &node.to_string(), false)?;
+        let issued = self.authority.issue_node((CLUSTER, node), &address, NODE_DAYS)?;
+        issued.write_files(&self.dir.join(CERTIFICATES), &node.to_string(), false)?;
         let Some(wires) = &self.wires else {
             return Ok(());
         };
@@ -305,6 +305,6 @@ impl Ways for Ground {
             .timeout(Duration::from_secs(10))
             .http2_keep_alive_interval(Duration::from_secs(5))
             .keep_alive_timeout(Duration::from_secs(5))
-            .connect_with_connector_lazy(dialler.from(self.client(from.region).into()))
+            .connect_with_connector_lazy(dialler.with_local_address(self.client(from.region).into()))
     }
 }

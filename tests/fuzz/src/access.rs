@@ -25,7 +25,7 @@ use crate::source::Source;
 
 /// A certificate of any bytes: whoever it is said to speak of is named in it, as we name them.
 pub fn certificate(data: &[u8]) {
-    let Ok(who) = Identity::of(data, "chat") else {
+    let Ok(who) = Identity::from_certificate(data, "chat") else {
         return;
     };
     let mut names = Vec::new();

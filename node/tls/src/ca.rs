@@ -1,4 +1,4 @@
-//! An authority of one's own, for a cluster that has no other: two files, and no service that runs.
+//! A minimal CA for clusters that have none. It consists of two files and needs no service.
 
 use std::io::Write as _;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -16,89 +16,91 @@ use tempfile::NamedTempFile;
 use crate::error::TlsError;
 use crate::files::Pem;
 use crate::identity::{client_uri, node_name};
-use crate::read::Facts;
+use crate::x509::CertificateInfo;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long an authority is valid, by default.
-pub const AUTHORITY_DAYS: u32 = 3_650;
-/// How long a node's certificate is valid, by default.
+/// Default validity of a CA, in days.
+pub const CA_DAYS: u32 = 3_650;
+/// Default validity of a node certificate, in days.
 pub const NODE_DAYS: u32 = 365;
-/// How long a client's certificate is valid, by default.
+/// Default validity of a client certificate, in days.
 pub const CLIENT_DAYS: u32 = 90;
 
 /// Signs certificates.
-pub struct Authority {
+pub struct CertificateAuthority {
     issuer: Issuer<'static, KeyPair>,
     until: SystemTime,
 }
 
 /// A certificate and its key, in PEM.
-pub struct Issued {
+pub struct IssuedCertificate {
     certificate: String,
     key: String,
 }
 
-impl Authority {
-    /// Makes a new one for a cluster, valid for so many days.
+impl CertificateAuthority {
+    /// Creates a CA for `cluster` that is valid for `days`.
     ///
     /// # Errors
-    /// [`TlsError::Name`] if the cluster's name cannot stand in a certificate.
-    pub fn new(cluster: &str, days: u32) -> Result<(Self, Issued), TlsError> {
+    /// [`TlsError::Name`] if the cluster name is not valid in a certificate.
+    pub fn new(cluster: &str, days: u32) -> Result<(Self, IssuedCertificate), TlsError> {
         node_name(cluster, 1)?;
         let today = Timestamp::now().strftime("%F").to_string();
-        // Told apart by the day, for people: while one follows another there are two.
+        // The date in the name distinguishes the two CAs during a rotation.
         let until = SystemTime::now() + DAY * days;
-        let params = authority(&format!("{cluster} CA of {today}"), until);
-        let key = KeyPair::generate().map_err(library)?;
-        let issued = Issued {
-            certificate: params.self_signed(&key).map_err(library)?.pem(),
+        let params = ca_params(&format!("{cluster} CA of {today}"), until);
+        let key = KeyPair::generate().map_err(library_error)?;
+        let issued = IssuedCertificate {
+            certificate: params.self_signed(&key).map_err(library_error)?.pem(),
             key: key.serialize_pem(),
         };
         let issuer = Issuer::new(params, key);
         Ok((Self { issuer, until }, issued))
     }
 
-    /// Reads one back from its two files.
+    /// Loads a CA from its certificate and key files.
     ///
     /// # Errors
-    /// [`TlsError::Io`] and [`TlsError::Unfit`].
-    pub fn read(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
+    /// [`TlsError::Io`] or [`TlsError::InvalidFile`].
+    pub fn load(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
         let (certificate, key) = (Pem::read(certificate)?, Pem::read(key)?);
-        certificate.authorities()?;
+        certificate.root_store()?;
         // Checks that they belong together.
         certificate.with_key(&key)?;
-        let facts = certificate.facts()?.remove(0);
+        let facts = certificate.certificate_infos()?.remove(0);
         let text = String::from_utf8_lossy(key.bytes());
-        let pair = KeyPair::from_pem(&text).map_err(|e| key.unfit(e.to_string()))?;
-        let until = u64::try_from(facts.until.as_second()).unwrap_or(0);
+        let pair = KeyPair::from_pem(&text).map_err(|e| key.invalid_file(e.to_string()))?;
+        let until = u64::try_from(facts.not_after.as_second()).unwrap_or(0);
         let until = SystemTime::UNIX_EPOCH + Duration::from_secs(until);
-        let params = authority(&facts.subject, until);
-        // What names its signer otherwise than it is named would be of nobody.
-        let again = params.self_signed(&pair).map_err(library)?;
-        if Facts::of(again.der()).map(|again| again.distinguished) != Some(facts.distinguished) {
-            return Err(certificate.unfit(
-                "was made by something else than `meridian certs init`; let that sign your certificates (docs/security.md)",
+        let params = ca_params(&facts.subject, until);
+        // The rebuilt issuer name must equal the CA's subject, or issued certificates would not
+        // verify.
+        let again = params.self_signed(&pair).map_err(library_error)?;
+        if CertificateInfo::parse(again.der()).map(|again| again.subject_der) != Some(facts.subject_der) {
+            return Err(certificate.invalid_file(
+                "was not created by `meridian certs init`; sign your certificates with the tool \
+                 that created it (docs/security.md)",
             ));
         }
         let issuer = Issuer::new(params, pair);
         Ok(Self { issuer, until })
     }
 
-    /// A certificate for a node, which is reached at these names and addresses, and on its own machine.
+    /// Issues a node certificate that is valid for `addresses` and localhost.
     ///
     /// # Errors
     /// [`TlsError::Name`].
-    pub fn node(
+    pub fn issue_node(
         &self,
         (cluster, id): (&str, u64),
         addresses: &[String],
         days: u32,
-    ) -> Result<Issued, TlsError> {
+    ) -> Result<IssuedCertificate, TlsError> {
         let own = node_name(cluster, id)?.to_str().into_owned();
-        let mut params = self.params(&format!("node {id} of {cluster}"), days);
+        let mut params = self.leaf_params(&format!("node {id} of {cluster}"), days);
         let mut names = vec![
-            dns(&own)?,
-            dns("localhost")?,
+            dns_name(&own)?,
+            dns_name("localhost")?,
             SanType::IpAddress(Ipv4Addr::LOCALHOST.into()),
             SanType::IpAddress(Ipv6Addr::LOCALHOST.into()),
         ];
@@ -106,7 +108,7 @@ impl Authority {
             let bare = address.trim_matches(['[', ']']);
             let name = match bare.parse::<IpAddr>() {
                 Ok(address) => SanType::IpAddress(address),
-                Err(_) => dns(bare)?,
+                Err(_) => dns_name(bare)?,
             };
             if !names.contains(&name) {
                 names.push(name);
@@ -121,48 +123,48 @@ impl Authority {
         self.issue(params)
     }
 
-    /// A certificate for a person or a service, with its role in the cluster.
+    /// Issues a client certificate with a name and role.
     ///
     /// # Errors
     /// [`TlsError::Name`].
-    pub fn client(
+    pub fn issue_client(
         &self,
         cluster: &str,
         (name, role): (&str, &str),
         days: u32,
-    ) -> Result<Issued, TlsError> {
+    ) -> Result<IssuedCertificate, TlsError> {
         let uri = client_uri(cluster, role, name)?;
-        let mut params = self.params(name, days);
-        params.subject_alt_names = vec![SanType::URI(uri.try_into().map_err(library)?)];
+        let mut params = self.leaf_params(name, days);
+        params.subject_alt_names = vec![SanType::URI(uri.try_into().map_err(library_error)?)];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(params)
     }
 
-    /// Of a certificate that is valid for so many days, and no longer than who signs it.
-    fn params(&self, name: &str, days: u32) -> CertificateParams {
-        params(name, self.until.min(SystemTime::now() + DAY * days))
+    /// Returns parameters that are valid for `days`, but no longer than the CA.
+    fn leaf_params(&self, name: &str, days: u32) -> CertificateParams {
+        base_params(name, self.until.min(SystemTime::now() + DAY * days))
     }
 
-    fn issue(&self, mut params: CertificateParams) -> Result<Issued, TlsError> {
+    fn issue(&self, mut params: CertificateParams) -> Result<IssuedCertificate, TlsError> {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(library)?;
-        let certificate = params.signed_by(&key, &self.issuer).map_err(library)?;
-        Ok(Issued {
+        let key = KeyPair::generate().map_err(library_error)?;
+        let certificate = params.signed_by(&key, &self.issuer).map_err(library_error)?;
+        Ok(IssuedCertificate {
             certificate: certificate.pem(),
             key: key.serialize_pem(),
         })
     }
 }
 
-impl Issued {
-    /// Writes both into a directory, made if absent, as `STEM.pem` and `STEM.key`, which its owner alone may read. Files
-    /// that are there are replaced only by `force`, each whole. Gives the two paths.
+impl IssuedCertificate {
+    /// Writes `STEM.pem` and the owner-only `STEM.key`, and returns their paths. Creates
+    /// `directory` if needed. Replaces existing files only with `force`, each atomically.
     ///
     /// # Errors
-    /// [`TlsError::Exists`] before anything is changed; [`TlsError::Io`].
-    pub fn write(
+    /// [`TlsError::Exists`] before any change, or [`TlsError::Io`].
+    pub fn write_files(
         &self,
         directory: &Path,
         stem: &str,
@@ -170,16 +172,16 @@ impl Issued {
     ) -> Result<(PathBuf, PathBuf), TlsError> {
         let path = |end: &str| directory.join(format!("{stem}.{end}"));
         let (certificate, key) = (path("pem"), path("key"));
-        let there = [&certificate, &key].into_iter().find(|path| path.exists());
-        if let Some(there) = there.filter(|_| !force) {
-            return Err(TlsError::Exists(there.clone()));
+        let existing = [&certificate, &key].into_iter().find(|path| path.exists());
+        if let Some(existing) = existing.filter(|_| !force) {
+            return Err(TlsError::Exists(existing.clone()));
         }
         let io = |path: &Path| {
             let path = path.to_owned();
             move |why| TlsError::Io { path, why }
         };
         std::fs::create_dir_all(directory).map_err(io(directory))?;
-        // The key first: a node that looks meanwhile keeps what it has until both fit.
+        // Write the key first. A node that reloads in between keeps its old pair until both match.
         for (path, text, mode) in [
             (&key, &self.key, 0o600),
             (&certificate, &self.certificate, 0o644),
@@ -202,34 +204,34 @@ impl Issued {
     }
 }
 
-/// What all have in common.
-fn params(name: &str, until: SystemTime) -> CertificateParams {
+/// Returns the parameters common to all certificates.
+fn base_params(name: &str, until: SystemTime) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name.remove(DnType::CommonName);
     params.distinguished_name.push(DnType::CommonName, name);
-    // Clocks differ.
+    // Backdated to tolerate clock skew.
     params.not_before = (SystemTime::now() - DAY).into();
     params.not_after = until.into();
     params
 }
 
-fn authority(name: &str, until: SystemTime) -> CertificateParams {
-    let mut params = params(name, until);
+fn ca_params(name: &str, until: SystemTime) -> CertificateParams {
+    let mut params = base_params(name, until);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
 }
 
-fn dns(name: &str) -> Result<SanType, TlsError> {
-    let refuse = || TlsError::Name {
+fn dns_name(name: &str) -> Result<SanType, TlsError> {
+    let invalid = || TlsError::Name {
         what: "address",
         name: name.to_owned(),
-        why: "is neither a host's name nor an address; give it without a port",
+        why: "is neither a host name nor an IP address; give it without a port",
     };
-    rustls::pki_types::DnsName::try_from(name).map_err(|_| refuse())?;
-    Ok(SanType::DnsName(name.try_into().map_err(|_| refuse())?))
+    rustls::pki_types::DnsName::try_from(name).map_err(|_| invalid())?;
+    Ok(SanType::DnsName(name.try_into().map_err(|_| invalid())?))
 }
 
-fn library(error: rcgen::Error) -> TlsError {
+fn library_error(error: rcgen::Error) -> TlsError {
     TlsError::Library(error.to_string())
 }
