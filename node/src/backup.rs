@@ -202,7 +202,7 @@ impl VerifiedBackup {
             actor: audit.actor.clone(),
             from: audit.from.clone(),
             loss_accepted: audit.loss_accepted,
-            founded: first.node.founded.clone(),
+            founded: first.node.cluster_uuid.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             of: self.header().backup.clone(),
             log_index: last_applied_index(self.header()),

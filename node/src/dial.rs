@@ -10,7 +10,7 @@ use tonic::codegen::http;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::env::Network;
-use crate::raft::{Connector, Node, NodeId};
+use crate::raft::{Connector, RaftNode, NodeId};
 use crate::tls::Tls;
 
 /// Timeout for connecting to another node's client port.
@@ -80,7 +80,7 @@ impl PeerDialer {
 }
 
 impl Connector for PeerDialer {
-    fn uri(&self, id: NodeId, node: &Node) -> String {
+    fn uri(&self, id: NodeId, node: &RaftNode) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let address = self.overrides.get(&id).unwrap_or(&node.address);
         format!("{scheme}://{address}")

@@ -36,7 +36,7 @@ use crate::leadership::LeadershipTracker;
 use crate::replica::{ReplicaProgress, SharedState};
 use crate::metrics;
 use crate::raft::{
-    RaftGroup, MemberError, Node, NodeId as Peer, PeerHandler, ProposeError, ReadError, RaftRole, Timing,
+    RaftGroup, MemberError, RaftNode, NodeId as Peer, PeerHandler, ProposeError, ReadError, RaftRole, Timing,
 };
 use crate::sessions::{self, Sessions};
 use crate::telemetry;
@@ -522,10 +522,10 @@ impl Driver {
                 group
                     .add_learner(
                         node.id,
-                        Node {
+                        RaftNode {
                             address: node.address,
                             region: node.region,
-                            founded: String::new(),
+                            cluster_uuid: String::new(),
                         },
                     )
                     .await?
@@ -652,7 +652,7 @@ impl Driver {
         )))
     }
 
-    fn find_member(&self, id: Peer) -> Result<(Peer, Node), AttemptError> {
+    fn find_member(&self, id: Peer) -> Result<(Peer, RaftNode), AttemptError> {
         let group = self.group().map_err(retryable)?;
         let known = group
             .watch_status()

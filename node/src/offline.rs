@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::blocking::spawn_blocking;
 use crate::backup::{self, RestoreAudit, VerifiedBackup, last_applied_index};
 use crate::env::Environment;
-use crate::raft::Node;
+use crate::raft::RaftNode;
 use crate::raft::backup::{SeedNode, RestoreError};
 use crate::storage::Storage;
 
@@ -316,10 +316,10 @@ impl NewClusterArgs {
         SeedNode {
             cluster_id: self.cluster.clone().unwrap_or(metadata.cluster_id),
             node_id: self.node_id,
-            node: Node {
+            node: RaftNode {
                 address: self.peer_address.clone(),
                 region: self.region.clone(),
-                founded: cluster_uuid,
+                cluster_uuid,
             },
         }
     }

@@ -10,7 +10,7 @@ use openraft::EntryPayload;
 use super::convert;
 use super::log_store::LogStore;
 use super::snapshots::{self, SnapshotDir};
-use super::types::{LogId, Membership, Node, NodeId, StoredMembership, Vote};
+use super::types::{LogId, Membership, RaftNode, NodeId, StoredMembership, Vote};
 use crate::storage::keys::MetaKey;
 use crate::storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
 use crate::storage::{Batch, Db, RESTORE_MARKER, Storage, StorageError, ReadView};
@@ -86,7 +86,7 @@ pub(super) fn write_backup(
     };
     let header = pb::SnapshotHeader {
         group: source.group,
-        last_applied: convert::log_id_opt_out(last_applied.as_ref()),
+        last_applied: convert::encode_log_id_opt(last_applied.as_ref()),
         membership: source.membership.clone(),
         log_bytes: 0,
         backup: Some(pb::Backup {
@@ -130,7 +130,7 @@ pub struct SeedNode {
     /// The node's number.
     pub node_id: NodeId,
     /// The node's address, region and cluster UUID.
-    pub node: Node,
+    pub node: RaftNode,
 }
 
 /// Reads and verifies an entire backup. `hash` computes the hash of the state records. `history` is
@@ -192,12 +192,12 @@ pub fn restore_backup(
         path: data_dir.to_owned(),
         what: error.to_string(),
     })?;
-    let log_id = convert::log_id_opt_in(last_applied.as_ref());
+    let log_id = convert::decode_log_id_opt(last_applied.as_ref());
     let stored = StoredMembership::new(log_id, membership);
     let header = pb::SnapshotHeader {
         group: GROUP,
         last_applied,
-        membership: Some(convert::stored_membership_out(&stored)),
+        membership: Some(convert::encode_stored_membership(&stored)),
         log_bytes: 0,
         backup: None,
     };
@@ -224,7 +224,7 @@ pub fn restore_backup(
     // Its first term must come after that of the last entry.
     let vote = Vote::new(last_applied.map_or(0, |id| id.term), seed.node_id);
     let mut batch = Batch::default();
-    db.put_meta(&mut batch, GROUP, MetaKey::Vote, &convert::vote_out(&vote));
+    db.put_meta(&mut batch, GROUP, MetaKey::Vote, &convert::encode_vote(&vote));
     db.write(batch)?;
     snapshots::switch_generation(&db, &file, GROUP, 1)?;
     let identity = pb::Identity {
@@ -270,7 +270,7 @@ impl OfflineStore {
         let db = Db::open_existing(storage, data_dir)?.ok_or_else(nothing)?;
         let identity = db.owner()?.ok_or_else(nothing)?;
         let applied: pb::Applied = db.get_meta(GROUP, MetaKey::Applied)?.unwrap_or_default();
-        let last = convert::log_id_opt_in(applied.last_applied.as_ref());
+        let last = convert::decode_log_id_opt(applied.last_applied.as_ref());
         let checked = LogStore::new(db.clone(), GROUP).check_integrity(last)?;
         let end = checked.last.max(last).ok_or_else(nothing)?;
         Ok(Self {

@@ -1,6 +1,6 @@
-//! Between openraft's types and the messages on disk and on the wire.
+//! Converts between openraft's types and the messages on disk and on the wire.
 //!
-//! Nothing is guessed: a message without a part it must have is refused.
+//! Messages that lack a required field are rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,43 +9,43 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 
 use super::types::{
-    Entry, LogId, Membership, Node, Proposal, SnapshotMeta, StoredMembership, Vote,
+    Entry, LogId, Membership, RaftNode, Proposal, SnapshotMeta, StoredMembership, Vote,
 };
 
-/// A message that lacks something, or contradicts itself.
+/// A message is incomplete or inconsistent.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("a message is malformed: {0}")]
-pub struct Malformed(pub String);
+pub struct MalformedMessage(pub String);
 
-fn missing(what: &str) -> Malformed {
-    Malformed(format!("{what} is missing"))
+fn missing(what: &str) -> MalformedMessage {
+    MalformedMessage(format!("{what} is missing"))
 }
 
-/// A log position as a message.
-pub fn log_id_out(id: &LogId) -> pb::LogId {
+/// Encodes a log ID.
+pub fn encode_log_id(id: &LogId) -> pb::LogId {
     pb::LogId {
         term: id.leader_id.term,
         index: id.index,
     }
 }
 
-/// A log position from a message.
-pub fn log_id_in(id: &pb::LogId) -> LogId {
+/// Decodes a log ID.
+pub fn decode_log_id(id: &pb::LogId) -> LogId {
     LogId::new(id.term.into(), id.index)
 }
 
-/// An optional log position as a message.
-pub fn log_id_opt_out(id: Option<&LogId>) -> Option<pb::LogId> {
-    id.map(log_id_out)
+/// Encodes an optional log ID.
+pub fn encode_log_id_opt(id: Option<&LogId>) -> Option<pb::LogId> {
+    id.map(encode_log_id)
 }
 
-/// An optional log position from a message.
-pub fn log_id_opt_in(id: Option<&pb::LogId>) -> Option<LogId> {
-    id.map(log_id_in)
+/// Decodes an optional log ID.
+pub fn decode_log_id_opt(id: Option<&pb::LogId>) -> Option<LogId> {
+    id.map(decode_log_id)
 }
 
-/// A vote as a message.
-pub fn vote_out(vote: &Vote) -> pb::Vote {
+/// Encodes a vote.
+pub fn encode_vote(vote: &Vote) -> pb::Vote {
     pb::Vote {
         term: vote.leader_id.term,
         node_id: vote.leader_id.voted_for,
@@ -53,11 +53,11 @@ pub fn vote_out(vote: &Vote) -> pb::Vote {
     }
 }
 
-/// A vote from a message; every message that has one must have one.
+/// Decodes a vote, which is always a required field.
 ///
 /// # Errors
-/// [`Malformed`] if it is missing.
-pub fn vote_in(vote: Option<&pb::Vote>) -> Result<Vote, Malformed> {
+/// [`MalformedMessage`] if it is missing.
+pub fn decode_vote(vote: Option<&pb::Vote>) -> Result<Vote, MalformedMessage> {
     let vote = vote.ok_or_else(|| missing("the vote"))?;
     Ok(if vote.committed {
         Vote::new_committed(vote.term, vote.node_id)
@@ -66,8 +66,8 @@ pub fn vote_in(vote: Option<&pb::Vote>) -> Result<Vote, Malformed> {
     })
 }
 
-/// A membership as a message.
-pub fn membership_out(membership: &Membership) -> pb::Membership {
+/// Encodes a membership.
+pub fn encode_membership(membership: &Membership) -> pb::Membership {
     pb::Membership {
         voters: membership
             .get_joint_config()
@@ -82,7 +82,7 @@ pub fn membership_out(membership: &Membership) -> pb::Membership {
                 let node = pb::Node {
                     address: node.address.clone(),
                     region: node.region.clone(),
-                    founded: node.founded.clone(),
+                    founded: node.cluster_uuid.clone(),
                 };
                 (id, node)
             })
@@ -90,103 +90,103 @@ pub fn membership_out(membership: &Membership) -> pb::Membership {
     }
 }
 
-/// A membership from a message.
+/// Decodes a membership.
 ///
 /// # Errors
-/// [`Malformed`] if a voter is not among the nodes or a set of voters is empty.
-pub fn membership_in(membership: pb::Membership) -> Result<Membership, Malformed> {
+/// [`MalformedMessage`] if a voter is not among the nodes or a voter set is empty.
+pub fn decode_membership(membership: pb::Membership) -> Result<Membership, MalformedMessage> {
     let voters: Vec<BTreeSet<u64>> = membership
         .voters
         .into_iter()
         .map(|set| set.ids.into_iter().collect())
         .collect();
-    let nodes: BTreeMap<u64, Node> = membership
+    let nodes: BTreeMap<u64, RaftNode> = membership
         .nodes
         .into_iter()
         .map(|(id, node)| {
-            let node = Node {
+            let node = RaftNode {
                 address: node.address,
                 region: node.region,
-                founded: node.founded,
+                cluster_uuid: node.founded,
             };
             (id, node)
         })
         .collect();
-    Membership::new(voters, nodes).map_err(|error| Malformed(error.to_string()))
+    Membership::new(voters, nodes).map_err(|error| MalformedMessage(error.to_string()))
 }
 
-/// A stored membership as a message.
-pub fn stored_membership_out(stored: &StoredMembership) -> pb::StoredMembership {
+/// Encodes a stored membership.
+pub fn encode_stored_membership(stored: &StoredMembership) -> pb::StoredMembership {
     pb::StoredMembership {
-        log_id: log_id_opt_out(stored.log_id().as_ref()),
-        membership: Some(membership_out(stored.membership())),
+        log_id: encode_log_id_opt(stored.log_id().as_ref()),
+        membership: Some(encode_membership(stored.membership())),
     }
 }
 
-/// A stored membership from a message; a missing one is the empty one.
+/// Decodes a stored membership. A missing one decodes as empty.
 ///
 /// # Errors
-/// As for [`membership_in`].
-pub fn stored_membership_in(
+/// See [`decode_membership`].
+pub fn decode_stored_membership(
     stored: Option<pb::StoredMembership>,
-) -> Result<StoredMembership, Malformed> {
+) -> Result<StoredMembership, MalformedMessage> {
     let Some(stored) = stored else {
         return Ok(StoredMembership::default());
     };
     Ok(StoredMembership::new(
-        log_id_opt_in(stored.log_id.as_ref()),
-        membership_in(stored.membership.unwrap_or_default())?,
+        decode_log_id_opt(stored.log_id.as_ref()),
+        decode_membership(stored.membership.unwrap_or_default())?,
     ))
 }
 
-/// An entry as a message. Takes the entry so that its command is moved, not copied.
-pub fn entry_out(entry: Entry) -> pb::Entry {
+/// Encodes an entry, moving its command rather than copying it.
+pub fn encode_entry(entry: Entry) -> pb::Entry {
     pb::Entry {
-        log_id: Some(log_id_out(&entry.log_id)),
+        log_id: Some(encode_log_id(&entry.log_id)),
         payload: Some(match entry.payload {
             EntryPayload::Blank => pb::entry::Payload::Blank(pb::Blank {}),
             EntryPayload::Normal(proposal) => pb::entry::Payload::Command(proposal.0),
             EntryPayload::Membership(membership) => {
-                pb::entry::Payload::Membership(membership_out(&membership))
+                pb::entry::Payload::Membership(encode_membership(&membership))
             }
         }),
     }
 }
 
-/// An entry from a message.
+/// Decodes an entry.
 ///
 /// # Errors
-/// [`Malformed`] if its position or payload is missing.
-pub fn entry_in(entry: pb::Entry) -> Result<Entry, Malformed> {
-    let log_id = log_id_in(&entry.log_id.ok_or_else(|| missing("an entry's position"))?);
+/// [`MalformedMessage`] if its log ID or payload is missing.
+pub fn decode_entry(entry: pb::Entry) -> Result<Entry, MalformedMessage> {
+    let log_id = decode_log_id(&entry.log_id.ok_or_else(|| missing("an entry's position"))?);
     let payload = match entry.payload.ok_or_else(|| missing("an entry's payload"))? {
         pb::entry::Payload::Blank(_) => EntryPayload::Blank,
         pb::entry::Payload::Command(command) => EntryPayload::Normal(Proposal(command)),
         pb::entry::Payload::Membership(membership) => {
-            EntryPayload::Membership(membership_in(membership)?)
+            EntryPayload::Membership(decode_membership(membership)?)
         }
     };
     Ok(Entry::new(log_id, payload))
 }
 
-/// What a snapshot covers, as a message.
-pub fn snapshot_out(group: u32, meta: &SnapshotMeta) -> pb::SnapshotHeader {
+/// Encodes snapshot metadata.
+pub fn encode_snapshot_meta(group: u32, meta: &SnapshotMeta) -> pb::SnapshotHeader {
     pb::SnapshotHeader {
         backup: None,
         group,
-        last_applied: log_id_opt_out(meta.last_log_id.as_ref()),
-        membership: Some(stored_membership_out(&meta.last_membership)),
+        last_applied: encode_log_id_opt(meta.last_log_id.as_ref()),
+        membership: Some(encode_stored_membership(&meta.last_membership)),
         log_bytes: 0,
     }
 }
 
-/// What a snapshot covers, from a message.
+/// Decodes snapshot metadata.
 ///
 /// # Errors
-/// As for [`membership_in`].
-pub fn snapshot_in(header: pb::SnapshotHeader) -> Result<SnapshotMeta, Malformed> {
+/// See [`decode_membership`].
+pub fn decode_snapshot_meta(header: pb::SnapshotHeader) -> Result<SnapshotMeta, MalformedMessage> {
     Ok(SnapshotMeta {
-        last_log_id: log_id_opt_in(header.last_applied.as_ref()),
-        last_membership: stored_membership_in(header.membership)?,
+        last_log_id: decode_log_id_opt(header.last_applied.as_ref()),
+        last_membership: decode_stored_membership(header.membership)?,
     })
 }

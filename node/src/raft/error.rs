@@ -6,7 +6,7 @@ use openraft::errors::{
     ClientWriteError, Fatal, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
 };
 
-use super::types::{Config, Node, NodeId};
+use super::types::{Config, RaftNode, NodeId};
 use crate::storage::StorageError;
 
 /// An error while starting a group.
@@ -30,14 +30,14 @@ pub enum ProposeError {
     #[error("this node is not the leader{}", leader_hint(leader.as_ref()))]
     NotLeader {
         /// The leader this node knows of.
-        leader: Option<(NodeId, Node)>,
+        leader: Option<(NodeId, RaftNode)>,
     },
     /// The leader changed, and the command may or may not be applied. Retry with the same request
     /// ID.
     #[error("leadership changed, the outcome is not known{}", leader_hint(leader.as_ref()))]
     Unknown {
         /// The leader this node knows of.
-        leader: Option<(NodeId, Node)>,
+        leader: Option<(NodeId, RaftNode)>,
     },
     /// No majority has responded recently: this leader is new or isolated. The command had no
     /// effect. Retry after about one heartbeat.
@@ -69,7 +69,7 @@ pub enum ReadError {
     #[error("this node is not the leader{}", leader_hint(leader.as_ref()))]
     NotLeader {
         /// The leader this node knows of.
-        leader: Option<(NodeId, Node)>,
+        leader: Option<(NodeId, RaftNode)>,
     },
     /// No majority confirmed this node's leadership.
     #[error("no majority answers: {0}")]
@@ -97,7 +97,7 @@ pub enum MemberError {
     #[error("this node is not the leader{}", leader_hint(leader.as_ref()))]
     NotLeader {
         /// The leader this node knows of.
-        leader: Option<(NodeId, Node)>,
+        leader: Option<(NodeId, RaftNode)>,
     },
     /// The node is not a member, or is a learner where a voter is required.
     #[error("node {id} is {what}")]
@@ -208,7 +208,7 @@ pub enum MemberError {
         /// The transfer target.
         to: NodeId,
         /// The current leader, if known.
-        leader: Option<(NodeId, Node)>,
+        leader: Option<(NodeId, RaftNode)>,
     },
     /// The change was rejected, for example because another is in progress.
     #[error("the change was rejected: {0}")]
@@ -218,14 +218,14 @@ pub enum MemberError {
     Stopped(String),
 }
 
-fn leader_hint(leader: Option<&(NodeId, Node)>) -> String {
+fn leader_hint(leader: Option<&(NodeId, RaftNode)>) -> String {
     match leader {
         Some((id, node)) => format!("; node {id} at {} is", node.address),
         None => String::new(),
     }
 }
 
-fn leader_of(forward: ForwardToLeader<Config>) -> Option<(NodeId, Node)> {
+fn leader_of(forward: ForwardToLeader<Config>) -> Option<(NodeId, RaftNode)> {
     forward.leader_id.zip(forward.leader_node)
 }
 

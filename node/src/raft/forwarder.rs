@@ -16,7 +16,7 @@ use tonic::Status;
 
 use super::peers::{Lane, Peers};
 use super::response_stream::ResponseStream;
-use super::types::{Node, NodeId};
+use super::types::{RaftNode, NodeId};
 use super::wire;
 
 type ForwardResult = Result<Vec<u8>, Status>;
@@ -47,7 +47,7 @@ impl Forwarder {
     ///
     /// # Errors
     /// The peer's error status, or a transport error.
-    pub(super) async fn forward_command(&self, id: NodeId, node: &Node, command: Vec<u8>) -> ForwardResult {
+    pub(super) async fn forward_command(&self, id: NodeId, node: &RaftNode, command: Vec<u8>) -> ForwardResult {
         let (answer, response) = oneshot::channel();
         // If the task has ended, the response sender is dropped and the wait below fails.
         let _ = self.sender_for(id, node).send(ForwardedCommand { command, answer });
@@ -56,7 +56,7 @@ impl Forwarder {
             .unwrap_or_else(|_| Err(Status::unavailable("this node stops")))
     }
 
-    fn sender_for(&self, id: NodeId, node: &Node) -> mpsc::UnboundedSender<ForwardedCommand> {
+    fn sender_for(&self, id: NodeId, node: &RaftNode) -> mpsc::UnboundedSender<ForwardedCommand> {
         let start = || {
             let (send, commands) = mpsc::unbounded_channel();
             let (peers, node) = (self.peers.clone(), node.clone());
@@ -71,7 +71,7 @@ impl Forwarder {
 async fn run_forwarder(
     peers: &Peers,
     to: NodeId,
-    node: &Node,
+    node: &RaftNode,
     mut commands: mpsc::UnboundedReceiver<ForwardedCommand>,
 ) {
     while let Some(first) = commands.recv().await {
@@ -145,7 +145,7 @@ impl ForwardStream {
         };
         let answer = match reply.outcome {
             Some(Outcome::Reply(reply)) => Ok(reply),
-            Some(Outcome::Refusal(refusal)) => Err(wire::refusal_in(refusal)),
+            Some(Outcome::Refusal(refusal)) => Err(wire::decode_status(refusal)),
             None => Err(Status::unavailable("the response has no outcome")),
         };
         // The caller may have stopped waiting.

@@ -32,7 +32,7 @@ use super::state_machine::{StateMachineStore, StateReader};
 use super::status::{self, RaftRole, RaftStatus};
 use super::campaign::{self, LeaderContact};
 use super::timing::Timing;
-use super::types::{Config, Node, NodeId, Proposal};
+use super::types::{Config, RaftNode, NodeId, Proposal};
 use crate::blocking::spawn_blocking;
 use crate::cluster_time::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
 use crate::env::{Clock, WallClock};
@@ -258,11 +258,11 @@ impl RaftGroup {
     /// [`MemberError::Rejected`] if this node already has a log or is not among the voters.
     pub async fn initialize(
         &self,
-        mut voters: BTreeMap<NodeId, Node>,
+        mut voters: BTreeMap<NodeId, RaftNode>,
         cluster_uuid: &str,
     ) -> Result<(), MemberError> {
         for node in voters.values_mut() {
-            node.founded = cluster_uuid.to_owned();
+            node.cluster_uuid = cluster_uuid.to_owned();
         }
         self.raft.initialize(voters).await.map_err(
             |error: RaftError<Config, InitializeError<Config>>| match error {
@@ -344,7 +344,7 @@ impl RaftGroup {
     /// The leader's error status, or a transport error.
     pub async fn forward_command(
         &self,
-        (id, node): &(NodeId, Node),
+        (id, node): &(NodeId, RaftNode),
         command: Vec<u8>,
     ) -> Result<Vec<u8>, tonic::Status> {
         if command.len() <= CONTROL_BYTES_MAX && self.peers.forwards_many(*id) {
@@ -372,7 +372,7 @@ impl RaftGroup {
     /// The leader's error status, or a transport error.
     pub async fn remote_read_index(
         &self,
-        (id, node): &(NodeId, Node),
+        (id, node): &(NodeId, RaftNode),
     ) -> Result<u64, tonic::Status> {
         let mut client = self
             .peers

@@ -14,7 +14,7 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use prost::Message;
 
-use super::convert::{self, Malformed};
+use super::convert::{self, MalformedMessage};
 use super::log_cache::LogCache;
 use super::types::{Config, Entry, LogId, Vote};
 use crate::storage::keys::{self, MetaKey};
@@ -270,7 +270,7 @@ impl LogStore {
             what,
         };
         let message: pb::Entry = self.db.decode_record(key, value, "a log entry")?;
-        let entry = convert::entry_in(message).map_err(|Malformed(what)| corrupt(what))?;
+        let entry = convert::decode_entry(message).map_err(|MalformedMessage(what)| corrupt(what))?;
         if keys::log_index(key) != Some(entry.log_id.index) {
             return Err(corrupt("it is stored under another index".to_owned()));
         }
@@ -279,7 +279,7 @@ impl LogStore {
 
     fn meta_log_id(&self, meta: MetaKey) -> Result<Option<LogId>, StorageError> {
         let id: Option<pb::LogId> = self.db.get_meta(self.group, meta)?;
-        Ok(id.as_ref().map(convert::log_id_in))
+        Ok(id.as_ref().map(convert::decode_log_id))
     }
 }
 
@@ -294,7 +294,7 @@ impl RaftLogReader<Config> for LogStore {
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
         let vote: Option<pb::Vote> = self.db.get_meta(self.group, MetaKey::Vote)?;
         vote.as_ref()
-            .map(|vote| convert::vote_in(Some(vote)).map_err(io::Error::other))
+            .map(|vote| convert::decode_vote(Some(vote)).map_err(io::Error::other))
             .transpose()
     }
 
@@ -363,7 +363,7 @@ impl RaftLogStorage<Config> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::default();
         self.db
-            .put_meta(&mut batch, self.group, MetaKey::Vote, &convert::vote_out(vote));
+            .put_meta(&mut batch, self.group, MetaKey::Vote, &convert::encode_vote(vote));
         if mutants::is(Mutant::VoteForgotten) {
             return Ok(());
         }
@@ -377,14 +377,14 @@ impl RaftLogStorage<Config> for LogStore {
     // Written with the next entries. If it is lost, the node learns the commit index from the
     // leader.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        *self.committed.lock() = committed.as_ref().map(convert::log_id_out);
+        *self.committed.lock() = committed.as_ref().map(convert::encode_log_id);
         Ok(())
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
         let newest = *self.committed.lock();
         match newest {
-            Some(id) => Ok(Some(convert::log_id_in(&id))),
+            Some(id) => Ok(Some(convert::decode_log_id(&id))),
             None => Ok(self.meta_log_id(MetaKey::Committed)?),
         }
     }
@@ -398,7 +398,7 @@ impl RaftLogStorage<Config> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         for entry in &entries {
             let key = keys::log(self.group, entry.log_id.index);
-            let payload = convert::entry_out(entry.clone()).encode_to_vec();
+            let payload = convert::encode_entry(entry.clone()).encode_to_vec();
             batch.put(keys::LOG, key, record::seal(&key, &payload));
         }
         if let Some(id) = self.committed.lock().take() {
@@ -459,7 +459,7 @@ impl RaftLogStorage<Config> for LogStore {
             &mut batch,
             log_id.index.min(if own { keep_after } else { u64::MAX }),
         )?;
-        let id = convert::log_id_out(&log_id);
+        let id = convert::encode_log_id(&log_id);
         self.db.put_meta(&mut batch, self.group, MetaKey::Purged, &id);
         Ok(self.db.write(batch)?)
     }

@@ -15,7 +15,7 @@ use super::group::RaftGroup;
 use super::peers::PingError;
 use super::state_machine::StateMachineStore;
 use super::status::{RaftMember, RaftRole, RaftStatus};
-use super::types::{Config, Node, NodeId};
+use super::types::{Config, RaftNode, NodeId};
 
 /// Maximum lag, in entries, for promoting a learner. With more, commits could stall while it
 /// catches up. Entries in flight count as lag, so this must exceed one round trip's worth. For
@@ -28,7 +28,7 @@ const INITIAL_PING_INTERVAL: Duration = Duration::from_millis(100);
 /// Minimum timeout for a voter to respond at its new address.
 const ADDRESS_CHECK_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
-type MembershipChange = ChangeMembers<NodeId, Node>;
+type MembershipChange = ChangeMembers<NodeId, RaftNode>;
 
 impl RaftGroup {
     /// Waits until every initial voter responds, so that a new cluster has no wrong address.
@@ -38,11 +38,11 @@ impl RaftGroup {
     /// already belongs to a cluster.
     pub async fn wait_initial_voters(
         &self,
-        initial_voters: &BTreeMap<NodeId, Node>,
+        initial_voters: &BTreeMap<NodeId, RaftNode>,
         deadline: Instant,
     ) -> Result<(), MemberError> {
         let own = self.peers.node_id();
-        let ping = |(id, node): (NodeId, Node)| async move {
+        let ping = |(id, node): (NodeId, RaftNode)| async move {
             let place = format!("node {id} at {}", node.address);
             match timeout(self.timing.election_max(), self.peers.query_state(id, &node)).await {
                 Ok(Ok(reply)) if reply.last_log > 0 => Err(MemberError::Rejected(format!(
@@ -72,9 +72,9 @@ impl RaftGroup {
     ///
     /// # Errors
     /// [`MemberError`].
-    pub async fn add_learner(&self, id: NodeId, mut node: Node) -> Result<(), MemberError> {
+    pub async fn add_learner(&self, id: NodeId, mut node: RaftNode) -> Result<(), MemberError> {
         let (guard, status) = self.lock_membership().await?;
-        node.founded = status.cluster_uuid().to_owned();
+        node.cluster_uuid = status.cluster_uuid().to_owned();
         let nodes = BTreeMap::from([(id, node)]);
         let change = match status.members.get(&id) {
             Some(member) if member.node == nodes[&id] => return Ok(()),

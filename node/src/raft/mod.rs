@@ -43,4 +43,4 @@ pub use probe::PingFailure;
 pub use service::PeerHandler;
 pub use status::{RaftMember, RaftRole, RaftStatus};
 pub use timing::{Timing, TimingError};
-pub use types::{Node, NodeId};
+pub use types::{RaftNode, NodeId};

@@ -27,11 +27,11 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use super::convert::{self, Malformed};
+use super::convert::{self, MalformedMessage};
 use super::peers::{Lane, Peers};
 use super::pipeline::Pipeline;
 use super::state_machine::StoredSnapshot;
-use super::types::{Config, LogId, Node, NodeId, Vote};
+use super::types::{Config, LogId, RaftNode, NodeId, Vote};
 use super::wire;
 use crate::storage::snapshot::SnapshotFile;
 
@@ -49,11 +49,11 @@ pub struct PeerNetwork(pub Peers);
 impl RaftNetworkFactory<Config> for PeerNetwork {
     type Network = Peer;
 
-    async fn new_client(&mut self, target: NodeId, node: &Node) -> Peer {
+    async fn new_client(&mut self, target: NodeId, node: &RaftNode) -> Peer {
         Peer::new(&self.0, target, node, Lane::Bulk)
     }
 
-    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Node) -> Peer {
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &RaftNode) -> Peer {
         Peer::new(&self.0, target, node, Lane::Control)
     }
 }
@@ -62,12 +62,12 @@ impl RaftNetworkFactory<Config> for PeerNetwork {
 pub struct Peer {
     pub(super) peers: Peers,
     pub(super) target: NodeId,
-    node: Node,
+    node: RaftNode,
     lane: Lane,
 }
 
 impl Peer {
-    fn new(peers: &Peers, target: NodeId, node: &Node, lane: Lane) -> Self {
+    fn new(peers: &Peers, target: NodeId, node: &RaftNode, lane: Lane) -> Self {
         Self {
             peers: peers.clone(),
             target,
@@ -174,7 +174,7 @@ impl Peer {
     }
 }
 
-pub(super) fn malformed(error: Malformed) -> RpcError {
+pub(super) fn malformed(error: MalformedMessage) -> RpcError {
     NetworkError::new(&error).into()
 }
 
@@ -187,15 +187,15 @@ impl RaftNetworkV2<Config> for Peer {
         request: AppendEntriesRequest<Config>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Config>, RpcError> {
-        let last = wire::append_last(&request);
+        let last = wire::last_log_id(&request);
         let term = request.vote.leader_id.term;
-        let message = wire::append_out(self.peers.route(self.target), request);
+        let message = wire::encode_append(self.peers.route(self.target), request);
         let mut client = self.client(Lane::Control)?;
         let call = client.heartbeat(self.peers.request(message));
         let reply = self
             .call_with_timeout(RPCTypes::AppendEntries, option.soft_ttl(), call)
             .await?;
-        let result = wire::append_reply_in(&reply).map_err(malformed)?;
+        let result = wire::decode_append_reply(&reply).map_err(malformed)?;
         Ok(match self.check_append_result(term, result)? {
             Ok(matched) if matched != last => AppendEntriesResponse::PartialSuccess(matched),
             result => result.into(),
@@ -249,15 +249,15 @@ impl RaftNetworkV2<Config> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<Config>, RpcError> {
         let term = request.vote.leader_id.term;
-        let message = wire::vote_request_out(self.peers.route(self.target), &request);
+        let message = wire::encode_vote_request(self.peers.route(self.target), &request);
         let mut client = self.client(Lane::Control)?;
         let sent = Instant::now();
         let call = client.vote(self.peers.request(message));
         let reply = self.call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call).await?;
         self.peers.record_clock(self.target, reply.clock_ms, sent);
-        let committed = convert::log_id_opt_in(reply.committed.as_ref());
+        let committed = convert::decode_log_id_opt(reply.committed.as_ref());
         self.peers.record_committed(self.target, term, committed);
-        wire::vote_reply_in(&reply).map_err(malformed)
+        wire::decode_vote_reply(&reply).map_err(malformed)
     }
 
     async fn pre_vote(
@@ -267,15 +267,15 @@ impl RaftNetworkV2<Config> for Peer {
     ) -> Result<VoteResponse<Config>, RpcError> {
         self.peers.mark_campaigning(option.hard_ttl());
         let term = request.vote.leader_id.term;
-        let message = wire::vote_request_out(self.peers.route(self.target), &request);
+        let message = wire::encode_vote_request(self.peers.route(self.target), &request);
         let mut client = self.client(Lane::Control)?;
         let sent = Instant::now();
         let call = client.pre_vote(self.peers.request(message));
         let reply = self.call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call).await?;
         self.peers.record_clock(self.target, reply.clock_ms, sent);
-        let committed = convert::log_id_opt_in(reply.committed.as_ref());
+        let committed = convert::decode_log_id_opt(reply.committed.as_ref());
         self.peers.record_committed(self.target, term, committed);
-        wire::vote_reply_in(&reply).map_err(malformed)
+        wire::decode_vote_reply(&reply).map_err(malformed)
     }
 
     async fn transfer_leader(
@@ -283,13 +283,13 @@ impl RaftNetworkV2<Config> for Peer {
         request: TransferLeaderRequest<Config>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Config>, RpcError> {
-        let message = wire::transfer_out(self.peers.route(self.target), &request);
+        let message = wire::encode_transfer(self.peers.route(self.target), &request);
         let mut client = self.client(Lane::Control)?;
         let call = client.transfer_leader(self.peers.request(message));
         let reply = self
             .call_with_timeout(RPCTypes::TransferLeader, option.soft_ttl(), call)
             .await?;
-        wire::transfer_reply_in(&reply).map_err(malformed)
+        wire::decode_transfer_reply(&reply).map_err(malformed)
     }
 
     async fn full_snapshot(
@@ -304,7 +304,7 @@ impl RaftNetworkV2<Config> for Peer {
         }
         let start = pb::SnapshotStart {
             route: self.peers.route(self.target),
-            vote: Some(convert::vote_out(&vote)),
+            vote: Some(convert::encode_vote(&vote)),
             header: Some(snapshot.snapshot.header().clone()),
             length: snapshot.snapshot.length(),
         };
@@ -325,7 +325,7 @@ impl RaftNetworkV2<Config> for Peer {
                     let reply = result
                         .map_err(|status| self.unreachable_error(RPCTypes::InstallSnapshot, &status))?
                         .into_inner();
-                    let answer = convert::vote_in(reply.vote.as_ref()).map_err(malformed)?;
+                    let answer = convert::decode_vote(reply.vote.as_ref()).map_err(malformed)?;
                     if let Some(covered) = covered.filter(|_| answer == vote) {
                         self.peers.record_match(self.target, term, covered);
                     }

@@ -20,7 +20,7 @@ use tonic::{Code, Status};
 use super::progress::{PeerProgress, RoundTrips, in_term};
 use super::probe::PingFailure;
 use super::timing::Timing;
-use super::types::{Config, LogId, Node, NodeId};
+use super::types::{Config, LogId, RaftNode, NodeId};
 use crate::cluster_time::clocks::ClockReading;
 
 /// The header that names the cluster.
@@ -62,7 +62,7 @@ pub fn server() -> Server {
 /// Resolves and dials peers. Allows inserting a delay proxy or a simulated network.
 pub trait Connector: Send + Sync + 'static {
     /// The URI to dial for a member, e.g. `http://127.0.0.1:7001`.
-    fn uri(&self, id: NodeId, node: &Node) -> String;
+    fn uri(&self, id: NodeId, node: &RaftNode) -> String;
 
     /// Makes the channel to a member; it connects when first used and again after every loss.
     fn connect(&self, _id: NodeId, endpoint: Endpoint) -> Channel {
@@ -75,7 +75,7 @@ pub trait Connector: Send + Sync + 'static {
 pub struct DirectConnector;
 
 impl Connector for DirectConnector {
-    fn uri(&self, _: NodeId, node: &Node) -> String {
+    fn uri(&self, _: NodeId, node: &RaftNode) -> String {
         format!("http://{}", node.address)
     }
 }
@@ -136,7 +136,7 @@ struct PeersInner {
     connector: Arc<dyn Connector>,
     timing: Timing,
     last_quorum_ack: Mutex<Option<Instant>>,
-    addresses: Mutex<BTreeMap<NodeId, Node>>,
+    addresses: Mutex<BTreeMap<NodeId, RaftNode>>,
     channels: Mutex<BTreeMap<NodeId, PeerChannels>>,
     progress: Mutex<BTreeMap<NodeId, PeerProgress>>,
     append_streams: Mutex<BTreeMap<NodeId, AppendStreams>>,
@@ -220,9 +220,9 @@ impl Peers {
     }
 
     /// Updates the members' addresses and drops all state of removed members.
-    pub fn set_members(&self, members: BTreeMap<NodeId, Node>) {
+    pub fn set_members(&self, members: BTreeMap<NodeId, RaftNode>) {
         // A cluster that predates UUIDs has the empty one, which differs from every new UUID.
-        let uuid = members.values().next().map(|node| node.founded.as_str());
+        let uuid = members.values().next().map(|node| node.cluster_uuid.as_str());
         *self.0.cluster_uuid.lock() = uuid.and_then(|uuid| uuid.parse().ok());
         let before = std::mem::replace(&mut *self.0.addresses.lock(), members.clone());
         for id in before.into_keys().filter(|id| !members.contains_key(id)) {
@@ -249,7 +249,7 @@ impl Peers {
     pub fn client(
         &self,
         to: NodeId,
-        node: &Node,
+        node: &RaftNode,
         lane: Lane,
     ) -> Result<PeerClient<Channel>, String> {
         let present = self.0.addresses.lock().get(&to).cloned();
@@ -275,7 +275,7 @@ impl Peers {
     }
 
     /// The address at which a member is dialled.
-    pub fn dial_address(&self, to: NodeId, node: &Node) -> String {
+    pub fn dial_address(&self, to: NodeId, node: &RaftNode) -> String {
         let uri = self.0.connector.uri(to, node);
         let address = uri.split_once("://").map(|(_, address)| address.to_owned());
         address.unwrap_or(uri)
@@ -414,7 +414,7 @@ impl Peers {
     ///
     /// # Errors
     /// [`PingError`], also on timeout.
-    pub async fn ping(&self, id: NodeId, node: &Node, time_limit: Duration) -> Result<(), PingError> {
+    pub async fn ping(&self, id: NodeId, node: &RaftNode, time_limit: Duration) -> Result<(), PingError> {
         let ping = async |lane| {
             let sent = Instant::now();
             match tokio::time::timeout(time_limit, self.ping_lane(id, node, lane)).await {
@@ -445,7 +445,7 @@ impl Peers {
     ///
     /// # Errors
     /// [`PingError`].
-    pub async fn query_state(&self, id: NodeId, node: &Node) -> Result<pb::PingReply, PingError> {
+    pub async fn query_state(&self, id: NodeId, node: &RaftNode) -> Result<pb::PingReply, PingError> {
         self.ping_lane(id, node, Lane::Control).await
     }
 
@@ -456,7 +456,7 @@ impl Peers {
     pub async fn check_address(
         &self,
         id: NodeId,
-        node: &Node,
+        node: &RaftNode,
         time_limit: Duration,
     ) -> Result<(), PingError> {
         let uri = self.0.connector.uri(id, node);
@@ -470,7 +470,7 @@ impl Peers {
         }
     }
 
-    async fn ping_lane(&self, id: NodeId, node: &Node, lane: Lane) -> Result<pb::PingReply, PingError> {
+    async fn ping_lane(&self, id: NodeId, node: &RaftNode, lane: Lane) -> Result<pb::PingReply, PingError> {
         let client = self.client(id, node, lane).map_err(PingError::Unreachable)?;
         let sent = Instant::now();
         let reply = self.send_ping(client, id).await?;
@@ -585,16 +585,16 @@ mod tests {
     struct RecordingConnector(Mutex<Vec<String>>);
 
     impl Connector for Arc<RecordingConnector> {
-        fn uri(&self, _: NodeId, node: &Node) -> String {
+        fn uri(&self, _: NodeId, node: &RaftNode) -> String {
             self.0.lock().push(node.address.clone());
             format!("http://{}", node.address)
         }
     }
 
-    fn node(address: &str) -> Node {
-        Node {
+    fn node(address: &str) -> RaftNode {
+        RaftNode {
             address: address.to_owned(),
-            ..Node::default()
+            ..RaftNode::default()
         }
     }
 

@@ -72,7 +72,7 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
             replies: ResponseStream::Opening(Box::pin(async move { client.append(request).await })),
             in_flight: InFlightAppends::new(stall, Instant::now()),
         };
-        let message = wire::append_out(peer.peers.route(peer.target), first);
+        let message = wire::encode_append(peer.peers.route(peer.target), first);
         pipeline
             .in_flight
             .record_sent(message.encoded_len(), Instant::now());
@@ -91,7 +91,7 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
                 PipelineEvent::InputEnded => self.outbound = None,
                 PipelineEvent::Reply(Some(Ok(reply))) => {
                     self.in_flight.record_response(Instant::now());
-                    let result = wire::append_reply_in(&reply).map_err(malformed)?;
+                    let result = wire::decode_append_reply(&reply).map_err(malformed)?;
                     self.peer.peers.expire_committed(self.peer.target, self.term, &result);
                     return self.peer.check_append_result(self.term, result).map(Some);
                 }
@@ -129,7 +129,7 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
             let Some(request) = requests.next().await else {
                 return PipelineEvent::InputEnded;
             };
-            let message = wire::append_out(route, request);
+            let message = wire::encode_append(route, request);
             let bytes = message.encoded_len();
             permit.send(message);
             PipelineEvent::Sent(bytes)

@@ -277,7 +277,7 @@ impl ReplayLog {
             && let Some(base) = self.checkpoints()?.into_iter().find(|b| b.index == index)
         {
             let header = SnapshotFile::open(&base.path)?.header().clone();
-            found = convert::log_id_opt_in(header.last_applied.as_ref());
+            found = convert::decode_log_id_opt(header.last_applied.as_ref());
         }
         Ok(found)
     }

@@ -125,7 +125,7 @@ impl PeerService {
         response: &VoteResponse<Config>,
         committed: Option<LogId>,
     ) -> Response<pb::VoteReply> {
-        let reply = wire::vote_reply_out(response, committed, self.clock.now());
+        let reply = wire::encode_vote_reply(response, committed, self.clock.now());
         Response::new(reply)
     }
 
@@ -193,7 +193,7 @@ fn record_leader_contact(leader_contact: &LeaderContact, answer: &StreamAppendRe
     }
 }
 
-fn malformed(error: convert::Malformed) -> Status {
+fn malformed(error: convert::MalformedMessage) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
@@ -220,7 +220,7 @@ impl peer_server::Peer for PeerService {
             .map(move |message| {
                 let message = message?;
                 service.check_route(&identity, message.route.as_ref())?;
-                let request = wire::append_in(message).map_err(malformed)?;
+                let request = wire::decode_append(message).map_err(malformed)?;
                 service.record_leader_request(&request.vote);
                 Ok(request)
             })
@@ -237,7 +237,7 @@ impl peer_server::Peer for PeerService {
             .map(move |answer| match answer {
                 Ok(result) => {
                     record_leader_contact(&leader_contact, &result);
-                    Ok(wire::append_reply_out(result))
+                    Ok(wire::encode_append_reply(result))
                 }
                 Err(fatal) => Err(stopped_status(fatal)),
             });
@@ -253,13 +253,13 @@ impl peer_server::Peer for PeerService {
         let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
         self.check_route(&identity, message.route.as_ref())?;
-        let request = wire::append_in(message).map_err(malformed)?;
+        let request = wire::decode_append(message).map_err(malformed)?;
         self.record_leader_request(&request.vote);
-        let (prev, last) = (request.prev_log_id, wire::append_last(&request));
+        let (prev, last) = (request.prev_log_id, wire::last_log_id(&request));
         let response = self.raft.append_entries(request).await.map_err(stopped_status)?;
         let result = response.into_stream_result(prev, last);
         record_leader_contact(&self.leader_contact, &result);
-        Ok(Response::new(wire::append_reply_out(result)))
+        Ok(Response::new(wire::encode_append_reply(result)))
     }
 
     async fn vote(
@@ -269,7 +269,7 @@ impl peer_server::Peer for PeerService {
         let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
         self.check_route(&identity, message.route.as_ref())?;
-        let request = wire::vote_request_in(&message).map_err(malformed)?;
+        let request = wire::decode_vote_request(&message).map_err(malformed)?;
         if let Some(denied) = self.deny_if_log_empty(&request) {
             return Ok(self.vote_reply(&denied, None));
         }
@@ -293,7 +293,7 @@ impl peer_server::Peer for PeerService {
         let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
         let from = self.check_route(&identity, message.route.as_ref())?;
-        let request = wire::vote_request_in(&message).map_err(malformed)?;
+        let request = wire::decode_vote_request(&message).map_err(malformed)?;
         if let Some(denied) = self.deny_if_log_empty(&request) {
             return Ok(self.vote_reply(&denied, None));
         }
@@ -318,13 +318,13 @@ impl peer_server::Peer for PeerService {
         let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
         self.check_route(&identity, message.route.as_ref())?;
-        let request = wire::transfer_in(&message).map_err(malformed)?;
+        let request = wire::decode_transfer(&message).map_err(malformed)?;
         let response = self
             .raft
             .handle_transfer_leader(request)
             .await
             .map_err(stopped_status)?;
-        Ok(Response::new(wire::transfer_reply_out(response)))
+        Ok(Response::new(wire::encode_transfer_reply(response)))
     }
 
     async fn snapshot(
@@ -338,7 +338,7 @@ impl peer_server::Peer for PeerService {
             return Err(Status::invalid_argument("a start was expected"));
         };
         self.check_route(&identity, start.route.as_ref())?;
-        let vote = convert::vote_in(start.vote.as_ref()).map_err(malformed)?;
+        let vote = convert::decode_vote(start.vote.as_ref()).map_err(malformed)?;
         let header = start.header.clone().unwrap_or_default();
         if header.group != self.peers.group() {
             return Err(Status::invalid_argument(format!(
@@ -347,7 +347,7 @@ impl peer_server::Peer for PeerService {
                 self.peers.group()
             )));
         }
-        let meta = convert::snapshot_in(header).map_err(malformed)?;
+        let meta = convert::decode_snapshot_meta(header).map_err(malformed)?;
 
         let incoming = self.receive_snapshot(start.length, parts).await?;
         let file = run_blocking_io(move || SnapshotFile::open_temporary(incoming))
@@ -372,7 +372,7 @@ impl peer_server::Peer for PeerService {
             .await
             .map_err(stopped_status)?;
         Ok(Response::new(pb::SnapshotReply {
-            vote: Some(convert::vote_out(&response.vote)),
+            vote: Some(convert::encode_vote(&response.vote)),
         }))
     }
 
@@ -409,7 +409,7 @@ impl peer_server::Peer for PeerService {
                     number: part.number,
                     outcome: Some(match done {
                         Ok(reply) => Outcome::Reply(reply),
-                        Err(status) => Outcome::Refusal(wire::refusal_out(&status)),
+                        Err(status) => Outcome::Refusal(wire::encode_status(&status)),
                     }),
                 })
             }

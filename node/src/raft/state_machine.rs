@@ -16,14 +16,14 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::backup::{self, ReplayedState, BackupView};
-use super::convert::{self, Malformed};
+use super::convert::{self, MalformedMessage};
 use super::log_store::LogStore;
 use super::machine::{StateMachine, WriteSet};
 use super::replay::ReplayLog;
 use super::applied_index::AppliedIndex;
 use super::log_cache::command_bytes;
 use super::snapshots::{self, SnapshotBuilder, SnapshotDir};
-use super::types::{Config, Entry, LogId, Node, NodeId, Reply, SnapshotMeta, StoredMembership};
+use super::types::{Config, Entry, LogId, RaftNode, NodeId, Reply, SnapshotMeta, StoredMembership};
 use crate::blocking::{spawn_blocking, block_in_place};
 use crate::storage::keys::{self, MetaKey};
 use crate::storage::snapshot::{SnapshotFile, TempFile};
@@ -188,7 +188,7 @@ impl StateReader {
             (db.view(), live.last_applied, live.machine.state_hash())
         };
         let applied = snapshots::read_applied(db, &*view, *group)?;
-        if convert::log_id_opt_in(applied.last_applied.as_ref()) != last_applied {
+        if convert::decode_log_id_opt(applied.last_applied.as_ref()) != last_applied {
             return Ok(None);
         }
         let membership = applied.membership;
@@ -204,7 +204,7 @@ impl StateReader {
     }
 
     /// Returns the applied membership.
-    pub fn members(&self) -> BTreeMap<NodeId, Node> {
+    pub fn members(&self) -> BTreeMap<NodeId, RaftNode> {
         let live = self.0.live.lock();
         let nodes = live.membership.membership().nodes();
         nodes.map(|(id, node)| (*id, node.clone())).collect()
@@ -232,9 +232,9 @@ impl StateMachineStore {
             place: db.describe_record(&MetaKey::Applied.key(group), MetaKey::Applied.name()),
             what,
         };
-        let membership = convert::stored_membership_in(applied.membership)
-            .map_err(|Malformed(what)| corrupt(what))?;
-        let last_applied = convert::log_id_opt_in(applied.last_applied.as_ref());
+        let membership = convert::decode_stored_membership(applied.membership)
+            .map_err(|MalformedMessage(what)| corrupt(what))?;
+        let last_applied = convert::decode_log_id_opt(applied.last_applied.as_ref());
         let dir = SnapshotDir::new(snapshot_dir, group, db.files().clone());
         let current = dir.open_newest()?;
         let summary = LogStore::new(db.clone(), group).check_integrity(last_applied)?;
@@ -396,8 +396,8 @@ impl StoreInner {
             }
         }
         let applied = pb::Applied {
-            last_applied: Some(convert::log_id_out(&last)),
-            membership: Some(convert::stored_membership_out(&live.membership)),
+            last_applied: Some(convert::encode_log_id(&last)),
+            membership: Some(convert::encode_stored_membership(&live.membership)),
             generation: live.generation,
         };
         if live.unflushed.members || !mutants::is(Mutant::AppliedTwice) {
@@ -516,7 +516,7 @@ impl StoreInner {
 }
 
 fn meta_of(file: &SnapshotFile) -> Result<SnapshotMeta, StorageError> {
-    convert::snapshot_in(file.header().clone()).map_err(|Malformed(what)| {
+    convert::decode_snapshot_meta(file.header().clone()).map_err(|MalformedMessage(what)| {
         StorageError::CorruptSnapshot {
             path: file.path().to_owned(),
             what,

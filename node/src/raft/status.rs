@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::peers::Peers;
 use super::timing::Timing;
-use super::types::{Config, Node, NodeId};
+use super::types::{Config, RaftNode, NodeId};
 
 /// The metrics openraft publishes. Borrowed only for the length of a copy: holding the borrow stops
 /// the node.
@@ -41,7 +41,7 @@ pub enum RaftRole {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftMember {
     /// The member's address and region.
-    pub node: Node,
+    pub node: RaftNode,
     /// True for a voter, false for a learner.
     pub voter: bool,
     /// The highest index known to be replicated to the member. Set only on the leader.
@@ -208,11 +208,11 @@ impl RaftStatus {
     /// Returns the cluster UUID, or an empty string if it is unknown.
     pub fn cluster_uuid(&self) -> &str {
         let mut members = self.members.values();
-        members.next().map_or("", |m| &m.node.founded)
+        members.next().map_or("", |m| &m.node.cluster_uuid)
     }
 
     /// The leader with its address, as far as this node knows.
-    pub fn leader_node(&self) -> Option<(NodeId, Node)> {
+    pub fn leader_node(&self) -> Option<(NodeId, RaftNode)> {
         let id = self.leader?;
         Some((id, self.members.get(&id)?.node.clone()))
     }
@@ -232,7 +232,7 @@ pub(super) fn spawn_watcher(
 ) -> watch::Receiver<RaftStatus> {
     let (sender, status) = watch::channel(RaftStatus::from_metrics(&metrics, &peers, &timing));
     tokio::spawn(async move {
-        let mut known: BTreeMap<NodeId, Node> = BTreeMap::new();
+        let mut known: BTreeMap<NodeId, RaftNode> = BTreeMap::new();
         // The term and start time of this node's leadership.
         let mut leadership = None;
         loop {

@@ -5,15 +5,15 @@ use std::fmt;
 use openraft::type_config::alias;
 use prost::bytes::Bytes;
 
-/// A node's number: one node, one log, for the life of the cluster. Never given out twice.
+/// Identifies one node and its log for the life of the cluster. Never reused.
 pub type NodeId = u64;
 
-/// A command as the state machine reads it; opaque to this layer. Its clones share one copy: the log, every follower and
-/// the state machine each take one.
+/// An encoded command, opaque to this layer. The clones for the log, the followers and the state
+/// machine share one buffer.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal(pub Bytes);
 
-/// What the state machine answered to a command; empty for entries that are no commands.
+/// The state machine's response to a command. Empty for other entries.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Reply(pub Vec<u8>);
 
@@ -35,16 +35,16 @@ impl fmt::Debug for Reply {
     }
 }
 
-/// Where a member is reached and in which region it stands; replicated with the membership.
+/// A member's address and region, replicated with the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Node {
+pub struct RaftNode {
     /// The address other nodes dial, as `host:port`.
     pub address: String,
     /// The region's name.
     pub region: String,
-    /// The mark of the cluster's founding, the same for every member. A cluster that was restored or recovered has one
-    /// of its own, by which it is told from the one it came from. Empty where the cluster is older than marks are.
-    pub founded: String,
+    /// The cluster UUID, equal on all members. Restore and recovery assign a new one, which
+    /// distinguishes the cluster from its origin. Empty in clusters that predate UUIDs.
+    pub cluster_uuid: String,
 }
 
 openraft::declare_raft_types!(
@@ -53,19 +53,19 @@ openraft::declare_raft_types!(
         D = Proposal,
         R = Reply,
         NodeId = NodeId,
-        Node = Node,
+        Node = RaftNode,
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
 );
 
 /// A position in the log: term and index.
 pub type LogId = alias::LogIdOf<Config>;
-/// Whom a node voted for.
+/// A term and the node voted for in it.
 pub type Vote = alias::VoteOf<Config>;
 /// A log entry.
 pub type Entry = alias::EntryOf<Config>;
 /// The members of the group.
-pub type Membership = openraft::Membership<NodeId, Node>;
+pub type Membership = openraft::Membership<NodeId, RaftNode>;
 /// The members and the entry that introduced them.
 pub type StoredMembership = alias::StoredMembershipOf<Config>;
-/// What a snapshot covers.
+/// The last log ID and the membership of a snapshot.
 pub type SnapshotMeta = alias::SnapshotMetaOf<Config>;

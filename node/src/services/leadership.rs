@@ -160,15 +160,15 @@ pub(super) fn spares(pin: Option<&Pin>, status: &raft::RaftStatus, id: NodeId) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{RaftMember, Node, RaftRole};
+    use crate::raft::{RaftMember, RaftNode, RaftRole};
     use meridian_routing::nodes::Drain;
 
     /// Node 1 of eu leads, node 2 of us votes, node 3 of ap does not.
     fn status() -> raft::RaftStatus {
         let member = |region: &str, voter| RaftMember {
-            node: Node {
+            node: RaftNode {
                 region: region.to_owned(),
-                ..Node::default()
+                ..RaftNode::default()
             },
             voter,
             matched: None,

@@ -14,7 +14,7 @@ use crate::convert::view;
 use crate::dial::PeerDialer;
 use crate::driver::{WriteError, Driver};
 use crate::replica;
-use crate::raft::{self, RaftGroup, MemberError, Node};
+use crate::raft::{self, RaftGroup, MemberError, RaftNode};
 
 /// Longest wait for a leader, whatever the caller says.
 const LED_WITHIN_MAX: Duration = Duration::from_secs(60);
@@ -37,7 +37,7 @@ pub(super) async fn found(
     let until = Instant::now() + patience.unwrap_or(group.timing().failover_bound());
     let voters = founders(dial, request.into_inner().members, driver.node_id())?;
     // By what is asked for, so that asking several nodes, or again, founds one cluster and not two.
-    let place = |(id, node): (&NodeId, &Node)| {
+    let place = |(id, node): (&NodeId, &RaftNode)| {
         let place = format!("{} {}", node.address, node.region);
         (id.to_be_bytes().to_vec(), place.into_bytes())
     };
@@ -103,7 +103,7 @@ fn founders(
     dial: &PeerDialer,
     members: Vec<Member>,
     this: NodeId,
-) -> Result<BTreeMap<NodeId, Node>, Status> {
+) -> Result<BTreeMap<NodeId, RaftNode>, Status> {
     if !(1..=9).contains(&members.len()) {
         let problem = format!("{} members; give 1 to 9", members.len());
         return Err(invalid("members", &problem));
@@ -123,10 +123,10 @@ fn founders(
 }
 
 /// The members without the mark of their founding, as an operator names them.
-fn places(status: &raft::RaftStatus) -> BTreeMap<NodeId, Node> {
+fn places(status: &raft::RaftStatus) -> BTreeMap<NodeId, RaftNode> {
     let place = |(id, member): (&NodeId, &raft::RaftMember)| {
         let mut node = member.node.clone();
-        node.founded.clear();
+        node.cluster_uuid.clear();
         (*id, node)
     };
     status.members.iter().map(place).collect()
@@ -189,7 +189,7 @@ pub(super) fn check_address_free(group: &RaftGroup, id: NodeId, address: &str) -
 ///
 /// # Errors
 /// INVALID_FIELD.
-pub(super) fn reached(dial: &PeerDialer, field: &str, member: &Member) -> Result<Node, Status> {
+pub(super) fn reached(dial: &PeerDialer, field: &str, member: &Member) -> Result<RaftNode, Status> {
     let node = node(field, member)?;
     if dial.is_secure(member.node_id, &node.address) {
         return Ok(node);
@@ -201,7 +201,7 @@ pub(super) fn reached(dial: &PeerDialer, field: &str, member: &Member) -> Result
 }
 
 /// A member's address as peers dial it.
-fn node(field: &str, member: &Member) -> Result<Node, Status> {
+fn node(field: &str, member: &Member) -> Result<RaftNode, Status> {
     if member.node_id == 0 {
         return Err(invalid(
             &format!("{field}.node_id"),
@@ -216,10 +216,10 @@ fn node(field: &str, member: &Member) -> Result<Node, Status> {
             "is no region; give 1 to 64 bytes",
         ));
     }
-    Ok(Node {
+    Ok(RaftNode {
         address,
         region: member.region_id.clone(),
-        founded: String::new(),
+        cluster_uuid: String::new(),
     })
 }
 

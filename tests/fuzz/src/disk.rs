@@ -119,7 +119,7 @@ fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
     let applied = source.once_in(2).then(|| {
         let term = source.below(3) as u64;
         let index = index(source);
-        convert::log_id_in(&pb::LogId { term, index })
+        convert::decode_log_id(&pb::LogId { term, index })
     });
     let mut log = LogStore::new(db.clone(), GROUP);
     let checked = log.check_integrity(applied);
@@ -154,7 +154,7 @@ fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
         term: 1,
         index: index(source),
     };
-    let _ = block_on(log.purge(convert::log_id_in(&purged)));
+    let _ = block_on(log.purge(convert::decode_log_id(&purged)));
 }
 
 fn entry(at: u64, kind: usize, source: &mut Source<'_>) -> pb::Entry {
@@ -288,7 +288,7 @@ fn read(path: &Path) -> Option<Vec<(i32, pb::KeyValue)>> {
             return None;
         }
     };
-    let _ = convert::snapshot_in(file.header().clone());
+    let _ = convert::decode_snapshot_meta(file.header().clone());
     let mut records = Vec::new();
     let whole = file.read_records(|frame| {
         let family = frame.family;

@@ -24,7 +24,7 @@ use crate::source::Source;
 /// Reads a message, writes it, reads it again: both writings must be the same.
 fn there_and_back<M, T>(
     data: &[u8],
-    read: impl Fn(M) -> Result<T, convert::Malformed>,
+    read: impl Fn(M) -> Result<T, convert::MalformedMessage>,
     write: impl Fn(T) -> M,
 ) where
     M: Message + Default + PartialEq,
@@ -52,49 +52,49 @@ pub fn raft(data: &[u8]) {
         return;
     };
     match kind % 9 {
-        0 => there_and_back(data, wire::append_in, |r| wire::append_out(None, r)),
+        0 => there_and_back(data, wire::decode_append, |r| wire::encode_append(None, r)),
         1 => there_and_back(
             data,
-            |m: peer::AppendReply| wire::append_reply_in(&m),
-            wire::append_reply_out,
+            |m: peer::AppendReply| wire::decode_append_reply(&m),
+            wire::encode_append_reply,
         ),
         2 => there_and_back(
             data,
-            |m: peer::VoteRequest| wire::vote_request_in(&m),
-            |r| wire::vote_request_out(None, &r),
+            |m: peer::VoteRequest| wire::decode_vote_request(&m),
+            |r| wire::encode_vote_request(None, &r),
         ),
         3 => there_and_back(
             data,
-            |m: peer::VoteReply| wire::vote_reply_in(&m),
-            |r| wire::vote_reply_out(&r, None, 0),
+            |m: peer::VoteReply| wire::decode_vote_reply(&m),
+            |r| wire::encode_vote_reply(&r, None, 0),
         ),
         4 => there_and_back(
             data,
-            |m: peer::TransferLeaderRequest| wire::transfer_in(&m),
-            |r| wire::transfer_out(None, &r),
+            |m: peer::TransferLeaderRequest| wire::decode_transfer(&m),
+            |r| wire::encode_transfer(None, &r),
         ),
         5 => there_and_back(
             data,
-            |m: peer::TransferLeaderReply| wire::transfer_reply_in(&m),
-            wire::transfer_reply_out,
+            |m: peer::TransferLeaderReply| wire::decode_transfer_reply(&m),
+            wire::encode_transfer_reply,
         ),
-        6 => there_and_back(data, convert::entry_in, convert::entry_out),
+        6 => there_and_back(data, convert::decode_entry, convert::encode_entry),
         7 => there_and_back(
             data,
-            |m: log::StoredMembership| convert::stored_membership_in(Some(m)),
-            |m| convert::stored_membership_out(&m),
+            |m: log::StoredMembership| convert::decode_stored_membership(Some(m)),
+            |m| convert::encode_stored_membership(&m),
         ),
-        _ => there_and_back(data, convert::snapshot_in, |m| convert::snapshot_out(1, &m)),
+        _ => there_and_back(data, convert::decode_snapshot_meta, |m| convert::encode_snapshot_meta(1, &m)),
     }
     if let Ok(message) = peer::AppendRequest::decode(data)
-        && let Ok(request) = wire::append_in(message)
+        && let Ok(request) = wire::decode_append(message)
     {
         let last = request.entries.last().map(|e| e.log_id);
-        assert_eq!(wire::append_last(&request), last.or(request.prev_log_id));
+        assert_eq!(wire::last_log_id(&request), last.or(request.prev_log_id));
     }
     if let Ok(refusal) = peer::Refusal::decode(data) {
-        let status = wire::refusal_in(refusal);
-        let again = wire::refusal_in(wire::refusal_out(&status));
+        let status = wire::decode_status(refusal);
+        let again = wire::decode_status(wire::encode_status(&status));
         assert_eq!(
             (again.code(), again.message()),
             (status.code(), status.message())

@@ -13,7 +13,7 @@ use tonic::Status as GrpcStatus;
 
 use super::Counter;
 use crate::raft::{
-    Connector, RaftGroup, GroupConfig, Node, NodeId, PeerHandler, RaftRole, RaftStatus, Timing, peers,
+    Connector, RaftGroup, GroupConfig, RaftNode, NodeId, PeerHandler, RaftRole, RaftStatus, Timing, peers,
 };
 use crate::storage::RocksStorage;
 
@@ -45,7 +45,7 @@ struct TestConnector {
 }
 
 impl Connector for TestConnector {
-    fn uri(&self, id: NodeId, node: &Node) -> String {
+    fn uri(&self, id: NodeId, node: &RaftNode) -> String {
         if self.cut.0.lock().contains(&(self.from, id)) {
             // The discard port is closed, so connecting fails at once.
             return "http://127.0.0.1:9".to_owned();
@@ -138,11 +138,11 @@ impl RaftTestCluster {
         self.wait_leader().await;
     }
 
-    pub(super) fn node(&self, id: NodeId) -> Node {
-        Node {
+    pub(super) fn node(&self, id: NodeId) -> RaftNode {
+        RaftNode {
             address: self.addresses[&id].to_string(),
             region: format!("region{id}"),
-            founded: CLUSTER_UUID.to_owned(),
+            cluster_uuid: CLUSTER_UUID.to_owned(),
         }
     }
 

@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::cluster::expect_soon;
 use crate::raft::network::PeerNetwork;
 use crate::raft::peers::Peers;
-use crate::raft::types::{Config, Entry, LogId, Node, Proposal, Vote};
+use crate::raft::types::{Config, Entry, LogId, RaftNode, Proposal, Vote};
 use crate::raft::{DirectConnector, Timing, convert};
 
 type AppendReplySender = mpsc::Sender<Result<pb::AppendReply, Status>>;
@@ -150,10 +150,10 @@ async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
     let mut peer = PeerNetwork(peers)
         .new_client(
             2,
-            &Node {
+            &RaftNode {
                 address,
                 region,
-                ..Node::default()
+                ..RaftNode::default()
             },
         )
         .await;
@@ -198,8 +198,8 @@ async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
     let follower = async {
         let (mut requests, answers) = opened.recv().await.unwrap();
         let request = requests.message().await.unwrap().unwrap();
-        let prev = convert::log_id_opt_in(request.prev.as_ref());
-        let log_id = Some(convert::log_id_out(&log_id_at(40)));
+        let prev = convert::decode_log_id_opt(request.prev.as_ref());
+        let log_id = Some(convert::encode_log_id(&log_id_at(40)));
         let matched = pb::append_reply::Outcome::Matched(pb::Matched { log_id });
         let reply = pb::AppendReply {
             outcome: Some(matched),

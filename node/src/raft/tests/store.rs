@@ -11,7 +11,7 @@ use openraft::{EntryPayload, Membership};
 use super::{Counter, add_command};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::StateMachineStore;
-use crate::raft::types::{Entry, LogId, Node, Proposal};
+use crate::raft::types::{Entry, LogId, RaftNode, Proposal};
 use crate::storage::{Db, RocksStorage, StorageError};
 
 /// Opens the database and state machine as a node does.
@@ -29,7 +29,7 @@ pub(super) fn open_store(dir: &Path) -> (Arc<Db>, StateMachineStore) {
 /// The entry of `term` at an index: the members at 0, else a number added under `name`.
 pub(super) fn entry(term: u64, index: u64, name: &str) -> Entry {
     let payload = if index == 0 {
-        let members = [(1, Node::default())];
+        let members = [(1, RaftNode::default())];
         EntryPayload::Membership(Membership::from(std::collections::BTreeMap::from(members)))
     } else {
         EntryPayload::Normal(Proposal(
