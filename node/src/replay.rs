@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::audit::Record;
+use meridian_routing::audit::AuditEntry;
 use meridian_routing::command::Stamped;
 use meridian_routing::ids::*;
 use meridian_routing::invariants::Seen;
@@ -113,7 +113,7 @@ impl Driver {
     ///
     /// # Errors
     /// [`WriteError::Internal`] if reading or decoding fails, or a record is missing.
-    pub async fn read_audit_records(&self, from: u64, max: u64) -> Result<Vec<Record>, WriteError> {
+    pub async fn read_audit_records(&self, from: u64, max: u64) -> Result<Vec<AuditEntry>, WriteError> {
         let end = self.state().meta().audit.records;
         self.wait_history().await?;
         let numbers = from.max(1)..=end.min(from.saturating_add(max).saturating_sub(1));

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_routing::access::Digest;
-use meridian_routing::audit::Record;
+use meridian_routing::audit::AuditEntry;
 use serde::Serialize;
 
 use super::{Context, watch};
@@ -208,7 +208,7 @@ async fn fetch_records(
 fn verify_chain(records: &[api::AuditRecord], known: Option<&(u64, String)>) -> Result<Vec<u8>, String> {
     let mut before = Digest::default();
     for (record, number) in records.iter().zip(1..) {
-        let entry = Record {
+        let entry = AuditEntry {
             number: record.number,
             index: record.log_index,
             at: record.at_ms,
@@ -252,7 +252,7 @@ mod tests {
     fn chain() -> Vec<api::AuditRecord> {
         let mut before = Digest::default();
         let records = (1..=3).map(|number| {
-            let mut record = Record {
+            let mut record = AuditEntry {
                 number,
                 index: number * 10,
                 at: 5,

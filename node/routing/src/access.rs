@@ -1,6 +1,7 @@
-//! Keys by which programs call, and the secret that visitors' tokens are signed with. The core only keeps them, so that every
-//! node knows the same; who may do what, nodes decide. Not configuration: no secret stands in a file, and applying one does
-//! not undo it.
+//! Stores API keys and the secret that signs visitor tokens.
+//!
+//! The core only replicates them; nodes do the authorization. They are not configuration: files
+//! hold no secrets, and applying a file leaves them unchanged.
 
 use crate::chat::unknown;
 use crate::effect::{Answer, Reject};
@@ -8,10 +9,10 @@ use crate::ids::Millis;
 use crate::limits::{API_KEYS_MAX, TIME_MAX};
 use crate::state::{Key, State};
 
-/// What SHA-256 makes of something.
+/// A SHA-256 digest.
 pub type Digest = [u8; 32];
 
-/// What tokens of visitors are signed with: 32 random bytes, which are never printed.
+/// The signing key for visitor tokens: 32 random bytes, never printed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Secret(pub [u8; 32]);
 
@@ -21,8 +22,8 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// Refuses what would not be valid at all.
-pub(crate) fn still_valid(until: Millis, now: Millis) -> Result<(), Reject> {
+/// Rejects an expiry time that is not in the future.
+pub(crate) fn check_not_expired(until: Millis, now: Millis) -> Result<(), Reject> {
     if until > now {
         return Ok(());
     }
@@ -33,40 +34,41 @@ pub(crate) fn still_valid(until: Millis, now: Millis) -> Result<(), Reject> {
     })
 }
 
-/// A key by which a program calls.
+/// A key that authenticates a program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiKey {
     /// Its name, a plain id.
     pub id: String,
-    /// What whoever shows it may do, in a word that nodes know; 1..=`limits::ROLE_BYTES_MAX` bytes.
+    /// The role that the key grants, as nodes name it; 1..=`limits::ROLE_BYTES_MAX` bytes.
     pub role: String,
-    /// The one agent or supervisor it speaks for; empty = whomever it names.
+    /// The only agent or supervisor that the key may act for; empty = any.
     pub acts_for: String,
-    /// Digest of the secret, which is kept nowhere.
+    /// Digest of the secret. The secret itself is not stored.
     pub secret: Digest,
-    /// Until when it is valid; [`TIME_MAX`] = while it is there.
+    /// Expiry time; [`TIME_MAX`] = never.
     pub until: Millis,
-    /// Who made it.
+    /// The actor that created the key.
     pub by: String,
-    /// When.
+    /// Time of the command.
     pub at: Millis,
 }
 
 impl State {
-    /// Keys of programs, by name.
+    /// Returns the API keys by name.
     pub fn api_keys(&self) -> &std::collections::BTreeMap<String, ApiKey> {
         &self.api_keys
     }
 
-    /// What tokens of visitors are signed with; `None` until there is one.
+    /// Returns the signing key for visitor tokens, if set.
     pub fn token_secret(&self) -> Option<Secret> {
         self.token_secret
     }
 
-    /// Adds a key. The same again changes nothing; another of its name is refused, as somebody uses the former.
+    /// Adds a key, idempotently. Rejects a different key of the same name, since the old one may be
+    /// in use.
     pub(crate) fn put_api_key(&mut self, key: &ApiKey, by: &str) -> Result<Answer, Reject> {
         let now = self.meta.now;
-        still_valid(key.until, now)?;
+        check_not_expired(key.until, now)?;
         let key = ApiKey {
             until: key.until.min(TIME_MAX),
             by: by.to_owned(),
@@ -79,7 +81,7 @@ impl State {
                 return Ok(Answer::Done);
             }
             return Err(Reject::Conflict(format!(
-                "there is an API key '{}'; delete it first, or choose another name",
+                "API key '{}' already exists; delete it first, or choose another name",
                 known.id
             )));
         }
@@ -95,7 +97,7 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Takes a key back.
+    /// Revokes a key.
     pub(crate) fn remove_api_key(&mut self, id: &str) -> Result<Answer, Reject> {
         if self.api_keys.remove(id).is_none() {
             return Err(unknown("id", "API key", id));
@@ -104,9 +106,11 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Has tokens signed with another secret, which ends those there are; without `replace` only where there is none, for
-    /// several nodes may find none at once.
-    pub(crate) fn sign_tokens(&mut self, secret: Secret, replace: bool) -> Result<Answer, Reject> {
+    /// Sets the signing key, which invalidates existing tokens.
+    ///
+    /// Without `replace`, an existing key stays: several nodes may propose the first one
+    /// concurrently.
+    pub(crate) fn set_token_secret(&mut self, secret: Secret, replace: bool) -> Result<Answer, Reject> {
         if replace || self.token_secret.is_none() {
             self.token_secret = Some(secret);
             self.work.dirty.push(Key::TokenSecret);
@@ -145,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_kept_until_it_is_taken_back_and_nobody_puts_another_in_its_place() {
+    fn key_persists_until_removed_and_cannot_be_overwritten() {
         let mut state = State::default();
         apply(&mut state, Command::PutApiKey(key("site", 1))).expect("a key");
         apply(&mut state, Command::PutApiKey(key("site", 1))).expect("the same");

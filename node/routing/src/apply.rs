@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::assist::Ask;
-use crate::audit::Record;
+use crate::audit::AuditEntry;
 use crate::command::{Command, Stamped};
 use crate::effect::{Answer, Effect, Reject};
 use crate::ids::{AgentId, Epoch};
@@ -29,7 +29,7 @@ pub struct Outcome {
     /// For the history too: the version of the configuration that the command made, where it did.
     pub version: Option<Version>,
     /// For the history too: that somebody did what is audited.
-    pub record: Option<Record>,
+    pub record: Option<AuditEntry>,
 }
 
 impl State {
@@ -50,7 +50,7 @@ impl State {
                 let result = self.carry_out(stamped);
                 self.settle();
                 if let Ok(answer) = &result {
-                    self.record(stamped);
+                    self.append_audit_entry(stamped);
                     self.remember(stamped, answer);
                 }
                 result
@@ -155,7 +155,7 @@ impl State {
             Command::PinLeader { region } => self.pin_leader(region.as_ref(), &stamped.actor),
             Command::PutApiKey(key) => self.put_api_key(key, &stamped.actor),
             Command::RemoveApiKey { id } => self.remove_api_key(id),
-            Command::SignTokens { secret, replace } => self.sign_tokens(*secret, *replace),
+            Command::SignTokens { secret, replace } => self.set_token_secret(*secret, *replace),
             Command::DrainNodes { nodes, within_ms } => {
                 self.drain_nodes(nodes, *within_ms, &stamped.actor)
             }

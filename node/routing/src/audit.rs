@@ -1,5 +1,7 @@
-//! What operators and supervisors did, in the order in which it took effect. Each record is chained to the one before it by
-//! a digest, so that whoever keeps the last one can tell later whether anything was changed, left out or put in between.
+//! The audit log: actions of operators and supervisors, in the order they took effect.
+//!
+//! Records form a hash chain. A saved copy of the last digest reveals any later change, removal or
+//! insertion.
 
 use sha2::{Digest as _, Sha256};
 
@@ -11,35 +13,38 @@ use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
 use crate::state::State;
 use crate::version::{How, Version};
 
-/// Where the chain ends.
+/// The head of the hash chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Chain {
-    /// How many records there are; the last one's number.
+pub struct AuditChain {
+    /// Number of records, which is also the number of the last record.
     pub records: u64,
-    /// Digest of the last one; zeros where there is none.
+    /// Digest of the last record; zeros if there is none.
     pub digest: Digest,
 }
 
-/// One thing that somebody did.
+/// One audited action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct AuditEntry {
     /// Counts from 1.
     pub number: u64,
     /// Log index of the command.
     pub index: u64,
-    /// When.
+    /// Time of the command.
     pub at: Millis,
-    /// Who.
+    /// The actor that sent the command.
     pub actor: String,
-    /// What, in words. They are part of the replicated state: other words need a new [`crate::feature_level`].
+    /// Description of the action. It is replicated state, so new wording needs a new
+    /// [`crate::feature_level`].
     pub what: String,
-    /// See [`Record::digest_after`].
+    /// See [`AuditEntry::digest_after`].
     pub digest: Digest,
 }
 
-impl Record {
-    /// SHA-256 of the digest before it, number, index and time (8 bytes each, the most significant first), the length of
-    /// `actor` (likewise), `actor`, and `what`.
+impl AuditEntry {
+    /// Returns the SHA-256 of these values, in order:
+    /// - the previous digest
+    /// - number, index, time and the length of `actor` (8 bytes each, big-endian)
+    /// - `actor` and `what`
     pub fn digest_after(&self, before: &Digest) -> Digest {
         let mut digest = Sha256::new();
         digest.update(before);
@@ -54,13 +59,13 @@ impl Record {
 }
 
 impl State {
-    /// Records a command that was carried out, if it is one that counts.
-    pub(crate) fn record(&mut self, stamped: &Stamped) {
-        let Some(what) = told(&stamped.command, self.work.version.as_ref()) else {
+    /// Appends an audit record for an executed command, if its kind is audited.
+    pub(crate) fn append_audit_entry(&mut self, stamped: &Stamped) {
+        let Some(what) = describe_command(&stamped.command, self.work.version.as_ref()) else {
             return;
         };
         let chain = &mut self.meta.audit;
-        let mut record = Record {
+        let mut record = AuditEntry {
             number: chain.records + 1,
             index: self.meta.index,
             at: self.meta.now,
@@ -69,7 +74,7 @@ impl State {
             digest: Digest::default(),
         };
         record.digest = record.digest_after(&chain.digest);
-        *chain = Chain {
+        *chain = AuditChain {
             records: record.number,
             digest: record.digest,
         };
@@ -77,11 +82,11 @@ impl State {
     }
 }
 
-/// What a command did, in words; `None` for the daily work of agents, visitors and nodes, which stands in the story of each
-/// chat.
-fn told(command: &Command, version: Option<&Version>) -> Option<String> {
+/// Describes a command for the audit log. Returns `None` for routine commands of agents, visitors
+/// and nodes; chat timelines cover those.
+fn describe_command(command: &Command, version: Option<&Version>) -> Option<String> {
     Some(match command {
-        Command::Configure(_) => configured(version?),
+        Command::Configure(_) => describe_version(version?),
         Command::Shut { what, until: 0, .. } => format!("opened {what} again"),
         Command::Shut { what, until, why } => {
             let until = match *until >= TIME_MAX {
@@ -107,8 +112,8 @@ fn told(command: &Command, version: Option<&Version>) -> Option<String> {
         Command::RemoveApiKey { id } => format!("deleted API key '{id}'"),
         Command::SignTokens { replace: true, .. } => "ended all tokens of visitors".to_owned(),
         Command::DrainNodes { nodes, within_ms } => match within_ms {
-            Some(_) => format!("drained {}", named(nodes)),
-            None => format!("ended the drain of {}", named(nodes)),
+            Some(_) => format!("drained {}", describe_nodes(nodes)),
+            None => format!("ended the drain of {}", describe_nodes(nodes)),
         },
         Command::InviteNode { node, invitation } => match invitation.replaces {
             Some(old) => format!("invited node {node} in place of node {old}"),
@@ -123,12 +128,12 @@ fn told(command: &Command, version: Option<&Version>) -> Option<String> {
     })
 }
 
-fn named(nodes: &[NodeId]) -> String {
+fn describe_nodes(nodes: &[NodeId]) -> String {
     let numbers: Vec<_> = nodes.iter().map(NodeId::to_string).collect();
     format!("node {}", numbers.join(", "))
 }
 
-fn configured(version: &Version) -> String {
+fn describe_version(version: &Version) -> String {
     let one = |(how, undo): (How, &ConfigChange)| {
         let how = match how {
             How::Added => "added",
@@ -152,12 +157,12 @@ fn configured(version: &Version) -> String {
         }
     };
     let changes = version.changes.iter().map(|c| one((c.how, &c.undo)));
-    let mut told: Vec<String> = changes.take(AUDIT_OBJECTS_MAX).collect();
-    let more = version.changes.len() - told.len();
+    let mut parts: Vec<String> = changes.take(AUDIT_OBJECTS_MAX).collect();
+    let more = version.changes.len() - parts.len();
     if more > 0 {
-        told.push(format!("{more} more"));
+        parts.push(format!("{more} more"));
     }
-    format!("configuration {}: {}", version.number, told.join(", "))
+    format!("configuration {}: {}", version.number, parts.join(", "))
 }
 
 #[cfg(test)]
@@ -165,7 +170,7 @@ mod tests {
     use super::*;
     use crate::model::Region;
 
-    fn apply(state: &mut State, actor: &str, command: Command) -> Option<Record> {
+    fn apply(state: &mut State, actor: &str, command: Command) -> Option<AuditEntry> {
         let stamped = Stamped {
             index: state.meta().index + 1,
             at: 5,
@@ -175,12 +180,12 @@ mod tests {
             command,
         };
         let outcome = state.apply(&stamped);
-        outcome.result.expect("it is carried out");
+        outcome.result.expect("the command succeeds");
         outcome.record
     }
 
     #[test]
-    fn what_is_done_is_chained_and_a_change_of_it_shows() {
+    fn chain_detects_a_modified_record() {
         let mut state = State::default();
         let region = Region {
             id: "eu".into(),
@@ -213,9 +218,9 @@ mod tests {
             ("operator:bob", shut(0, "")),
         ];
         let records = done.map(|(who, command)| apply(&mut state, who, command).expect("a record"));
-        let told = records.each_ref().map(|r| r.what.as_str());
+        let parts = records.each_ref().map(|r| r.what.as_str());
         assert_eq!(
-            told,
+            parts,
             [
                 "configuration 1: added schedule 'always', added region 'eu'",
                 "closed region 'eu' until it is opened again: snow",
@@ -227,14 +232,14 @@ mod tests {
         let mut before = Digest::default();
         for record in &records {
             assert_eq!(record.digest_after(&before), record.digest);
-            let forged = Record {
+            let forged = AuditEntry {
                 actor: "operator:eve".into(),
                 ..record.clone()
             };
             assert_ne!(forged.digest_after(&before), record.digest);
             before = record.digest;
         }
-        let end = Chain {
+        let end = AuditChain {
             records: 3,
             digest: before,
         };

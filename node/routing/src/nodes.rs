@@ -1,44 +1,45 @@
-//! What operators want of single nodes: that one is drained before it stops, or that a new one comes in. The core knows no
-//! nodes and only keeps it, so that it survives whoever leads; nodes act on it. Not configuration: applying a file does not
-//! undo it.
+//! Stores node drains and invitations.
+//!
+//! The core only replicates them so that they survive leader changes; nodes act on them. They are
+//! not configuration: applying a file leaves them unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::access::{Digest, still_valid};
+use crate::access::{Digest, check_not_expired};
 use crate::chat::unknown;
 use crate::effect::{Answer, Reject};
 use crate::ids::{Millis, NodeId};
 use crate::limits::{NODES_MAX, TIME_MAX};
 use crate::state::State;
 
-/// That a node is drained: it takes nobody in, and whoever works through it goes elsewhere.
+/// An order to drain a node. The node accepts no new clients, and its clients move to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Drain {
-    /// By when everybody is to have gone, whatever they have in hand.
+pub struct NodeDrain {
+    /// Deadline for all clients to leave, even with work in progress.
     pub until: Millis,
-    /// Who asked for it.
+    /// The actor that requested the drain.
     pub by: String,
-    /// When.
+    /// Time of the command.
     pub at: Millis,
 }
 
-/// That a new node may come in, and is to have a vote as soon as it is fit for it.
+/// Permits a new node to join, and to become a voter once it is ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Invitation {
-    /// Digest of the secret that it shows, which is kept nowhere.
+    /// Digest of the join secret. The secret itself is not stored.
     pub secret: Digest,
-    /// Until when it may come in.
+    /// Expiry time.
     pub until: Millis,
-    /// The member whose place it takes; `None` = nobody's.
+    /// The member that the new node replaces, if any.
     pub replaces: Option<NodeId>,
-    /// Who invited it.
+    /// The actor that created the invitation.
     pub by: String,
-    /// When.
+    /// Time of the command.
     pub at: Millis,
 }
 
-fn has_room<T>(field: &str, kept: &BTreeMap<NodeId, T>, more: &[NodeId]) -> Result<(), Reject> {
-    let all: BTreeSet<_> = kept.keys().chain(more).collect();
+fn check_node_limit<T>(field: &str, existing: &BTreeMap<NodeId, T>, more: &[NodeId]) -> Result<(), Reject> {
+    let all: BTreeSet<_> = existing.keys().chain(more).collect();
     if all.len() <= NODES_MAX {
         return Ok(());
     }
@@ -50,7 +51,7 @@ fn has_room<T>(field: &str, kept: &BTreeMap<NodeId, T>, more: &[NodeId]) -> Resu
 }
 
 impl State {
-    /// Has nodes emptied within a time, or with `None` take people in again.
+    /// Drains nodes within `within_ms`. `None` ends their drain.
     pub(crate) fn drain_nodes(
         &mut self,
         nodes: &[NodeId],
@@ -62,8 +63,8 @@ impl State {
             drains.retain(|node, _| !nodes.contains(node));
             return Ok(Answer::Done);
         };
-        has_room("nodes", drains, nodes)?;
-        let drain = Drain {
+        check_node_limit("nodes", drains, nodes)?;
+        let drain = NodeDrain {
             until: at + Millis::from(within),
             by: by.to_owned(),
             at,
@@ -72,7 +73,7 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Invites a node, in place of any invitation it had.
+    /// Invites a node, replacing any previous invitation.
     pub(crate) fn invite_node(
         &mut self,
         node: NodeId,
@@ -80,8 +81,8 @@ impl State {
         by: &str,
     ) -> Result<Answer, Reject> {
         let now = self.meta.now;
-        still_valid(invitation.until, now)?;
-        has_room("invitations", &self.meta.invited, &[node])?;
+        check_not_expired(invitation.until, now)?;
+        check_node_limit("invitations", &self.meta.invited, &[node])?;
         let invitation = Invitation {
             until: invitation.until.min(TIME_MAX),
             by: by.to_owned(),
@@ -92,7 +93,7 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Ends an invitation: the node votes by now, or is not awaited any more.
+    /// Ends an invitation, because the node is now a voter or is no longer expected.
     pub(crate) fn end_invitation(&mut self, node: NodeId) -> Result<Answer, Reject> {
         match self.meta.invited.remove(&node) {
             Some(_) => Ok(Answer::Done),
@@ -117,8 +118,8 @@ mod tests {
             command,
         };
         let outcome = state.apply(&stamped);
-        let told = outcome.record.map(|record| record.what);
-        outcome.result.map(|_| told).map_err(|e| e.to_string())
+        let audit_text = outcome.record.map(|record| record.what);
+        outcome.result.map(|_| audit_text).map_err(|e| e.to_string())
     }
 
     fn drain(nodes: &[NodeId], within_ms: Option<u32>) -> Command {
@@ -129,22 +130,22 @@ mod tests {
     #[test]
     fn a_drain_stays_until_it_is_undone() {
         let mut state = State::default();
-        let told = apply(&mut state, drain(&[2, 3], Some(5_000)));
-        assert_eq!(told, Ok(Some("drained node 2, 3".into())));
-        let kept = Drain {
+        let audit_text = apply(&mut state, drain(&[2, 3], Some(5_000)));
+        assert_eq!(audit_text, Ok(Some("drained node 2, 3".into())));
+        let kept = NodeDrain {
             until: 6_000,
             by: "operator:ann".into(),
             at: 1_000,
         };
         let all = BTreeMap::from([(2, kept.clone()), (3, kept.clone())]);
         assert_eq!(state.meta().drains, all);
-        let told = apply(&mut state, drain(&[3, 9], None));
-        assert_eq!(told, Ok(Some("ended the drain of node 3, 9".into())));
+        let audit_text = apply(&mut state, drain(&[3, 9], None));
+        assert_eq!(audit_text, Ok(Some("ended the drain of node 3, 9".into())));
         assert_eq!(state.meta().drains, BTreeMap::from([(2, kept)]));
     }
 
     #[test]
-    fn what_makes_no_sense_changes_nothing() {
+    fn invalid_drain_changes_nothing() {
         let mut state = State::default();
         let many: Vec<NodeId> = (1..=NODES_MAX as u64 + 1).collect();
         for (wrong, why) in [
@@ -179,8 +180,8 @@ mod tests {
         let late = apply(&mut state, invite(1, 1_000, None)).expect_err("too late");
         assert!(late.contains("is in the past"), "{late}");
         apply(&mut state, invite(1, 5_000, None)).expect("invited");
-        let told = apply(&mut state, invite(2, 5_000, Some(3)));
-        assert_eq!(told, Ok(Some("invited node 4 in place of node 3".into())));
+        let audit_text = apply(&mut state, invite(2, 5_000, Some(3)));
+        assert_eq!(audit_text, Ok(Some("invited node 4 in place of node 3".into())));
         let kept = &state.meta().invited[&4];
         assert_eq!((kept.secret, kept.at), ([2; 32], 1_000));
         assert_eq!(kept.by, "operator:ann");
@@ -189,9 +190,9 @@ mod tests {
             node: 4,
             why: "it votes".into(),
         };
-        let told = apply(&mut state, end());
+        let audit_text = apply(&mut state, end());
         let words = "ended the invitation of node 4: it votes";
-        assert_eq!(told, Ok(Some(words.into())));
+        assert_eq!(audit_text, Ok(Some(words.into())));
         assert!(apply(&mut state, end()).is_err());
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::access::{ApiKey, Digest, Secret};
-use crate::audit::{Chain, Record};
+use crate::audit::{AuditChain, AuditEntry};
 use crate::closure::{Closure, Shut};
 use crate::deferral::Return;
 use crate::effect::{Answer, Effect, Reject};
@@ -15,8 +15,8 @@ use crate::language::Resolved;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
-use crate::nodes::{Drain, Invitation};
-use crate::pin::Pin;
+use crate::nodes::{NodeDrain, Invitation};
+use crate::pin::LeadershipPin;
 use crate::service::QueueStats;
 use crate::version::Version;
 
@@ -54,7 +54,7 @@ pub(crate) struct Work {
     pub(crate) history: BTreeMap<ChatId, Arc<Chat>>,
     pub(crate) configured: bool,
     pub(crate) version: Option<Version>,
-    pub(crate) record: Option<Record>,
+    pub(crate) record: Option<AuditEntry>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
     /// Lines and stages that a chat joined.
@@ -83,11 +83,11 @@ pub struct Meta {
     /// The [`crate::feature_level`] of the cluster.
     pub feature_level: u32,
     /// Where leadership is pinned to; `None` = nowhere.
-    pub pin: Option<Pin>,
+    pub pin: Option<LeadershipPin>,
     /// Where the records of what operators did end.
-    pub audit: Chain,
+    pub audit: AuditChain,
     /// Nodes that are drained.
-    pub drains: BTreeMap<NodeId, Drain>,
+    pub drains: BTreeMap<NodeId, NodeDrain>,
     /// Nodes that may come in.
     pub invited: BTreeMap<NodeId, Invitation>,
     /// What became of all chats.
@@ -105,7 +105,7 @@ impl Default for Meta {
             version: 0,
             feature_level: 1,
             pin: None,
-            audit: Chain::default(),
+            audit: AuditChain::default(),
             drains: BTreeMap::new(),
             invited: BTreeMap::new(),
             totals: Totals::default(),

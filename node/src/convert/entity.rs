@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::access::Secret;
-use meridian_routing::audit::Chain;
+use meridian_routing::audit::AuditChain;
 use meridian_routing::closure::Shut;
 use meridian_routing::ids::*;
-use meridian_routing::pin::Pin;
+use meridian_routing::pin::LeadershipPin;
 use meridian_routing::state::{Entity, Key, LastAgent, Meta, Request, Totals};
 use prost::Message as _;
 
@@ -128,14 +128,14 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
                 epoch_floor: m.epoch_floor,
                 version: m.version,
                 feature_level: m.feature_level,
-                pin: m.pin.map(|pin| Pin {
+                pin: m.pin.map(|pin| LeadershipPin {
                     region: RegionId::from(pin.region),
                     by: pin.by,
                     at: pin.at,
                 }),
                 audit: match m.audit_records {
-                    0 => Chain::default(),
-                    records => Chain {
+                    0 => AuditChain::default(),
+                    records => AuditChain {
                         records,
                         digest: access::digest(&m.audit_digest, "meta.audit_digest")?,
                     },

@@ -3,7 +3,7 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::apply::Outcome;
-use meridian_routing::audit::Record;
+use meridian_routing::audit::AuditEntry;
 use meridian_routing::ids::ChatId;
 use meridian_routing::state::Chat;
 use meridian_routing::version::{Change, How, Version};
@@ -117,7 +117,7 @@ pub fn record_key(number: u64) -> Vec<u8> {
 }
 
 /// Writes a record of the audit.
-pub fn encode_record(record: &Record) -> (Vec<u8>, Vec<u8>) {
+pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
     let value = log::AuditRecord {
         number: record.number,
         index: record.index,
@@ -133,9 +133,9 @@ pub fn encode_record(record: &Record) -> (Vec<u8>, Vec<u8>) {
 ///
 /// # Errors
 /// The bytes are none.
-pub fn decode_record(bytes: &[u8]) -> Result<Record, Corrupt> {
+pub fn decode_record(bytes: &[u8]) -> Result<AuditEntry, Corrupt> {
     let read = log::AuditRecord::decode(bytes).map_err(|e| corrupt("record", &e))?;
-    Ok(Record {
+    Ok(AuditEntry {
         number: read.number,
         index: read.index,
         at: read.at,

@@ -1,12 +1,12 @@
 //! What operators want of single nodes.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::nodes::{Drain, Invitation};
+use meridian_routing::nodes::{NodeDrain, Invitation};
 
 use super::access::digest;
 use super::model::Read;
 
-pub(super) fn drain(drain: &Drain) -> log::Drain {
+pub(super) fn drain(drain: &NodeDrain) -> log::Drain {
     log::Drain {
         until: drain.until,
         by: drain.by.clone(),
@@ -14,8 +14,8 @@ pub(super) fn drain(drain: &Drain) -> log::Drain {
     }
 }
 
-pub(super) fn read_drain(drain: log::Drain) -> Drain {
-    Drain {
+pub(super) fn read_drain(drain: log::Drain) -> NodeDrain {
+    NodeDrain {
         until: drain.until,
         by: drain.by,
         at: drain.at,

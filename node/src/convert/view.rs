@@ -3,14 +3,14 @@
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_routing::access::ApiKey;
-use meridian_routing::audit::Record;
+use meridian_routing::audit::AuditEntry;
 use meridian_routing::closure::{Closure, Shut};
 use meridian_routing::effect::Ignored;
 use meridian_routing::explain::{Event, Rule, What};
 use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
-use meridian_routing::nodes::{Drain, Invitation};
+use meridian_routing::nodes::{NodeDrain, Invitation};
 use meridian_routing::reason::Candidate;
 use meridian_routing::state::{AgentState, Chat, State};
 use meridian_routing::version::{Change, How, Version};
@@ -332,7 +332,7 @@ pub fn api_key(key: &ApiKey) -> api::ApiKey {
 }
 
 /// That a node is drained.
-pub fn drain(drain: &Drain) -> api::Drain {
+pub fn drain(drain: &NodeDrain) -> api::Drain {
     api::Drain {
         until_ms: drain.until,
         by: drain.by.clone(),
@@ -352,7 +352,7 @@ pub fn invitation(node_id: NodeId, terms: &Invitation, waits_for: String) -> api
 }
 
 /// One thing that somebody did.
-pub fn audit_record(record: Record) -> api::AuditRecord {
+pub fn audit_record(record: AuditEntry) -> api::AuditRecord {
     api::AuditRecord {
         number: record.number,
         log_index: record.index,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_proto::peer::v1 as peer;
-use meridian_routing::pin::Pin;
+use meridian_routing::pin::LeadershipPin;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -185,7 +185,7 @@ async fn check_placement(driver: &Driver, group: &RaftGroup, hysteresis: &mut Hy
         }
         return;
     }
-    if let Some(Pin { region, by, .. }) = pin {
+    if let Some(LeadershipPin { region, by, .. }) = pin {
         *hysteresis = Hysteresis::default();
         let to = view.pin_target(region.as_str());
         if let Some(to) = to.filter(|_| led >= cooldown.pin) {

@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
 use meridian_routing::command::Command;
 use meridian_routing::ids::{NodeId, RegionId};
-use meridian_routing::pin::Pin;
+use meridian_routing::pin::LeadershipPin;
 use meridian_routing::state::Meta;
 use tonic::Status;
 
@@ -28,7 +28,7 @@ pub(super) async fn show(driver: &Driver) -> Result<Leadership, Status> {
     Ok(shown(&group.status(), pin, told))
 }
 
-fn shown(status: &raft::RaftStatus, pin: Option<Pin>, told: Option<peer::Leadership>) -> Leadership {
+fn shown(status: &raft::RaftStatus, pin: Option<LeadershipPin>, told: Option<peer::Leadership>) -> Leadership {
     let leader = status.leader_node();
     let weighed: BTreeMap<NodeId, _> = told
         .iter()
@@ -140,7 +140,7 @@ pub(super) fn allows(meta: &Meta, status: &raft::RaftStatus, id: NodeId) -> Resu
 ///
 /// # Errors
 /// INVALID_FIELD with where leadership is pinned.
-pub(super) fn spares(pin: Option<&Pin>, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
+pub(super) fn spares(pin: Option<&LeadershipPin>, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
     let Some(pin) = pin else { return Ok(()) };
     let there = |m: &raft::RaftMember| m.voter && m.node.region == pin.region.as_str();
     let is_there = status.members.get(&id).is_some_and(there);
@@ -161,7 +161,7 @@ pub(super) fn spares(pin: Option<&Pin>, status: &raft::RaftStatus, id: NodeId) -
 mod tests {
     use super::*;
     use crate::raft::{RaftMember, RaftNode, RaftRole};
-    use meridian_routing::nodes::Drain;
+    use meridian_routing::nodes::NodeDrain;
 
     /// Node 1 of eu leads, node 2 of us votes, node 3 of ap does not.
     fn status() -> raft::RaftStatus {
@@ -231,7 +231,7 @@ mod tests {
         let mut meta = Meta::default();
         assert!(allows(&meta, &status(), 1).is_ok());
         let (by, at) = ("operator:ann".to_owned(), 0);
-        meta.pin = Some(Pin {
+        meta.pin = Some(LeadershipPin {
             region: "us".into(),
             by: by.clone(),
             at,
@@ -243,7 +243,7 @@ mod tests {
         assert!(spares(pin, &status(), 1).is_ok());
         let refused = spares(pin, &status(), 2).expect_err("refused");
         assert!(refused.message().contains("no other voter"), "{refused:?}");
-        meta.drains.insert(2, Drain { until: 0, by, at });
+        meta.drains.insert(2, NodeDrain { until: 0, by, at });
         let refused = allows(&meta, &status(), 2).expect_err("refused");
         assert!(refused.message().contains("is drained"), "{refused:?}");
     }
