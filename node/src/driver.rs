@@ -407,7 +407,7 @@ impl Driver {
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<WriteOutcome, WriteError> {
-        command.check().map_err(WriteError::Rejected)?;
+        command.validate().map_err(WriteError::Rejected)?;
         let _permit = match origin.source {
             Some(source) => {
                 let turn = self.writes.acquire(source, origin.visitor);

@@ -163,7 +163,7 @@ pub struct ApplyEvent<'a> {
     /// The encoded command from the log.
     pub entry: &'a [u8],
     /// The command.
-    pub command: &'a meridian_routing::command::Stamped,
+    pub command: &'a meridian_routing::command::StampedCommand,
     /// The command's outcome.
     pub outcome: &'a meridian_routing::apply::Outcome,
     /// The state after the command.

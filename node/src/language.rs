@@ -98,7 +98,7 @@ pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use meridian_routing::command::{NewChat, Stamped};
+    use meridian_routing::command::{NewChat, StampedCommand};
     use meridian_routing::model::{WantedLanguage, Workspace};
 
     fn chat_in_language(tag: &str) -> Command {
@@ -128,7 +128,7 @@ mod tests {
             panic!("still a change of configuration");
         };
         assert_eq!(changes.len(), 3, "ca and es are explained");
-        let outcome = state.apply(&Stamped {
+        let outcome = state.apply(&StampedCommand {
             index: 1,
             at: 1,
             request_id: String::new(),

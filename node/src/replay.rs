@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::audit::AuditEntry;
-use meridian_routing::command::Stamped;
+use meridian_routing::command::StampedCommand;
 use meridian_routing::ids::*;
 use meridian_routing::invariants::Seen;
 use meridian_routing::state::{Chat, State};
@@ -285,7 +285,7 @@ fn replay_range(
     store: &ReplayLog,
     from: u64,
     to: u64,
-    mut before: impl FnMut(&Stamped, &mut State) -> bool,
+    mut before: impl FnMut(&StampedCommand, &mut State) -> bool,
 ) -> Result<(State, u64), ReplayError> {
     let state = RefCell::new(State::default());
     let restore = |entries: Vec<(Vec<u8>, Vec<u8>)>| {

@@ -300,7 +300,7 @@ fn split_changes(changes: Vec<ConfigChange>) -> Vec<Vec<ConfigChange>> {
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::command::Stamped;
+    use meridian_routing::command::StampedCommand;
     use meridian_routing::state::State;
 
     use super::*;
@@ -350,7 +350,7 @@ mod tests {
         let mut index = 0;
         let mut apply = |state: &mut State, at, changes| {
             index += 1;
-            let outcome = state.apply(&Stamped {
+            let outcome = state.apply(&StampedCommand {
                 index,
                 at,
                 request_id: String::new(),

@@ -60,7 +60,7 @@ fn shift_begins(size: usize) -> f64 {
         world.come(n);
         world.chat(n, 1);
     }
-    let tick = Stamped {
+    let tick = StampedCommand {
         at: LATER,
         ..world.stamped(Command::Tick)
     };

@@ -122,10 +122,10 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Command, Stamped};
+    use crate::command::{Command, StampedCommand};
 
     fn apply(state: &mut State, command: Command) -> Result<Answer, String> {
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index: state.meta().index + 1,
             at: 1_000,
             request_id: String::new(),

@@ -1,10 +1,10 @@
-//! One ordered command in; an answer, effects and the parts to write out.
+//! Applies one ordered command and returns its answer, its effects and the entities to persist.
 
 use std::sync::Arc;
 
 use crate::assist::Ask;
 use crate::audit::AuditEntry;
-use crate::command::{Command, Stamped};
+use crate::command::{Command, StampedCommand};
 use crate::effect::{Answer, Effect, Reject};
 use crate::ids::{AgentId, Epoch};
 use crate::index::Deadline;
@@ -15,27 +15,29 @@ use crate::offer::bytes;
 use crate::state::{Chat, Key, Request, State};
 use crate::version::Version;
 
-/// What a command came to.
+/// The outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The answer, or why it was refused.
+    /// The answer, or the reason for rejection.
     pub result: Result<Answer, Reject>,
-    /// What happened, in order, deadlines that fell due included.
+    /// Effects in order, including those of deadlines that fired.
     pub effects: Vec<Effect>,
-    /// The parts to write or, where [`State::entity`] has none, to delete.
+    /// Entities to write, or to delete if [`State::entity`] returns `None`.
     pub dirty: Vec<Key>,
-    /// Chats for the history: closed ones, and closed ones rated.
+    /// Chats to write to the history: those just closed, or rated after closing.
     pub history: Vec<Arc<Chat>>,
-    /// For the history too: the version of the configuration that the command made, where it did.
+    /// The configuration version to write to the history, if the command created one.
     pub version: Option<Version>,
-    /// For the history too: that somebody did what is audited.
+    /// The audit record to write to the history, if the command is audited.
     pub record: Option<AuditEntry>,
 }
 
 impl State {
-    /// Carries out one command. Deadlines due at its time fire first, in order, as of that time: after an
-    /// outage everybody has the full time from now on, not from the past.
-    pub fn apply(&mut self, stamped: &Stamped) -> Outcome {
+    /// Applies one command.
+    ///
+    /// Due deadlines fire first, in order, at the time of the command. After an outage, new
+    /// timeouts therefore start now rather than in the past.
+    pub fn apply(&mut self, stamped: &StampedCommand) -> Outcome {
         let at = self.meta.time_of(stamped.at);
         self.meta.now = self.meta.now.max(at.min(TIME_MAX));
         if mutants::is(Mutant::TimeRunsBack) {
@@ -43,26 +45,26 @@ impl State {
         }
         self.meta.index = stamped.index;
         self.work.dirty.push(Key::Meta);
-        self.fire_due();
-        let result = match self.answered(stamped) {
+        self.fire_due_deadlines();
+        let result = match self.cached_answer(stamped) {
             Some(first) => first,
             None => {
-                let result = self.carry_out(stamped);
+                let result = self.execute(stamped);
                 self.settle();
                 if let Ok(answer) = &result {
                     self.append_audit_entry(stamped);
-                    self.remember(stamped, answer);
+                    self.cache_answer(stamped, answer);
                 }
                 result
             }
         };
-        self.outcome(result)
+        self.take_outcome(result)
     }
 
-    fn carry_out(&mut self, stamped: &Stamped) -> Result<Answer, Reject> {
+    fn execute(&mut self, stamped: &StampedCommand) -> Result<Answer, Reject> {
         bytes("request_id", &stamped.request_id, 0, REQUEST_ID_BYTES_MAX)?;
         bytes("actor", &stamped.actor, 0, ACTOR_BYTES_MAX)?;
-        stamped.command.check()?;
+        stamped.command.validate()?;
         match &stamped.command {
             Command::Configure(changes) => self.configure(changes, &stamped.actor),
             Command::StartChat(new) => self.start_chat(new),
@@ -112,7 +114,7 @@ impl State {
                 note,
                 take_back,
             } => self.transfer_chat(agent, *epoch, chat, to, note, *take_back),
-            Command::AskFor {
+            Command::RequestAssist {
                 agent,
                 epoch,
                 chat,
@@ -147,8 +149,8 @@ impl State {
             Command::CloseTracked { chat, outcome } => {
                 self.close_tracked(chat, outcome, &stamped.actor)
             }
-            Command::Shut { what, until, why } => self.shut(what, *until, why, &stamped.actor),
-            Command::Supervise { chat, how } => self.supervise(chat, &stamped.actor, *how),
+            Command::EmergencyClose { target: what, until, why } => self.shut(what, *until, why, &stamped.actor),
+            Command::Supervise { chat, mode: how } => self.supervise(chat, &stamped.actor, *how),
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, &stamped.actor),
             Command::Tick => Ok(Answer::Done),
             Command::SetFeatureLevel { level } => self.set_feature_level(*level),
@@ -164,19 +166,21 @@ impl State {
             }
             Command::EndInvitation { node, .. } => self.end_invitation(*node),
             Command::SetTime { to } => self.set_time(*to),
-            // Recorded with all others.
+            // `apply` writes the audit record.
             Command::Record { .. } => Ok(Answer::Done),
         }
     }
 
-    /// Fires every deadline at or before now, then matches. Each fired deadline removes itself, and what it
-    /// sets is later than now or a stage further on, so this ends.
-    pub(crate) fn fire_due(&mut self) {
+    /// Fires every deadline at or before now, then matches waiting chats.
+    ///
+    /// This terminates: each deadline removes itself, and sets only later deadlines or advances a
+    /// step.
+    pub(crate) fn fire_due_deadlines(&mut self) {
         while let Some((at, deadline)) = self.index.deadlines.first().cloned() {
             if at > self.meta.now {
                 break;
             }
-            // Whoever could not act because nobody led gets the full time again.
+            // Clients could not act while there was no leader, so their timeouts restart.
             let overdue = self.meta.now - at > OVERDUE_MS;
             match &deadline {
                 Deadline::Shift(schedule) => {
@@ -192,7 +196,7 @@ impl State {
                 Deadline::WrapUp(chat) => self.wrapped_up(chat),
                 Deadline::Due(chat) => self.deferral_ended(chat, overdue),
                 Deadline::Stage(chat) | Deadline::Refusal(chat) => {
-                    // One who waits is held by nobody, so no agent's load changes.
+                    // A waiting chat has no holder, so no agent's load changes.
                     self.unindex_chat(chat);
                     self.index_chat(chat);
                 }
@@ -215,8 +219,9 @@ impl State {
         self.settle();
     }
 
-    /// The first answer to a request seen before, or a refusal if its id was used with other content.
-    fn answered(&self, stamped: &Stamped) -> Option<Result<Answer, Reject>> {
+    /// Returns the cached answer to a repeated request. Rejects a request id reused with different
+    /// content.
+    fn cached_answer(&self, stamped: &StampedCommand) -> Option<Result<Answer, Reject>> {
         if stamped.request_id.is_empty() || mutants::is(Mutant::RequestsRepeat) {
             return None;
         }
@@ -231,15 +236,16 @@ impl State {
         if let Err(other) = request.check_repeat(&stamped.request_digest) {
             return Some(Err(other));
         }
-        // A session that is over cannot be handed out again; whoever asks wants one that works. But once others have followed
-        // it, this comes late or again: a new one would end the one in use, and nobody would hold it.
-        let followed = |agent: &AgentId, epoch: Epoch| {
+        // A cached session that has ended is useless, so open a new one. But if newer sessions
+        // exist, this request is late or duplicated. A new session would then fence the live one
+        // and have no client.
+        let superseded = |agent: &AgentId, epoch: Epoch| {
             let newest = self.agents.get(agent).map(|a| a.epoch);
             newest > Some(epoch)
         };
         if let (Command::OpenSession { agent, node, .. }, Answer::Session { epoch }) =
             (&stamped.command, &request.answer)
-            && !followed(agent, *epoch)
+            && !superseded(agent, *epoch)
             && (self.session(agent, *epoch).is_err() || self.agents[agent].node != *node)
         {
             return None;
@@ -247,7 +253,7 @@ impl State {
         Some(Ok(request.answer.clone()))
     }
 
-    fn remember(&mut self, stamped: &Stamped, answer: &Answer) {
+    fn cache_answer(&mut self, stamped: &StampedCommand, answer: &Answer) {
         if stamped.request_id.is_empty() {
             return;
         }
@@ -274,11 +280,11 @@ impl State {
         if !mutants::is(Mutant::AnswersForgotten) {
             self.work.dirty.push(Key::Request(number));
         }
-        // Two for one, so that no single command pays for many.
+        // Evict up to two entries per insert, to bound the cost of one command.
         for _ in 0..2 {
-            let kept = |r: &Request| r.at + REQUEST_KEPT_MS >= self.meta.now;
+            let unexpired = |r: &Request| r.at + REQUEST_KEPT_MS >= self.meta.now;
             let oldest = self.requests.first_key_value();
-            if self.requests.len() <= REQUESTS_MAX && oldest.is_none_or(|(_, r)| kept(r)) {
+            if self.requests.len() <= REQUESTS_MAX && oldest.is_none_or(|(_, r)| unexpired(r)) {
                 break;
             }
             if let Some((oldest, request)) = self.requests.pop_first() {
@@ -289,8 +295,9 @@ impl State {
         }
     }
 
-    /// Load above what the agent may carry: of ordinary chats above capacity, of all above capacity and extra units.
-    pub(crate) fn excess(&self, id: &AgentId) -> u32 {
+    /// Returns the agent's load above their limit. The limit is the capacity for ordinary chats,
+    /// and capacity plus extra units for all chats.
+    pub(crate) fn excess_load(&self, id: &AgentId) -> u32 {
         let Some(agent) = self.agents.get(id) else {
             return 0;
         };
@@ -301,14 +308,14 @@ impl State {
         above.max(ordinary.saturating_sub(capacity))
     }
 
-    /// What a lowered capacity left over shrinks with the load, for good.
-    fn forget_excess(&mut self) {
+    /// Permanently shrinks the excess left by a lowered capacity as the load falls.
+    fn shrink_excess(&mut self) {
         for id in &self.work.touched {
-            // Mostly there is none.
+            // Fast path: most agents have no excess.
             if self.agents.get(id).is_none_or(|a| a.excess == 0) {
                 continue;
             }
-            let excess = self.excess(id);
+            let excess = self.excess_load(id);
             if let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) {
                 let excess = agent.excess.min(excess);
                 if agent.excess != excess {
@@ -319,10 +326,10 @@ impl State {
         }
     }
 
-    fn outcome(&mut self, result: Result<Answer, Reject>) -> Outcome {
+    fn take_outcome(&mut self, result: Result<Answer, Reject>) -> Outcome {
         self.work.touched.sort_unstable();
         self.work.touched.dedup();
-        self.forget_excess();
+        self.shrink_excess();
         let mut work = std::mem::take(&mut self.work);
         work.dirty.sort_unstable();
         work.dirty.dedup();

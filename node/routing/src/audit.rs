@@ -7,7 +7,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::access::Digest;
 use crate::closure::Shut;
-use crate::command::{Command, ConfigChange, Stamped};
+use crate::command::{Command, ConfigChange, StampedCommand};
 use crate::ids::{Millis, NodeId};
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
 use crate::state::State;
@@ -60,7 +60,7 @@ impl AuditEntry {
 
 impl State {
     /// Appends an audit record for an executed command, if its kind is audited.
-    pub(crate) fn append_audit_entry(&mut self, stamped: &Stamped) {
+    pub(crate) fn append_audit_entry(&mut self, stamped: &StampedCommand) {
         let Some(what) = describe_command(&stamped.command, self.work.version.as_ref()) else {
             return;
         };
@@ -87,18 +87,18 @@ impl State {
 fn describe_command(command: &Command, version: Option<&Version>) -> Option<String> {
     Some(match command {
         Command::Configure(_) => describe_version(version?),
-        Command::Shut { what, until: 0, .. } => format!("opened {what} again"),
-        Command::Shut { what, until, why } => {
+        Command::EmergencyClose { target: what, until: 0, .. } => format!("opened {what} again"),
+        Command::EmergencyClose { target: what, until, why } => {
             let until = match *until >= TIME_MAX {
                 true => "until it is opened again".to_owned(),
                 false => format!("until {until}"),
             };
             format!("closed {what} {until}: {why}")
         }
-        Command::Supervise { chat, how: None } => format!("left chat '{chat}'"),
+        Command::Supervise { chat, mode: None } => format!("left chat '{chat}'"),
         Command::Supervise {
             chat,
-            how: Some(how),
+            mode: Some(how),
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
         Command::PinLeader { region: None } => "unpinned leadership".to_owned(),
@@ -171,7 +171,7 @@ mod tests {
     use crate::model::Region;
 
     fn apply(state: &mut State, actor: &str, command: Command) -> Option<AuditEntry> {
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index: state.meta().index + 1,
             at: 5,
             request_id: String::new(),
@@ -207,8 +207,8 @@ mod tests {
             ConfigChange::PutSchedule(always),
             ConfigChange::PutRegion(region),
         ];
-        let shut = |until, why: &str| Command::Shut {
-            what: Shut::Region("eu".into()),
+        let shut = |until, why: &str| Command::EmergencyClose {
+            target: Shut::Region("eu".into()),
             until,
             why: why.into(),
         };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::command::NewChat;
-use crate::effect::{Answer, Ignored, Reject};
+use crate::effect::{Answer, UnmetPreference, Reject};
 use crate::explain::What;
 use crate::ids::*;
 use crate::index::{Deadline, move_deadline};
@@ -19,7 +19,7 @@ pub(crate) struct Admission {
     /// The queue in which it would wait; `None` if all that it reaches are closed.
     pub place: Option<QueueId>,
     /// Preferences that it is started without.
-    pub ignored: Vec<Ignored>,
+    pub ignored: Vec<UnmetPreference>,
 }
 
 impl State {

@@ -1,4 +1,4 @@
-//! Everything that can change the state: one closed enum, imperative names.
+//! The commands that change the state, and their stateless validation.
 
 use crate::access::{ApiKey, Digest, Secret};
 use crate::checks::{check_id, check_once, check_resolved};
@@ -12,104 +12,107 @@ use crate::nodes::Invitation;
 use crate::offer::{bounds, bytes};
 pub use crate::transfer::TransferTo;
 
-/// One committed command with what the leader stamped on it.
+/// A committed command with its log index, the leader's timestamp and request metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stamped {
+pub struct StampedCommand {
     /// Raft log index of the entry; recorded in explanations.
     pub index: u64,
-    /// Leader's time. The state uses the largest value seen, so time never runs backwards but by [`Command::SetTime`],
-    /// which changes what later stamps stand for.
+    /// The leader's time. The state uses the largest value seen. Only [`Command::SetTime`] can move
+    /// time backwards, by offsetting later timestamps.
     pub at: Millis,
-    /// Client request id, 1..=64 bytes, or empty for commands that are never repeated. A repeat within
-    /// [`crate::limits::REQUEST_KEPT_MS`] is answered with the first answer and acts once.
+    /// Client request id, 1..=64 bytes; empty for commands that are never retried. A retry within
+    /// [`crate::limits::REQUEST_KEPT_MS`] gets the cached answer and is not executed again.
     pub request_id: String,
-    /// Digest of the whole request. A repeat with another is refused: it must not learn the first answer.
+    /// Digest of the whole request. A retry with a different digest is rejected, so the cached
+    /// answer cannot leak.
     pub request_digest: Digest,
-    /// Who asked: agent and session, visitor, chat, operator name or node; kept for audit, at most
-    /// [`crate::limits::ACTOR_BYTES_MAX`] bytes. Request ids count per actor.
+    /// The caller, for the audit log: agent and session, visitor, chat, operator or node. At most
+    /// [`crate::limits::ACTOR_BYTES_MAX`] bytes. Request ids are scoped to the actor.
     pub actor: String,
-    /// What to do.
+    /// The command.
     pub command: Command,
 }
 
-/// What to do.
+/// A change to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Applies a whole set of configuration changes, or none of it.
+    /// Applies a set of configuration changes atomically.
     Configure(Vec<ConfigChange>),
     /// A visitor starts a chat.
     StartChat(NewChat),
     /// The visitor leaves: abandons a waiting chat, ends an active one.
     LeaveChat {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
     },
     /// The visitor rates a chat that ended, 1..=5, once; text up to `limits::TEXT_BYTES_MAX`.
     RateChat {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
         /// 1 (bad) to 5 (good).
         stars: u32,
-        /// The visitor's words; may be empty.
+        /// The visitor's comment; may be empty.
         comment: String,
     },
-    /// An agent's stream connects on a node. Opens a new epoch, which fences every older session. With
-    /// `resume` equal to the current epoch and inside the grace, the agent keeps chats and presence. One from before a session
-    /// that was opened anew is refused while that lives.
+    /// Opens an agent session on a node. Its new epoch fences all older ones.
+    ///
+    /// The agent keeps chats and presence if `resume` is the current epoch and the grace has not
+    /// ended. A `resume` that predates the last fresh session is rejected while the agent is
+    /// connected.
     OpenSession {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The node that holds the stream.
         node: NodeId,
         /// Epoch to resume, 0 for none.
         resume: Epoch,
-        /// How long the agent's chats wait for a lost session to come back, in ms.
+        /// Time for which a lost session keeps its chats, in ms.
         grace_ms: u32,
     },
     /// The stream of a session broke; its grace begins.
     LoseSession {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch; an older one changes nothing.
         epoch: Epoch,
     },
-    /// The agent signs off: no grace, presence goes, open chats are offered again at their place.
+    /// Signs the agent off without a grace. Open chats return to their place in line.
     CloseSession {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
     },
     /// A node is gone: every session it held is lost, as by `LoseSession`.
     NodeLost {
-        /// Which node.
+        /// The node.
         node: NodeId,
     },
     /// The agent chooses a presence.
     SetPresence {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
-        /// What the agent chose.
+        /// The chosen presence.
         presence: Presence,
-        /// Whether the agent takes chats off shift too; counts for `Available` alone.
+        /// True if the agent also takes chats off shift. Applies only to `Available`.
         overtime: bool,
     },
     /// The agent takes an offered chat.
     AcceptOffer {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
         /// The chat offered.
         chat: ChatId,
-        /// The assignment epoch in the offer; an older one is refused.
+        /// The assignment number of the offer. A stale one is rejected.
         assignment: u64,
     },
-    /// The agent declines an offered chat; it is offered to another, at its place.
+    /// The agent declines an offer. The chat keeps its place in line.
     DeclineOffer {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
@@ -117,12 +120,12 @@ pub enum Command {
         chat: ChatId,
         /// The assignment epoch in the offer.
         assignment: u64,
-        /// Why, at most 256 bytes.
+        /// The reason, at most 256 bytes.
         reason: String,
     },
     /// The owner ends the chat; wrap-up begins.
     EndChat {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
@@ -131,109 +134,110 @@ pub enum Command {
     },
     /// The owner finishes wrap-up; the units come free.
     FinishWrapUp {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
         /// The chat in wrap-up.
         chat: ChatId,
     },
-    /// The owner hands the chat to a queue or an agent. It keeps its arrival time.
+    /// The owner transfers the chat. It keeps its arrival time.
     TransferChat {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
         /// The owned chat.
         chat: ChatId,
-        /// Where to.
+        /// The target.
         to: TransferTo,
         /// A note for the next agent, at most `limits::TEXT_BYTES_MAX`.
         note: String,
-        /// Whether the chat comes back to whoever hands it on, should nobody there take it.
+        /// True if the chat returns to this agent when no other agent takes it.
         take_back: bool,
     },
-    /// The owner asks for another agent: to take the chat over while they stay until then, to advise, or to join.
-    AskFor {
-        /// Which agent.
+    /// The owner requests a second agent to take over, advise or join. The owner keeps the chat
+    /// meanwhile.
+    RequestAssist {
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
         /// The owned chat.
         chat: ChatId,
-        /// What for; not `Relief`.
+        /// The purpose; must not be `Relief`.
         purpose: Purpose,
-        /// From where.
+        /// The target of the request.
         to: TransferTo,
-        /// How long to wait for somebody, in ms; 0 = `limits::PATIENCE_USUAL_MS`.
+        /// Maximum wait for an agent, in ms; 0 = `limits::PATIENCE_DEFAULT_MS`.
         patience_ms: u32,
-        /// A note for whoever comes, at most `limits::TEXT_BYTES_MAX`.
+        /// A note for the assisting agent, at most `limits::TEXT_BYTES_MAX`.
         note: String,
     },
-    /// The visitor's page follows a chat by a node.
+    /// The visitor's page subscribed to a chat through a node.
     VisitorSeen {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
-        /// By which node.
+        /// The node that holds the subscription.
         node: NodeId,
     },
-    /// The page follows it by that node no more; the lease of a live chat begins.
+    /// The visitor's page disconnected from a node. Starts the lease of a live chat.
     VisitorGone {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
-        /// By which node; another than it follows by now changes nothing.
+        /// The node. The command does nothing unless the page is connected to it.
         node: NodeId,
     },
-    /// The visitor goes and wants to be come back to: from here on the chat is asynchronous.
+    /// The visitor leaves a message and a contact. The chat becomes asynchronous.
     LeaveMessage {
-        /// Which chat; it must not be with an agent.
+        /// The chat; it must not be with an agent.
         chat: ChatId,
-        /// What is to be answered, at most `limits::TEXT_BYTES_MAX`.
+        /// The message, at most `limits::TEXT_BYTES_MAX`.
         text: String,
-        /// How to come back, 1..=`limits::CONTACT_BYTES_MAX` bytes.
+        /// The visitor's contact details, 1..=`limits::CONTACT_BYTES_MAX` bytes.
         contact: String,
         /// When to call back; 0 = as soon as possible.
         at: Millis,
     },
-    /// The owner goes on with the visitor elsewhere; the chat is tracked until it is closed.
+    /// The owner continues on an external channel. The chat is tracked until it is closed.
     Escalate {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
         /// The owned chat.
         chat: ChatId,
-        /// How it goes on.
+        /// The external channel, reference and deadline.
         track: Tracking,
     },
-    /// What was tracked elsewhere is done; by an agent, a supervisor or the system it went on in.
+    /// An agent, a supervisor or the external system closes a tracked chat.
     CloseTracked {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
-        /// What came of it, at most `limits::TEXT_BYTES_MAX`.
+        /// The outcome, at most `limits::TEXT_BYTES_MAX`.
         outcome: String,
     },
-    /// An operator closes a queue or a region at once, or opens it again.
-    Shut {
-        /// Which.
-        what: Shut,
-        /// Until when; 0 = opens it again; `limits::TIME_MAX` = until it is opened again.
+    /// Starts or ends an emergency close of a queue or region.
+    EmergencyClose {
+        /// The queue or region.
+        target: Shut,
+        /// End time; 0 = reopen now; `limits::TIME_MAX` = until reopened.
         until: Millis,
-        /// Why, at most `limits::REASON_BYTES_MAX`.
+        /// The reason, at most `limits::REASON_BYTES_MAX`.
         why: String,
     },
-    /// A supervisor, who is the actor, takes part in a chat, in another way, or no more.
+    /// The actor starts, changes or stops supervising a chat.
     Supervise {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
-        /// How; `None` = no more.
-        how: Option<Watch>,
+        /// The mode; `None` stops supervising.
+        mode: Option<Watch>,
     },
-    /// A supervisor, who is the actor, sends an open chat elsewhere, whoever has it.
+    /// The actor, a supervisor, moves an open chat regardless of its owner.
     MoveChat {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
-        /// Where to.
+        /// The target.
         to: TransferTo,
         /// A note for the next agent, at most `limits::TEXT_BYTES_MAX`; empty = the last one stays.
         note: String,
@@ -245,52 +249,53 @@ pub enum Command {
         /// The new level.
         level: u32,
     },
-    /// An operator pins leadership to a region, or lets it go; see [`crate::pin`].
+    /// Pins leadership to a region, or unpins it; see [`crate::pin`].
     PinLeader {
-        /// Which region, 1..=`limits::ID_BYTES_MAX` bytes; `None` = none any more.
+        /// The region, 1..=`limits::ID_BYTES_MAX` bytes; `None` unpins.
         region: Option<RegionId>,
     },
-    /// An operator makes a key by which a program calls; `by` and `at` are not looked at.
+    /// Creates an API key. `by` and `at` are ignored.
     PutApiKey(ApiKey),
-    /// An operator takes such a key back.
+    /// Revokes an API key.
     RemoveApiKey {
-        /// Which.
+        /// The name of the key.
         id: String,
     },
-    /// Tokens of visitors are signed with this secret.
+    /// Sets the signing key for visitor tokens.
     SignTokens {
         /// The secret.
         secret: Secret,
-        /// Whether it replaces the one there is, which ends every token.
+        /// True to replace an existing secret, which invalidates all tokens.
         replace: bool,
     },
-    /// An operator did something that no other command tells, such as taking a backup; see [`crate::audit`].
+    /// Audits an action that has no command of its own, such as a backup; see [`crate::audit`].
     Record {
-        /// What, 1..=`limits::AUDIT_BYTES_MAX` bytes.
+        /// Description of the action, 1..=`limits::AUDIT_BYTES_MAX` bytes.
         what: String,
     },
-    /// An operator has nodes emptied, or take people in again; see [`crate::nodes`].
+    /// Starts or ends the drain of nodes; see [`crate::nodes`].
     DrainNodes {
-        /// Which, 1..=`limits::NODES_MAX`.
+        /// The nodes, 1..=`limits::NODES_MAX`.
         nodes: Vec<NodeId>,
-        /// Within which time, in ms, within `limits::DRAIN_MS`; `None` = they take people in again.
+        /// Time allowed, in ms, within `limits::DRAIN_MS`; `None` ends the drain.
         within_ms: Option<u32>,
     },
     /// An operator invites a node.
     InviteNode {
-        /// Which; not the number of one that was ever lost.
+        /// The new node. It must not reuse the id of a lost node.
         node: NodeId,
-        /// On what terms; `by` and `at` are not looked at.
+        /// The invitation. `by` and `at` are ignored.
         invitation: Invitation,
     },
-    /// An invitation is over.
+    /// Ends an invitation.
     EndInvitation {
-        /// Whose.
+        /// The invited node.
         node: NodeId,
-        /// Why, 1..=`limits::REASON_BYTES_MAX` bytes.
+        /// The reason, 1..=`limits::REASON_BYTES_MAX` bytes.
         why: String,
     },
-    /// An operator corrects the cluster's time. Times that the cluster stamped move with it, those that people chose stay.
+    /// Corrects the cluster's time. Cluster-generated timestamps shift with it; user-chosen times
+    /// do not.
     SetTime {
         /// The right time, 1..=`limits::TIME_MAX`.
         to: Millis,
@@ -298,7 +303,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// Its name, for logs and metrics.
+    /// Returns the command's name for logs and metrics.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Configure(_) => "configure",
@@ -315,13 +320,13 @@ impl Command {
             Self::EndChat { .. } => "end_chat",
             Self::FinishWrapUp { .. } => "finish_wrap_up",
             Self::TransferChat { .. } => "transfer_chat",
-            Self::AskFor { .. } => "ask_for",
+            Self::RequestAssist { .. } => "ask_for",
             Self::VisitorSeen { .. } => "visitor_seen",
             Self::VisitorGone { .. } => "visitor_gone",
             Self::LeaveMessage { .. } => "leave_message",
             Self::Escalate { .. } => "escalate",
             Self::CloseTracked { .. } => "close_tracked",
-            Self::Shut { .. } => "shut",
+            Self::EmergencyClose { .. } => "shut",
             Self::Supervise { .. } => "supervise",
             Self::MoveChat { .. } => "move_chat",
             Self::Tick => "tick",
@@ -340,17 +345,19 @@ impl Command {
 }
 
 impl Command {
-    /// Checks all that needs no state: lengths, counts and bounds. Nodes call it before they propose, so that
-    /// nothing oversized travels; the core calls it again, since it trusts nobody.
+    /// Validates lengths, counts and bounds, without the state.
+    ///
+    /// Nodes call this before proposing, so that oversized commands are not replicated. The core
+    /// calls it again because it does not trust the proposer.
     ///
     /// # Errors
-    /// [`Reject::Invalid`] with the first field at fault.
-    pub fn check(&self) -> Result<(), Reject> {
+    /// [`Reject::Invalid`] with the first invalid field.
+    pub fn validate(&self) -> Result<(), Reject> {
         let id = |field: &str, id: &str| bytes(field, id, 1, ID_BYTES_MAX);
         let chat_id = |chat: &ChatId| bytes("chat_id", chat.as_str(), 1, CHAT_ID_BYTES_MAX);
         let node_id = |node: NodeId| bounds("node_id", node, 1, u64::MAX);
         match self {
-            Self::StartChat(new) => new.check(),
+            Self::StartChat(new) => new.validate(),
             Self::LeaveChat { chat } => chat_id(chat),
             Self::RateChat {
                 chat,
@@ -400,10 +407,10 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                to.check("to")?;
+                to.validate("to")?;
                 bytes("note", note, 0, TEXT_BYTES_MAX)
             }
-            Self::AskFor {
+            Self::RequestAssist {
                 agent,
                 chat,
                 purpose,
@@ -417,11 +424,11 @@ impl Command {
                 if *purpose == Purpose::Relief {
                     return Err(Reject::Invalid {
                         field: "purpose".into(),
-                        problem: "relief comes by itself at the end of a shift".into(),
-                        fix: "ask for a handover".into(),
+                        problem: "relief is automatic at the end of a shift".into(),
+                        fix: "request a handover".into(),
                     });
                 }
-                to.check("to")?;
+                to.validate("to")?;
                 if *patience_ms != 0 {
                     let (least, most) = PATIENCE_MS;
                     let given = (*patience_ms).into();
@@ -459,7 +466,7 @@ impl Command {
                 chat_id(chat)?;
                 bytes("outcome", outcome, 0, TEXT_BYTES_MAX)
             }
-            Self::Shut { what, why, .. } => {
+            Self::EmergencyClose { target: what, why, .. } => {
                 match what {
                     Shut::Queue(queue) => id("queue_id", queue.as_str())?,
                     Shut::Region(region) => id("region_id", region.as_str())?,
@@ -469,10 +476,10 @@ impl Command {
             Self::Supervise { chat, .. } => chat_id(chat),
             Self::MoveChat { chat, to, note } => {
                 chat_id(chat)?;
-                to.check("to")?;
+                to.validate("to")?;
                 bytes("note", note, 0, TEXT_BYTES_MAX)
             }
-            Self::Configure(changes) => bounds("changes", asked(changes), 0, CHANGES_MAX as u64),
+            Self::Configure(changes) => bounds("changes", count_requested_changes(changes), 0, CHANGES_MAX as u64),
             Self::PinLeader {
                 region: Some(region),
             } => id("region_id", region.as_str()),
@@ -512,28 +519,29 @@ impl Command {
     }
 }
 
-/// What can be checked without a state.
-pub(crate) trait Bounded {
+/// Stateless validation of a part of a command.
+pub(crate) trait Validate {
     /// Checks lengths, counts and bounds.
     ///
     /// # Errors
     /// [`Reject::Invalid`] with the first field at fault, under `at`.
-    fn check(&self, at: &str) -> Result<(), Reject>;
+    fn validate(&self, at: &str) -> Result<(), Reject>;
 }
 
-/// How many changes were asked for: what tags mean is added by whoever proposes, as far as it is not known yet.
-pub(crate) fn asked(changes: &[ConfigChange]) -> u64 {
-    let asked = |c: &&ConfigChange| {
+/// Counts the changes that the caller requested. Excludes version preconditions and language data
+/// added by the proposer.
+pub(crate) fn count_requested_changes(changes: &[ConfigChange]) -> u64 {
+    let is_requested = |c: &&ConfigChange| {
         !matches!(
             c,
             ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_)
         )
     };
-    changes.iter().filter(asked).count() as u64
+    changes.iter().filter(is_requested).count() as u64
 }
 
 impl NewChat {
-    fn check(&self) -> Result<(), Reject> {
+    fn validate(&self) -> Result<(), Reject> {
         bytes("chat_id", self.chat.as_str(), 1, ID_BYTES_MAX)?;
         bytes("queue_id", self.queue.as_str(), 1, ID_BYTES_MAX)?;
         let count = self.languages.len() as u64;
@@ -592,16 +600,16 @@ pub enum ConfigChange {
     PutRegion(Region),
     /// A schedule as UTC spans.
     PutSchedule(Schedule),
-    /// The same schedule resolved further ahead or with newer zone data. Ignored when the schedule was
-    /// removed or changed since it was read, or is resolved with newer zone data already.
+    /// Replaces a schedule with one resolved further ahead or with newer zone data. Ignored if the
+    /// schedule was removed or changed meanwhile, or already has newer zone data.
     ExtendSchedule(Schedule),
     /// A queue.
     PutQueue(Queue),
     /// An agent.
     PutAgent(Agent),
-    /// What a language tag means. Ignored where it is known by data as new.
+    /// Locale data for a language tag. Ignored if the stored data is at least as new.
     LearnLanguage(Resolved),
-    /// Rejects the whole set if another version of the configuration is in force.
+    /// Rejects the whole set unless the configuration is at this version.
     IfVersion(u64),
     /// Removes a region nothing refers to.
     RemoveRegion(RegionId),
@@ -613,7 +621,7 @@ pub enum ConfigChange {
     RemoveAgent(AgentId),
 }
 
-/// What a visitor asks for.
+/// The parameters of a new chat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewChat {
     /// Chosen by the node that took the request.
@@ -622,29 +630,29 @@ pub struct NewChat {
     pub queue: QueueId,
     /// The visitor's languages, best first, 1..=8.
     pub languages: Vec<WantedLanguage>,
-    /// What those tags mean, as far as the proposer found them not known yet.
+    /// Locale data for the tags that the proposer did not find in the state.
     pub resolved: Vec<Resolved>,
     /// The visitor's region, when known.
     pub region: Option<RegionId>,
-    /// Who the visitor is, for returning visitors; opaque, at most 128 bytes, may be empty.
+    /// Opaque id that identifies a returning visitor; at most 128 bytes, may be empty.
     pub visitor: String,
     /// Skills wanted.
     pub skills: Vec<SkillLevel>,
     /// 0 (lowest) ..= 9 (urgent).
     pub priority: u32,
-    /// Whether the visitor is very important; what that is worth, the queue says.
+    /// True for a VIP visitor. The queue defines the priority bonus.
     pub vip: bool,
-    /// Channel; empty = [`crate::limits::CHANNEL_USUAL`].
+    /// Channel; empty = [`crate::limits::CHANNEL_DEFAULT`].
     pub channel: String,
     /// Kind; may be empty.
     pub kind: String,
-    /// Capacity units the chat takes, 1..=100; 0 = as the workspace's loads say.
+    /// Capacity units the chat takes, 1..=100; 0 = use the workspace's loads.
     pub weight: u32,
     /// The agent it belongs to; offered to them first.
     pub owner: Option<AgentId>,
     /// First message or topic, at most `limits::TEXT_BYTES_MAX`.
     pub topic: String,
-    /// The chat is given up when the visitor's page is away for so long, in ms, within `limits::LEASE_MS`; 0 = the
-    /// visitor may leave and come back days later.
+    /// The chat ends if the visitor's page is disconnected for this many ms; within
+    /// `limits::LEASE_MS`. 0 = asynchronous: the visitor may return days later.
     pub lease_ms: u32,
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::checks::View;
 use crate::closure::Shut;
-use crate::command::{ConfigChange, asked};
+use crate::command::{ConfigChange, count_requested_changes};
 use crate::effect::{Answer, Effect, Reject};
 use crate::explain::What;
 use crate::ids::*;
@@ -39,7 +39,7 @@ impl State {
             });
         }
         // What a tag means is nothing that anybody looks at, and any page may name a new one.
-        self.work.configured |= asked(changes) > 0;
+        self.work.configured |= count_requested_changes(changes) > 0;
         if !changes.is_empty() {
             self.derive_again(changes, meanings);
         }
@@ -106,7 +106,7 @@ impl State {
             .map(|c| c.id.clone())
             .collect();
         for chat in offers {
-            if self.excess(id) == 0 {
+            if self.excess_load(id) == 0 {
                 break;
             }
             self.withdraw(
@@ -117,7 +117,7 @@ impl State {
                 false,
             );
         }
-        let excess = self.excess(id);
+        let excess = self.excess_load(id);
         if let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) {
             agent.excess = excess;
         }

@@ -1,44 +1,44 @@
-//! Everything `apply` answers: facts in the past tense, and refusals.
+//! The results of `apply`: effects, answers and rejections.
 
 use crate::ids::*;
 use crate::model::*;
 
-/// What happened. Each node delivers to the streams it holds those that concern them.
+/// An event caused by a command. Each node delivers it to the affected local streams.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// A chat changed phase or place; its watchers are told.
+    /// A chat changed phase or position.
     ChatChanged {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
     },
     /// An agent was offered a chat.
     OfferMade {
-        /// To whom.
+        /// The agent.
         agent: AgentId,
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
         /// Fences the answer.
         assignment: u64,
-        /// When it is withdrawn.
+        /// Expiry time of the offer.
         until: Millis,
     },
     /// An offer was withdrawn (timed out, visitor left, session lost).
     OfferWithdrawn {
-        /// From whom.
+        /// The agent.
         agent: AgentId,
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
-        /// Which offer.
+        /// The assignment number of the offer.
         assignment: u64,
     },
     /// An agent's presence, session, load or shift changed.
     AgentChanged {
-        /// Which agent.
+        /// The agent.
         agent: AgentId,
     },
     /// A newer session took over; the node holding the old one must close it.
     SessionFenced {
-        /// Whose.
+        /// The agent.
         agent: AgentId,
         /// The old epoch.
         epoch: Epoch,
@@ -47,7 +47,7 @@ pub enum Effect {
     ConfigChanged,
 }
 
-/// The answer to a command that was carried out.
+/// The answer to a successful command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// Done.
@@ -57,29 +57,29 @@ pub enum Answer {
         /// Its epoch.
         epoch: Epoch,
     },
-    /// The chat exists; where it is now.
+    /// The current state of a chat.
     Chat {
-        /// Which chat.
+        /// The chat.
         chat: ChatId,
         /// Its phase after the command.
         phase: Phase,
         /// For a new chat: preferences that it was started without.
-        ignored: Vec<Ignored>,
+        ignored: Vec<UnmetPreference>,
     },
 }
 
-/// A preference of a new chat that nothing can meet.
+/// A preference of a new chat that cannot be met.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ignored {
+pub struct UnmetPreference {
     /// The field, as the API names it.
     pub field: String,
     /// The value given.
     pub value: String,
-    /// Why it was ignored.
+    /// The reason it was ignored.
     pub reason: String,
 }
 
-/// Why a command was refused. Nothing was changed.
+/// The reason a command was rejected. A rejected command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Reject {
     /// A field is wrong.
@@ -87,9 +87,9 @@ pub enum Reject {
     Invalid {
         /// Path of the field, such as `agents[3].capacity`.
         field: String,
-        /// What is wrong.
+        /// Description of the problem.
         problem: String,
-        /// What to do.
+        /// The suggested fix.
         fix: String,
     },
     /// No such object.
@@ -107,11 +107,11 @@ pub enum Reject {
         "session {given} of agent '{agent}' is over (the newest is {current}); open a new session"
     )]
     Fenced {
-        /// Whose.
+        /// The agent.
         agent: AgentId,
-        /// What the caller holds.
+        /// The caller's epoch.
         given: Epoch,
-        /// What counts now.
+        /// The current epoch.
         current: Epoch,
     },
     /// The object is not in a state that allows it.
@@ -120,11 +120,11 @@ pub enum Reject {
     /// A limit is reached; try later.
     #[error("{field}: limit of {limit} reached")]
     Full {
-        /// Which limit.
+        /// The name of the limit.
         field: String,
         /// Its value.
         limit: u64,
-        /// When it may be worth trying again, in ms.
+        /// Suggested delay before a retry, in ms.
         retry_ms: u32,
     },
 }

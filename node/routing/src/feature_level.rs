@@ -27,11 +27,11 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Command, Stamped};
+    use crate::command::{Command, StampedCommand};
 
     fn set_level(state: &mut State, level: u32) -> u32 {
         let index = state.meta().index + 1;
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index,
             at: 0,
             request_id: String::new(),

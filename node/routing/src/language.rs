@@ -151,7 +151,7 @@ fn unresolved(a: &Language, b: &Language) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Command, ConfigChange, Stamped};
+    use crate::command::{Command, ConfigChange, StampedCommand};
     use crate::effect::Effect;
     use crate::model::Workspace;
 
@@ -167,7 +167,7 @@ mod tests {
         let mut state = State::default();
         let mut configure = |index, change| {
             let command = Command::Configure(vec![change]);
-            let stamped = Stamped {
+            let stamped = StampedCommand {
                 index,
                 at: 0,
                 request_id: String::new(),

@@ -105,11 +105,11 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Command, Stamped};
+    use crate::command::{Command, StampedCommand};
     use crate::limits::HOUR_MS;
 
     fn apply(state: &mut State, command: Command) -> Result<Option<String>, String> {
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index: state.meta().index + 1,
             at: 1_000,
             request_id: String::new(),

@@ -2,7 +2,7 @@
 //! answer, since an outdated name in another system must not keep a visitor out.
 
 use crate::command::NewChat;
-use crate::effect::Ignored;
+use crate::effect::UnmetPreference;
 use crate::ids::*;
 use crate::model::{Queue, SkillLevel};
 use crate::state::State;
@@ -14,7 +14,7 @@ pub(crate) struct Preferences {
     /// By name.
     pub skills: Vec<SkillLevel>,
     /// The rest.
-    pub ignored: Vec<Ignored>,
+    pub ignored: Vec<UnmetPreference>,
 }
 
 impl State {
@@ -22,7 +22,7 @@ impl State {
     pub(crate) fn preferences(&self, new: &NewChat, queue: &Queue) -> Preferences {
         let mut ignored = Vec::new();
         let mut ignore = |field: &str, value: String, reason: String| {
-            ignored.push(Ignored {
+            ignored.push(UnmetPreference {
                 field: field.to_owned(),
                 value,
                 reason,

@@ -1,8 +1,10 @@
-//! Corrects the cluster's time, also backwards. Moves the times that the cluster stamped, such as arrivals and
-//! deadlines, by as much. Keeps the times that people chose, such as schedules, call-backs and expiry dates.
+//! Corrects the cluster's time, forwards or backwards.
 //!
-//! Leaders' stamps stay as they are: [`Meta::correction`] is added to them from then on. So a command that was stamped
-//! before the correction and comes after it in the log has the corrected time as well.
+//! Cluster-generated timestamps, such as arrivals and deadlines, shift by the same amount.
+//! User-chosen times, such as schedules, call-backs and expiry dates, do not.
+//!
+//! [`Meta::correction`] is added to all later leader timestamps. A command stamped before the
+//! correction but logged after it is therefore corrected too.
 
 use std::sync::Arc;
 
@@ -14,8 +16,8 @@ use crate::state::{AgentState, Chat, Meta, State};
 
 const MINUTE_MS: Millis = 60_000;
 
-/// Moves a time that the cluster stamped. 0 stands for "never" and [`TIME_MAX`] for "for good": both stay.
-pub(crate) fn moved(at: Millis, by: Millis) -> Millis {
+/// Shifts a timestamp. The sentinels 0 ("never") and [`TIME_MAX`] ("forever") are unchanged.
+pub(crate) fn shift_time(at: Millis, by: Millis) -> Millis {
     match at {
         0 | TIME_MAX => at,
         at => at.saturating_add(by).max(1),
@@ -23,25 +25,25 @@ pub(crate) fn moved(at: Millis, by: Millis) -> Millis {
 }
 
 impl Meta {
-    /// The leader's stamp that stands for a time of the cluster.
+    /// Converts cluster time to a leader timestamp.
     pub fn stamp_of(&self, at: Millis) -> Millis {
         at.saturating_sub(self.correction)
     }
 
-    /// The time of the cluster that a leader's stamp stands for.
+    /// Converts a leader timestamp to cluster time.
     pub fn time_of(&self, stamp: Millis) -> Millis {
         stamp.saturating_add(self.correction)
     }
 
     fn move_times(&mut self, by: Millis) {
         if let Some(pin) = &mut self.pin {
-            pin.at = moved(pin.at, by);
+            pin.at = shift_time(pin.at, by);
         }
         for drain in self.drains.values_mut() {
-            (drain.until, drain.at) = (moved(drain.until, by), moved(drain.at, by));
+            (drain.until, drain.at) = (shift_time(drain.until, by), shift_time(drain.at, by));
         }
         for invitation in self.invited.values_mut() {
-            invitation.at = moved(invitation.at, by);
+            invitation.at = shift_time(invitation.at, by);
         }
     }
 }
@@ -55,7 +57,7 @@ impl AgentState {
             &mut self.working_since,
             &mut self.stopped_at,
         ] {
-            *at = moved(*at, by);
+            *at = shift_time(*at, by);
         }
     }
 }
@@ -64,19 +66,20 @@ impl Phase {
     fn move_times(&mut self, by: Millis) {
         match self {
             Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => {
-                *until = moved(*until, by)
+                *until = shift_time(*until, by)
             }
-            Phase::Tracked { due, .. } => *due = moved(*due, by),
-            // When an agent's shift begins, or some time from then on. Whoever comes back too early is put off again.
+            Phase::Tracked { due, .. } => *due = shift_time(*due, by),
+            // `due` is either a shift start or a relative delay. A chat that is due too early is
+            // deferred again.
             Phase::Deferred {
                 due,
                 why: PutOff::Waited,
-            } => *due = moved(*due, by).min(*due),
+            } => *due = shift_time(*due, by).min(*due),
             Phase::Deferred {
                 due,
                 why: PutOff::PageGone,
-            } => *due = moved(*due, by),
-            // An opening, or what the visitor chose.
+            } => *due = shift_time(*due, by),
+            // An opening time, or a time that the visitor chose.
             Phase::Deferred { .. } => {}
             Phase::Waiting | Phase::Active { .. } | Phase::Closed(_) => {}
         }
@@ -87,7 +90,7 @@ impl Chat {
     fn move_times(&mut self, by: Millis) {
         self.phase.move_times(by);
         if let Page::Gone(until) = &mut self.page {
-            *until = moved(*until, by);
+            *until = shift_time(*until, by);
         }
         let times = [
             &mut self.arrived,
@@ -99,7 +102,7 @@ impl Chat {
         let refusals = refusals.map(|(_, until)| until);
         let events = self.events.iter_mut().map(|event| &mut event.at);
         for at in times.into_iter().chain(refusals).chain(events) {
-            *at = moved(*at, by);
+            *at = shift_time(*at, by);
         }
     }
 }
@@ -119,29 +122,29 @@ impl State {
             Arc::make_mut(chat).move_times(by);
         }
         for last in self.visitors.values_mut() {
-            last.until = moved(last.until, by);
+            last.until = shift_time(last.until, by);
         }
         for request in self.requests.values_mut() {
             let request = Arc::make_mut(request);
-            request.at = moved(request.at, by);
+            request.at = shift_time(request.at, by);
             if let Answer::Chat { phase, .. } = &mut request.answer {
                 phase.move_times(by);
             }
         }
         for key in self.api_keys.values_mut() {
-            key.at = moved(key.at, by);
+            key.at = shift_time(key.at, by);
         }
         for minute in self.stats.values_mut().flat_map(|s| &mut s.minutes) {
-            // Rounded down, so that none lies ahead.
+            // Round down so that no minute is in the future.
             minute.minute += by.div_euclid(MINUTE_MS);
         }
         self.reindex();
         self.work.dirty.extend(self.keys());
         self.work.touched.extend(self.agents.keys().cloned());
         self.work.configured = true;
-        // A newcomer carries less again if the time goes back.
+        // Moving time back can lower the capacity of an agent in ramp-up.
         for id in self.index.holdings.keys().cloned().collect::<Vec<_>>() {
-            if self.excess(&id) > self.agents[&id].excess {
+            if self.excess_load(&id) > self.agents[&id].excess {
                 self.unload(&id);
             }
         }
@@ -149,8 +152,8 @@ impl State {
             self.relieve(&schedule, end);
         }
         self.bring_forward();
-        // What people chose may be due by now.
-        self.fire_due();
+        // User-chosen times may now be due.
+        self.fire_due_deadlines();
         Ok(Answer::Done)
     }
 

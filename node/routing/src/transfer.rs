@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::chat::unknown;
-use crate::command::Bounded;
+use crate::command::Validate;
 use crate::effect::{Answer, Reject};
 use crate::explain::What;
 use crate::fit::{Bench, Fit};
@@ -53,8 +53,8 @@ impl fmt::Display for TransferTo {
     }
 }
 
-impl Bounded for TransferTo {
-    fn check(&self, at: &str) -> Result<(), Reject> {
+impl Validate for TransferTo {
+    fn validate(&self, at: &str) -> Result<(), Reject> {
         match self {
             Self::Queue(queue) => bytes(&format!("{at}.queue_id"), queue.as_str(), 1, ID_BYTES_MAX),
             Self::Agent(other) => bytes(&format!("{at}.agent_id"), other.as_str(), 1, ID_BYTES_MAX),

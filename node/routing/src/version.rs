@@ -124,11 +124,11 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Command, Stamped};
+    use crate::command::{Command, StampedCommand};
     use crate::model::*;
 
     fn configure(state: &mut State, changes: Vec<ConfigChange>) -> Option<Version> {
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index: state.meta().index + 1,
             at: 0,
             request_id: String::new(),

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::chat::unknown;
-use crate::command::{Command, Stamped};
+use crate::command::{Command, StampedCommand};
 use crate::deferral::Return;
 use crate::effect::{Effect, Reject};
 use crate::explain::Rule;
@@ -91,7 +91,7 @@ impl State {
             overtime,
         };
         for command in [open, available] {
-            let stamped = Stamped {
+            let stamped = StampedCommand {
                 index: copy.meta.index + 1,
                 at: copy.meta.now,
                 request_id: String::new(),

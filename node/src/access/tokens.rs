@@ -89,13 +89,13 @@ fn decode_hex(text: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use meridian_routing::command::{Command, Stamped};
+    use meridian_routing::command::{Command, StampedCommand};
     use meridian_routing::nodes::Invitation;
 
     fn state_after(commands: Vec<Command>) -> State {
         let mut state = State::default();
         for (command, index) in commands.into_iter().zip(1..) {
-            let stamped = Stamped {
+            let stamped = StampedCommand {
                 index,
                 at: 0,
                 request_id: String::new(),
@@ -182,7 +182,7 @@ mod tests {
         assert!(!known(&state, "mkey.web.site.other", 0));
         assert!(!known(&state, "mkey.web.s3cret", 0));
         assert_eq!(verify_token("eyJ0.e30.x", &state, 0), None);
-        let gone = Stamped {
+        let gone = StampedCommand {
             index: 9,
             at: 0,
             request_id: String::new(),

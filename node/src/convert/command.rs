@@ -4,7 +4,7 @@ use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::stamped::Command as Wire;
 use meridian_routing::access::{Digest, Secret};
 use meridian_routing::command::*;
-use meridian_routing::effect::{Answer, Ignored, Reject};
+use meridian_routing::effect::{Answer, UnmetPreference, Reject};
 use meridian_routing::ids::*;
 use meridian_routing::model::Tracking;
 use prost::Message;
@@ -85,12 +85,12 @@ pub fn stamp(
 ///
 /// # Errors
 /// The bytes are not a command this version knows.
-pub fn decode(index: u64, bytes: &[u8]) -> Result<(Stamped, String), Corrupt> {
+pub fn decode(index: u64, bytes: &[u8]) -> Result<(StampedCommand, String), Corrupt> {
     let stamped = message(bytes)?;
     let command = read(stamped.command.ok_or(Corrupt::Missing("command"))?)?;
     let traced = stamped.traceparent;
     Ok((
-        Stamped {
+        StampedCommand {
             index,
             at: stamped.at,
             request_id: stamped.request_id,
@@ -243,7 +243,7 @@ fn write(command: &Command) -> Wire {
             take_back: *take_back,
             ..transfer(chat, to, note)
         }),
-        Command::AskFor {
+        Command::RequestAssist {
             agent,
             epoch,
             chat,
@@ -260,7 +260,7 @@ fn write(command: &Command) -> Wire {
             purpose: *purpose as u32,
             patience_ms: *patience_ms,
         }),
-        Command::Supervise { chat, how } => Wire::Supervise(log::Supervise {
+        Command::Supervise { chat, mode: how } => Wire::Supervise(log::Supervise {
             chat: chat.to_string(),
             how: how.map_or(0, |how| how as u32),
         }),
@@ -304,7 +304,7 @@ fn write(command: &Command) -> Wire {
             chat: chat.to_string(),
             outcome: outcome.clone(),
         }),
-        Command::Shut { what, until, why } => Wire::Shut(log::Shut {
+        Command::EmergencyClose { target: what, until, why } => Wire::Shut(log::Shut {
             what: Some(match what {
                 Shut::Queue(id) => log::shut::What::Queue(id.to_string()),
                 Shut::Region(id) => log::shut::What::Region(id.to_string()),
@@ -457,7 +457,7 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
         },
         Wire::AskFor(a) => {
             let t = a.to.ok_or(Corrupt::Missing("ask_for.to"))?;
-            Command::AskFor {
+            Command::RequestAssist {
                 agent: agent(t.agent),
                 epoch: t.epoch,
                 chat: id(t.chat),
@@ -469,7 +469,7 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
         }
         Wire::Supervise(s) => Command::Supervise {
             chat: id(s.chat),
-            how: chat::read_watch(s.how)?,
+            mode: chat::read_watch(s.how)?,
         },
         Wire::MoveChat(m) => {
             let t = m.to.ok_or(Corrupt::Missing("move_chat.to"))?;
@@ -508,8 +508,8 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
             chat: id(c.chat),
             outcome: c.outcome,
         },
-        Wire::Shut(s) => Command::Shut {
-            what: match s.what.ok_or(Corrupt::Missing("shut.what"))? {
+        Wire::Shut(s) => Command::EmergencyClose {
+            target: match s.what.ok_or(Corrupt::Missing("shut.what"))? {
                 log::shut::What::Queue(id) => Shut::Queue(QueueId::from(id)),
                 log::shut::What::Region(id) => Shut::Region(RegionId::from(id)),
             },
@@ -663,7 +663,7 @@ pub(super) fn reply(result: &Result<Answer, Reject>) -> log::Reply {
     log::Reply { result: Some(out) }
 }
 
-fn write_ignored(ignored: &Ignored) -> log::Ignored {
+fn write_ignored(ignored: &UnmetPreference) -> log::Ignored {
     log::Ignored {
         field: ignored.field.clone(),
         value: ignored.value.clone(),
@@ -671,8 +671,8 @@ fn write_ignored(ignored: &Ignored) -> log::Ignored {
     }
 }
 
-fn read_ignored(ignored: log::Ignored) -> Ignored {
-    Ignored {
+fn read_ignored(ignored: log::Ignored) -> UnmetPreference {
+    UnmetPreference {
         field: ignored.field,
         value: ignored.value,
         reason: ignored.reason,

@@ -2,7 +2,7 @@
 //! durable form and back.
 
 use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, Stamped};
+use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::state::State;
 
 use super::command::RequestKey;
@@ -12,7 +12,7 @@ use super::{Corrupt, command, entity, history};
 #[path = "../../routing/tests/support/mod.rs"]
 pub(crate) mod support;
 
-fn there_and_back(stamped: Stamped) -> Stamped {
+fn there_and_back(stamped: StampedCommand) -> StampedCommand {
     let request = RequestKey {
         id: stamped.request_id.clone(),
         digest: stamped.request_digest,

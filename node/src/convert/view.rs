@@ -5,7 +5,7 @@ use meridian_proto::log::v1 as log;
 use meridian_routing::access::ApiKey;
 use meridian_routing::audit::AuditEntry;
 use meridian_routing::closure::{Closure, Shut};
-use meridian_routing::effect::Ignored;
+use meridian_routing::effect::UnmetPreference;
 use meridian_routing::explain::{Event, Rule, What};
 use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
@@ -164,7 +164,7 @@ pub fn visitor_chat(state: &State, c: &Chat) -> api::VisitorChat {
 }
 
 /// A preference that a chat was started without.
-pub fn ignored(ignored: Ignored) -> api::IgnoredPreference {
+pub fn ignored(ignored: UnmetPreference) -> api::IgnoredPreference {
     api::IgnoredPreference {
         field: ignored.field,
         value: ignored.value,

@@ -1,7 +1,7 @@
 //! Tests that each finding appears with its problem and disappears with its fix.
 
 use meridian_routing::access::ApiKey;
-use meridian_routing::command::{Command, ConfigChange, NewChat, Stamped};
+use meridian_routing::command::{Command, ConfigChange, NewChat, StampedCommand};
 use meridian_routing::model::{
     Agent, LanguageLevel, Level, Region, Schedule, Span, WantedLanguage,
 };
@@ -55,7 +55,7 @@ impl DiagnosticsFixture {
     }
 
     fn apply_at(&mut self, at: Millis, command: Command) {
-        let outcome = self.state.apply(&Stamped {
+        let outcome = self.state.apply(&StampedCommand {
             index: self.state.meta().index + 1,
             at,
             request_id: String::new(),
@@ -274,8 +274,8 @@ fn reports_emergency_closes() {
         (Shut::Queue("support".into()), "queue support"),
         (Shut::Region("eu".into()), "region eu"),
     ] {
-        let shut = |until| Command::Shut {
-            what: what.clone(),
+        let shut = |until| Command::EmergencyClose {
+            target: what.clone(),
             until,
             why: "fire drill".to_owned(),
         };

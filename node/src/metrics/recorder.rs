@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use meridian_language::{FAR, NEAR};
-use meridian_routing::command::Stamped;
+use meridian_routing::command::StampedCommand;
 use meridian_routing::explain::What;
 use meridian_routing::ids::Millis;
 use meridian_routing::state::{Key, State};
@@ -202,7 +202,7 @@ pub(super) fn observe_call(method: String, code: &'static str, took: Duration) {
 }
 
 /// Records the waits of the chats that this command answered for the first time.
-pub fn observe_answers(state: &State, stamped: &Stamped, changed: &[Key]) {
+pub fn observe_answers(state: &State, stamped: &StampedCommand, changed: &[Key]) {
     let instruments = INSTRUMENTS.read();
     let Some(m) = &*instruments else { return };
     for first in first_answers(state, stamped, changed) {
@@ -231,7 +231,7 @@ struct FirstAnswer<'a> {
 
 fn first_answers<'a>(
     state: &'a State,
-    stamped: &Stamped,
+    stamped: &StampedCommand,
     changed: &'a [Key],
 ) -> impl Iterator<Item = FirstAnswer<'a>> {
     let (index, now) = (stamped.index, state.meta().now);

@@ -93,7 +93,7 @@ pub(super) fn command(
                 take_back: t.take_back,
             }
         }
-        Some(Action::AskFor(a)) => Command::AskFor {
+        Some(Action::AskFor(a)) => Command::RequestAssist {
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),

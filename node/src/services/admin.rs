@@ -245,8 +245,8 @@ impl AdminService for Admins {
             (false, 0) => limits::TIME_MAX,
             (false, until) => until,
         };
-        let command = Command::Shut {
-            what,
+        let command = Command::EmergencyClose {
+            target: what,
             until,
             why: ask.why,
         };

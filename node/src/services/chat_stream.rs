@@ -82,7 +82,7 @@ where
 {
     // An id is kept for as long as somebody watches, so its length is checked as in every call that names one.
     let named = Command::LeaveChat { chat: id.clone() };
-    named.check().map_err(|r| rejected(&r))?;
+    named.validate().map_err(|r| rejected(&r))?;
     if driver.drain_deadline().borrow().is_some() {
         return Err(failed(&WriteError::Drained));
     }

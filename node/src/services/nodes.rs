@@ -138,7 +138,7 @@ pub(super) async fn drain(
         nodes: nodes.iter().copied().collect(),
         within_ms: (!ask.undo).then_some(within_ms),
     };
-    command.check().map_err(|reject| rejected(&reject))?;
+    command.validate().map_err(|reject| rejected(&reject))?;
     if !ask.undo {
         let drained: BTreeSet<_> = driver.state().meta().drains.keys().copied().collect();
         let nodes = (&nodes | &drained).into_iter().collect();

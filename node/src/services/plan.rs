@@ -179,7 +179,7 @@ fn canonical(changes: &[ConfigChange]) -> Configuration {
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::command::Stamped;
+    use meridian_routing::command::StampedCommand;
 
     use super::*;
 
@@ -246,7 +246,7 @@ mod tests {
 
     fn in_force(ask: &ApplyRequest) -> State {
         let mut state = State::default();
-        let outcome = state.apply(&Stamped {
+        let outcome = state.apply(&StampedCommand {
             index: 7,
             at: NOW,
             request_id: "r".into(),

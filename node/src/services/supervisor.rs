@@ -443,7 +443,7 @@ impl SupervisorService for Supervisors {
         let chat = ChatId::from(ask.chat_id);
         let command = Command::Supervise {
             chat: chat.clone(),
-            how,
+            mode: how,
         };
         let chat = self.act(id, &who, origin, chat, command).await?;
         Ok(Response::new(SuperviseChatResponse { chat: Some(chat) }))

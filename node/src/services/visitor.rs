@@ -6,7 +6,7 @@ use std::sync::Arc;
 use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::{Command, NewChat};
-use meridian_routing::effect::{Answer, Ignored};
+use meridian_routing::effect::{Answer, UnmetPreference};
 use meridian_routing::ids::*;
 use meridian_routing::limits::CHAT_LANGUAGES_MAX;
 use meridian_routing::wait::Chance as Found;
@@ -127,10 +127,10 @@ impl Visitors {
     }
 
     /// Reads what a visitor asks for, and names the languages that cannot be read.
-    fn new_chat(&self, mut ask: StartChatRequest) -> Result<(NewChat, Vec<Ignored>), Status> {
+    fn new_chat(&self, mut ask: StartChatRequest) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
         let mut ignored = Vec::new();
         let mut ignore = |text: &String, reason: String| {
-            ignored.push(Ignored {
+            ignored.push(UnmetPreference {
                 field: "languages".to_owned(),
                 value: text.clone(),
                 reason,
@@ -229,7 +229,7 @@ impl VisitorService for Visitors {
         }
         let (new, unreadable) = self.new_chat(asked)?;
         let command = Command::StartChat(new);
-        command.check().map_err(|r| rejected(&r))?;
+        command.validate().map_err(|r| rejected(&r))?;
         let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command) else {
             return Err(Status::internal("a question changed under way"));
         };

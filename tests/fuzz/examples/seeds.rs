@@ -6,7 +6,7 @@ use std::path::Path;
 use meridian_cli::config_file::File;
 use meridian_node::convert::{api, command, entity};
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
-use meridian_routing::command::{Command, NewChat, Stamped};
+use meridian_routing::command::{Command, NewChat, StampedCommand};
 use meridian_routing::model::WantedLanguage;
 use meridian_routing::state::State;
 use prost::Message as _;
@@ -76,7 +76,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         if message.len() < 1_024 {
             write("raft", given.name(), &message)?;
         }
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index,
             at: NOW,
             request_id: "r".to_owned(),

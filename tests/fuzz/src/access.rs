@@ -12,7 +12,7 @@ use meridian_node::access::{Scope, AccessRole};
 use meridian_node::env::Environment;
 use meridian_node::storage::MemoryStorage;
 use meridian_routing::access::{ApiKey, Digest, Secret};
-use meridian_routing::command::{Command, Stamped};
+use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::nodes::Invitation;
 use meridian_routing::state::State;
@@ -82,7 +82,7 @@ fn made() -> (State, [(String, Credential); 3]) {
     ];
     let mut state = State::default();
     for (index, command) in (1..).zip(commands) {
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index,
             at: 0,
             request_id: String::new(),

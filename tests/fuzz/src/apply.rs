@@ -8,7 +8,7 @@ use std::convert::identity;
 use meridian_node::convert::{command as commands, entity, history};
 use meridian_routing::access::{ApiKey, Secret};
 use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, Shut, Stamped};
+use meridian_routing::command::{Command, Shut, StampedCommand};
 use meridian_routing::ids::*;
 use meridian_routing::invariants::{self, Seen};
 use meridian_routing::limits::TIME_MAX;
@@ -70,7 +70,7 @@ struct Second {
 
 impl Second {
     /// Whether it is carried out.
-    fn apply(&mut self, stamped: &Stamped) -> bool {
+    fn apply(&mut self, stamped: &StampedCommand) -> bool {
         let read = logged(stamped);
         assert_eq!(&read, stamped, "the log holds another command");
         let outcome = self.state.apply(&read);
@@ -99,7 +99,7 @@ impl Second {
 }
 
 /// A command as the log holds it: what may be left out there, such as a rank of 0, has taken the value it stands for.
-fn logged(stamped: &Stamped) -> Stamped {
+fn logged(stamped: &StampedCommand) -> StampedCommand {
     let request = commands::RequestKey {
         id: stamped.request_id.clone(),
         digest: stamped.request_digest,
@@ -111,7 +111,7 @@ fn logged(stamped: &Stamped) -> Stamped {
             let read = commands::decode(stamped.index, &bytes);
             read.expect("what is stamped is read").0
         }
-        Err(_) => Stamped {
+        Err(_) => StampedCommand {
             command: Command::Tick,
             ..stamped.clone()
         },
@@ -183,7 +183,7 @@ impl Play {
 
     fn apply(&mut self, actor: &str, request: &str, command: Command) {
         self.index += 1;
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index: self.index,
             at: self.now,
             request_id: request.to_owned(),
@@ -354,7 +354,7 @@ impl Play {
                 note: text(source),
                 take_back: source.once_in(2),
             },
-            41..43 => Command::AskFor {
+            41..43 => Command::RequestAssist {
                 agent,
                 epoch,
                 chat,
@@ -438,8 +438,8 @@ impl Play {
                 chat,
                 outcome: text(source),
             },
-            54..56 => Command::Shut {
-                what: match source.once_in(2) {
+            54..56 => Command::EmergencyClose {
+                target: match source.once_in(2) {
                     true => Shut::Region(source.of(&REGIONS).into()),
                     false => Shut::Queue(source.of(&QUEUES).into()),
                 },
@@ -448,7 +448,7 @@ impl Play {
             },
             56 => Command::Supervise {
                 chat,
-                how: source.of(&[
+                mode: source.of(&[
                     None,
                     Some(Watch::Monitor),
                     Some(Watch::Whisper),

@@ -6,7 +6,7 @@ use meridian_cli::config_file::{File, World, calendar};
 use meridian_node::convert::api as convert;
 use meridian_node::services::plan::Plan;
 use meridian_proto::livechat::v1 as proto;
-use meridian_routing::command::{Command, ConfigChange, Stamped};
+use meridian_routing::command::{Command, ConfigChange, StampedCommand};
 use meridian_routing::effect::Reject;
 use meridian_routing::invariants;
 use meridian_routing::state::State;
@@ -67,11 +67,11 @@ fn taken(configuration: &proto::Configuration) {
         Err(other) => panic!("{other}"),
     };
     let command = Command::Configure(changes);
-    if let Err(reject) = command.check() {
+    if let Err(reject) = command.validate() {
         return refused(&reject);
     }
     let mut state = State::default();
-    let outcome = state.apply(&Stamped {
+    let outcome = state.apply(&StampedCommand {
         index: 1,
         at: NOW,
         request_id: String::new(),

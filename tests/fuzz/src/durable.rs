@@ -35,7 +35,7 @@ pub fn command(data: &[u8]) {
                 (later.command, later.actor),
                 (stamped.command.clone(), stamped.actor)
             );
-            if let Err(reject) = stamped.command.check()
+            if let Err(reject) = stamped.command.validate()
                 && let Reject::Invalid { field, .. } | Reject::Unknown { field, .. } = &reject
             {
                 names(field, &reject);

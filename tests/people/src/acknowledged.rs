@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_routing::command::Stamped;
+use meridian_routing::command::StampedCommand;
 use meridian_routing::effect::{Answer, Reject};
 
 /// Who asked, and their request id.
@@ -24,7 +24,7 @@ impl Acknowledged {
     /// 3: a repeat made something else. 6: it opened a session in place of one that others had followed.
     pub(crate) fn carried_out(
         &mut self,
-        command: &Stamped,
+        command: &StampedCommand,
         result: &Result<Answer, Reject>,
     ) -> Result<bool, String> {
         if command.request_id.is_empty() {

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_routing::command::Stamped;
+use meridian_routing::command::StampedCommand;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::Phase;
 use meridian_routing::state::State;
@@ -121,7 +121,7 @@ impl Judge {
     }
 
     /// A command was carried out for the first time, or refused: what the cluster did beside what it was asked for.
-    pub fn sees(&mut self, command: &Stamped, granted: bool, state: &State) {
+    pub fn sees(&mut self, command: &StampedCommand, granted: bool, state: &State) {
         let asked = Deed::of(&command.command);
         let asked = asked.filter(|_| granted && !command.request_id.is_empty());
         let mut carried = BTreeMap::new();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_calendar::{HORIZON_DAYS_MAX, Millis, Span, zone_data};
 use meridian_language::{LanguageError, NEAR, Variety, distance, spoken, wanted};
 use meridian_proto::livechat::v1 as api;
-use meridian_routing::command::{Command, ConfigChange, Stamped};
+use meridian_routing::command::{Command, ConfigChange, StampedCommand};
 use meridian_routing::ids::{RegionId, ScheduleId};
 use meridian_routing::model::{Region, Schedule};
 use meridian_routing::state::State;
@@ -91,7 +91,7 @@ pub(super) fn sun_order(
         })
     }));
     let mut core = State::default();
-    let stamped = Stamped {
+    let stamped = StampedCommand {
         index: 1,
         at,
         request_id: String::new(),

@@ -103,9 +103,9 @@ impl World {
     }
 
     /// A command as the next in the log, a millisecond after the one before.
-    pub fn stamped(&mut self, command: Command) -> Stamped {
+    pub fn stamped(&mut self, command: Command) -> StampedCommand {
         self.index += 1;
-        Stamped {
+        StampedCommand {
             index: self.index,
             at: self.index as i64,
             request_id: String::new(),

@@ -1,7 +1,7 @@
 //! Invariant 6: a fenced session changes nothing. Whoever acts holds the session, and accepts the offer, that they name;
 //! both are numbered upwards; and whoever has no session holds nothing.
 
-use crate::command::{Command, Stamped};
+use crate::command::{Command, StampedCommand};
 use crate::ids::{AgentId, ChatId, Epoch, NodeId};
 use crate::model::Presence;
 use crate::state::{AgentState, Chat, State};
@@ -60,7 +60,7 @@ pub(super) fn sessions(id: &AgentId, before: Session, state: &State) -> Result<(
 ///
 /// # Errors
 /// The number and story of the broken invariant.
-pub fn acts(stamped: &Stamped, state: &State) -> Result<(), String> {
+pub fn acts(stamped: &StampedCommand, state: &State) -> Result<(), String> {
     if let Some((agent, epoch)) = session(&stamped.command)
         && let Some(known) = state.agents.get(agent)
         && known.epoch != epoch
@@ -95,7 +95,7 @@ fn session(command: &Command) -> Option<(&AgentId, Epoch)> {
         | Command::EndChat { agent, epoch, .. }
         | Command::FinishWrapUp { agent, epoch, .. }
         | Command::TransferChat { agent, epoch, .. }
-        | Command::AskFor { agent, epoch, .. }
+        | Command::RequestAssist { agent, epoch, .. }
         | Command::Escalate { agent, epoch, .. } => Some((agent, *epoch)),
         _ => None,
     }

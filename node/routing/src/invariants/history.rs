@@ -9,7 +9,7 @@ use super::{arrival, fencing, lasting};
 use crate::ids::{AgentId, ChatId, Millis, QueueId};
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::{Phase, Queue};
-use crate::set_time::moved;
+use crate::set_time::shift_time;
 use crate::state::{Chat, State};
 
 /// What was seen of a state so far. Show it every state in turn.
@@ -91,9 +91,9 @@ impl Seen {
     /// Moves what was seen along with the cluster's time, if an operator corrected that.
     fn correct(&mut self, correction: Millis) {
         let by = correction.saturating_sub(self.correction);
-        self.now = moved(self.now, by);
+        self.now = shift_time(self.now, by);
         for known in self.chats.values_mut() {
-            known.arrived = moved(known.arrived, by);
+            known.arrived = shift_time(known.arrived, by);
         }
     }
 

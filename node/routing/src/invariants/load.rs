@@ -19,7 +19,7 @@ pub(super) fn check(state: &State) -> Result<(), String> {
                 "1: a chat is held by agent '{id}', who does not exist"
             ));
         };
-        if state.excess(id) > agent.excess {
+        if state.excess_load(id) > agent.excess {
             return Err(format!(
                 "2: agent '{id}' carries {load} of {} and {} units",
                 agent.config.capacity_at(state.meta.now),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Seen, acts, check, unchanged_by_refusal};
-use crate::command::{Command, ConfigChange, NewChat, Stamped};
+use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
 use crate::explain::What;
 use crate::ids::*;
 use crate::model::*;
@@ -106,9 +106,9 @@ impl World {
         world
     }
 
-    fn stamped(&mut self, command: Command) -> Stamped {
+    fn stamped(&mut self, command: Command) -> StampedCommand {
         self.index += 1;
-        Stamped {
+        StampedCommand {
             index: self.index,
             at: self.index as i64,
             request_id: String::new(),

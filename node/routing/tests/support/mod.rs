@@ -23,9 +23,9 @@ pub struct Play {
     pub now: Millis,
     pub index: u64,
     epochs: BTreeMap<AgentId, Epoch>,
-    log: Vec<Stamped>,
+    log: Vec<StampedCommand>,
     /// Every command goes through this on its way in, such as its durable form and back.
-    pub codec: Option<fn(Stamped) -> Stamped>,
+    pub codec: Option<fn(StampedCommand) -> StampedCommand>,
     /// Sees every outcome.
     pub observer: Option<fn(&Outcome)>,
 }
@@ -67,7 +67,7 @@ impl Play {
 
     fn apply_as(&mut self, actor: &str, request_id: &str, command: Command) -> Outcome {
         self.index += 1;
-        let stamped = Stamped {
+        let stamped = StampedCommand {
             index: self.index,
             at: self.now,
             request_id: request_id.into(),
@@ -264,7 +264,7 @@ impl Play {
             }
             "ask" => {
                 let (agent, epoch) = self.epoch(&args);
-                Command::AskFor {
+                Command::RequestAssist {
                     agent,
                     epoch,
                     chat: args.word(2).into(),
@@ -364,7 +364,7 @@ impl Play {
             },
             "supervise" => Command::Supervise {
                 chat: args.word(1).into(),
-                how: match args.word(2) {
+                mode: match args.word(2) {
                     "monitor" => Some(Watch::Monitor),
                     "whisper" => Some(Watch::Whisper),
                     "barge" => Some(Watch::Barge),

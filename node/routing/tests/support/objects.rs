@@ -322,8 +322,8 @@ pub fn agent(args: &Args<'_>) -> Command {
 /// `queue q`, `region eu`, with `until=9h why=fire`.
 pub fn shut(args: &Args<'_>, until: Millis) -> Command {
     let id = args.word(2);
-    Command::Shut {
-        what: match args.word(1) {
+    Command::EmergencyClose {
+        target: match args.word(1) {
             "queue" => Shut::Queue(id.into()),
             _ => Shut::Region(id.into()),
         },

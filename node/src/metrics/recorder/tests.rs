@@ -25,7 +25,7 @@ fn the_first_answer_of_a_chat_is_measured_once() {
     ] {
         line(setup);
     }
-    let accept = |index, at| Stamped {
+    let accept = |index, at| StampedCommand {
         index,
         at,
         request_id: "r".into(),

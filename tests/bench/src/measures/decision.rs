@@ -14,7 +14,7 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use meridian_routing::command::{Command, Stamped};
+use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::state::State;
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +52,7 @@ pub struct Decide {
 
 /// Carries commands out. Instructions are counted while this runs.
 #[inline(never)]
-fn carry_out(state: &mut State, commands: &[Stamped]) {
+fn carry_out(state: &mut State, commands: &[StampedCommand]) {
     for command in commands {
         black_box(state.apply(command));
     }
