@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::{Finding, Severity};
-use meridian_routing::command::{Command, NewChat, Shut};
+use meridian_routing::command::{Command, NewChat, CloseTarget};
 use meridian_routing::ids::{Millis, NodeId, QueueId};
 use meridian_routing::invariants;
 use meridian_routing::model::{Presence, Queue, WantedLanguage};
@@ -586,10 +586,10 @@ fn check_long_waits(state: &State, found: &mut Vec<Finding>) {
 
 /// Reports active emergency closes.
 fn check_emergency_closes(state: &State, found: &mut Vec<Finding>) {
-    for (what, closure) in state.closures() {
+    for (what, closure) in state.emergency_closes() {
         let (kind, id) = match what {
-            Shut::Queue(id) => ("queue", id.to_string()),
-            Shut::Region(id) => ("region", id.to_string()),
+            CloseTarget::Queue(id) => ("queue", id.to_string()),
+            CloseTarget::Region(id) => ("region", id.to_string()),
         };
         found.push(Finding {
             severity: Severity::Notice.into(),

@@ -3,7 +3,7 @@
 //! The core only replicates them; nodes do the authorization. They are not configuration: files
 //! hold no secrets, and applying a file leaves them unchanged.
 
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::effect::{Answer, Reject};
 use crate::ids::Millis;
 use crate::limits::{API_KEYS_MAX, TIME_MAX};
@@ -100,7 +100,7 @@ impl State {
     /// Revokes a key.
     pub(crate) fn remove_api_key(&mut self, id: &str) -> Result<Answer, Reject> {
         if self.api_keys.remove(id).is_none() {
-            return Err(unknown("id", "API key", id));
+            return Err(unknown_object("id", "API key", id));
         }
         self.work.dirty.push(Key::ApiKey(id.to_owned()));
         Ok(Answer::Done)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::assist::Ask;
+use crate::assist::AssistParams;
 use crate::audit::AuditEntry;
 use crate::command::{Command, StampedCommand};
 use crate::effect::{Answer, Effect, Reject};
@@ -11,7 +11,7 @@ use crate::index::Deadline;
 use crate::limits::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
-use crate::offer::bytes;
+use crate::offer::check_length;
 use crate::state::{Chat, Key, Request, State};
 use crate::version::Version;
 
@@ -62,8 +62,8 @@ impl State {
     }
 
     fn execute(&mut self, stamped: &StampedCommand) -> Result<Answer, Reject> {
-        bytes("request_id", &stamped.request_id, 0, REQUEST_ID_BYTES_MAX)?;
-        bytes("actor", &stamped.actor, 0, ACTOR_BYTES_MAX)?;
+        check_length("request_id", &stamped.request_id, 0, REQUEST_ID_BYTES_MAX)?;
+        check_length("actor", &stamped.actor, 0, ACTOR_BYTES_MAX)?;
         stamped.command.validate()?;
         match &stamped.command {
             Command::Configure(changes) => self.configure(changes, &stamped.actor),
@@ -123,14 +123,14 @@ impl State {
                 patience_ms,
                 note,
             } => {
-                let ask = Ask {
+                let ask = AssistParams {
                     chat,
                     purpose: *purpose,
                     to,
                     patience_ms: *patience_ms,
                     note,
                 };
-                self.ask_for(agent, *epoch, &ask)
+                self.request_assist(agent, *epoch, &ask)
             }
             Command::VisitorSeen { chat, node } => self.visitor_seen(chat, *node),
             Command::VisitorGone { chat, node } => self.visitor_gone(chat, *node),
@@ -149,7 +149,7 @@ impl State {
             Command::CloseTracked { chat, outcome } => {
                 self.close_tracked(chat, outcome, &stamped.actor)
             }
-            Command::EmergencyClose { target: what, until, why } => self.shut(what, *until, why, &stamped.actor),
+            Command::EmergencyClose { target: what, until, why } => self.set_emergency_close(what, *until, why, &stamped.actor),
             Command::Supervise { chat, mode: how } => self.supervise(chat, &stamped.actor, *how),
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, &stamped.actor),
             Command::Tick => Ok(Answer::Done),
@@ -185,27 +185,27 @@ impl State {
             match &deadline {
                 Deadline::Shift(schedule) => {
                     self.reschedule(schedule, Some(at));
-                    self.relieve(schedule, at);
+                    self.start_shift_handovers(schedule, at);
                 }
                 Deadline::Grace(agent) if overdue => self.renew_grace(agent),
                 Deadline::Grace(agent) => {
                     self.sign_off(agent, "the agent's session did not come back in time")
                 }
                 Deadline::Offer(chat) if overdue => self.renew_offer(chat),
-                Deadline::Offer(chat) => self.offer_timed_out(chat),
-                Deadline::WrapUp(chat) => self.wrapped_up(chat),
-                Deadline::Due(chat) => self.deferral_ended(chat, overdue),
+                Deadline::Offer(chat) => self.expire_offer(chat),
+                Deadline::WrapUp(chat) => self.complete_wrap_up(chat),
+                Deadline::Due(chat) => self.on_deferral_due(chat, overdue),
                 Deadline::Stage(chat) | Deadline::Refusal(chat) => {
                     // A waiting chat has no holder, so no agent's load changes.
                     self.unindex_chat(chat);
                     self.index_chat(chat);
                 }
-                Deadline::WaitMax(chat) => self.waited_enough(chat),
-                Deadline::Forget(chat) => self.forget(chat),
-                Deadline::Visitor(visitor) => self.remember_agent(visitor.clone(), None),
-                Deadline::Lease(chat) if overdue => self.page_lost(chat),
-                Deadline::Lease(chat) => self.lease_ended(chat),
-                Deadline::Tracked(chat) => self.overdue(chat),
+                Deadline::WaitMax(chat) => self.on_max_wait(chat),
+                Deadline::Forget(chat) => self.evict_chat(chat),
+                Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),
+                Deadline::Lease(chat) if overdue => self.restart_lease(chat),
+                Deadline::Lease(chat) => self.expire_lease(chat),
+                Deadline::Tracked(chat) => self.requeue_overdue(chat),
                 Deadline::Reopen(what) => self.reopen(what),
                 Deadline::Break(agent) => self.remind(agent),
                 Deadline::Ramp(agent) => self.ramp_up(agent),
@@ -246,7 +246,7 @@ impl State {
         if let (Command::OpenSession { agent, node, .. }, Answer::Session { epoch }) =
             (&stamped.command, &request.answer)
             && !superseded(agent, *epoch)
-            && (self.session(agent, *epoch).is_err() || self.agents[agent].node != *node)
+            && (self.check_session(agent, *epoch).is_err() || self.agents[agent].node != *node)
         {
             return None;
         }

@@ -1,34 +1,35 @@
-//! Assists: a second agent for a chat that has one, to take it over, to advise or to join. An assist waits, is offered
-//! and takes units as a chat does, so that whoever helps has room for it; while it waits, nothing changes for the
-//! chat it is for. It ends with its chat and leaves no trace but in the story of that chat.
+//! Assists: requests for a second agent to take over, advise on or join a chat.
+//!
+//! An assist waits, is offered and takes capacity like a chat. Its parent chat is unaffected while
+//! it waits. It ends with the parent and is recorded only in the parent's timeline.
 
 use std::sync::Arc;
 
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::effect::{Answer, Reject};
 use crate::explain::What;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
 use crate::state::{Chat, Key, State};
-use crate::transfer::{Destination, TransferTo};
+use crate::transfer::{ResolvedTarget, TransferTo};
 
-/// What an agent asks for.
-pub(crate) struct Ask<'a> {
+/// The parameters of an assist request.
+pub(crate) struct AssistParams<'a> {
     pub chat: &'a ChatId,
     pub purpose: Purpose,
     pub to: &'a TransferTo,
-    /// In ms; 0 = [`PATIENCE_USUAL_MS`].
+    /// In ms; 0 = [`PATIENCE_DEFAULT_MS`].
     pub patience_ms: u32,
     pub note: &'a str,
 }
 
 impl Purpose {
-    /// Every one, so that a written number can be read.
+    /// All variants, for decoding a stored discriminant.
     pub const ALL: [Self; 4] = [Self::Handover, Self::Consult, Self::Join, Self::Relief];
 
-    /// In words, after "asked".
-    fn words(self) -> &'static str {
+    /// Returns the phrase that follows "asked" in a timeline.
+    fn description(self) -> &'static str {
         match self {
             Self::Handover => "to hand over",
             Self::Consult => "for advice",
@@ -37,14 +38,14 @@ impl Purpose {
         }
     }
 
-    /// Whether whoever comes takes the chat over.
+    /// Returns true if the assisting agent becomes the owner.
     pub(crate) fn takes_over(self) -> bool {
         matches!(self, Self::Handover | Self::Relief)
     }
 }
 
 impl State {
-    /// The assists of a chat, in the order they were asked for.
+    /// Returns the assists of a chat in request order.
     pub fn assists_of(&self, chat: &ChatId) -> impl Iterator<Item = &Chat> {
         let ids = self.index.assists.get(chat);
         ids.into_iter()
@@ -52,15 +53,15 @@ impl State {
             .filter_map(|(_, id)| self.chat(id).ok())
     }
 
-    pub(crate) fn ask_for(
+    pub(crate) fn request_assist(
         &mut self,
         agent: &AgentId,
         epoch: Epoch,
-        ask: &Ask<'_>,
+        params: &AssistParams<'_>,
     ) -> Result<Answer, Reject> {
-        let id = ask.chat;
-        self.active_with(agent, epoch, id)?;
-        self.not_assist(id)?;
+        let id = params.chat;
+        self.check_active_owner(agent, epoch, id)?;
+        self.check_visitor_chat(id)?;
         if self.assists_of(id).count() >= ASSISTS_MAX {
             return Err(Reject::Full {
                 field: "chat_id".into(),
@@ -68,61 +69,62 @@ impl State {
                 retry_ms: PATIENCE_USUAL_MS,
             });
         }
-        if ask.purpose.takes_over() && self.handed_over(id) {
+        if params.purpose.takes_over() && self.handover_pending(id) {
             return Err(Reject::Conflict(format!(
                 "chat '{id}' is being handed over already; wait for that to end"
             )));
         }
-        let to = self.destination(id, ask.to, Some(agent))?;
-        if let Destination::Line { place: None } = &to {
+        let to = self.resolve_target(id, params.to, Some(agent))?;
+        if let ResolvedTarget::Queue { place: None } = &to {
             return Err(Reject::Conflict(
-                "the queue is closed now, so nobody would come; choose another queue or an agent"
+                "the queue is closed now; choose another queue or an agent"
                     .into(),
             ));
         }
-        if let Destination::Agent(other) = &to
+        if let ResolvedTarget::Agent(other) = &to
             && self.takes_part(id, other, None)
         {
             return Err(Reject::Conflict(format!(
-                "agent '{other}' helps with chat '{id}' already, or is asked to; to have them take it over, transfer it to them"
+                "agent '{other}' already assists with chat '{id}', or has an offer to; transfer \
+                 the chat to make them its owner"
             )));
         }
-        let assist = self.assist(ask, to, agent);
+        let assist = self.start_assist(params, to, agent);
         if self.chats.contains_key(&assist) {
-            return Ok(self.answer(&assist));
+            return Ok(self.chat_answer(&assist));
         }
-        // It was accepted by the queue itself, and is done with.
-        Ok(self.answer(id))
+        // The queue auto-accepted the handover, so the assist no longer exists.
+        Ok(self.chat_answer(id))
     }
 
-    /// Whether somebody is on the way to take a chat over.
-    pub(crate) fn handed_over(&self, chat: &ChatId) -> bool {
+    /// Returns true if a handover of the chat is pending.
+    pub(crate) fn handover_pending(&self, chat: &ChatId) -> bool {
         let purpose = |c: &Chat| c.assist.as_ref().map(|(_, purpose)| *purpose);
         self.assists_of(chat)
             .any(|c| purpose(c).is_some_and(Purpose::takes_over))
     }
 
-    /// Only a chat of a visitor will do.
-    pub(crate) fn not_assist(&self, id: &ChatId) -> Result<(), Reject> {
+    /// Rejects an id that is unknown or names an assist.
+    pub(crate) fn check_visitor_chat(&self, id: &ChatId) -> Result<(), Reject> {
         match self.chats.get(id) {
             Some(chat) if chat.assist.is_none() => Ok(()),
-            _ => Err(unknown("chat_id", "chat", id.as_str())),
+            _ => Err(unknown_object("chat_id", "chat", id.as_str())),
         }
     }
 
-    /// Sends an assist on its way.
-    pub(crate) fn assist(&mut self, ask: &Ask<'_>, to: Destination, by: &AgentId) -> ChatId {
+    /// Creates an assist, routes it and returns its id.
+    pub(crate) fn start_assist(&mut self, params: &AssistParams<'_>, to: ResolvedTarget, by: &AgentId) -> ChatId {
         let now = self.meta.now;
-        let detail = format!("{}, from {}", ask.purpose.words(), ask.to);
-        let asked = self.event(What::Asked, Some(by), &detail);
-        self.edit_chat(ask.chat, |c| {
+        let detail = format!("{}, from {}", params.purpose.description(), params.to);
+        let event = self.event(What::Asked, Some(by), &detail);
+        self.edit_chat(params.chat, |c| {
             c.asked += 1;
-            c.tell(asked);
+            c.tell(event);
         });
-        let chat = &self.chats[ask.chat];
+        let chat = &self.chats[params.chat];
         let id = ChatId::from(format!("{}~{}", chat.id, chat.asked));
-        // Whoever takes part already does not come a second time.
-        let there = self.assists_of(ask.chat).flat_map(Chat::holders);
+        // Exclude agents who already take part.
+        let there = self.assists_of(params.chat).flat_map(Chat::holders);
         let there = there.chain(chat.holders()).map(|a| (a.clone(), TIME_MAX));
         let bot = self.agents.get(by).is_some_and(|a| a.config.bot);
         let mut assist = Chat {
@@ -132,15 +134,15 @@ impl State {
             owner: None,
             last: None,
             people_only: chat.people_only || bot,
-            assist: Some((ask.chat.clone(), ask.purpose)),
-            patience_ms: match ask.patience_ms {
+            assist: Some((params.chat.clone(), params.purpose)),
+            patience_ms: match params.patience_ms {
                 0 => PATIENCE_USUAL_MS,
                 given => given,
             },
             asked: 0,
             watchers: Vec::new(),
             estimate_ms: None,
-            note: ask.note.to_owned(),
+            note: params.note.to_owned(),
             since: now,
             assignment: 0,
             deferrals: 0,
@@ -151,35 +153,35 @@ impl State {
             index: self.meta.index,
             ..Chat::clone(chat)
         };
-        if let TransferTo::Agent(agent) = ask.to {
+        if let TransferTo::Agent(agent) = params.to {
             assist.owner = Some(agent.clone());
         }
-        // The visitor's page follows the chat, not whoever comes to help.
+        // The visitor's lease applies only to the parent chat.
         assist.be_asynchronous();
-        ask.to.change(&mut assist);
-        assist.tell(self.event(What::Arrived, Some(by), ask.purpose.words()));
+        params.to.apply_to(&mut assist);
+        assist.tell(self.event(What::Arrived, Some(by), params.purpose.description()));
         self.chats.insert(id.clone(), Arc::new(assist));
-        self.send(&id, to, by);
+        self.route_to_target(&id, to, by);
         id
     }
 
-    /// An agent accepted an assist.
-    pub(crate) fn assisted(&mut self, id: &ChatId, agent: &AgentId) {
+    /// Updates the parent chat after an agent accepts an assist.
+    pub(crate) fn on_assist_accepted(&mut self, id: &ChatId, agent: &AgentId) {
         let Some((chat, purpose)) = self.chats[id].assist.clone() else {
             return;
         };
         if purpose.takes_over() {
             return self.take_over(&chat, id, agent);
         }
-        let event = self.event(What::Joined, Some(agent), purpose.words());
+        let event = self.event(What::Joined, Some(agent), purpose.description());
         self.tell_chat(&chat, event);
     }
 
-    /// An assist becomes the chat's agent; whoever was is free.
+    /// Makes the assisting agent the owner and releases the previous owner.
     pub(crate) fn take_over(&mut self, chat: &ChatId, assist: &ChatId, agent: &AgentId) {
         let before = self.chats[chat].holders().first().cloned();
         let note = self.chats[assist].note.clone();
-        self.take_out(assist);
+        self.remove_assist(assist);
         let from = before
             .as_ref()
             .map_or(String::new(), |a| format!("from {a}"));
@@ -194,56 +196,56 @@ impl State {
             }
             c.tell(event);
         });
-        self.let_go(before.as_ref());
+        self.reset_idle_time(before.as_ref());
     }
 
-    /// An assist is over: whoever came goes, or nobody came.
-    pub(crate) fn part(&mut self, id: &ChatId, why: &str) {
+    /// Ends an assist, accepted or not.
+    pub(crate) fn end_assist(&mut self, id: &ChatId, why: &str) {
         let Some((chat, purpose)) = self.chats.get(id).and_then(|c| c.assist.clone()) else {
             return;
         };
-        let came = match &self.chats[id].phase {
+        let assistant = match &self.chats[id].phase {
             Phase::Active { agent } => Some(agent.clone()),
             _ => None,
         };
         self.withdraw_silently(id);
-        self.take_out(id);
-        let what = match came {
+        self.remove_assist(id);
+        let what = match assistant {
             Some(_) => What::Parted,
             None => What::Unassisted,
         };
-        let event = self.event(what, came.as_ref(), why);
+        let event = self.event(what, assistant.as_ref(), why);
         self.tell_chat(&chat, event);
-        self.let_go(came.as_ref());
-        if came.is_none() && purpose == Purpose::Relief {
-            self.unrelieved(&chat);
+        self.reset_idle_time(assistant.as_ref());
+        if assistant.is_none() && purpose == Purpose::Relief {
+            self.on_relief_failed(&chat);
         }
     }
 
-    /// A chat goes on without its assists.
-    pub(crate) fn part_all(&mut self, chat: &ChatId, why: &str) {
+    /// Ends all assists of a chat.
+    pub(crate) fn end_all_assists(&mut self, chat: &ChatId, why: &str) {
         let ids: Vec<ChatId> = self.assists_of(chat).map(|c| c.id.clone()).collect();
         for id in ids {
-            // Before the relief is told that nobody came: the chat has left its agent anyway.
+            // Skip the handling of a failed relief: the chat is leaving its agent anyway.
             if let Some(assist) = self.chats.get(&id)
                 && !matches!(assist.phase, Phase::Active { .. })
             {
                 self.withdraw_silently(&id);
-                self.take_out(&id);
+                self.remove_assist(&id);
             } else {
-                self.part(&id, why);
+                self.end_assist(&id, why);
             }
         }
     }
 
-    /// How many chats of visitors are not over.
+    /// Counts open chats, excluding assists.
     pub(crate) fn open_chats(&self) -> u64 {
         let open = |c: &&Arc<Chat>| !c.is_closed() && c.assist.is_none();
         self.chats.values().filter(open).count() as u64
     }
 
-    /// The agent who joined a chat and could go on with it alone.
-    pub(crate) fn companion(&self, chat: &ChatId) -> Option<(ChatId, AgentId)> {
+    /// Returns the assist and agent that joined a chat and could take it over.
+    pub(crate) fn joined_agent(&self, chat: &ChatId) -> Option<(ChatId, AgentId)> {
         let joined = |c: &&Chat| matches!(c.assist, Some((_, Purpose::Join)));
         let mut assists = self.assists_of(chat).filter(joined);
         assists.find_map(|c| match &c.phase {
@@ -252,21 +254,22 @@ impl State {
         })
     }
 
-    /// Whether an agent has the chat that an assist is for, or helps with it otherwise, or is asked to: nobody comes twice.
-    pub(crate) fn is_there(&self, assist: &Chat, agent: &AgentId) -> bool {
+    /// Returns true if the agent holds the assist's parent chat or another of its assists.
+    pub(crate) fn takes_part_in_parent(&self, assist: &Chat, agent: &AgentId) -> bool {
         let of = assist.assist.as_ref();
         of.is_some_and(|(chat, _)| self.takes_part(chat, agent, Some(&assist.id)))
     }
 
-    /// Whether an agent has a chat, or helps with it, or is asked to, but for one assist.
-    fn takes_part(&self, chat: &ChatId, agent: &AgentId, but: Option<&ChatId>) -> bool {
-        let assists = self.assists_of(chat).filter(|c| Some(&c.id) != but);
+    /// Returns true if the agent holds the chat or one of its assists other than `except`. Offers
+    /// count.
+    fn takes_part(&self, chat: &ChatId, agent: &AgentId, except: Option<&ChatId>) -> bool {
+        let assists = self.assists_of(chat).filter(|c| Some(&c.id) != except);
         let mut there = self.chat(chat).ok().into_iter().chain(assists);
         there.any(|c| c.holders().contains(agent))
     }
 
-    /// Takes an assist out of the state.
-    fn take_out(&mut self, id: &ChatId) {
+    /// Removes an assist from the state.
+    fn remove_assist(&mut self, id: &ChatId) {
         let holders = self.unindex_chat(id);
         self.chats.remove(id);
         self.work.dirty.push(Key::Chat(id.clone()));
@@ -276,8 +279,9 @@ impl State {
         }
     }
 
-    /// The working day of a schedule ended at `at`: what its agents still have is handed over, if it says so.
-    pub(crate) fn relieve(&mut self, schedule: &ScheduleId, at: Millis) {
+    /// Hands over the active chats of a schedule's agents if its working day ended at `at`. Does
+    /// nothing unless the schedule enables handover.
+    pub(crate) fn start_shift_handovers(&mut self, schedule: &ScheduleId, at: Millis) {
         let Some(s) = self.schedules.get(schedule) else {
             return;
         };
@@ -297,16 +301,18 @@ impl State {
                 .map(|c| c.id.clone())
                 .collect();
             for chat in held {
-                if !self.handed_over(&chat) {
-                    self.relieve_of(&agent, &chat, patience_ms);
+                if !self.handover_pending(&chat) {
+                    self.request_relief(&agent, &chat, patience_ms);
                 }
             }
         }
     }
 
-    /// Hands a chat over at the end of a shift. The region at work that leads the sun order has half of the time alone,
-    /// or the agent's own region if none is at work by its hours: colleagues may have a later shift.
-    fn relieve_of(&mut self, agent: &AgentId, chat: &ChatId, patience_ms: u32) {
+    /// Hands a chat over at the end of a shift.
+    ///
+    /// The assist is held for the first working region in sun order for half of `patience_ms`. If
+    /// no region is working, it is held for the agent's own: colleagues may have a later shift.
+    fn request_relief(&mut self, agent: &AgentId, chat: &ChatId, patience_ms: u32) {
         let order = self.sun_order().into_iter();
         let at_work = order.filter(|(region, _)| self.region_at_work(region));
         let next = at_work.min_by_key(|(_, place)| *place);
@@ -318,23 +324,23 @@ impl State {
             }),
             None => TransferTo::Queue(self.chats[chat].queue.clone()),
         };
-        let ask = Ask {
+        let params = AssistParams {
             chat,
             purpose: Purpose::Relief,
             to: &to,
             patience_ms,
             note: "",
         };
-        match self.destination(chat, &to, Some(agent)) {
-            Ok(Destination::Line { place: None }) | Err(_) => self.unrelieved(chat),
+        match self.resolve_target(chat, &to, Some(agent)) {
+            Ok(ResolvedTarget::Queue { place: None }) | Err(_) => self.on_relief_failed(chat),
             Ok(destination) => {
-                self.assist(&ask, destination, agent);
+                self.start_assist(&params, destination, agent);
             }
         }
     }
 
-    /// Nobody took a chat over from an agent whose working day is over.
-    fn unrelieved(&mut self, chat: &ChatId) {
+    /// Requeues a chat after a failed end-of-shift handover, if the schedule requires that.
+    fn on_relief_failed(&mut self, chat: &ChatId) {
         let Phase::Active { agent } = self.chats[chat].phase.clone() else {
             return;
         };
@@ -344,19 +350,19 @@ impl State {
         if !schedule.is_some_and(|s| s.handover_to_line) {
             return;
         }
-        self.part_all(chat, "the chat went back to the line");
-        let event = self.event(What::ShiftOver, Some(&agent), "nobody took over in time");
-        let until = self.meta.now + self.kept_from(&self.chats[chat]);
-        self.wait_again(chat, event, |c| {
+        self.end_all_assists(chat, "the chat went back to the line");
+        let event = self.event(What::ShiftOver, Some(&agent), "no agent took over in time");
+        let until = self.meta.now + self.exclusion_period(&self.chats[chat]);
+        self.reset_to_waiting(chat, event, |c| {
             c.transferred_by = Some((agent.clone(), until))
         });
-        self.let_go(Some(&agent));
-        self.line_up(chat, self.open_place(&self.chats[chat].queue));
+        self.reset_idle_time(Some(&agent));
+        self.enqueue_or_defer(chat, self.nearest_open_queue_id(&self.chats[chat].queue));
     }
 }
 
 impl Schedule {
-    /// Whether a working day ended at that very time.
+    /// Returns true if a working day ends exactly at `at`.
     fn day_ended(&self, at: Millis) -> bool {
         let next = self.spans.partition_point(|s| s.end <= at);
         let last = next.checked_sub(1).map(|n| self.spans[n]);

@@ -6,7 +6,7 @@
 use sha2::{Digest as _, Sha256};
 
 use crate::access::Digest;
-use crate::closure::Shut;
+use crate::emergency_close::CloseTarget;
 use crate::command::{Command, ConfigChange, StampedCommand};
 use crate::ids::{Millis, NodeId};
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
@@ -142,10 +142,10 @@ fn describe_version(version: &Version) -> String {
         };
         match undo {
             ConfigChange::PutWorkspace(_) => format!("{how} the workspace"),
-            ConfigChange::PutRegion(r) => format!("{how} {}", Shut::Region(r.id.clone())),
-            ConfigChange::RemoveRegion(id) => format!("{how} {}", Shut::Region(id.clone())),
-            ConfigChange::PutQueue(q) => format!("{how} {}", Shut::Queue(q.id.clone())),
-            ConfigChange::RemoveQueue(id) => format!("{how} {}", Shut::Queue(id.clone())),
+            ConfigChange::PutRegion(r) => format!("{how} {}", CloseTarget::Region(r.id.clone())),
+            ConfigChange::RemoveRegion(id) => format!("{how} {}", CloseTarget::Region(id.clone())),
+            ConfigChange::PutQueue(q) => format!("{how} {}", CloseTarget::Queue(q.id.clone())),
+            ConfigChange::RemoveQueue(id) => format!("{how} {}", CloseTarget::Queue(id.clone())),
             ConfigChange::PutSchedule(s) | ConfigChange::ExtendSchedule(s) => {
                 format!("{how} schedule '{}'", s.id)
             }
@@ -208,7 +208,7 @@ mod tests {
             ConfigChange::PutRegion(region),
         ];
         let shut = |until, why: &str| Command::EmergencyClose {
-            target: Shut::Region("eu".into()),
+            target: CloseTarget::Region("eu".into()),
             until,
             why: why.into(),
         };

@@ -1,4 +1,4 @@
-//! A chat's life but for its offers: start, leave, defer, return, end, wrap-up, transfer, rating.
+//! The chat lifecycle: start, leave, end, wrap-up and rating.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::state::{Chat, Key, LastAgent, State};
 /// A new chat that may be started.
 pub(crate) struct Admission {
     pub chat: Chat,
-    /// The queue in which it would wait; `None` if all that it reaches are closed.
+    /// The queue it would wait in; `None` if all reachable queues are closed.
     pub place: Option<QueueId>,
     /// Preferences that it is started without.
     pub ignored: Vec<UnmetPreference>,
@@ -25,10 +25,10 @@ pub(crate) struct Admission {
 impl State {
     pub(crate) fn chat(&self, id: &ChatId) -> Result<&Chat, Reject> {
         let chat = self.chats.get(id).map(|chat| &**chat);
-        chat.ok_or_else(|| unknown("chat_id", "chat", id.as_str()))
+        chat.ok_or_else(|| unknown_object("chat_id", "chat", id.as_str()))
     }
 
-    pub(crate) fn answer(&self, id: &ChatId) -> Answer {
+    pub(crate) fn chat_answer(&self, id: &ChatId) -> Answer {
         Answer::Chat {
             chat: id.clone(),
             phase: self.chats[id].phase.clone(),
@@ -36,18 +36,18 @@ impl State {
         }
     }
 
-    /// Makes a new chat and finds the queue in which it would wait: its own, or an open one it overflows into.
+    /// Builds a new chat and selects its queue: the requested one, or an open overflow queue.
     pub(crate) fn admit(&self, new: &NewChat) -> Result<Admission, Reject> {
         let queue = self
             .queues
             .get(&new.queue)
-            .ok_or_else(|| unknown("queue_id", "queue", new.queue.as_str()))?;
+            .ok_or_else(|| unknown_object("queue_id", "queue", new.queue.as_str()))?;
         let Preferences {
             region,
             owner,
             skills,
             ignored,
-        } = self.preferences(new, queue);
+        } = self.resolve_preferences(new, queue);
         let channel = match new.channel.as_str() {
             "" => CHANNEL_USUAL,
             given => given,
@@ -111,7 +111,7 @@ impl State {
         };
         Ok(Admission {
             chat,
-            place: self.open_queue(queue).map(|q| q.id.clone()),
+            place: self.nearest_open_queue(queue).map(|q| q.id.clone()),
             ignored,
         })
     }
@@ -146,8 +146,8 @@ impl State {
         self.meta.totals.accepted += 1;
         self.count_accepted(place.as_ref().unwrap_or(&new.queue));
         self.chats.insert(new.chat.clone(), Arc::new(chat));
-        self.line_up(&new.chat, place);
-        // The answer tells where the chat stands once it is matched, so the visitor is not told to wait in vain.
+        self.enqueue_or_defer(&new.chat, place);
+        // Match first, so that the answer does not report a wait that is already over.
         self.settle();
         let chat = &self.chats[&new.chat];
         if chat.phase == Phase::Waiting {
@@ -162,42 +162,43 @@ impl State {
     }
 
     pub(crate) fn leave_chat(&mut self, id: &ChatId) -> Result<Answer, Reject> {
-        self.not_assist(id)?;
-        self.leave(id, "the visitor left")
+        self.check_visitor_chat(id)?;
+        self.on_visitor_left(id, "the visitor left")
     }
 
-    /// The visitor goes, in their own words or by what is known of them.
-    pub(crate) fn leave(&mut self, id: &ChatId, how: &str) -> Result<Answer, Reject> {
+    /// Ends or abandons a chat because the visitor left or their lease expired.
+    pub(crate) fn on_visitor_left(&mut self, id: &ChatId, detail: &str) -> Result<Answer, Reject> {
         match self.chat(id)?.phase.clone() {
             Phase::Closed(_) | Phase::WrapUp { .. } => {}
-            Phase::Active { agent } => self.end(id, &agent, how),
+            Phase::Active { agent } => self.start_wrap_up(id, &agent, detail),
             Phase::Offered { .. }
             | Phase::Waiting
             | Phase::Deferred { .. }
             | Phase::Tracked { .. } => {
-                self.withdraw_all(id, What::OfferWithdrawn, how, false);
+                self.withdraw_all(id, What::OfferWithdrawn, detail, false);
                 // Once an agent has answered, leaving is an end, not an abandon.
                 if self.chats[id].answered > 0 {
-                    let event = self.unserved(id, What::Ended, how);
+                    let event = self.unserved_event(id, What::Ended, detail);
                     self.tell_chat(id, event);
                     self.meta.totals.answered += 1;
-                    self.close(id, Closed::Answered);
+                    self.close_chat(id, Closed::Answered);
                 } else {
-                    let event = self.unserved(id, What::Abandoned, "");
+                    let event = self.unserved_event(id, What::Abandoned, "");
                     self.tell_chat(id, event);
                     self.meta.totals.abandoned += 1;
                     let queue = self.chats[id].queue.clone();
                     self.count_abandoned(&queue);
-                    self.close(id, Closed::Abandoned);
+                    self.close_chat(id, Closed::Abandoned);
                 }
             }
         }
-        Ok(self.answer(id))
+        Ok(self.chat_answer(id))
     }
 
-    /// The talk is over: wrap-up begins, or the chat closes at once where the queue has none.
-    fn end(&mut self, id: &ChatId, agent: &AgentId, detail: &str) {
-        self.part_all(id, "the chat ended");
+    /// Ends the conversation and starts wrap-up. Closes the chat immediately if the queue has no
+    /// wrap-up.
+    fn start_wrap_up(&mut self, id: &ChatId, agent: &AgentId, detail: &str) {
+        self.end_all_assists(id, "the chat ended");
         let queue = self.queues.get(&self.chats[id].queue);
         let (wrap_up, sticky) = queue.map_or((0, 0), |q| (q.wrap_up_ms, q.sticky_ms));
         let until = self.meta.now + Millis::from(wrap_up);
@@ -215,14 +216,14 @@ impl State {
                 agent: agent.clone(),
                 until: self.meta.now + Millis::from(sticky),
             };
-            self.remember_agent(visitor, Some(last));
+            self.set_last_agent(visitor, Some(last));
         }
         if wrap_up == 0 {
-            self.wrapped_up(id);
+            self.complete_wrap_up(id);
         }
     }
 
-    pub(crate) fn remember_agent(&mut self, visitor: String, last: Option<LastAgent>) {
+    pub(crate) fn set_last_agent(&mut self, visitor: String, last: Option<LastAgent>) {
         let after = last.as_ref().map(|l| l.until);
         let old = match last {
             Some(last) => self.visitors.insert(visitor.clone(), last),
@@ -233,8 +234,8 @@ impl State {
         self.work.dirty.push(Key::Visitor(visitor));
     }
 
-    /// Wrap-up is finished, by the agent or by time.
-    pub(crate) fn wrapped_up(&mut self, id: &ChatId) {
+    /// Closes a chat whose wrap-up was finished or timed out.
+    pub(crate) fn complete_wrap_up(&mut self, id: &ChatId) {
         let agent = self.chats[id].holders().first().cloned();
         let (queue, took) = {
             let chat = &self.chats[id];
@@ -246,7 +247,7 @@ impl State {
         if !mutants::is(Mutant::Uncounted) {
             self.meta.totals.answered += 1;
         }
-        self.close(id, Closed::Answered);
+        self.close_chat(id, Closed::Answered);
         let now = self.meta.now;
         if let Some(agent) = agent {
             self.edit_agent(&agent, |a| {
@@ -257,31 +258,32 @@ impl State {
         }
     }
 
-    /// What a chat takes: as asked for, or by channel and kind; the most exact load counts.
-    fn load_of(&self, channel: &str, kind: &str, asked: u32) -> (u32, bool) {
+    /// Returns a chat's weight and whether it is interrupting, from the most specific matching
+    /// load. A nonzero `requested` overrides the weight.
+    fn load_of(&self, channel: &str, kind: &str, requested: u32) -> (u32, bool) {
         let of_channel = self.workspace.loads.iter().filter(|l| l.channel == channel);
         let fits = of_channel.filter(|l| l.kind.is_empty() || l.kind == kind);
         let load = fits.max_by_key(|l| !l.kind.is_empty());
         let (weight, interrupting) = load.map_or((1, false), |l| (l.weight, l.interrupting));
-        (if asked > 0 { asked } else { weight }, interrupting)
+        (if requested > 0 { requested } else { weight }, interrupting)
     }
 
-    /// Who spoke with a visitor last, where the queue cares and it is not too long ago.
+    /// Returns the visitor's last agent, if the queue is sticky and the entry has not expired.
     fn last_agent(&self, queue: &Queue, visitor: &str) -> Option<AgentId> {
         let last = self.visitors.get(visitor)?;
         let counts = queue.sticky_ms > 0 && last.until > self.meta.now;
         counts.then(|| last.agent.clone())
     }
 
-    /// An agent let go of a chat and is idle from here on.
-    pub(crate) fn let_go(&mut self, agent: Option<&AgentId>) {
+    /// Restarts the idle time of an agent who released a chat.
+    pub(crate) fn reset_idle_time(&mut self, agent: Option<&AgentId>) {
         let now = self.meta.now;
         if let Some(agent) = agent {
             self.edit_agent(agent, |a| a.idle_since = now);
         }
     }
 
-    pub(crate) fn close(&mut self, id: &ChatId, how: Closed) {
+    pub(crate) fn close_chat(&mut self, id: &ChatId, how: Closed) {
         let now = self.meta.now;
         self.edit_chat(id, |c| {
             c.phase = Phase::Closed(how);
@@ -292,15 +294,15 @@ impl State {
         self.work.history.insert(id.clone(), self.chats[id].clone());
     }
 
-    /// A closed chat leaves the state; history keeps it.
-    pub(crate) fn forget(&mut self, id: &ChatId) {
+    /// Removes a closed chat from the state. It remains in the history.
+    pub(crate) fn evict_chat(&mut self, id: &ChatId) {
         self.unindex_chat(id);
         self.chats.remove(id);
         self.work.dirty.push(Key::Chat(id.clone()));
     }
 
     /// Checks that the agent's current session owns the chat.
-    fn owned(
+    fn check_owner(
         &self,
         agent: &AgentId,
         epoch: Epoch,
@@ -308,7 +310,7 @@ impl State {
         phase: impl Fn(&Phase) -> bool,
         wanted: &str,
     ) -> Result<(), Reject> {
-        self.session(agent, epoch)?;
+        self.check_session(agent, epoch)?;
         let chat = self.chat(id)?;
         if chat.holders().contains(agent) && phase(&chat.phase) {
             return Ok(());
@@ -319,14 +321,14 @@ impl State {
     }
 
     /// Checks that the agent's current session is talking to the chat's visitor.
-    pub(crate) fn active_with(
+    pub(crate) fn check_active_owner(
         &self,
         agent: &AgentId,
         epoch: Epoch,
         id: &ChatId,
     ) -> Result<(), Reject> {
         let active = |p: &Phase| matches!(p, Phase::Active { .. });
-        self.owned(agent, epoch, id, active, "active")
+        self.check_owner(agent, epoch, id, active, "active")
     }
 
     pub(crate) fn end_chat(
@@ -335,13 +337,13 @@ impl State {
         epoch: Epoch,
         id: &ChatId,
     ) -> Result<Answer, Reject> {
-        self.active_with(agent, epoch, id)?;
+        self.check_active_owner(agent, epoch, id)?;
         if let Some((chat, _)) = self.chats[id].assist.clone() {
-            self.part(id, "");
-            return Ok(self.answer(&chat));
+            self.end_assist(id, "");
+            return Ok(self.chat_answer(&chat));
         }
-        self.end(id, agent, "");
-        Ok(self.answer(id))
+        self.start_wrap_up(id, agent, "");
+        Ok(self.chat_answer(id))
     }
 
     pub(crate) fn finish_wrap_up(
@@ -351,9 +353,9 @@ impl State {
         id: &ChatId,
     ) -> Result<Answer, Reject> {
         let wraps_up = |p: &Phase| matches!(p, Phase::WrapUp { .. });
-        self.owned(agent, epoch, id, wraps_up, "in wrap-up")?;
-        self.wrapped_up(id);
-        Ok(self.answer(id))
+        self.check_owner(agent, epoch, id, wraps_up, "in wrap-up")?;
+        self.complete_wrap_up(id);
+        Ok(self.chat_answer(id))
     }
 
     pub(crate) fn rate_chat(
@@ -362,7 +364,7 @@ impl State {
         stars: u32,
         comment: &str,
     ) -> Result<Answer, Reject> {
-        self.not_assist(id)?;
+        self.check_visitor_chat(id)?;
         let chat = self.chat(id)?;
         if matches!(
             chat.phase,
@@ -396,7 +398,7 @@ impl State {
     }
 }
 
-pub(crate) fn unknown(field: &str, kind: &'static str, id: &str) -> Reject {
+pub(crate) fn unknown_object(field: &str, kind: &'static str, id: &str) -> Reject {
     Reject::Unknown {
         field: field.to_owned(),
         kind,

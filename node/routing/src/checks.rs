@@ -8,14 +8,14 @@ pub(crate) use agent::check_skills;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::command::ConfigChange;
 use crate::effect::Reject;
 use crate::ids::*;
 use crate::language::Resolved;
 use crate::limits::*;
 use crate::model::*;
-use crate::offer::{bounds, bytes};
+use crate::offer::{check_range, check_length};
 use crate::state::State;
 
 /// What the configuration would be, object by object: the changes over the state.
@@ -39,7 +39,7 @@ fn invalid(field: impl Into<String>, problem: impl Into<String>, fix: impl Into<
 
 /// Ids travel in URLs, labels and file names, so they are kept plain.
 pub(crate) fn check_id(field: &str, id: &str) -> Check {
-    bytes(field, id, 1, ID_BYTES_MAX)?;
+    check_length(field, id, 1, ID_BYTES_MAX)?;
     let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
     if plain(id.as_bytes()[0]) && id.bytes().all(|b| plain(b) || b"-_.".contains(&b)) {
         return Ok(());
@@ -74,25 +74,25 @@ pub(crate) fn check_once<T: Ord + std::fmt::Display>(
 /// Bounds what a tag is said to mean.
 pub(crate) fn check_resolved(resolved: &Resolved, at: &str) -> Check {
     check_language(&format!("{at}.language"), &resolved.language)?;
-    bytes(&format!("{at}.data"), &resolved.data, 1, NAME_BYTES_MAX)?;
-    bytes(&format!("{at}.key"), &resolved.key, 2, LANGUAGE_BYTES_MAX)?;
-    bytes(
+    check_length(&format!("{at}.data"), &resolved.data, 1, NAME_BYTES_MAX)?;
+    check_length(&format!("{at}.key"), &resolved.key, 2, LANGUAGE_BYTES_MAX)?;
+    check_length(
         &format!("{at}.region"),
         &resolved.region,
         0,
         LANGUAGE_BYTES_MAX,
     )?;
     let most = NEAR_MAX as u64;
-    bounds(&format!("{at}.near"), resolved.near.len() as u64, 1, most)?;
-    bounds(
+    check_range(&format!("{at}.near"), resolved.near.len() as u64, 1, most)?;
+    check_range(
         &format!("{at}.regions"),
         resolved.regions.len() as u64,
         0,
         most,
     )?;
     for (i, (key, apart)) in resolved.near.iter().enumerate() {
-        bytes(&format!("{at}.near[{i}]"), key, 2, LANGUAGE_BYTES_MAX)?;
-        bounds(
+        check_length(&format!("{at}.near[{i}]"), key, 2, LANGUAGE_BYTES_MAX)?;
+        check_range(
             &format!("{at}.near[{i}]"),
             (*apart).into(),
             0,
@@ -101,7 +101,7 @@ pub(crate) fn check_resolved(resolved: &Resolved, at: &str) -> Check {
     }
     let apart = resolved.regions.iter().map(|(_, apart)| *apart);
     for apart in apart.chain([resolved.elsewhere]) {
-        bounds(
+        check_range(
             &format!("{at}.regions"),
             apart.into(),
             0,
@@ -112,7 +112,7 @@ pub(crate) fn check_resolved(resolved: &Resolved, at: &str) -> Check {
 }
 
 fn check_language(field: &str, language: &Language) -> Check {
-    bytes(field, language.as_str(), 2, LANGUAGE_BYTES_MAX)
+    check_length(field, language.as_str(), 2, LANGUAGE_BYTES_MAX)
 }
 
 impl<'a> View<'a> {
@@ -157,7 +157,7 @@ impl<'a> View<'a> {
                     state
                         .regions
                         .get(id)
-                        .ok_or_else(|| unknown("remove_regions", "region", id.as_str()))?;
+                        .ok_or_else(|| unknown_object("remove_regions", "region", id.as_str()))?;
                     view.regions
                         .insert(id, None)
                         .map(|_| ("regions", id.as_str()))
@@ -166,7 +166,7 @@ impl<'a> View<'a> {
                     state
                         .schedules
                         .get(id)
-                        .ok_or_else(|| unknown("remove_schedules", "schedule", id.as_str()))?;
+                        .ok_or_else(|| unknown_object("remove_schedules", "schedule", id.as_str()))?;
                     view.schedules
                         .insert(id, None)
                         .map(|_| ("schedules", id.as_str()))
@@ -175,7 +175,7 @@ impl<'a> View<'a> {
                     state
                         .queues
                         .get(id)
-                        .ok_or_else(|| unknown("remove_queues", "queue", id.as_str()))?;
+                        .ok_or_else(|| unknown_object("remove_queues", "queue", id.as_str()))?;
                     view.queues
                         .insert(id, None)
                         .map(|_| ("queues", id.as_str()))
@@ -184,7 +184,7 @@ impl<'a> View<'a> {
                     state
                         .agents
                         .get(id)
-                        .ok_or_else(|| unknown("remove_agents", "agent", id.as_str()))?;
+                        .ok_or_else(|| unknown_object("remove_agents", "agent", id.as_str()))?;
                     view.agents
                         .insert(id, None)
                         .map(|_| ("agents", id.as_str()))
@@ -209,7 +209,7 @@ impl<'a> View<'a> {
         if known {
             Ok(())
         } else {
-            Err(unknown(field, "region", id.as_str()))
+            Err(unknown_object(field, "region", id.as_str()))
         }
     }
     fn schedule(&self, field: &str, id: &ScheduleId) -> Check {
@@ -220,7 +220,7 @@ impl<'a> View<'a> {
         if known {
             Ok(())
         } else {
-            Err(unknown(field, "schedule", id.as_str()))
+            Err(unknown_object(field, "schedule", id.as_str()))
         }
     }
     fn queue(&self, id: &QueueId) -> Option<&'a Queue> {
@@ -261,7 +261,7 @@ impl<'a> View<'a> {
             ConfigChange::PutRegion(region) => {
                 let at = format!("regions[{place}]");
                 check_id(&format!("{at}.id"), region.id.as_str())?;
-                bytes(&format!("{at}.zone"), &region.zone, 1, NAME_BYTES_MAX)?;
+                check_length(&format!("{at}.zone"), &region.zone, 1, NAME_BYTES_MAX)?;
                 self.schedule(&format!("{at}.schedule"), &region.schedule)?;
                 self.check_neighbours(region, &at)
             }
@@ -384,7 +384,7 @@ impl<'a> View<'a> {
                 ));
             }
         }
-        bounds(
+        check_range(
             "regions",
             self.all_regions().count() as u64,
             0,
@@ -394,8 +394,8 @@ impl<'a> View<'a> {
 }
 
 fn check_workspace(workspace: &Workspace) -> Check {
-    bytes("workspace.name", &workspace.name, 1, NAME_BYTES_MAX)?;
-    bounds(
+    check_length("workspace.name", &workspace.name, 1, NAME_BYTES_MAX)?;
+    check_range(
         "workspace.fallbacks",
         workspace.fallbacks.len() as u64,
         0,
@@ -404,7 +404,7 @@ fn check_workspace(workspace: &Workspace) -> Check {
     for (i, (language, accept)) in workspace.fallbacks.iter().enumerate() {
         let at = format!("workspace.fallbacks[{i}]");
         check_language(&format!("{at}.language"), language)?;
-        bounds(
+        check_range(
             &format!("{at}.accept"),
             accept.len() as u64,
             1,
@@ -425,10 +425,10 @@ fn check_workspace(workspace: &Workspace) -> Check {
         ("break", workspace.break_ms),
     ] {
         let field = format!("workspace.{name}");
-        bounds(&field, value.into(), 0, DAY_MS.into())?;
+        check_range(&field, value.into(), 0, DAY_MS.into())?;
     }
     let count = workspace.loads.len() as u64;
-    bounds("workspace.loads", count, 0, LOADS_MAX as u64)?;
+    check_range("workspace.loads", count, 0, LOADS_MAX as u64)?;
     for (i, load) in workspace.loads.iter().enumerate() {
         let at = format!("workspace.loads[{i}]");
         check_id(&format!("{at}.channel"), &load.channel)?;
@@ -436,7 +436,7 @@ fn check_workspace(workspace: &Workspace) -> Check {
             check_id(&format!("{at}.kind"), &load.kind)?;
         }
         let weight = load.weight.into();
-        bounds(&format!("{at}.weight"), weight, 1, WEIGHT_MAX.into())?;
+        check_range(&format!("{at}.weight"), weight, 1, WEIGHT_MAX.into())?;
     }
     let pair = |l: &Load| format!("{}/{}", l.channel, l.kind);
     check_once("workspace.loads", "", workspace.loads.iter().map(pair))
@@ -445,22 +445,22 @@ fn check_workspace(workspace: &Workspace) -> Check {
 fn check_schedule(schedule: &Schedule, at: &str) -> Check {
     check_id(&format!("{at}.id"), schedule.id.as_str())?;
     let last = schedule.last_offer_ms.into();
-    bounds(&format!("{at}.last_offer"), last, 0, DAY_MS.into())?;
+    check_range(&format!("{at}.last_offer"), last, 0, DAY_MS.into())?;
     let handover = schedule.handover_ms.into();
-    bounds(&format!("{at}.handover"), handover, 0, DAY_MS.into())?;
-    bounds(
+    check_range(&format!("{at}.handover"), handover, 0, DAY_MS.into())?;
+    check_range(
         &format!("{at}.spans"),
         schedule.spans.len() as u64,
         0,
         SPANS_MAX as u64,
     )?;
-    bytes(
+    check_length(
         &format!("{at}.zone_data"),
         &schedule.zone_data,
         0,
         NAME_BYTES_MAX,
     )?;
-    bounds(
+    check_range(
         &format!("{at}.source"),
         schedule.source.len() as u64,
         0,

@@ -2,14 +2,14 @@
 
 use crate::access::{ApiKey, Digest, Secret};
 use crate::checks::{check_id, check_once, check_resolved};
-pub use crate::closure::Shut;
+pub use crate::emergency_close::CloseTarget;
 use crate::effect::Reject;
 use crate::ids::*;
 use crate::language::Resolved;
 use crate::limits::*;
 use crate::model::*;
 use crate::nodes::Invitation;
-use crate::offer::{bounds, bytes};
+use crate::offer::{check_range, check_length};
 pub use crate::transfer::TransferTo;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
@@ -220,7 +220,7 @@ pub enum Command {
     /// Starts or ends an emergency close of a queue or region.
     EmergencyClose {
         /// The queue or region.
-        target: Shut,
+        target: CloseTarget,
         /// End time; 0 = reopen now; `limits::TIME_MAX` = until reopened.
         until: Millis,
         /// The reason, at most `limits::REASON_BYTES_MAX`.
@@ -353,9 +353,9 @@ impl Command {
     /// # Errors
     /// [`Reject::Invalid`] with the first invalid field.
     pub fn validate(&self) -> Result<(), Reject> {
-        let id = |field: &str, id: &str| bytes(field, id, 1, ID_BYTES_MAX);
-        let chat_id = |chat: &ChatId| bytes("chat_id", chat.as_str(), 1, CHAT_ID_BYTES_MAX);
-        let node_id = |node: NodeId| bounds("node_id", node, 1, u64::MAX);
+        let id = |field: &str, id: &str| check_length(field, id, 1, ID_BYTES_MAX);
+        let chat_id = |chat: &ChatId| check_length("chat_id", chat.as_str(), 1, CHAT_ID_BYTES_MAX);
+        let node_id = |node: NodeId| check_range("node_id", node, 1, u64::MAX);
         match self {
             Self::StartChat(new) => new.validate(),
             Self::LeaveChat { chat } => chat_id(chat),
@@ -365,8 +365,8 @@ impl Command {
                 comment,
             } => {
                 chat_id(chat)?;
-                bounds("stars", (*stars).into(), 1, 5)?;
-                bytes("comment", comment, 0, TEXT_BYTES_MAX)
+                check_range("stars", (*stars).into(), 1, 5)?;
+                check_length("comment", comment, 0, TEXT_BYTES_MAX)
             }
             Self::OpenSession {
                 agent,
@@ -375,9 +375,9 @@ impl Command {
                 ..
             } => {
                 id("agent_id", agent.as_str())?;
-                bounds("node", *node, 1, u64::MAX)?;
+                check_range("node", *node, 1, u64::MAX)?;
                 let (least, most) = GRACE_MS;
-                bounds("grace_ms", (*grace_ms).into(), least.into(), most.into())
+                check_range("grace_ms", (*grace_ms).into(), least.into(), most.into())
             }
             Self::LoseSession { agent, .. }
             | Self::CloseSession { agent, .. }
@@ -396,7 +396,7 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                bytes("reason", reason, 0, REASON_BYTES_MAX)
+                check_length("reason", reason, 0, REASON_BYTES_MAX)
             }
             Self::TransferChat {
                 agent,
@@ -408,7 +408,7 @@ impl Command {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
                 to.validate("to")?;
-                bytes("note", note, 0, TEXT_BYTES_MAX)
+                check_length("note", note, 0, TEXT_BYTES_MAX)
             }
             Self::RequestAssist {
                 agent,
@@ -432,13 +432,13 @@ impl Command {
                 if *patience_ms != 0 {
                     let (least, most) = PATIENCE_MS;
                     let given = (*patience_ms).into();
-                    bounds("patience_ms", given, least.into(), most.into())?;
+                    check_range("patience_ms", given, least.into(), most.into())?;
                 }
-                bytes("note", note, 0, TEXT_BYTES_MAX)
+                check_length("note", note, 0, TEXT_BYTES_MAX)
             }
             Self::VisitorSeen { chat, node } | Self::VisitorGone { chat, node } => {
                 chat_id(chat)?;
-                bounds("node", *node, 1, u64::MAX)
+                check_range("node", *node, 1, u64::MAX)
             }
             Self::LeaveMessage {
                 chat,
@@ -447,8 +447,8 @@ impl Command {
                 ..
             } => {
                 chat_id(chat)?;
-                bytes("text", text, 0, TEXT_BYTES_MAX)?;
-                bytes("contact", contact, 1, CONTACT_BYTES_MAX)
+                check_length("text", text, 0, TEXT_BYTES_MAX)?;
+                check_length("contact", contact, 1, CONTACT_BYTES_MAX)
             }
             Self::Escalate {
                 agent, chat, track, ..
@@ -456,46 +456,46 @@ impl Command {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
                 check_id("channel", &track.channel)?;
-                bytes("reference", &track.reference, 1, CONTACT_BYTES_MAX)?;
+                check_length("reference", &track.reference, 1, CONTACT_BYTES_MAX)?;
                 let (least, most) = TRACKED_MS;
                 let due = track.due_ms.into();
-                bounds("due_ms", due, least.into(), most.into())?;
-                bytes("note", &track.note, 0, TEXT_BYTES_MAX)
+                check_range("due_ms", due, least.into(), most.into())?;
+                check_length("note", &track.note, 0, TEXT_BYTES_MAX)
             }
             Self::CloseTracked { chat, outcome } => {
                 chat_id(chat)?;
-                bytes("outcome", outcome, 0, TEXT_BYTES_MAX)
+                check_length("outcome", outcome, 0, TEXT_BYTES_MAX)
             }
             Self::EmergencyClose { target: what, why, .. } => {
                 match what {
-                    Shut::Queue(queue) => id("queue_id", queue.as_str())?,
-                    Shut::Region(region) => id("region_id", region.as_str())?,
+                    CloseTarget::Queue(queue) => id("queue_id", queue.as_str())?,
+                    CloseTarget::Region(region) => id("region_id", region.as_str())?,
                 }
-                bytes("why", why, 0, REASON_BYTES_MAX)
+                check_length("why", why, 0, REASON_BYTES_MAX)
             }
             Self::Supervise { chat, .. } => chat_id(chat),
             Self::MoveChat { chat, to, note } => {
                 chat_id(chat)?;
                 to.validate("to")?;
-                bytes("note", note, 0, TEXT_BYTES_MAX)
+                check_length("note", note, 0, TEXT_BYTES_MAX)
             }
-            Self::Configure(changes) => bounds("changes", count_requested_changes(changes), 0, CHANGES_MAX as u64),
+            Self::Configure(changes) => check_range("changes", count_requested_changes(changes), 0, CHANGES_MAX as u64),
             Self::PinLeader {
                 region: Some(region),
             } => id("region_id", region.as_str()),
             Self::PutApiKey(key) => {
                 check_id("id", &key.id)?;
-                bytes("role", &key.role, 1, ROLE_BYTES_MAX)?;
-                bytes("acts_for", &key.acts_for, 0, NAME_BYTES_MAX)
+                check_length("role", &key.role, 1, ROLE_BYTES_MAX)?;
+                check_length("acts_for", &key.acts_for, 0, NAME_BYTES_MAX)
             }
             Self::RemoveApiKey { id: key } => id("id", key),
-            Self::Record { what } => bytes("what", what, 1, AUDIT_BYTES_MAX),
+            Self::Record { what } => check_length("what", what, 1, AUDIT_BYTES_MAX),
             Self::DrainNodes { nodes, within_ms } => {
-                bounds("nodes", nodes.len() as u64, 1, NODES_MAX as u64)?;
+                check_range("nodes", nodes.len() as u64, 1, NODES_MAX as u64)?;
                 nodes.iter().try_for_each(|node| node_id(*node))?;
                 let (least, most) = DRAIN_MS;
                 let within = within_ms.unwrap_or(least).into();
-                bounds("within_ms", within, least.into(), most.into())
+                check_range("within_ms", within, least.into(), most.into())
             }
             Self::InviteNode { node, invitation } => {
                 node_id(*node)?;
@@ -503,12 +503,12 @@ impl Command {
             }
             Self::EndInvitation { node, why } => {
                 node_id(*node)?;
-                bytes("why", why, 1, REASON_BYTES_MAX)
+                check_length("why", why, 1, REASON_BYTES_MAX)
             }
             Self::SetTime { to } => {
                 // A negative time is as wrong as 0.
                 let to = u64::try_from(*to).unwrap_or(0);
-                bounds("to_ms", to, 1, TIME_MAX.unsigned_abs())
+                check_range("to_ms", to, 1, TIME_MAX.unsigned_abs())
             }
             Self::PinLeader { region: None }
             | Self::SignTokens { .. }
@@ -542,14 +542,14 @@ pub(crate) fn count_requested_changes(changes: &[ConfigChange]) -> u64 {
 
 impl NewChat {
     fn validate(&self) -> Result<(), Reject> {
-        bytes("chat_id", self.chat.as_str(), 1, ID_BYTES_MAX)?;
-        bytes("queue_id", self.queue.as_str(), 1, ID_BYTES_MAX)?;
+        check_length("chat_id", self.chat.as_str(), 1, ID_BYTES_MAX)?;
+        check_length("queue_id", self.queue.as_str(), 1, ID_BYTES_MAX)?;
         let count = self.languages.len() as u64;
-        bounds("languages", count, 1, CHAT_LANGUAGES_MAX as u64)?;
+        check_range("languages", count, 1, CHAT_LANGUAGES_MAX as u64)?;
         for (i, language) in self.languages.iter().enumerate() {
             let field = format!("languages[{i}]");
-            bytes(&field, language.language.as_str(), 2, LANGUAGE_BYTES_MAX)?;
-            bounds(
+            check_length(&field, language.language.as_str(), 2, LANGUAGE_BYTES_MAX)?;
+            check_range(
                 &format!("{field}.weight"),
                 language.weight.into(),
                 1,
@@ -557,37 +557,37 @@ impl NewChat {
             )?;
         }
         let count = self.resolved.len() as u64;
-        bounds("resolved", count, 0, CHAT_LANGUAGES_MAX as u64)?;
+        check_range("resolved", count, 0, CHAT_LANGUAGES_MAX as u64)?;
         for (i, resolved) in self.resolved.iter().enumerate() {
             check_resolved(resolved, &format!("resolved[{i}]"))?;
         }
         if let Some(region) = &self.region {
-            bytes("region_id", region.as_str(), 1, ID_BYTES_MAX)?;
+            check_length("region_id", region.as_str(), 1, ID_BYTES_MAX)?;
         }
-        bytes("visitor_id", &self.visitor, 0, NAME_BYTES_MAX)?;
+        check_length("visitor_id", &self.visitor, 0, NAME_BYTES_MAX)?;
         let count = self.skills.len() as u64;
-        bounds("skills", count, 0, CHAT_SKILLS_MAX as u64)?;
+        check_range("skills", count, 0, CHAT_SKILLS_MAX as u64)?;
         for (i, skill) in self.skills.iter().enumerate() {
             check_id(&format!("skills[{i}].skill"), skill.skill.as_str())?;
             let field = format!("skills[{i}].level");
-            bounds(&field, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
+            check_range(&field, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
         }
         check_once("skills", ".skill", self.skills.iter().map(|s| &s.skill))?;
-        bounds("priority", self.priority.into(), 0, PRIORITY_MAX.into())?;
-        bounds("weight", self.weight.into(), 0, WEIGHT_MAX.into())?;
+        check_range("priority", self.priority.into(), 0, PRIORITY_MAX.into())?;
+        check_range("weight", self.weight.into(), 0, WEIGHT_MAX.into())?;
         for (field, word) in [("channel", &self.channel), ("kind", &self.kind)] {
             if !word.is_empty() {
                 check_id(field, word)?;
             }
         }
         if let Some(owner) = &self.owner {
-            bytes("owner_agent_id", owner.as_str(), 1, ID_BYTES_MAX)?;
+            check_length("owner_agent_id", owner.as_str(), 1, ID_BYTES_MAX)?;
         }
         if self.lease_ms != 0 {
             let (least, most) = LEASE_MS;
-            bounds("lease_ms", self.lease_ms.into(), least.into(), most.into())?;
+            check_range("lease_ms", self.lease_ms.into(), least.into(), most.into())?;
         }
-        bytes("topic", &self.topic, 0, TEXT_BYTES_MAX)
+        check_length("topic", &self.topic, 0, TEXT_BYTES_MAX)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::checks::View;
-use crate::closure::Shut;
+use crate::emergency_close::CloseTarget;
 use crate::command::{ConfigChange, count_requested_changes};
 use crate::effect::{Answer, Effect, Reject};
 use crate::explain::What;
@@ -87,7 +87,7 @@ impl State {
             }
         }
         if demands || hours {
-            self.bring_forward();
+            self.reschedule_deferred_chats();
         }
         for change in changes {
             if let ConfigChange::PutAgent(Agent { id, .. }) = change {
@@ -199,7 +199,7 @@ impl State {
             }
             ConfigChange::RemoveRegion(id) => {
                 self.regions.remove(id);
-                self.open_again(&Shut::Region(id.clone()));
+                self.remove_emergency_close(&CloseTarget::Region(id.clone()));
                 Key::Region(id.clone())
             }
             ConfigChange::RemoveSchedule(id) => {
@@ -209,7 +209,7 @@ impl State {
             }
             ConfigChange::RemoveQueue(id) => {
                 self.queues.remove(id);
-                self.open_again(&Shut::Queue(id.clone()));
+                self.remove_emergency_close(&CloseTarget::Queue(id.clone()));
                 if self.stats.remove(id).is_some() {
                     self.work.dirty.push(Key::Stats(id.clone()));
                 }

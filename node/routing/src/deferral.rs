@@ -16,21 +16,21 @@ use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::state::{Chat, State};
 
-/// When a chat that cannot be served now comes back.
+/// The expected return of a chat that cannot be served now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Return {
+pub(crate) enum ReturnTime {
     /// At an opening or at the start of a shift.
     At(Millis),
-    /// Somebody who could serve it is at work, but busy or away.
+    /// An eligible agent is on shift, but busy or away.
     Busy,
-    /// Nobody who could serve it is known to begin.
+    /// No eligible agent has a known upcoming shift.
     Unknown,
 }
 
 impl State {
-    /// The queue itself where it is open; where it is closed, the nearest open one it overflows into, without
-    /// what is asked for that in opening hours.
-    pub(crate) fn open_queue<'a>(&'a self, queue: &'a Queue) -> Option<&'a Queue> {
+    /// Returns the queue if it is open, otherwise the nearest open overflow queue. Ignores overflow
+    /// conditions.
+    pub(crate) fn nearest_open_queue<'a>(&'a self, queue: &'a Queue) -> Option<&'a Queue> {
         if self.queue_open(queue) {
             return Some(queue);
         }
@@ -39,22 +39,22 @@ impl State {
         queues.into_iter().find(|q| self.queue_open(q))
     }
 
-    /// When a closed queue opens, or one it overflows into, whichever is first.
+    /// Returns the earliest opening of a closed queue or any of its overflow queues.
     pub fn next_opening(&self, queue: &Queue) -> Option<Millis> {
         let reach = self.reach(queue);
         let queues = reach.iter().filter_map(|r| self.queues.get(&r.queue));
-        queues.filter_map(|q| self.opens(q)).min()
+        queues.filter_map(|q| self.opening_time(q)).min()
     }
 
-    /// When a queue that is closed opens, by its hours and by what closed it at once.
-    fn opens(&self, queue: &Queue) -> Option<Millis> {
+    /// Returns the time a closed queue opens, given its schedule and any emergency close.
+    fn opening_time(&self, queue: &Queue) -> Option<Millis> {
         let now = self.meta.now;
-        let shut = self.queue_shut(&queue.id).map(|c| c.until);
-        if shut == Some(TIME_MAX) {
+        let closed_until = self.queue_emergency_close(&queue.id).map(|c| c.until);
+        if closed_until == Some(TIME_MAX) {
             return None;
         }
         let schedule = queue.schedule.as_ref().map(|s| self.schedules.get(s));
-        match (schedule, shut) {
+        match (schedule, closed_until) {
             (None, at) => at,
             (Some(None), _) => None,
             (Some(Some(s)), Some(at)) if s.contains(at) => Some(at),
@@ -62,15 +62,15 @@ impl State {
         }
     }
 
-    /// The place where chats of a queue wait now, as by [`Self::open_queue`].
-    pub(crate) fn open_place(&self, queue: &QueueId) -> Option<QueueId> {
-        let open = self.queues.get(queue).and_then(|q| self.open_queue(q));
+    /// Returns the id of [`Self::nearest_open_queue`].
+    pub(crate) fn nearest_open_queue_id(&self, queue: &QueueId) -> Option<QueueId> {
+        let open = self.queues.get(queue).and_then(|q| self.nearest_open_queue(q));
         open.map(|q| q.id.clone())
     }
 
-    /// A chat is to wait again: it keeps its place by its arrival, while steps and the longest wait count anew. Who had
-    /// it is told so by the caller, who then lets it line up.
-    pub(crate) fn wait_again(&mut self, id: &ChatId, event: Event, change: impl FnOnce(&mut Chat)) {
+    /// Makes a chat wait again. It keeps its arrival time; relaxation and the maximum wait restart.
+    /// The caller must release the previous owner and enqueue the chat.
+    pub(crate) fn reset_to_waiting(&mut self, id: &ChatId, event: Event, change: impl FnOnce(&mut Chat)) {
         let now = self.meta.now;
         self.edit_chat(id, |c| {
             c.phase = Phase::Waiting;
@@ -83,8 +83,9 @@ impl State {
         });
     }
 
-    /// Lets a chat wait in the queue found by [`Self::open_queue`], or puts it off where there is none.
-    pub(crate) fn line_up(&mut self, id: &ChatId, place: Option<QueueId>) {
+    /// Puts a chat in the queue found by [`Self::nearest_open_queue`], or defers it if there is
+    /// none.
+    pub(crate) fn enqueue_or_defer(&mut self, id: &ChatId, place: Option<QueueId>) {
         let Some(queue) = place else {
             self.edit_chat(id, |_| {});
             return self.defer(id, PutOff::Closed);
@@ -99,38 +100,39 @@ impl State {
         });
     }
 
-    /// A chat that nobody in reach could ever carry is refused at once. Where nobody serves the queue yet,
-    /// anything may wait.
+    /// Rejects a chat that exceeds the capacity of every reachable agent. Accepts any weight if
+    /// there are no agents yet.
     pub(crate) fn check_weight(
         &self,
         queue: &Queue,
         weight: u32,
         interrupting: bool,
     ) -> Result<(), Reject> {
-        // Whoever works at all carries one unit.
+        // Every agent has at least one unit.
         if weight <= 1 {
             return Ok(());
         }
         let reach = self.reach(queue);
-        let benches = reach
+        let agent_groups = reach
             .iter()
             .filter_map(|r| self.index.queue_benches.get(&r.queue));
-        let benches = benches.flatten().map(|(_, b)| &self.index.benches[*b]);
-        let most = benches
+        let agent_groups = agent_groups.flatten().map(|(_, b)| &self.index.benches[*b]);
+        let most = agent_groups
             .filter(|b| !b.members.is_empty())
             .map(|b| b.key.room(interrupting))
             .max();
         match most {
             Some(most) if weight > most => Err(Reject::Invalid {
                 field: "weight".into(),
-                problem: format!("{weight} is more than any agent in reach of the queue carries"),
+                problem: format!("{weight} exceeds the capacity of every agent of the queue and its overflow \
+                     queues"),
                 fix: format!("give 1 to {most}"),
             }),
             _ => Ok(()),
         }
     }
 
-    /// Refuses one more chat where the queue's line is full, those put off included.
+    /// Rejects a new chat if the queue is full. Deferred chats count.
     pub(crate) fn check_full(&self, queue: &Queue) -> Result<(), Reject> {
         let counts = self.queue_counts(&queue.id);
         if counts.waiting + counts.deferred < queue.waiting_max {
@@ -143,50 +145,51 @@ impl State {
         })
     }
 
-    /// The longest wait is over. Offers the chat if an agent is free, otherwise gives the out-of-hours answer.
-    pub(crate) fn waited_enough(&mut self, id: &ChatId) {
+    /// Handles the end of the maximum wait: offers the chat if an agent is free, otherwise defers
+    /// it.
+    pub(crate) fn on_max_wait(&mut self, id: &ChatId) {
         self.settle();
         if self.chats[id].in_line() {
             self.defer(id, PutOff::Waited);
         }
     }
 
-    /// What happened to a chat that nobody took, with who was weighed.
-    pub(crate) fn unserved(&self, id: &ChatId, what: What, detail: &str) -> Event {
-        let seeker = self.seeker(id);
-        let candidates = seeker.map(|s| self.weighed(&s, None, &self.sun_order()));
+    /// Builds an event for a chat that no agent took, with the candidates considered.
+    pub(crate) fn unserved_event(&self, id: &ChatId, what: What, detail: &str) -> Event {
+        let context = self.seeker(id);
+        let candidates = context.map(|s| self.weighed(&s, None, &self.sun_order()));
         Event {
             candidates: candidates.unwrap_or_default(),
             ..self.event(what, None, detail)
         }
     }
 
-    /// Gives the visitor the out-of-hours answer and the time at which somebody is expected, or lets the chat expire.
+    /// Defers a chat until an agent is expected, or expires it if it is too old.
     pub(crate) fn defer(&mut self, id: &ChatId, why: PutOff) {
-        let why = match self.open_place(&self.chats[id].queue) {
+        let why = match self.nearest_open_queue_id(&self.chats[id].queue) {
             Some(_) => why,
             None => PutOff::Closed,
         };
         let detail = why.words();
         if self.chats[id].assist.is_some() {
-            return self.part(id, "nobody came in time");
+            return self.end_assist(id, "no agent accepted in time");
         }
         let chat = &self.chats[id];
-        // A visitor who was told so already is only given a later time.
-        let told = chat.deferred() == Some(why);
+        // A repeated deferral for the same reason only moves the due time.
+        let already_deferred = chat.deferred() == Some(why);
         if self.meta.now - chat.arrived > CHAT_AGE_MS_MAX {
-            let event = self.unserved(id, What::Expired, detail);
+            let event = self.unserved_event(id, What::Expired, detail);
             self.tell_chat(id, event);
             self.meta.totals.expired += 1;
-            return self.close(id, Closed::Expired);
+            return self.close_chat(id, Closed::Expired);
         }
         let times = Millis::from((chat.deferrals + 1).min(DEFER_BUSY_TIMES_MAX));
-        let due = match self.due(id) {
-            Return::At(at) => at,
-            Return::Busy => self.meta.now + DEFER_BUSY_MS * times,
-            Return::Unknown => self.meta.now + DEFER_UNKNOWN_MS,
+        let due = match self.return_time(id) {
+            ReturnTime::At(at) => at,
+            ReturnTime::Busy => self.meta.now + DEFER_BUSY_MS * times,
+            ReturnTime::Unknown => self.meta.now + DEFER_UNKNOWN_MS,
         };
-        let event = (!told).then(|| self.unserved(id, What::Deferred, detail));
+        let event = (!already_deferred).then(|| self.unserved_event(id, What::Deferred, detail));
         self.edit_chat(id, |c| {
             c.phase = Phase::Deferred { due, why };
             c.deferrals += 1;
@@ -194,27 +197,27 @@ impl State {
                 c.tell(event);
             }
         });
-        self.meta.totals.deferrals += u64::from(!told);
+        self.meta.totals.deferrals += u64::from(!already_deferred);
     }
 
-    /// When a chat that cannot be served now comes back: at the next opening of its queue; where it is open,
-    /// at the next start of a shift of somebody who could serve it at the queue's last step.
-    fn due(&mut self, id: &ChatId) -> Return {
+    /// Returns the next opening of the chat's queue. For an open queue, returns the next shift
+    /// start of an agent eligible at the last step.
+    fn return_time(&mut self, id: &ChatId) -> ReturnTime {
         let Some(queue) = self.queues.get(&self.chats[id].queue) else {
-            return Return::Unknown;
+            return ReturnTime::Unknown;
         };
-        if self.open_queue(queue).is_none() {
+        if self.nearest_open_queue(queue).is_none() {
             let next = self.next_opening(queue);
-            return next.map_or(Return::Unknown, Return::At);
+            return next.map_or(ReturnTime::Unknown, ReturnTime::At);
         }
-        let Some((line, _)) = self.index.line_of(id) else {
-            return Return::Busy;
+        let Some((chat_group, _)) = self.index.line_of(id) else {
+            return ReturnTime::Busy;
         };
-        if let Some(known) = self.work.due.get(&line) {
+        if let Some(known) = self.work.due.get(&chat_group) {
             return *known;
         }
-        let next = self.next_shift(&self.index.lines[line]);
-        self.work.due.insert(line, next);
+        let next = self.next_shift(&self.index.lines[chat_group]);
+        self.work.due.insert(chat_group, next);
         next
     }
 
@@ -235,26 +238,26 @@ impl State {
             }
             PutOff::Closed => self.next_opening(self.queues.get(&chat.queue)?),
             PutOff::Waited => {
-                let (line, _) = self.index.line_of(&chat.id)?;
-                match self.next_shift(&self.index.lines[line]) {
-                    Return::At(at) => Some(at),
-                    Return::Busy | Return::Unknown => None,
+                let (chat_group, _) = self.index.line_of(&chat.id)?;
+                match self.next_shift(&self.index.lines[chat_group]) {
+                    ReturnTime::At(at) => Some(at),
+                    ReturnTime::Busy | ReturnTime::Unknown => None,
                 }
             }
             PutOff::PageGone => None,
         }
     }
 
-    /// The next start of a shift of somebody who could serve a line at its last stage.
-    pub(crate) fn next_shift(&self, rows: &LineRows) -> Return {
+    /// Returns the next shift start of an agent who is eligible for a chat group at its last step.
+    pub(crate) fn next_shift(&self, rows: &LineRows) -> ReturnTime {
         let now = self.meta.now;
-        let benches = rows.fits.last().into_iter().flatten().map(|r| r.bench);
-        let schedules = benches.flat_map(|b| self.index.benches[b].schedules.keys());
-        let mut next = Return::Unknown;
+        let agent_groups = rows.fits.last().into_iter().flatten().map(|r| r.bench);
+        let schedules = agent_groups.flat_map(|b| self.index.benches[b].schedules.keys());
+        let mut next = ReturnTime::Unknown;
         for schedule in schedules {
             let schedule = schedule.as_ref().map(|id| self.schedules.get(id));
             let start = match schedule {
-                // Who follows no schedule may come at any time.
+                // An agent without a schedule may start at any time.
                 None => None,
                 Some(None) => continue,
                 Some(Some(s)) if s.contains(now) => None,
@@ -264,29 +267,30 @@ impl State {
                 },
             };
             next = match (next, start) {
-                (_, None) => return Return::Busy,
-                (Return::At(before), Some(at)) => Return::At(before.min(at)),
-                (_, Some(at)) => Return::At(at),
+                (_, None) => return ReturnTime::Busy,
+                (ReturnTime::At(before), Some(at)) => ReturnTime::At(before.min(at)),
+                (_, Some(at)) => ReturnTime::At(at),
             };
         }
         next
     }
 
-    /// Returns a deferred chat to the line with its arrival time. Relaxation starts anew.
+    /// Returns a deferred chat to the line with its arrival time. Relaxation restarts.
     pub(crate) fn return_to_line(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
-        let Some(place) = self.open_place(&chat.queue) else {
+        let Some(place) = self.nearest_open_queue_id(&chat.queue) else {
             return self.defer(id, PutOff::Closed);
         };
         if chat.page_gone() {
             return self.await_page(id);
         }
         let event = self.event(What::Returned, None, "");
-        self.wait_again(id, event, |_| {});
-        self.line_up(id, Some(place));
+        self.reset_to_waiting(id, event, |_| {});
+        self.enqueue_or_defer(id, Some(place));
     }
 
-    /// Gives a visitor who was sent away the time of the lease to return. Until then no agent is offered the chat.
+    /// Gives the visitor of a deferred chat one lease period to reconnect. The chat is not offered
+    /// meanwhile.
     pub(crate) fn await_page(&mut self, id: &ChatId) {
         let now = self.meta.now;
         self.edit_chat(id, |c| {
@@ -296,18 +300,18 @@ impl State {
         });
     }
 
-    /// A deferred chat is due.
-    pub(crate) fn deferral_ended(&mut self, id: &ChatId, overdue: bool) {
+    /// Handles a deferred chat that is due.
+    pub(crate) fn on_deferral_due(&mut self, id: &ChatId, overdue: bool) {
         match self.chats[id].deferred() {
             Some(PutOff::PageGone) if overdue => self.await_page(id),
-            Some(PutOff::PageGone) => self.lease_ended(id),
-            Some(PutOff::Waited) if self.chats[id].in_line() => self.waited_enough(id),
+            Some(PutOff::PageGone) => self.expire_lease(id),
+            Some(PutOff::Waited) if self.chats[id].in_line() => self.on_max_wait(id),
             _ => self.return_to_line(id),
         }
     }
 
-    /// After a change of queues or schedules a chat put off may be due sooner.
-    pub(crate) fn bring_forward(&mut self) {
+    /// Moves the due times of deferred chats earlier after queues or schedules change.
+    pub(crate) fn reschedule_deferred_chats(&mut self) {
         let now = self.meta.now;
         let deferred = self.chats.values().filter_map(|c| match c.phase {
             Phase::Deferred { due, why } => Some((c, due, why)),
@@ -318,11 +322,11 @@ impl State {
             let Some(queue) = self.queues.get(&chat.queue) else {
                 continue;
             };
-            // Called back when the visitor asked for it; and a lease has its full time.
+            // Requested call-back times and leases are never shortened.
             if chat.call_back > now || why == PutOff::PageGone {
                 continue;
             }
-            let next = match self.open_queue(queue) {
+            let next = match self.nearest_open_queue(queue) {
                 Some(_) if why == PutOff::Closed => now,
                 Some(_) => continue,
                 None => match self.next_opening(queue) {

@@ -7,7 +7,7 @@ mod compare;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::closure::Shut;
+use crate::emergency_close::CloseTarget;
 use crate::fit::{Bench, Entry, Line, Stage};
 use crate::ids::*;
 use crate::model::*;
@@ -49,7 +49,7 @@ pub(crate) enum Deadline {
     /// What is tracked elsewhere was not closed in time.
     Tracked(ChatId),
     /// What was closed at once opens.
-    Reopen(Shut),
+    Reopen(CloseTarget),
     /// An agent is to be reminded of a break.
     Break(AgentId),
 }

@@ -109,7 +109,7 @@ impl State {
                         let told = self.offer_detail(&seeker, &chosen);
                         let candidates = self.weighed(&seeker, Some(&chosen), &sun);
                         let to = self.offer_to(&seeker, chosen, &sun);
-                        self.offer(&chat, &to, &told, candidates);
+                        self.make_offer(&chat, &to, &told, candidates);
                     }
                     Found::Refused => {}
                     // Nor is there for those behind it, who are of the same kind.
@@ -169,7 +169,7 @@ impl State {
         let is_it = |(who, until): &(AgentId, Millis)| who == agent && *until > self.meta.now;
         chat.refusals.iter().any(is_it)
             || (chat.transferred_by.iter().any(is_it) && self.others_at_work(chat, agent))
-            || self.is_there(chat, agent)
+            || self.takes_part_in_parent(chat, agent)
     }
 
     /// Whether an agent at work, free or not, could take a chat in line, besides the one given and those who refused it.
@@ -310,7 +310,7 @@ impl State {
             return Err(Reason::KeepsRoom);
         }
         if self.refused(chat, agent) {
-            return Err(Reason::Declined(self.kept_from(chat)));
+            return Err(Reason::Declined(self.exclusion_period(chat)));
         }
         let key = match seeker.strategy {
             Strategy::RoundRobin => ready.turn,

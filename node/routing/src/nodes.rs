@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::access::{Digest, check_not_expired};
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::effect::{Answer, Reject};
 use crate::ids::{Millis, NodeId};
 use crate::limits::{NODES_MAX, TIME_MAX};
@@ -97,7 +97,7 @@ impl State {
     pub(crate) fn end_invitation(&mut self, node: NodeId) -> Result<Answer, Reject> {
         match self.meta.invited.remove(&node) {
             Some(_) => Ok(Answer::Done),
-            None => Err(unknown("node_id", "invitation", &node.to_string())),
+            None => Err(unknown_object("node_id", "invitation", &node.to_string())),
         }
     }
 }

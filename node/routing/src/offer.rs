@@ -1,4 +1,4 @@
-//! Offers: made, answered, withdrawn, run out.
+//! Makes, accepts, declines, withdraws and times out offers.
 
 use std::sync::Arc;
 
@@ -13,8 +13,9 @@ use crate::reason::Candidate;
 use crate::state::{AgentState, Chat, Key, State};
 
 impl State {
-    /// Shows a waiting chat to agents, best first, and takes the units of each; the first to accept has it.
-    pub(crate) fn offer(
+    /// Offers a waiting chat to agents, best first, and reserves capacity of each. The first to
+    /// accept gets it.
+    pub(crate) fn make_offer(
         &mut self,
         chat: &ChatId,
         to: &[Preference],
@@ -41,8 +42,8 @@ impl State {
             candidates,
             ..self.event(What::Offered, Some(&best.agent), &detail)
         };
-        // Before the chat is theirs, which brings their rows in line with both.
-        self.give_turns(&agents, share_of);
+        // Must precede `edit_chat`, which refreshes the agents' index rows.
+        self.advance_turns(&agents, share_of);
         self.edit_chat(chat, |c| {
             c.assignment = assignment;
             c.via = best.via.clone();
@@ -54,7 +55,7 @@ impl State {
         });
         self.meta.totals.offers += agents.len() as u64;
         if auto_accept {
-            self.accept(chat, &best.agent, "by the queue itself");
+            self.assign_chat(chat, &best.agent, "automatically");
             return;
         }
         for agent in agents {
@@ -67,9 +68,9 @@ impl State {
         }
     }
 
-    /// Counts an offer for each agent: the turn goes to the others, and where the queue shares chats out,
-    /// the agent's share is used up by so much. Their rows are the caller's to refresh.
-    fn give_turns(&mut self, agents: &[AgentId], share_of: Option<QueueId>) {
+    /// Advances each agent's round-robin turn and, for a weighted queue, their pass. The caller
+    /// must refresh their index rows.
+    fn advance_turns(&mut self, agents: &[AgentId], share_of: Option<QueueId>) {
         let (index, weighted, mut at) = (self.meta.index, share_of.is_some(), 0);
         if let Some(queue) = share_of {
             let stats = self.stats.entry(queue.clone()).or_default();
@@ -100,13 +101,13 @@ impl State {
         Millis::from(queue.map_or(HOUR_MS, |q| q.offer_timeout_ms))
     }
 
-    /// How long the chat is kept from an agent who refused it.
-    pub(crate) fn kept_from(&self, chat: &Chat) -> Millis {
+    /// Returns the time for which a chat is not offered again to an agent who declined it.
+    pub(crate) fn exclusion_period(&self, chat: &Chat) -> Millis {
         let queue = self.queues.get(&chat.queue);
         Millis::from(queue.map_or(REFUSAL_MS, |q| q.refusal_ms))
     }
 
-    /// An offer ran out while nobody led and the agents could not answer: it stands for its full time again.
+    /// Restarts the timeout of an offer that expired while there was no leader.
     pub(crate) fn renew_offer(&mut self, chat: &ChatId) {
         let fresh = self.meta.now + self.offer_timeout(&self.chats[chat]);
         self.edit_chat(chat, |c| {
@@ -116,22 +117,22 @@ impl State {
         });
     }
 
-    /// Takes an offer back from every agent and puts the chat in line again at its place.
-    pub(crate) fn withdraw_all(&mut self, chat: &ChatId, what: What, detail: &str, refused: bool) {
+    /// Withdraws an offer from all agents. The chat returns to its place in line.
+    pub(crate) fn withdraw_all(&mut self, chat: &ChatId, what: What, detail: &str, exclude: bool) {
         for agent in self.chats[chat].holders().to_vec() {
-            self.withdraw(chat, &agent, what, detail, refused);
+            self.withdraw(chat, &agent, what, detail, exclude);
         }
     }
 
-    /// Takes an offer back from one agent; with the last of them the chat is in line again at its place. The agent
-    /// is kept from it for a while when they had their say.
+    /// Withdraws an offer from one agent. After the last agent, the chat returns to its place in
+    /// line. With `exclude`, the agent is temporarily not offered the chat again.
     pub(crate) fn withdraw(
         &mut self,
         chat: &ChatId,
         agent: &AgentId,
         what: What,
         detail: &str,
-        refused: bool,
+        exclude: bool,
     ) {
         let c = &self.chats[chat];
         let Phase::Offered { to, until } = &c.phase else {
@@ -151,13 +152,13 @@ impl State {
             }
         };
         let event = self.event(what, Some(agent), detail);
-        let (now, kept) = (self.meta.now, self.kept_from(c));
+        let (now, period) = (self.meta.now, self.exclusion_period(c));
         self.edit_chat(chat, |c| {
             c.phase = phase;
             c.refusals
                 .retain(|(who, until)| *until > now && who != agent);
-            if refused && kept > 0 {
-                c.refusals.push((agent.clone(), now + kept));
+            if exclude && period > 0 {
+                c.refusals.push((agent.clone(), now + period));
                 if c.refusals.len() > REFUSALS_MAX {
                     c.refusals.remove(0);
                 }
@@ -169,14 +170,15 @@ impl State {
             chat: chat.clone(),
             assignment,
         });
-        // An assist asked of one agent by name is nothing for others.
+        // An assist addressed to a specific agent is not offered to others.
         let c = &self.chats[chat];
         if c.phase == Phase::Waiting && c.assist.is_some() && c.owner.as_ref() == Some(agent) {
-            self.part(chat, "the agent did not come");
+            self.end_assist(chat, "the agent did not accept");
         }
     }
 
-    /// Takes an offer back from everybody without a word in the story of the chat, which is about to be taken out.
+    /// Withdraws an offer from all agents without a timeline event. For a chat that is about to be
+    /// removed.
     pub(crate) fn withdraw_silently(&mut self, chat: &ChatId) {
         let c = &self.chats[chat];
         let Phase::Offered { to, .. } = &c.phase else {
@@ -191,8 +193,8 @@ impl State {
         }
     }
 
-    /// An offer ran out, for everybody who had it.
-    pub(crate) fn offer_timed_out(&mut self, chat: &ChatId) {
+    /// Withdraws an expired offer and counts it as ignored by each agent.
+    pub(crate) fn expire_offer(&mut self, chat: &ChatId) {
         let Phase::Offered { to, until } = self.chats[chat].phase.clone() else {
             return;
         };
@@ -201,18 +203,18 @@ impl State {
         let ignored_max = queue.map_or(IGNORED_MAX, |q| q.ignored_max);
         self.withdraw_all(chat, What::OfferTimedOut, "", true);
         for agent in to {
-            self.ignored(&agent, made, ignored_max);
+            self.count_ignored_offer(&agent, made, ignored_max);
         }
     }
 
-    /// An agent let an offer run out; who does so several times in a row does not respond.
-    fn ignored(&mut self, agent: &AgentId, made: Millis, ignored_max: u32) {
+    /// Counts an ignored offer. After `ignored_max` in a row, marks the agent as not responding.
+    fn count_ignored_offer(&mut self, agent: &AgentId, made: Millis, ignored_max: u32) {
         let now = self.meta.now;
         let mut gone = false;
         self.edit_agent(agent, |a: &mut AgentState| {
             a.idle_since = now;
             a.tally.ignored += 1;
-            // Offers open side by side are one absence, not several.
+            // Concurrent offers count only once.
             if a.ignored > 0 && made < a.ignored_at {
                 return;
             }
@@ -228,15 +230,15 @@ impl State {
         }
     }
 
-    /// Checks that the agent's current offer of the chat is the one meant.
-    fn offered(
+    /// Checks that the session is live and that this offer is still open to the agent.
+    fn check_offer(
         &self,
         agent: &AgentId,
         epoch: Epoch,
         chat: &ChatId,
         assignment: u64,
     ) -> Result<(), Reject> {
-        self.session(agent, epoch)?;
+        self.check_session(agent, epoch)?;
         let c = self.chat(chat)?;
         match &c.phase {
             Phase::Offered { to, .. } if to.contains(agent) && c.assignment == assignment => Ok(()),
@@ -263,7 +265,7 @@ impl State {
         chat: &ChatId,
         assignment: u64,
     ) -> Result<Answer, Reject> {
-        self.offered(agent, epoch, chat, assignment)?;
+        self.check_offer(agent, epoch, chat, assignment)?;
         let others = self.chats[chat].holders().to_vec();
         for other in others.iter().filter(|a| *a != agent) {
             self.withdraw(
@@ -275,14 +277,14 @@ impl State {
             );
         }
         let of = self.chats[chat].assist.clone().map(|(of, _)| of);
-        self.accept(chat, agent, "");
-        // An assist that took over is done with; the chat itself is theirs.
+        self.assign_chat(chat, agent, "");
+        // An accepted handover no longer exists, so answer with the parent chat.
         let theirs = of.filter(|_| !self.chats.contains_key(chat));
-        Ok(self.answer(theirs.as_ref().unwrap_or(chat)))
+        Ok(self.chat_answer(theirs.as_ref().unwrap_or(chat)))
     }
 
-    /// A chat on offer to one agent is theirs.
-    fn accept(&mut self, chat: &ChatId, agent: &AgentId, detail: &str) {
+    /// Makes the agent the owner of an offered chat.
+    fn assign_chat(&mut self, chat: &ChatId, agent: &AgentId, detail: &str) {
         let event = self.event(What::Accepted, Some(agent), detail);
         let now = self.meta.now;
         if self.chats[chat].answered == 0 && self.chats[chat].assist.is_none() {
@@ -305,7 +307,7 @@ impl State {
             a.idle_since = now;
             a.tally.accepted += 1;
         });
-        self.assisted(chat, agent);
+        self.on_assist_accepted(chat, agent);
     }
 
     pub(crate) fn decline_offer(
@@ -316,7 +318,7 @@ impl State {
         assignment: u64,
         reason: &str,
     ) -> Result<Answer, Reject> {
-        self.offered(agent, epoch, chat, assignment)?;
+        self.check_offer(agent, epoch, chat, assignment)?;
         let queue = self.queues.get(&self.chats[chat].queue);
         let reasons = queue.map_or(&[][..], |q| &q.decline_reasons);
         if !reasons.is_empty() && !reasons.iter().any(|r| r == reason) {
@@ -339,12 +341,12 @@ impl State {
             a.tally.declined += 1;
         });
         let gone = of.filter(|_| !self.chats.contains_key(chat));
-        Ok(self.answer(gone.as_ref().unwrap_or(chat)))
+        Ok(self.chat_answer(gone.as_ref().unwrap_or(chat)))
     }
 }
 
-/// Refuses a text that is too short or too long.
-pub(crate) fn bytes(field: &str, text: &str, min: usize, max: usize) -> Result<(), Reject> {
+/// Rejects a string whose length in bytes is out of range.
+pub(crate) fn check_length(field: &str, text: &str, min: usize, max: usize) -> Result<(), Reject> {
     if (min..=max).contains(&text.len()) {
         return Ok(());
     }
@@ -355,8 +357,8 @@ pub(crate) fn bytes(field: &str, text: &str, min: usize, max: usize) -> Result<(
     })
 }
 
-/// Refuses a number out of bounds.
-pub(crate) fn bounds(field: &str, value: u64, min: u64, max: u64) -> Result<(), Reject> {
+/// Rejects a number that is out of range.
+pub(crate) fn check_range(field: &str, value: u64, min: u64, max: u64) -> Result<(), Reject> {
     if (min..=max).contains(&value) {
         return Ok(());
     }

@@ -1,5 +1,7 @@
-//! Preferences of a new chat: its region, its owner and its skills. One that nothing can meet is ignored and named in the
-//! answer, since an outdated name in another system must not keep a visitor out.
+//! Resolves the preferred region, owner and skills of a new chat.
+//!
+//! A preference that cannot be met is ignored and reported in the answer. An outdated name in
+//! another system must not block a visitor.
 
 use crate::command::NewChat;
 use crate::effect::UnmetPreference;
@@ -7,19 +9,19 @@ use crate::ids::*;
 use crate::model::{Queue, SkillLevel};
 use crate::state::State;
 
-/// What a new chat prefers and can have.
+/// The resolved preferences of a new chat.
 pub(crate) struct Preferences {
     pub region: Option<RegionId>,
     pub owner: Option<AgentId>,
-    /// By name.
+    /// Sorted by name.
     pub skills: Vec<SkillLevel>,
-    /// The rest.
+    /// Preferences that cannot be met.
     pub ignored: Vec<UnmetPreference>,
 }
 
 impl State {
     /// Splits the preferences of a new chat into those that can be met, and the rest.
-    pub(crate) fn preferences(&self, new: &NewChat, queue: &Queue) -> Preferences {
+    pub(crate) fn resolve_preferences(&self, new: &NewChat, queue: &Queue) -> Preferences {
         let mut ignored = Vec::new();
         let mut ignore = |field: &str, value: String, reason: String| {
             ignored.push(UnmetPreference {
@@ -75,7 +77,8 @@ impl State {
         }
     }
 
-    /// The highest level at which an agent whom a queue reaches has a skill, 0 if none has it; `None` if it reaches nobody.
+    /// Returns the highest level of a skill among agents reachable from a queue. Returns 0 if none
+    /// has the skill, and `None` if there are no agents.
     fn highest_level(&self, queue: &Queue, skill: &SkillId) -> Option<u32> {
         let reached = self.reached(queue);
         let groups = reached

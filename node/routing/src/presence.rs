@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::effect::{Answer, Effect, Reject};
 use crate::explain::What;
 use crate::ids::*;
@@ -16,14 +16,14 @@ impl State {
         let agent = self.agents.get(id);
         agent
             .map(Arc::as_ref)
-            .ok_or_else(|| unknown("agent_id", "agent", id.as_str()))
+            .ok_or_else(|| unknown_object("agent_id", "agent", id.as_str()))
     }
 
     /// Checks that `epoch` is the agent's live session.
     ///
     /// # Errors
     /// [`Reject::Fenced`] when it is over, [`Reject::Unknown`] when there is no such agent.
-    pub fn session(&self, id: &AgentId, epoch: Epoch) -> Result<(), Reject> {
+    pub fn check_session(&self, id: &AgentId, epoch: Epoch) -> Result<(), Reject> {
         let agent = self.agent(id)?;
         let live = !matches!(agent.presence, Presence::Offline | Presence::Lost);
         if (agent.epoch == epoch || mutants::is(Mutant::SessionsUnfenced)) && live {
@@ -45,7 +45,7 @@ impl State {
     ) -> Result<Answer, Reject> {
         let agent = self.agent(id)?;
         let live = !matches!(agent.presence, Presence::Offline | Presence::Lost);
-        // This desktop slept while its agent went on at another. To come back to it, they open a session anew.
+        // This client slept while the agent moved to another one. It must open a fresh session.
         if live && (1..agent.epoch_first).contains(&resume) {
             return Err(Reject::Fenced {
                 agent: id.clone(),
@@ -56,7 +56,7 @@ impl State {
         let resumed = resume != 0 && resume == agent.epoch;
         let presence = match agent.presence {
             Presence::Lost if resumed => agent.presence_before,
-            // The same desktop came back before its loss was noticed.
+            // The client reconnected before the loss of its session was detected.
             Presence::Available | Presence::Break | Presence::Draining if resumed => agent.presence,
             _ => Presence::Break,
         };
@@ -66,7 +66,7 @@ impl State {
         };
         let epoch_first = match resume {
             0 => old + 1,
-            // What was opened since is the same desktop's, though it may not have heard of it.
+            // Later sessions belong to the same client, which may have missed their responses.
             _ => agent.epoch_first.min(resume),
         };
         if live {
@@ -90,16 +90,16 @@ impl State {
     }
 
     pub(crate) fn lose_session(&mut self, id: &AgentId, epoch: Epoch) -> Result<Answer, Reject> {
-        self.session(id, epoch)?;
-        self.lose(id);
+        self.check_session(id, epoch)?;
+        self.mark_session_lost(id);
         Ok(Answer::Done)
     }
 
-    /// A session is gone: offers return to the line at once, chats when the grace ends.
-    fn lose(&mut self, id: &AgentId) {
+    /// Marks a session as lost. Offers are requeued immediately, and chats when the grace ends.
+    fn mark_session_lost(&mut self, id: &AgentId) {
         let now = self.meta.now;
         self.edit_agent(id, |a| {
-            // Whoever ignored offers and then vanished is not called ready on return.
+            // An agent who was not responding resumes on a break.
             a.presence_before = if a.presence == Presence::NotResponding {
                 Presence::Break
             } else {
@@ -112,7 +112,7 @@ impl State {
         self.withdraw_offers(id, "the agent's session was lost");
     }
 
-    /// The grace ran out while nobody led and the agent could not come back: it begins again.
+    /// Restarts a grace that expired while there was no leader.
     pub(crate) fn renew_grace(&mut self, id: &AgentId) {
         let now = self.meta.now;
         self.edit_agent(id, |a| a.grace_until = now + Millis::from(a.grace_ms));
@@ -124,19 +124,19 @@ impl State {
             .map(|a| a.config.id.clone())
             .collect();
         for agent in agents {
-            self.lose(&agent);
+            self.mark_session_lost(&agent);
         }
-        self.pages_lost(node);
+        self.disconnect_pages(node);
         Ok(Answer::Done)
     }
 
     pub(crate) fn close_session(&mut self, id: &AgentId, epoch: Epoch) -> Result<Answer, Reject> {
-        self.session(id, epoch)?;
+        self.check_session(id, epoch)?;
         self.sign_off(id, "the agent signed off");
         Ok(Answer::Done)
     }
 
-    /// The agent is gone for good: every chat goes back to the line at its place.
+    /// Sets the agent offline and releases all their chats.
     pub(crate) fn sign_off(&mut self, id: &AgentId, detail: &str) {
         self.stop_work(id);
         self.edit_agent(id, |a| {
@@ -150,22 +150,22 @@ impl State {
         self.withdraw_offers(id, detail);
         let held: Vec<ChatId> = self.held(id).map(|c| c.id.clone()).collect();
         for chat in held {
-            // What was handed over meanwhile is no longer theirs.
+            // Skip chats that were handed over meanwhile.
             let Some(held) = self.chats.get(&chat).filter(|c| c.holders().contains(id)) else {
                 continue;
             };
             match held.phase {
-                Phase::WrapUp { .. } => self.wrapped_up(&chat),
-                _ if held.assist.is_some() => self.part(&chat, detail),
-                _ if let Some((assist, agent)) = self.companion(&chat) => {
+                Phase::WrapUp { .. } => self.complete_wrap_up(&chat),
+                _ if held.assist.is_some() => self.end_assist(&chat, detail),
+                _ if let Some((assist, agent)) = self.joined_agent(&chat) => {
                     self.take_over(&chat, &assist, &agent)
                 }
                 _ => {
-                    self.part_all(&chat, detail);
+                    self.end_all_assists(&chat, detail);
                     let event = self.event(What::AgentLost, Some(id), detail);
-                    self.wait_again(&chat, event, |_| {});
+                    self.reset_to_waiting(&chat, event, |_| {});
                     if mutants::is(Mutant::ChatLost) {
-                        self.forget(&chat);
+                        self.evict_chat(&chat);
                     }
                 }
             }
@@ -189,7 +189,7 @@ impl State {
                 fix: "give available, break or draining".into(),
             });
         }
-        self.session(id, epoch)?;
+        self.check_session(id, epoch)?;
         if presence == Presence::Break {
             self.may_rest(id)?;
         }

@@ -149,9 +149,9 @@ impl State {
             }
         }
         for (schedule, end) in self.ended_between(from, to) {
-            self.relieve(&schedule, end);
+            self.start_shift_handovers(&schedule, end);
         }
-        self.bring_forward();
+        self.reschedule_deferred_chats();
         // User-chosen times may now be due.
         self.fire_due_deadlines();
         Ok(Answer::Done)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::access::{ApiKey, Digest, Secret};
 use crate::audit::{AuditChain, AuditEntry};
-use crate::closure::{Closure, Shut};
-use crate::deferral::Return;
+use crate::emergency_close::{EmergencyClose, CloseTarget};
+use crate::deferral::ReturnTime;
 use crate::effect::{Answer, Effect, Reject};
 use crate::explain::Event;
 use crate::ids::*;
@@ -36,7 +36,7 @@ pub struct State {
     pub(crate) visitors: BTreeMap<String, LastAgent>,
     pub(crate) requests: BTreeMap<u64, Arc<Request>>,
     pub(crate) stats: BTreeMap<QueueId, QueueStats>,
-    pub(crate) closures: BTreeMap<Shut, Closure>,
+    pub(crate) closures: BTreeMap<CloseTarget, EmergencyClose>,
     pub(crate) api_keys: BTreeMap<String, ApiKey>,
     pub(crate) token_secret: Option<Secret>,
     pub(crate) index: Index,
@@ -62,7 +62,7 @@ pub(crate) struct Work {
     /// Benches on which somebody became ready or gained room.
     pub(crate) benches: BTreeSet<BenchId>,
     /// When chats of a line that cannot be served now come back, worked out once a command.
-    pub(crate) due: BTreeMap<LineId, Return>,
+    pub(crate) due: BTreeMap<LineId, ReturnTime>,
 }
 
 /// Time, place in the log, and totals since the cluster began.
@@ -379,7 +379,7 @@ pub enum Key {
     /// [`QueueStats`] of a queue.
     Stats(QueueId),
     /// [`Closure`] of a queue or region.
-    Closure(Shut),
+    Closure(CloseTarget),
     /// [`ApiKey`] by name.
     ApiKey(String),
     /// What tokens of visitors are signed with.
@@ -412,7 +412,7 @@ pub enum Entity {
     /// See [`Key::Stats`].
     Stats(QueueId, QueueStats),
     /// See [`Key::Closure`].
-    Closure(Shut, Closure),
+    Closure(CloseTarget, EmergencyClose),
     /// See [`Key::ApiKey`].
     ApiKey(ApiKey),
     /// See [`Key::TokenSecret`].
@@ -551,7 +551,7 @@ impl State {
         let schedule = schedule.and_then(|s| self.schedules.get(s));
         let last = schedule.is_some_and(|s| s.last_moments(self.meta.now));
         let due = agent.overtime || (self.on_shift(agent) && !last);
-        due && !self.region_shut(&agent.config.region)
+        due && !self.is_region_closed(&agent.config.region)
     }
     /// Whether a schedule is inside one of its spans now.
     pub fn schedule_open(&self, schedule: &ScheduleId) -> bool {
@@ -562,7 +562,7 @@ impl State {
     /// Whether the queue is inside its opening hours.
     pub fn queue_open(&self, queue: &Queue) -> bool {
         let schedule = queue.schedule.as_ref();
-        schedule.is_none_or(|s| self.schedule_open(s)) && self.queue_shut(&queue.id).is_none()
+        schedule.is_none_or(|s| self.schedule_open(s)) && self.queue_emergency_close(&queue.id).is_none()
     }
     /// How many chats of the queue are in each kind of phase.
     pub fn queue_counts(&self, queue: &QueueId) -> QueueCounts {

@@ -70,7 +70,7 @@ impl State {
     /// Whether a region is inside its working hours, and not closed.
     pub(crate) fn region_at_work(&self, region: &RegionId) -> bool {
         let hours = self.regions.get(region).map(|r| &r.schedule);
-        hours.is_some_and(|s| self.schedule_open(s)) && !self.region_shut(region)
+        hours.is_some_and(|s| self.schedule_open(s)) && !self.is_region_closed(region)
     }
     /// Regions in sun order: those at work first, the one with most of its working day left leading; then
     /// the others, the one that begins soonest leading; ties by id.
@@ -80,7 +80,7 @@ impl State {
             .regions
             .values()
             .map(|region| {
-                let open = |_: &&Schedule| !self.region_shut(&region.id);
+                let open = |_: &&Schedule| !self.is_region_closed(&region.id);
                 let schedule = self.schedules.get(&region.schedule).filter(open);
                 let at_work = schedule.and_then(|s| Some(s.day_end(s.span_at(now)?)));
                 let key = match at_work {

@@ -1,8 +1,8 @@
-//! Where a chat is sent: by its agent, by a supervisor, or with an assist.
+//! Transfers, moves and supervision of chats.
 
 use std::fmt;
 
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::command::Validate;
 use crate::effect::{Answer, Reject};
 use crate::explain::What;
@@ -11,28 +11,28 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::matching::Preference;
 use crate::model::*;
-use crate::offer::{bounds, bytes};
+use crate::offer::{check_range, check_length};
 use crate::reason::Candidate;
 use crate::state::{Chat, State};
 
-/// Where a chat is to go.
+/// The target of a transfer, move or assist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransferTo {
     /// The waiting line of a queue.
     Queue(QueueId),
     /// A named agent first; after one unanswered offer, the chat's queue.
     Agent(AgentId),
-    /// Whoever of the chat's queue has these skills beside those it wants already.
+    /// Agents of the chat's queue who have these skills in addition to those already required.
     Skills(Vec<SkillLevel>),
-    /// The agents of a region, for a while alone.
+    /// The agents of a region, exclusively for a time.
     Region(Toward),
 }
 
-/// A place to go that was found to exist.
-pub(crate) enum Destination {
-    /// A line: the queue itself, or an open one it overflows into; `None` where all are closed.
-    Line { place: Option<QueueId> },
-    /// An agent who has room.
+/// A validated transfer target.
+pub(crate) enum ResolvedTarget {
+    /// The queue itself or an open overflow queue; `None` if all are closed.
+    Queue { place: Option<QueueId> },
+    /// An agent with free capacity.
     Agent(AgentId),
 }
 
@@ -56,30 +56,30 @@ impl fmt::Display for TransferTo {
 impl Validate for TransferTo {
     fn validate(&self, at: &str) -> Result<(), Reject> {
         match self {
-            Self::Queue(queue) => bytes(&format!("{at}.queue_id"), queue.as_str(), 1, ID_BYTES_MAX),
-            Self::Agent(other) => bytes(&format!("{at}.agent_id"), other.as_str(), 1, ID_BYTES_MAX),
+            Self::Queue(queue) => check_length(&format!("{at}.queue_id"), queue.as_str(), 1, ID_BYTES_MAX),
+            Self::Agent(other) => check_length(&format!("{at}.agent_id"), other.as_str(), 1, ID_BYTES_MAX),
             Self::Skills(skills) => {
                 let field = format!("{at}.skills");
-                bounds(&field, skills.len() as u64, 1, CHAT_SKILLS_MAX as u64)?;
+                check_range(&field, skills.len() as u64, 1, CHAT_SKILLS_MAX as u64)?;
                 crate::checks::check_skills(&field, skills, CHAT_SKILLS_MAX)
             }
             Self::Region(to) => {
-                bytes(
+                check_length(
                     &format!("{at}.region_id"),
                     to.region.as_str(),
                     1,
                     ID_BYTES_MAX,
                 )?;
                 let hold = to.hold_ms.into();
-                bounds(&format!("{at}.hold_ms"), hold, 1, DAY_MS.into())
+                check_range(&format!("{at}.hold_ms"), hold, 1, DAY_MS.into())
             }
         }
     }
 }
 
 impl TransferTo {
-    /// What becomes of the chat's wishes.
-    pub(crate) fn change(&self, chat: &mut Chat) {
+    /// Updates the chat's routing requirements for this target.
+    pub(crate) fn apply_to(&self, chat: &mut Chat) {
         chat.toward = None;
         match self {
             Self::Queue(queue) => chat.queue = queue.clone(),
@@ -99,52 +99,52 @@ impl TransferTo {
 }
 
 impl State {
-    /// Looks whether a chat can go there; `from` = who has it now.
-    pub(crate) fn destination(
+    /// Validates a transfer target. `from` is the current owner.
+    pub(crate) fn resolve_target(
         &self,
         id: &ChatId,
         to: &TransferTo,
         from: Option<&AgentId>,
-    ) -> Result<Destination, Reject> {
+    ) -> Result<ResolvedTarget, Reject> {
         let chat = &self.chats[id];
         let queue = match to {
             TransferTo::Queue(queue) => queue,
             TransferTo::Skills(skills) => {
                 let more = |s: &&SkillLevel| chat.skills.iter().all(|c| c.skill != s.skill);
                 let count = chat.skills.len() + skills.iter().filter(more).count();
-                bounds("to.skills", count as u64, 1, CHAT_SKILLS_MAX as u64)?;
+                check_range("to.skills", count as u64, 1, CHAT_SKILLS_MAX as u64)?;
                 &chat.queue
             }
             TransferTo::Region(to) => {
                 self.regions
                     .get(&to.region)
-                    .ok_or_else(|| unknown("to.region_id", "region", to.region.as_str()))?;
+                    .ok_or_else(|| unknown_object("to.region_id", "region", to.region.as_str()))?;
                 &chat.queue
             }
-            TransferTo::Agent(other) => return self.agent_with_room(chat, other, from),
+            TransferTo::Agent(other) => return self.resolve_agent_target(chat, other, from),
         };
         let queue = self
             .queues
             .get(queue)
-            .ok_or_else(|| unknown("to.queue_id", "queue", queue.as_str()))?;
+            .ok_or_else(|| unknown_object("to.queue_id", "queue", queue.as_str()))?;
         self.check_weight(queue, chat.weight, chat.interrupting)?;
-        let open = self.open_queue(queue);
+        let open = self.nearest_open_queue(queue);
         self.check_full(open.unwrap_or(queue))?;
-        Ok(Destination::Line {
+        Ok(ResolvedTarget::Queue {
             place: open.map(|q| q.id.clone()),
         })
     }
 
-    fn agent_with_room(
+    fn resolve_agent_target(
         &self,
         chat: &Chat,
         other: &AgentId,
         from: Option<&AgentId>,
-    ) -> Result<Destination, Reject> {
+    ) -> Result<ResolvedTarget, Reject> {
         let state = self
             .agents
             .get(other)
-            .ok_or_else(|| unknown("to.agent_id", "agent", other.as_str()))?;
+            .ok_or_else(|| unknown_object("to.agent_id", "agent", other.as_str()))?;
         let most = Bench::of(&state.config, self.meta.now).room(chat.interrupting);
         let room = self.load(other) + chat.weight <= most;
         if Some(other) == from || !room || self.index.ready_row(other).is_none() {
@@ -152,14 +152,14 @@ impl State {
                 "agent '{other}' cannot take a chat now; choose another agent or a queue"
             )));
         }
-        Ok(Destination::Agent(other.clone()))
+        Ok(ResolvedTarget::Agent(other.clone()))
     }
 
-    /// Sends a chat on, which waits already in name: it joins the line, or is offered to the agent named.
-    pub(crate) fn send(&mut self, id: &ChatId, to: Destination, by: &dyn fmt::Display) {
+    /// Enqueues a chat that is already in the waiting phase, or offers it to the named agent.
+    pub(crate) fn route_to_target(&mut self, id: &ChatId, to: ResolvedTarget, by: &dyn fmt::Display) {
         match to {
-            Destination::Line { place } => self.line_up(id, place),
-            Destination::Agent(agent) => {
+            ResolvedTarget::Queue { place } => self.enqueue_or_defer(id, place),
+            ResolvedTarget::Agent(agent) => {
                 self.edit_chat(id, |_| {});
                 let named = Candidate::named(&agent, by);
                 let to = Preference {
@@ -171,7 +171,7 @@ impl State {
                     agent,
                     via: self.chats[id].queue.clone(),
                 };
-                self.offer(id, &[to], "", vec![named]);
+                self.make_offer(id, &[to], "", vec![named]);
             }
         }
     }
@@ -185,15 +185,15 @@ impl State {
         note: &str,
         take_back: bool,
     ) -> Result<Answer, Reject> {
-        self.active_with(agent, epoch, id)?;
-        self.not_assist(id)?;
-        let destination = self.destination(id, to, Some(agent))?;
-        self.part_all(id, "the chat was handed on");
+        self.check_active_owner(agent, epoch, id)?;
+        self.check_visitor_chat(id)?;
+        let destination = self.resolve_target(id, to, Some(agent))?;
+        self.end_all_assists(id, "the chat was transferred");
         let event = self.event(What::Transferred, Some(agent), &format!("to {to}"));
-        let until = self.meta.now + self.kept_from(&self.chats[id]);
+        let until = self.meta.now + self.exclusion_period(&self.chats[id]);
         let bot = self.agents.get(agent).is_some_and(|a| a.config.bot);
-        self.wait_again(id, event, |c| {
-            to.change(c);
+        self.reset_to_waiting(id, event, |c| {
+            to.apply_to(c);
             c.note = note.to_owned();
             c.people_only |= bot;
             if take_back {
@@ -202,21 +202,21 @@ impl State {
                 c.transferred_by = Some((agent.clone(), until));
             }
         });
-        self.let_go(Some(agent));
-        self.send(id, destination, agent);
-        Ok(self.answer(id))
+        self.reset_idle_time(Some(agent));
+        self.route_to_target(id, destination, agent);
+        Ok(self.chat_answer(id))
     }
 
-    /// A supervisor sends an open chat elsewhere, whoever has it.
+    /// Moves an open chat for a supervisor, regardless of its owner.
     pub(crate) fn move_chat(
         &mut self,
         id: &ChatId,
         to: &TransferTo,
         note: &str,
-        who: &str,
+        supervisor: &str,
     ) -> Result<Answer, Reject> {
         let chat = self.chat(id)?;
-        self.not_assist(id)?;
+        self.check_visitor_chat(id)?;
         if matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)) {
             return Err(Reject::Conflict(format!(
                 "chat '{id}' is over, so it cannot be moved"
@@ -226,41 +226,41 @@ impl State {
             Phase::Active { agent } => Some(agent.clone()),
             _ => None,
         };
-        let destination = self.destination(id, to, from.as_ref())?;
-        self.part_all(id, "the chat was moved");
+        let destination = self.resolve_target(id, to, from.as_ref())?;
+        self.end_all_assists(id, "the chat was moved");
         self.withdraw_all(id, What::OfferWithdrawn, "the chat was moved", false);
-        let detail = format!("by {who} to {to}");
+        let detail = format!("by {supervisor} to {to}");
         let event = self.event(What::Moved, from.as_ref(), &detail);
-        self.wait_again(id, event, |c| {
-            to.change(c);
+        self.reset_to_waiting(id, event, |c| {
+            to.apply_to(c);
             if !note.is_empty() {
                 c.note = note.to_owned();
             }
             c.refusals.clear();
             c.transferred_by = None;
         });
-        self.let_go(from.as_ref());
-        self.send(id, destination, &who);
-        Ok(self.answer(id))
+        self.reset_idle_time(from.as_ref());
+        self.route_to_target(id, destination, &supervisor);
+        Ok(self.chat_answer(id))
     }
 
-    /// A supervisor takes part in an open chat, in another way, or no more.
+    /// Starts, changes or stops the supervision of an open chat.
     pub(crate) fn supervise(
         &mut self,
         id: &ChatId,
-        who: &str,
+        supervisor: &str,
         how: Option<Watch>,
     ) -> Result<Answer, Reject> {
         let chat = self.chat(id)?;
-        self.not_assist(id)?;
+        self.check_visitor_chat(id)?;
         if chat.is_closed() {
             return Err(Reject::Conflict(format!(
                 "chat '{id}' is over; there is nothing to follow"
             )));
         }
-        let there = chat.watchers.iter().find(|w| w.who == who).map(|w| w.how);
+        let there = chat.watchers.iter().find(|w| w.who == supervisor).map(|w| w.how);
         if there == how {
-            return Ok(self.answer(id));
+            return Ok(self.chat_answer(id));
         }
         if there.is_none() && chat.watchers.len() >= WATCHERS_MAX {
             return Err(Reject::Full {
@@ -270,23 +270,23 @@ impl State {
             });
         }
         let words = match how {
-            None => "goes",
-            Some(Watch::Monitor) => "reads along",
-            Some(Watch::Whisper) => "speaks to the agents",
-            Some(Watch::Barge) => "takes part",
+            None => "stops supervising",
+            Some(Watch::Monitor) => "monitors",
+            Some(Watch::Whisper) => "whispers to the agents",
+            Some(Watch::Barge) => "joins",
         };
-        let event = self.event(What::Supervised, None, &format!("{who} {words}"));
+        let event = self.event(What::Supervised, None, &format!("{supervisor} {words}"));
         self.edit_chat(id, |c| {
-            match (how, c.watchers.iter_mut().find(|w| w.who == who)) {
-                (None, _) => c.watchers.retain(|w| w.who != who),
+            match (how, c.watchers.iter_mut().find(|w| w.who == supervisor)) {
+                (None, _) => c.watchers.retain(|w| w.who != supervisor),
                 (Some(how), Some(there)) => there.how = how,
                 (Some(how), None) => c.watchers.push(Watcher {
-                    who: who.to_owned(),
+                    who: supervisor.to_owned(),
                     how,
                 }),
             }
             c.tell(event);
         });
-        Ok(self.answer(id))
+        Ok(self.chat_answer(id))
     }
 }

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::chat::Admission;
 use crate::command::NewChat;
-use crate::deferral::Return;
+use crate::deferral::ReturnTime;
 use crate::effect::Reject;
 use crate::fit::Line;
 use crate::ids::*;
@@ -262,8 +262,8 @@ impl State {
             });
         }
         let opens = match self.next_shift(&rows) {
-            Return::At(at) => Some(at),
-            Return::Busy | Return::Unknown => None,
+            ReturnTime::At(at) => Some(at),
+            ReturnTime::Busy | ReturnTime::Unknown => None,
         };
         Ok(Outlook {
             chance: Chance::Unstaffed,

@@ -273,7 +273,7 @@ impl State {
         let agent = self.agents.get(id)?;
         Some(if agent.presence != Presence::Available {
             Reason::Presence(agent.presence)
-        } else if self.region_shut(&agent.config.region) {
+        } else if self.is_region_closed(&agent.config.region) {
             Reason::RegionClosed
         } else if self.on_shift(agent) {
             Reason::LastMoments

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::command::{Command, StampedCommand};
-use crate::deferral::Return;
+use crate::deferral::ReturnTime;
 use crate::effect::{Effect, Reject};
 use crate::explain::Rule;
 use crate::ids::*;
@@ -51,8 +51,8 @@ impl State {
         let mut rules: Vec<(Rule, u32)> = counts.into_iter().collect();
         rules.sort_by_key(|(rule, count)| (std::cmp::Reverse(*count), *rule));
         let next_shift = match self.next_shift(rows) {
-            Return::At(at) => Some(at),
-            Return::Busy | Return::Unknown => None,
+            ReturnTime::At(at) => Some(at),
+            ReturnTime::Busy | ReturnTime::Unknown => None,
         };
         Some(Waits {
             rules,
@@ -74,7 +74,7 @@ impl State {
         let known = self
             .agents
             .get(agent)
-            .ok_or_else(|| unknown("agent_id", "agent", agent.as_str()))?;
+            .ok_or_else(|| unknown_object("agent_id", "agent", agent.as_str()))?;
         let mut copy = self.clone();
         let before = known.epoch;
         let mut effects = Vec::new();

@@ -1,7 +1,7 @@
 //! Chats, their stories and what became of them, to and from their durable messages.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::closure::{Closure, Shut};
+use meridian_routing::emergency_close::{EmergencyClose, CloseTarget};
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::*;
@@ -294,25 +294,25 @@ pub(super) fn read_stats(s: log::QueueStats) -> (QueueId, QueueStats) {
     (QueueId::from(s.queue), stats)
 }
 
-pub(super) fn closure(what: &Shut, c: &Closure) -> log::Closure {
+pub(super) fn closure(what: &CloseTarget, c: &EmergencyClose) -> log::Closure {
     use log::closure::What as Out;
     log::Closure {
         what: Some(match what {
-            Shut::Queue(id) => Out::Queue(id.to_string()),
-            Shut::Region(id) => Out::Region(id.to_string()),
+            CloseTarget::Queue(id) => Out::Queue(id.to_string()),
+            CloseTarget::Region(id) => Out::Region(id.to_string()),
         }),
         until: c.until,
         why: c.why.clone(),
         by: c.by.clone(),
     }
 }
-pub(super) fn read_closure(c: log::Closure) -> Read<(Shut, Closure)> {
+pub(super) fn read_closure(c: log::Closure) -> Read<(CloseTarget, EmergencyClose)> {
     use log::closure::What as In;
     let what = match some(c.what, "closure.what")? {
-        In::Queue(id) => Shut::Queue(QueueId::from(id)),
-        In::Region(id) => Shut::Region(RegionId::from(id)),
+        In::Queue(id) => CloseTarget::Queue(QueueId::from(id)),
+        In::Region(id) => CloseTarget::Region(RegionId::from(id)),
     };
-    let closure = Closure {
+    let closure = EmergencyClose {
         until: c.until,
         why: c.why,
         by: c.by,

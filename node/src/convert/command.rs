@@ -306,8 +306,8 @@ fn write(command: &Command) -> Wire {
         }),
         Command::EmergencyClose { target: what, until, why } => Wire::Shut(log::Shut {
             what: Some(match what {
-                Shut::Queue(id) => log::shut::What::Queue(id.to_string()),
-                Shut::Region(id) => log::shut::What::Region(id.to_string()),
+                CloseTarget::Queue(id) => log::shut::What::Queue(id.to_string()),
+                CloseTarget::Region(id) => log::shut::What::Region(id.to_string()),
             }),
             until: *until,
             why: why.clone(),
@@ -510,8 +510,8 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
         },
         Wire::Shut(s) => Command::EmergencyClose {
             target: match s.what.ok_or(Corrupt::Missing("shut.what"))? {
-                log::shut::What::Queue(id) => Shut::Queue(QueueId::from(id)),
-                log::shut::What::Region(id) => Shut::Region(RegionId::from(id)),
+                log::shut::What::Queue(id) => CloseTarget::Queue(QueueId::from(id)),
+                log::shut::What::Region(id) => CloseTarget::Region(RegionId::from(id)),
             },
             until: s.until,
             why: s.why,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use meridian_proto::log::v1 as log;
 use meridian_routing::access::Secret;
 use meridian_routing::audit::AuditChain;
-use meridian_routing::closure::Shut;
+use meridian_routing::emergency_close::CloseTarget;
 use meridian_routing::ids::*;
 use meridian_routing::pin::LeadershipPin;
 use meridian_routing::state::{Entity, Key, LastAgent, Meta, Request, Totals};
@@ -27,8 +27,8 @@ pub fn key(key: &Key) -> Vec<u8> {
         Key::Visitor(visitor) => (b'v', visitor.as_bytes()),
         Key::Language(tag) => (b'l', tag.as_str().as_bytes()),
         Key::Stats(id) => (b't', id.as_str().as_bytes()),
-        Key::Closure(Shut::Queue(id)) => (b'x', id.as_str().as_bytes()),
-        Key::Closure(Shut::Region(id)) => (b'y', id.as_str().as_bytes()),
+        Key::Closure(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
+        Key::Closure(CloseTarget::Region(id)) => (b'y', id.as_str().as_bytes()),
         Key::ApiKey(id) => (b'k', id.as_bytes()),
         Key::TokenSecret => (b'z', &b""[..]),
         Key::Request(number) => return [&b"n"[..], &number.to_be_bytes()].concat(),

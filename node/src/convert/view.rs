@@ -4,7 +4,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_routing::access::ApiKey;
 use meridian_routing::audit::AuditEntry;
-use meridian_routing::closure::{Closure, Shut};
+use meridian_routing::emergency_close::{EmergencyClose, CloseTarget};
 use meridian_routing::effect::UnmetPreference;
 use meridian_routing::explain::{Event, Rule, What};
 use meridian_routing::ids::{AgentId, Millis, NodeId};
@@ -218,16 +218,16 @@ pub fn wait(w: Wait) -> api::ExpectedWait {
 
 /// Everything that is closed at once.
 pub fn closed(state: &State) -> Vec<api::Closed> {
-    let one = |(what, c): (&Shut, &Closure)| api::Closed {
+    let one = |(what, c): (&CloseTarget, &EmergencyClose)| api::Closed {
         what: Some(match what {
-            Shut::Queue(id) => api::closed::What::QueueId(id.to_string()),
-            Shut::Region(id) => api::closed::What::RegionId(id.to_string()),
+            CloseTarget::Queue(id) => api::closed::What::QueueId(id.to_string()),
+            CloseTarget::Region(id) => api::closed::What::RegionId(id.to_string()),
         }),
         until_ms: c.until,
         why: c.why.clone(),
         by: c.by.clone(),
     };
-    state.closures().map(one).collect()
+    state.emergency_closes().map(one).collect()
 }
 
 /// An agent.
@@ -277,8 +277,8 @@ pub fn queue(state: &State, q: &Queue, now: Millis) -> api::QueueState {
     let next = schedule
         .filter(|_| !open)
         .and_then(|s| s.next_start(state.meta().now));
-    let shut = state.closures().find_map(|(what, c)| match what {
-        Shut::Queue(id) if *id == q.id => Some(c),
+    let shut = state.emergency_closes().find_map(|(what, c)| match what {
+        CloseTarget::Queue(id) if *id == q.id => Some(c),
         _ => None,
     });
     let service = state.service_at(&q.id, now);

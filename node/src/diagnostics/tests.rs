@@ -271,8 +271,8 @@ fn reports_a_long_wait() {
 fn reports_emergency_closes() {
     let mut world = DiagnosticsFixture::new();
     for (what, about) in [
-        (Shut::Queue("support".into()), "queue support"),
-        (Shut::Region("eu".into()), "region eu"),
+        (CloseTarget::Queue("support".into()), "queue support"),
+        (CloseTarget::Region("eu".into()), "region eu"),
     ] {
         let shut = |until| Command::EmergencyClose {
             target: what.clone(),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use meridian_proto::livechat::v1::admin_service_server::AdminService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1::handed;
-use meridian_routing::command::{Command, Shut};
+use meridian_routing::command::{Command, CloseTarget};
 use meridian_routing::ids::{NodeId, QueueId, RegionId};
 use meridian_routing::limits;
 use meridian_routing::state::State;
@@ -230,8 +230,8 @@ impl AdminService for Admins {
         let id = request_key(&ask.request_id, &ask)?;
         let who = signed(&who, ask.actor.clone())?;
         let what = match ask.what {
-            Some(close_now_request::What::QueueId(id)) => Shut::Queue(QueueId::from(id)),
-            Some(close_now_request::What::RegionId(id)) => Shut::Region(RegionId::from(id)),
+            Some(close_now_request::What::QueueId(id)) => CloseTarget::Queue(QueueId::from(id)),
+            Some(close_now_request::What::RegionId(id)) => CloseTarget::Region(RegionId::from(id)),
             None => return Err(invalid("what", "is missing; name a queue or a region")),
         };
         let until = match (ask.open, ask.until_ms) {

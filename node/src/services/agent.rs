@@ -100,7 +100,7 @@ impl AgentService for Agents {
             // Supervisors do it as well, so it names no session that the core would check.
             self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
             let state = self.driver.state();
-            state.session(&agent, epoch).map_err(|r| rejected(&r))?;
+            state.check_session(&agent, epoch).map_err(|r| rejected(&r))?;
         }
         let by = session(&agent, epoch);
         let origin = of_chat(&self.driver, &command, origin);

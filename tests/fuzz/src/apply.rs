@@ -8,7 +8,7 @@ use std::convert::identity;
 use meridian_node::convert::{command as commands, entity, history};
 use meridian_routing::access::{ApiKey, Secret};
 use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, Shut, StampedCommand};
+use meridian_routing::command::{Command, CloseTarget, StampedCommand};
 use meridian_routing::ids::*;
 use meridian_routing::invariants::{self, Seen};
 use meridian_routing::limits::TIME_MAX;
@@ -440,8 +440,8 @@ impl Play {
             },
             54..56 => Command::EmergencyClose {
                 target: match source.once_in(2) {
-                    true => Shut::Region(source.of(&REGIONS).into()),
-                    false => Shut::Queue(source.of(&QUEUES).into()),
+                    true => CloseTarget::Region(source.of(&REGIONS).into()),
+                    false => CloseTarget::Queue(source.of(&QUEUES).into()),
                 },
                 until: self.moment(source),
                 why: text(source),

@@ -1,15 +1,15 @@
 //! What an agent and a region must keep to.
 
 use super::{Check, View, check_id, check_language, check_once, invalid};
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::limits::*;
 use crate::model::*;
-use crate::offer::{bounds, bytes};
+use crate::offer::{check_range, check_length};
 
 impl View<'_> {
     pub(super) fn check_agent(&self, agent: &Agent, at: &str) -> Check {
         check_id(&format!("{at}.id"), agent.id.as_str())?;
-        bytes(&format!("{at}.name"), &agent.name, 1, NAME_BYTES_MAX)?;
+        check_length(&format!("{at}.name"), &agent.name, 1, NAME_BYTES_MAX)?;
         self.region(&format!("{at}.region"), &agent.region)?;
         if let Some(schedule) = &agent.schedule {
             self.schedule(&format!("{at}.schedule"), schedule)?;
@@ -19,7 +19,7 @@ impl View<'_> {
         }
         let field = format!("{at}.languages");
         let count = agent.languages.len() as u64;
-        bounds(&field, count, 1, AGENT_LANGUAGES_MAX as u64)?;
+        check_range(&field, count, 1, AGENT_LANGUAGES_MAX as u64)?;
         for (i, spoken) in agent.languages.iter().enumerate() {
             check_language(&format!("{field}[{i}].language"), &spoken.language)?;
         }
@@ -33,19 +33,19 @@ impl View<'_> {
     fn check_served(&self, agent: &Agent, at: &str) -> Check {
         let field = format!("{at}.queues");
         let count = agent.queues.len() as u64;
-        bounds(&field, count, 1, AGENT_QUEUES_MAX as u64)?;
+        check_range(&field, count, 1, AGENT_QUEUES_MAX as u64)?;
         for (i, served) in agent.queues.iter().enumerate() {
             let at = format!("{field}[{i}]");
             self.queue(&served.queue)
-                .ok_or_else(|| unknown(&at, "queue", served.queue.as_str()))?;
-            bounds(
+                .ok_or_else(|| unknown_object(&at, "queue", served.queue.as_str()))?;
+            check_range(
                 &format!("{at}.rank"),
                 served.rank.into(),
                 1,
                 RANK_MAX.into(),
             )?;
             let most = served.chats_max.into();
-            bounds(&format!("{at}.chats_max"), most, 0, CAPACITY_MAX.into())?;
+            check_range(&format!("{at}.chats_max"), most, 0, CAPACITY_MAX.into())?;
         }
         check_once(&field, "", agent.queues.iter().map(|s| &s.queue))
     }
@@ -53,7 +53,7 @@ impl View<'_> {
     pub(super) fn check_neighbours(&self, region: &Region, at: &str) -> Check {
         let field = format!("{at}.neighbours");
         let count = region.neighbours.len() as u64;
-        bounds(&field, count, 0, NEIGHBOURS_MAX as u64)?;
+        check_range(&field, count, 0, NEIGHBOURS_MAX as u64)?;
         for (i, near) in region.neighbours.iter().enumerate() {
             let field = format!("{field}[{i}]");
             self.region(&field, near)?;
@@ -68,24 +68,24 @@ impl View<'_> {
 
 fn check_capacity(agent: &Agent, at: &str) -> Check {
     let capacity = agent.capacity.into();
-    bounds(&format!("{at}.capacity"), capacity, 1, CAPACITY_MAX.into())?;
-    bounds(
+    check_range(&format!("{at}.capacity"), capacity, 1, CAPACITY_MAX.into())?;
+    check_range(
         &format!("{at}.extra"),
         agent.extra.into(),
         0,
         CAPACITY_MAX.into(),
     )?;
-    bounds(
+    check_range(
         &format!("{at}.share"),
         agent.share.into(),
         1,
         SHARE_MAX.into(),
     )?;
     let field = format!("{at}.ramp_up");
-    bounds(&field, agent.ramp_up.len() as u64, 0, RAMPS_MAX as u64)?;
+    check_range(&field, agent.ramp_up.len() as u64, 0, RAMPS_MAX as u64)?;
     for (i, ramp) in agent.ramp_up.iter().enumerate() {
         let at = format!("{field}[{i}]");
-        bounds(&format!("{at}.capacity"), ramp.capacity.into(), 1, capacity)?;
+        check_range(&format!("{at}.capacity"), ramp.capacity.into(), 1, capacity)?;
         if !(0..=TIME_MAX).contains(&ramp.until) {
             let problem = format!("{} is no time", ramp.until);
             let fix = format!("give 0 to {TIME_MAX}");
@@ -105,11 +105,11 @@ fn check_capacity(agent: &Agent, at: &str) -> Check {
 
 /// Bounds a list of skills with levels.
 pub(crate) fn check_skills(field: &str, skills: &[SkillLevel], most: usize) -> Check {
-    bounds(field, skills.len() as u64, 0, most as u64)?;
+    check_range(field, skills.len() as u64, 0, most as u64)?;
     for (i, skill) in skills.iter().enumerate() {
         check_id(&format!("{field}[{i}].skill"), skill.skill.as_str())?;
         let level = format!("{field}[{i}].level");
-        bounds(&level, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
+        check_range(&level, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
     }
     check_once(field, ".skill", skills.iter().map(|s| &s.skill))
 }

@@ -2,11 +2,11 @@
 
 use super::agent::check_skills;
 use super::{Check, View, check_id, check_language, check_once, invalid};
-use crate::chat::unknown;
+use crate::chat::unknown_object;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
-use crate::offer::{bounds, bytes};
+use crate::offer::{check_range, check_length};
 
 impl View<'_> {
     pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> Check {
@@ -15,7 +15,7 @@ impl View<'_> {
             self.schedule(&format!("{at}.schedule"), schedule)?;
         }
         let count = queue.steps.len() as u64;
-        bounds(&format!("{at}.steps"), count, 1, STEPS_MAX as u64)?;
+        check_range(&format!("{at}.steps"), count, 1, STEPS_MAX as u64)?;
         for i in 0..queue.steps.len() {
             self.check_step(queue, i, &format!("{at}.steps[{i}]"))?;
         }
@@ -23,11 +23,11 @@ impl View<'_> {
         check_reasons(queue, at)?;
         check_languages(queue, at)?;
         let count = queue.overflow.len() as u64;
-        bounds(&format!("{at}.overflow"), count, 0, OVERFLOWS_MAX as u64)?;
+        check_range(&format!("{at}.overflow"), count, 0, OVERFLOWS_MAX as u64)?;
         for (i, overflow) in queue.overflow.iter().enumerate() {
             let at = format!("{at}.overflow[{i}]");
             let number = |name: &str, value: u32, most: u32| {
-                bounds(&format!("{at}.{name}"), value.into(), 0, most.into())
+                check_range(&format!("{at}.{name}"), value.into(), 0, most.into())
             };
             number("after", overflow.after_ms, DAY_MS)?;
             number("waiting_min", overflow.waiting_min, WAITING_MAX)?;
@@ -48,11 +48,11 @@ impl View<'_> {
                 let problem = "does not come after the step before";
                 return Err(invalid(after, problem, "order the steps by rising time"));
             }
-            _ => bounds(&after, step.after_ms.into(), 0, DAY_MS.into())?,
+            _ => check_range(&after, step.after_ms.into(), 0, DAY_MS.into())?,
         }
         let number = |name: &str, value: u32, least: u32, most: u32| {
             let field = format!("{at}.{name}");
-            bounds(&field, value.into(), least.into(), most.into())
+            check_range(&field, value.into(), least.into(), most.into())
         };
         number(
             "skill_levels_off",
@@ -85,7 +85,7 @@ impl View<'_> {
         }
         let field = format!("{at}.skills_off");
         let count = step.skills_off.len() as u64;
-        bounds(&field, count, 0, AGENT_SKILLS_MAX as u64)?;
+        check_range(&field, count, 0, AGENT_SKILLS_MAX as u64)?;
         for (s, skill) in step.skills_off.iter().enumerate() {
             check_id(&format!("{field}[{s}]"), skill.as_str())?;
         }
@@ -123,7 +123,7 @@ impl View<'_> {
             };
             let target = self
                 .queue(&overflow.queue)
-                .ok_or_else(|| unknown(&field, "queue", overflow.queue.as_str()))?;
+                .ok_or_else(|| unknown_object(&field, "queue", overflow.queue.as_str()))?;
             let told = || {
                 let names: Vec<_> = path.iter().map(|q| q.as_str()).collect();
                 names.join(" -> ")
@@ -161,7 +161,7 @@ impl View<'_> {
 fn check_numbers(queue: &Queue, at: &str) -> Check {
     let number = |name: &str, value: u32, least: u32, most: u32| {
         let field = format!("{at}.{name}");
-        bounds(&field, value.into(), least.into(), most.into())
+        check_range(&field, value.into(), least.into(), most.into())
     };
     let timeout = queue.offer_timeout_ms;
     number("offer_timeout", timeout, OFFER_TIMEOUT_MS_MIN, HOUR_MS)?;
@@ -193,7 +193,7 @@ fn check_numbers(queue: &Queue, at: &str) -> Check {
 fn check_languages(queue: &Queue, at: &str) -> Check {
     let field = format!("{at}.languages");
     let count = queue.languages.len() as u64;
-    bounds(&field, count, 0, AGENT_LANGUAGES_MAX as u64)?;
+    check_range(&field, count, 0, AGENT_LANGUAGES_MAX as u64)?;
     for (i, language) in queue.languages.iter().enumerate() {
         check_language(&format!("{field}[{i}]"), language)?;
     }
@@ -203,9 +203,9 @@ fn check_languages(queue: &Queue, at: &str) -> Check {
 fn check_reasons(queue: &Queue, at: &str) -> Check {
     let field = format!("{at}.decline_reasons");
     let count = queue.decline_reasons.len() as u64;
-    bounds(&field, count, 0, DECLINE_REASONS_MAX as u64)?;
+    check_range(&field, count, 0, DECLINE_REASONS_MAX as u64)?;
     for (i, reason) in queue.decline_reasons.iter().enumerate() {
-        bytes(&format!("{field}[{i}]"), reason, 1, REASON_BYTES_MAX)?;
+        check_length(&format!("{field}[{i}]"), reason, 1, REASON_BYTES_MAX)?;
     }
     check_once(&field, "", queue.decline_reasons.iter())
 }

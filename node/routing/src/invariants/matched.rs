@@ -46,7 +46,7 @@ fn to_be_served(state: &State, chat: &Chat) -> bool {
     due > state.meta.now
         && why != PutOff::Asked
         && (chat.lease_ms == 0 || matches!(chat.page, Page::There(_)))
-        && queue.is_some_and(|q| state.open_queue(q).is_some())
+        && queue.is_some_and(|q| state.nearest_open_queue(q).is_some())
 }
 
 /// Whether an agent may take a waiting chat, if so many units more were free.

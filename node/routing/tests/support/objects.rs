@@ -324,8 +324,8 @@ pub fn shut(args: &Args<'_>, until: Millis) -> Command {
     let id = args.word(2);
     Command::EmergencyClose {
         target: match args.word(1) {
-            "queue" => Shut::Queue(id.into()),
-            _ => Shut::Region(id.into()),
+            "queue" => CloseTarget::Queue(id.into()),
+            _ => CloseTarget::Region(id.into()),
         },
         until,
         why: args.named.get("why").copied().unwrap_or_default().into(),

@@ -1,5 +1,7 @@
-//! Visitors who are not there: a live chat lives as long as its visitor's page does, an asynchronous one until somebody
-//! comes back to the visitor; and chats that go on by e-mail or phone are tracked until they are closed there.
+//! Visitor leases, offline messages and escalation to external channels.
+//!
+//! A live chat lasts as long as the visitor's page is connected. An asynchronous chat lasts until
+//! an agent answers. An escalated chat is tracked until it is closed externally.
 
 use crate::effect::{Answer, Reject};
 use crate::explain::What;
@@ -9,37 +11,37 @@ use crate::model::*;
 use crate::state::State;
 
 impl State {
-    /// The visitor's page follows the chat by a node.
+    /// Records that the visitor's page is connected to `node`.
     pub(crate) fn visitor_seen(&mut self, id: &ChatId, node: NodeId) -> Result<Answer, Reject> {
-        self.not_assist(id)?;
+        self.check_visitor_chat(id)?;
         if !self.chat(id)?.is_closed() && self.chats[id].page != Page::There(node) {
             self.edit_chat(id, |c| c.page = Page::There(node));
             if self.chats[id].deferred() == Some(PutOff::PageGone) {
                 self.return_to_line(id);
             }
         }
-        Ok(self.answer(id))
+        Ok(self.chat_answer(id))
     }
 
-    /// The page follows the chat by that node no more.
+    /// Records that the visitor's page disconnected from `node`.
     pub(crate) fn visitor_gone(&mut self, id: &ChatId, node: NodeId) -> Result<Answer, Reject> {
-        self.not_assist(id)?;
+        self.check_visitor_chat(id)?;
         if self.chat(id)?.page == Page::There(node) {
-            self.page_lost(id);
+            self.restart_lease(id);
         }
-        Ok(self.answer(id))
+        Ok(self.chat_answer(id))
     }
 
-    /// Every page that a lost node followed for is gone until it follows by another.
-    pub(crate) fn pages_lost(&mut self, node: NodeId) {
+    /// Marks all pages connected to a lost node as disconnected.
+    pub(crate) fn disconnect_pages(&mut self, node: NodeId) {
         let chats = self.index.pages.get(&node).cloned();
         for chat in chats.into_iter().flatten() {
-            self.page_lost(&chat);
+            self.restart_lease(&chat);
         }
     }
 
-    /// Starts the lease anew: the page is not there, or nobody led who could have seen it.
-    pub(crate) fn page_lost(&mut self, id: &ChatId) {
+    /// Restarts the lease after the page disconnected, or after a period without a leader.
+    pub(crate) fn restart_lease(&mut self, id: &ChatId) {
         let page = match self.chats[id].lease_ms {
             0 => Page::Unknown,
             lease => Page::Gone(self.meta.now + Millis::from(lease)),
@@ -47,19 +49,19 @@ impl State {
         self.edit_chat(id, |c| c.page = page);
     }
 
-    /// The visitor did not come back within the lease: a chat nobody answered is abandoned, another ends.
-    pub(crate) fn lease_ended(&mut self, id: &ChatId) {
+    /// Ends a chat whose visitor did not return in time. An unanswered chat counts as abandoned.
+    pub(crate) fn expire_lease(&mut self, id: &ChatId) {
         let event = self.event(What::VisitorGone, None, "");
         self.edit_chat(id, |c| {
             c.page = Page::Unknown;
             c.tell(event);
         });
         // An open chat can always be left.
-        let left = self.leave(id, "the visitor is gone");
+        let left = self.on_visitor_left(id, "the visitor is gone");
         debug_assert!(left.is_ok(), "{left:?}");
     }
 
-    /// The visitor goes, and wants to be come back to: from here on the chat is asynchronous.
+    /// Stores the visitor's message and contact, and makes the chat asynchronous.
     pub(crate) fn leave_message(
         &mut self,
         id: &ChatId,
@@ -67,7 +69,7 @@ impl State {
         contact: &str,
         at: Millis,
     ) -> Result<Answer, Reject> {
-        self.not_assist(id)?;
+        self.check_visitor_chat(id)?;
         let (now, chat) = (self.meta.now, self.chat(id)?);
         let waits = matches!(
             chat.phase,
@@ -75,7 +77,8 @@ impl State {
         );
         if !waits {
             return Err(Reject::Conflict(format!(
-                "chat '{id}' is with an agent or over; tell them, or start another"
+                "chat '{id}' is with an agent or has ended; write to the agent, or start another \
+                 chat"
             )));
         }
         if at != 0 && !(now..=now + CALLBACK_MS_MAX).contains(&at) {
@@ -114,11 +117,11 @@ impl State {
             Some(PutOff::PageGone | PutOff::Asked) if at == 0 => self.return_to_line(id),
             _ => {}
         }
-        Ok(self.answer(id))
+        Ok(self.chat_answer(id))
     }
 
-    /// The owner goes on with the visitor by e-mail or phone: the chat is tracked until it is closed, and comes back to
-    /// the line when that is not done in time.
+    /// Moves a chat to an external channel and tracks it. It is requeued unless it is closed in
+    /// time.
     pub(crate) fn escalate(
         &mut self,
         agent: &AgentId,
@@ -126,9 +129,9 @@ impl State {
         id: &ChatId,
         track: &Tracking,
     ) -> Result<Answer, Reject> {
-        self.active_with(agent, epoch, id)?;
-        self.not_assist(id)?;
-        self.part_all(id, "the chat goes on elsewhere");
+        self.check_active_owner(agent, epoch, id)?;
+        self.check_visitor_chat(id)?;
+        self.end_all_assists(id, "the chat was escalated");
         let due = self.meta.now + Millis::from(track.due_ms);
         let detail = format!("by {}, reference '{}'", track.channel, track.reference);
         let event = self.event(What::Escalated, Some(agent), &detail);
@@ -144,34 +147,34 @@ impl State {
             }
             c.tell(event);
         });
-        self.let_go(Some(agent));
-        Ok(self.answer(id))
+        self.reset_idle_time(Some(agent));
+        Ok(self.chat_answer(id))
     }
 
-    /// What was tracked is done.
+    /// Closes a tracked chat.
     pub(crate) fn close_tracked(
         &mut self,
         id: &ChatId,
         outcome: &str,
-        who: &str,
+        actor: &str,
     ) -> Result<Answer, Reject> {
-        self.not_assist(id)?;
+        self.check_visitor_chat(id)?;
         let Phase::Tracked { .. } = self.chat(id)?.phase else {
             return Err(Reject::Conflict(format!(
                 "chat '{id}' is not tracked elsewhere; look at the chat again"
             )));
         };
-        let event = self.event(What::Ended, None, &format!("by {who}: {outcome}"));
+        let event = self.event(What::Ended, None, &format!("by {actor}: {outcome}"));
         self.tell_chat(id, event);
         self.meta.totals.answered += 1;
-        self.close(id, Closed::Answered);
-        Ok(self.answer(id))
+        self.close_chat(id, Closed::Answered);
+        Ok(self.chat_answer(id))
     }
 
-    /// What was tracked was not closed in time: somebody must look at it.
-    pub(crate) fn overdue(&mut self, id: &ChatId) {
-        let event = self.event(What::Overdue, None, "not closed in time where it went on");
-        self.wait_again(id, event, |c| c.refusals.clear());
-        self.line_up(id, self.open_place(&self.chats[id].queue));
+    /// Requeues a tracked chat that was not closed in time.
+    pub(crate) fn requeue_overdue(&mut self, id: &ChatId) {
+        let event = self.event(What::Overdue, None, "not closed in time on the external channel");
+        self.reset_to_waiting(id, event, |c| c.refusals.clear());
+        self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
     }
 }
