@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_language::CLDR_VERSION;
 use meridian_routing::command::{Command, ConfigChange};
 use meridian_routing::ids::Language;
-use meridian_routing::language::Resolved;
+use meridian_routing::language::ResolvedLanguage;
 use meridian_routing::state::State;
 use parking_lot::Mutex;
 
@@ -19,8 +19,8 @@ const CACHE_CAPACITY: usize = 1_024;
 /// Resolves a canonical tag with the built-in locale data. Returns `None` for an unknown tag.
 ///
 /// Cached, because resolving costs more than the rest of starting a chat and tags repeat often.
-pub fn resolve_tag(tag: &Language) -> Option<Resolved> {
-    static CACHE: Mutex<BTreeMap<Language, Option<Resolved>>> = Mutex::new(BTreeMap::new());
+pub fn resolve_tag(tag: &Language) -> Option<ResolvedLanguage> {
+    static CACHE: Mutex<BTreeMap<Language, Option<ResolvedLanguage>>> = Mutex::new(BTreeMap::new());
     let mut cache = CACHE.lock();
     if let Some(known) = cache.get(tag) {
         return known.clone();
@@ -33,14 +33,14 @@ pub fn resolve_tag(tag: &Language) -> Option<Resolved> {
     found
 }
 
-fn resolve_uncached(tag: &Language) -> Option<Resolved> {
+fn resolve_uncached(tag: &Language) -> Option<ResolvedLanguage> {
     let wanted = meridian_language::wanted(tag.as_str()).ok()?;
     let near = wanted
         .near
         .into_iter()
         .map(|(key, apart)| (key, apart.into()));
     let regions = wanted.regions.into_iter();
-    Some(Resolved {
+    Some(ResolvedLanguage {
         language: tag.clone(),
         data: CLDR_VERSION.to_owned(),
         key: wanted.variety.key,
@@ -57,7 +57,7 @@ fn resolve_uncached(tag: &Language) -> Option<Resolved> {
 
 /// Resolves the tags of agents and fallbacks that the state lacks, or knows only from older locale
 /// data.
-pub fn resolve_missing(state: &State) -> Vec<Resolved> {
+pub fn resolve_missing(state: &State) -> Vec<ResolvedLanguage> {
     let spoken = state.languages_spoken().into_iter();
     let missing = spoken.filter(|tag| !state.language_known(tag, CLDR_VERSION));
     missing.filter_map(resolve_tag).collect()

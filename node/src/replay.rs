@@ -11,7 +11,7 @@ use meridian_routing::command::StampedCommand;
 use meridian_routing::ids::*;
 use meridian_routing::invariants::Seen;
 use meridian_routing::state::{Chat, State};
-use meridian_routing::version::Version;
+use meridian_routing::version::ConfigVersion;
 
 use crate::convert::{command, entity, history};
 use crate::driver::{WriteError, Driver};
@@ -69,7 +69,7 @@ impl Driver {
         &self,
         number: u64,
         changes_max: u32,
-    ) -> Result<Option<(Version, u32)>, WriteError> {
+    ) -> Result<Option<(ConfigVersion, u32)>, WriteError> {
         self.wait_history().await?;
         let read = self.group()?.with_history(move |get| {
             let get = |key: Vec<u8>| get(&key).map_err(WriteError::internal);
@@ -139,7 +139,7 @@ impl Driver {
     /// # Errors
     /// [`WriteError::Internal`] if reading or decoding fails.
     pub async fn configuration_at(&self, number: u64) -> Result<Option<State>, WriteError> {
-        let mut then = self.state().configuration();
+        let mut then = self.state().clone_configuration();
         if number > then.meta().version {
             return Ok(None);
         }

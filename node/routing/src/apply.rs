@@ -13,7 +13,7 @@ use crate::mutants::{self, Mutant};
 use crate::name::Name;
 use crate::offer::check_length;
 use crate::state::{Chat, Key, Request, State};
-use crate::version::Version;
+use crate::version::ConfigVersion;
 
 /// The outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Outcome {
     /// Chats to write to the history: those just closed, or rated after closing.
     pub history: Vec<Arc<Chat>>,
     /// The configuration version to write to the history, if the command created one.
-    pub version: Option<Version>,
+    pub version: Option<ConfigVersion>,
     /// The audit record to write to the history, if the command is audited.
     pub record: Option<AuditEntry>,
 }

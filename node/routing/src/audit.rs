@@ -11,7 +11,7 @@ use crate::command::{Command, ConfigChange, StampedCommand};
 use crate::ids::{Millis, NodeId};
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
 use crate::state::State;
-use crate::version::{How, Version};
+use crate::version::{EditKind, ConfigVersion};
 
 /// The head of the hash chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl State {
 
 /// Describes a command for the audit log. Returns `None` for routine commands of agents, visitors
 /// and nodes; chat timelines cover those.
-fn describe_command(command: &Command, version: Option<&Version>) -> Option<String> {
+fn describe_command(command: &Command, version: Option<&ConfigVersion>) -> Option<String> {
     Some(match command {
         Command::Configure(_) => describe_version(version?),
         Command::EmergencyClose { target: what, until: 0, .. } => format!("opened {what} again"),
@@ -133,12 +133,12 @@ fn describe_nodes(nodes: &[NodeId]) -> String {
     format!("node {}", numbers.join(", "))
 }
 
-fn describe_version(version: &Version) -> String {
-    let one = |(how, undo): (How, &ConfigChange)| {
+fn describe_version(version: &ConfigVersion) -> String {
+    let one = |(how, undo): (EditKind, &ConfigChange)| {
         let how = match how {
-            How::Added => "added",
-            How::Replaced => "changed",
-            How::Removed => "removed",
+            EditKind::Added => "added",
+            EditKind::Replaced => "changed",
+            EditKind::Removed => "removed",
         };
         match undo {
             ConfigChange::PutWorkspace(_) => format!("{how} the workspace"),
@@ -156,7 +156,7 @@ fn describe_version(version: &Version) -> String {
             ConfigChange::IfVersion(version) => format!("{how} version {version}"),
         }
     };
-    let changes = version.changes.iter().map(|c| one((c.how, &c.undo)));
+    let changes = version.changes.iter().map(|c| one((c.kind, &c.undo)));
     let mut parts: Vec<String> = changes.take(AUDIT_OBJECTS_MAX).collect();
     let more = version.changes.len() - parts.len();
     if more > 0 {

@@ -133,7 +133,7 @@ impl State {
         }
         let mut meanings = false;
         for resolved in &new.resolved {
-            meanings |= self.learn(resolved);
+            meanings |= self.store_language(resolved);
         }
         if meanings {
             self.reline();

@@ -1,5 +1,4 @@
-//! What configuration must keep to: a set of changes is checked as a whole against what it would leave
-//! behind.
+//! Validates a set of configuration changes against the configuration that would result.
 
 mod agent;
 mod queue;
@@ -12,14 +11,14 @@ use crate::chat::unknown_object;
 use crate::command::ConfigChange;
 use crate::effect::Reject;
 use crate::ids::*;
-use crate::language::Resolved;
+use crate::language::ResolvedLanguage;
 use crate::limits::*;
 use crate::model::*;
 use crate::offer::{check_range, check_length};
 use crate::state::State;
 
-/// What the configuration would be, object by object: the changes over the state.
-pub(crate) struct View<'a> {
+/// The current configuration with pending changes overlaid.
+pub(crate) struct PendingConfig<'a> {
     state: &'a State,
     regions: BTreeMap<&'a RegionId, Option<&'a Region>>,
     schedules: BTreeMap<&'a ScheduleId, Option<&'a Schedule>>,
@@ -27,7 +26,7 @@ pub(crate) struct View<'a> {
     agents: BTreeMap<&'a AgentId, Option<&'a Agent>>,
 }
 
-type Check = Result<(), Reject>;
+type CheckResult = Result<(), Reject>;
 
 fn invalid(field: impl Into<String>, problem: impl Into<String>, fix: impl Into<String>) -> Reject {
     Reject::Invalid {
@@ -37,8 +36,8 @@ fn invalid(field: impl Into<String>, problem: impl Into<String>, fix: impl Into<
     }
 }
 
-/// Ids travel in URLs, labels and file names, so they are kept plain.
-pub(crate) fn check_id(field: &str, id: &str) -> Check {
+/// Rejects an id that is not safe in URLs, labels and file names.
+pub(crate) fn check_id(field: &str, id: &str) -> CheckResult {
     check_length(field, id, 1, ID_BYTES_MAX)?;
     let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
     if plain(id.as_bytes()[0]) && id.bytes().all(|b| plain(b) || b"-_.".contains(&b)) {
@@ -47,23 +46,23 @@ pub(crate) fn check_id(field: &str, id: &str) -> Check {
     Err(invalid(
         field,
         format!("'{id}' is not a plain id"),
-        "use a-z, 0-9, '-', '_' and '.', begun by a letter or digit",
+        "use a-z, 0-9, '-', '_' and '.', starting with a letter or digit",
     ))
 }
 
-/// Refuses a list that names something twice.
-pub(crate) fn check_once<T: Ord + std::fmt::Display>(
+/// Rejects a list with duplicates.
+pub(crate) fn check_unique<T: Ord + std::fmt::Display>(
     field: &str,
     part: &str,
     items: impl Iterator<Item = T>,
-) -> Check {
+) -> CheckResult {
     let mut seen = BTreeMap::new();
     for (i, item) in items.enumerate() {
         if let Some(first) = seen.get(&item) {
             return Err(invalid(
                 format!("{field}[{i}]{part}"),
                 format!("'{item}' is named twice, first at {field}[{first}]{part}"),
-                "take one out",
+                "remove one",
             ));
         }
         seen.insert(item, i);
@@ -71,8 +70,8 @@ pub(crate) fn check_once<T: Ord + std::fmt::Display>(
     Ok(())
 }
 
-/// Bounds what a tag is said to mean.
-pub(crate) fn check_resolved(resolved: &Resolved, at: &str) -> Check {
+/// Checks the bounds of a tag's locale data.
+pub(crate) fn check_resolved(resolved: &ResolvedLanguage, at: &str) -> CheckResult {
     check_language(&format!("{at}.language"), &resolved.language)?;
     check_length(&format!("{at}.data"), &resolved.data, 1, NAME_BYTES_MAX)?;
     check_length(&format!("{at}.key"), &resolved.key, 2, LANGUAGE_BYTES_MAX)?;
@@ -90,20 +89,20 @@ pub(crate) fn check_resolved(resolved: &Resolved, at: &str) -> Check {
         0,
         most,
     )?;
-    for (i, (key, apart)) in resolved.near.iter().enumerate() {
+    for (i, (key, distance)) in resolved.near.iter().enumerate() {
         check_length(&format!("{at}.near[{i}]"), key, 2, LANGUAGE_BYTES_MAX)?;
         check_range(
             &format!("{at}.near[{i}]"),
-            (*apart).into(),
+            (*distance).into(),
             0,
             LANGUAGE_DISTANCE_MAX.into(),
         )?;
     }
-    let apart = resolved.regions.iter().map(|(_, apart)| *apart);
-    for apart in apart.chain([resolved.elsewhere]) {
+    let distance = resolved.regions.iter().map(|(_, apart)| *apart);
+    for distance in distance.chain([resolved.elsewhere]) {
         check_range(
             &format!("{at}.regions"),
-            apart.into(),
+            distance.into(),
             0,
             LANGUAGE_DISTANCE_MAX.into(),
         )?;
@@ -111,19 +110,19 @@ pub(crate) fn check_resolved(resolved: &Resolved, at: &str) -> Check {
     Ok(())
 }
 
-fn check_language(field: &str, language: &Language) -> Check {
+fn check_language(field: &str, language: &Language) -> CheckResult {
     check_length(field, language.as_str(), 2, LANGUAGE_BYTES_MAX)
 }
 
-impl<'a> View<'a> {
-    pub(crate) fn of(state: &'a State, changes: &'a [ConfigChange]) -> Result<Self, Reject> {
+impl<'a> PendingConfig<'a> {
+    pub(crate) fn new(state: &'a State, changes: &'a [ConfigChange]) -> Result<Self, Reject> {
         let workspaces = changes
             .iter()
             .filter(|c| matches!(c, ConfigChange::PutWorkspace(_)));
         if workspaces.count() > 1 {
-            return Err(invalid("workspace", "is given twice", "take one out"));
+            return Err(invalid("workspace", "is given twice", "remove one"));
         }
-        let mut view = View {
+        let mut view = PendingConfig {
             state,
             regions: BTreeMap::new(),
             schedules: BTreeMap::new(),
@@ -137,7 +136,7 @@ impl<'a> View<'a> {
                     .regions
                     .insert(&r.id, Some(r))
                     .map(|_| ("regions", r.id.as_str())),
-                // Whether it counts or not, which objects there are stays the same.
+                // These changes never add or remove an object.
                 ConfigChange::ExtendSchedule(_)
                 | ConfigChange::LearnLanguage(_)
                 | ConfigChange::IfVersion(_) => None,
@@ -194,14 +193,14 @@ impl<'a> View<'a> {
                 return Err(invalid(
                     field,
                     format!("'{id}' is named twice"),
-                    "take one out",
+                    "remove one",
                 ));
             }
         }
         Ok(view)
     }
 
-    fn region(&self, field: &str, id: &RegionId) -> Check {
+    fn require_region(&self, field: &str, id: &RegionId) -> CheckResult {
         let known = self
             .regions
             .get(id)
@@ -212,7 +211,7 @@ impl<'a> View<'a> {
             Err(unknown_object(field, "region", id.as_str()))
         }
     }
-    fn schedule(&self, field: &str, id: &ScheduleId) -> Check {
+    fn require_schedule(&self, field: &str, id: &ScheduleId) -> CheckResult {
         let known = self
             .schedules
             .get(id)
@@ -230,39 +229,39 @@ impl<'a> View<'a> {
             .unwrap_or_else(|| self.state.queues.get(id))
     }
     fn all_regions(&self) -> impl Iterator<Item = &'a Region> {
-        let kept = self
+        let unchanged = self
             .state
             .regions
             .values()
             .filter(|r| !self.regions.contains_key(&r.id));
-        kept.chain(self.regions.values().copied().flatten())
+        unchanged.chain(self.regions.values().copied().flatten())
     }
     pub(crate) fn all_queues(&self) -> impl Iterator<Item = &'a Queue> {
-        let kept = self
+        let unchanged = self
             .state
             .queues
             .values()
             .filter(|q| !self.queues.contains_key(&q.id));
-        kept.chain(self.queues.values().copied().flatten())
+        unchanged.chain(self.queues.values().copied().flatten())
     }
     fn all_agents(&self) -> impl Iterator<Item = &'a Agent> {
-        let kept = self
+        let unchanged = self
             .state
             .agents
             .values()
             .map(|a| &a.config)
             .filter(|a| !self.agents.contains_key(&a.id));
-        kept.chain(self.agents.values().copied().flatten())
+        unchanged.chain(self.agents.values().copied().flatten())
     }
 
-    pub(crate) fn check_put(&self, change: &ConfigChange, place: usize) -> Check {
+    pub(crate) fn check_put(&self, change: &ConfigChange, place: usize) -> CheckResult {
         match change {
             ConfigChange::PutWorkspace(workspace) => check_workspace(workspace),
             ConfigChange::PutRegion(region) => {
                 let at = format!("regions[{place}]");
                 check_id(&format!("{at}.id"), region.id.as_str())?;
                 check_length(&format!("{at}.zone"), &region.zone, 1, NAME_BYTES_MAX)?;
-                self.schedule(&format!("{at}.schedule"), &region.schedule)?;
+                self.require_schedule(&format!("{at}.schedule"), &region.schedule)?;
                 self.check_neighbours(region, &at)
             }
             ConfigChange::PutSchedule(schedule) | ConfigChange::ExtendSchedule(schedule) => {
@@ -279,7 +278,7 @@ impl<'a> View<'a> {
     }
 
     /// Rejects changes that were made from another version of the configuration.
-    fn check_version(&self, made_from: u64) -> Check {
+    fn check_version(&self, made_from: u64) -> CheckResult {
         let now = self.state.meta.version;
         if made_from == now {
             return Ok(());
@@ -289,8 +288,8 @@ impl<'a> View<'a> {
         )))
     }
 
-    /// Nothing kept may refer to what is removed.
-    pub(crate) fn check_removals(&self) -> Check {
+    /// Rejects the removal of an object that is still in use, and checks the region limit.
+    pub(crate) fn check_removals(&self) -> CheckResult {
         let gone = |kind: &str, id: &dyn std::fmt::Display, by: String| {
             invalid(
                 format!("remove_{kind}s"),
@@ -393,7 +392,7 @@ impl<'a> View<'a> {
     }
 }
 
-fn check_workspace(workspace: &Workspace) -> Check {
+fn check_workspace(workspace: &Workspace) -> CheckResult {
     check_length("workspace.name", &workspace.name, 1, NAME_BYTES_MAX)?;
     check_range(
         "workspace.fallbacks",
@@ -413,9 +412,9 @@ fn check_workspace(workspace: &Workspace) -> Check {
         for (a, other) in accept.iter().enumerate() {
             check_language(&format!("{at}.accept[{a}]"), other)?;
         }
-        check_once(&format!("{at}.accept"), "", accept.iter())?;
+        check_unique(&format!("{at}.accept"), "", accept.iter())?;
     }
-    check_once(
+    check_unique(
         "workspace.fallbacks",
         ".language",
         workspace.fallbacks.iter().map(|(l, _)| l),
@@ -439,10 +438,10 @@ fn check_workspace(workspace: &Workspace) -> Check {
         check_range(&format!("{at}.weight"), weight, 1, WEIGHT_MAX.into())?;
     }
     let pair = |l: &Load| format!("{}/{}", l.channel, l.kind);
-    check_once("workspace.loads", "", workspace.loads.iter().map(pair))
+    check_unique("workspace.loads", "", workspace.loads.iter().map(pair))
 }
 
-fn check_schedule(schedule: &Schedule, at: &str) -> Check {
+fn check_schedule(schedule: &Schedule, at: &str) -> CheckResult {
     check_id(&format!("{at}.id"), schedule.id.as_str())?;
     let last = schedule.last_offer_ms.into();
     check_range(&format!("{at}.last_offer"), last, 0, DAY_MS.into())?;

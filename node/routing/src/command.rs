@@ -1,11 +1,11 @@
 //! The commands that change the state, and their stateless validation.
 
 use crate::access::{ApiKey, Digest, Secret};
-use crate::checks::{check_id, check_once, check_resolved};
+use crate::checks::{check_id, check_unique, check_resolved};
 pub use crate::emergency_close::CloseTarget;
 use crate::effect::Reject;
 use crate::ids::*;
-use crate::language::Resolved;
+use crate::language::ResolvedLanguage;
 use crate::limits::*;
 use crate::model::*;
 use crate::nodes::Invitation;
@@ -572,7 +572,7 @@ impl NewChat {
             let field = format!("skills[{i}].level");
             check_range(&field, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
         }
-        check_once("skills", ".skill", self.skills.iter().map(|s| &s.skill))?;
+        check_unique("skills", ".skill", self.skills.iter().map(|s| &s.skill))?;
         check_range("priority", self.priority.into(), 0, PRIORITY_MAX.into())?;
         check_range("weight", self.weight.into(), 0, WEIGHT_MAX.into())?;
         for (field, word) in [("channel", &self.channel), ("kind", &self.kind)] {
@@ -608,7 +608,7 @@ pub enum ConfigChange {
     /// An agent.
     PutAgent(Agent),
     /// Locale data for a language tag. Ignored if the stored data is at least as new.
-    LearnLanguage(Resolved),
+    LearnLanguage(ResolvedLanguage),
     /// Rejects the whole set unless the configuration is at this version.
     IfVersion(u64),
     /// Removes a region nothing refers to.
@@ -631,7 +631,7 @@ pub struct NewChat {
     /// The visitor's languages, best first, 1..=8.
     pub languages: Vec<WantedLanguage>,
     /// Locale data for the tags that the proposer did not find in the state.
-    pub resolved: Vec<Resolved>,
+    pub resolved: Vec<ResolvedLanguage>,
     /// The visitor's region, when known.
     pub region: Option<RegionId>,
     /// Opaque id that identifies a returning visitor; at most 128 bytes, may be empty.

@@ -1,8 +1,8 @@
-//! Configuration: a set of changes is put in force as a whole, or not at all.
+//! Applies sets of configuration changes atomically.
 
 use std::sync::Arc;
 
-use crate::checks::View;
+use crate::checks::PendingConfig;
 use crate::emergency_close::CloseTarget;
 use crate::command::{ConfigChange, count_requested_changes};
 use crate::effect::{Answer, Effect, Reject};
@@ -10,7 +10,7 @@ use crate::explain::What;
 use crate::ids::*;
 use crate::model::*;
 use crate::state::{AgentState, Key, State};
-use crate::version::Version;
+use crate::version::ConfigVersion;
 
 impl State {
     pub(crate) fn configure(
@@ -18,37 +18,38 @@ impl State {
         changes: &[ConfigChange],
         actor: &str,
     ) -> Result<Answer, Reject> {
-        self.check(changes)?;
-        let mut meanings = false;
-        let mut told = Vec::new();
+        self.validate_changes(changes)?;
+        let mut languages_changed = false;
+        let mut recorded = Vec::new();
         for change in changes {
-            told.extend(self.about_to(change));
+            recorded.extend(self.undo_entry(change));
             match change {
-                ConfigChange::LearnLanguage(resolved) => meanings |= self.learn(resolved),
-                change => self.put_in_force(change),
+                ConfigChange::LearnLanguage(resolved) => languages_changed |= self.store_language(resolved),
+                change => self.apply_change(change),
             }
         }
-        if !told.is_empty() {
+        if !recorded.is_empty() {
             self.meta.version += 1;
-            self.work.version = Some(Version {
+            self.work.version = Some(ConfigVersion {
                 number: self.meta.version,
                 index: self.meta.index,
                 at: self.meta.now,
                 actor: actor.to_owned(),
-                changes: told,
+                changes: recorded,
             });
         }
-        // What a tag means is nothing that anybody looks at, and any page may name a new one.
+        // Do not notify subscribers of new language tags: they do not use them, and any visitor can
+        // add one.
         self.work.configured |= count_requested_changes(changes) > 0;
         if !changes.is_empty() {
-            self.derive_again(changes, meanings);
+            self.update_indexes(changes, languages_changed);
         }
         Ok(Answer::Done)
     }
 
-    /// Brings the indexes in line with what was changed, and leaves the rest of them alone.
-    fn derive_again(&mut self, changes: &[ConfigChange], meanings: bool) {
-        let (mut demands, mut hours) = (meanings, false);
+    /// Updates only the indexes that the changes affect.
+    fn update_indexes(&mut self, changes: &[ConfigChange], languages_changed: bool) {
+        let (mut demands, mut hours) = (languages_changed, false);
         for change in changes {
             match change {
                 ConfigChange::PutWorkspace(_)
@@ -60,7 +61,7 @@ impl State {
                 | ConfigChange::RemoveSchedule(_) => hours = true,
                 ConfigChange::PutAgent(Agent { id, .. }) | ConfigChange::RemoveAgent(id) => {
                     self.seat(id);
-                    // Chats held for them go by their team and their bench.
+                    // Chats held for the agent depend on their team and agent group.
                     demands |= self.index.held_lines.contains_key(id);
                 }
                 ConfigChange::RemoveRegion(_)
@@ -77,7 +78,7 @@ impl State {
             .iter()
             .any(|c| matches!(c, ConfigChange::PutWorkspace(_)))
         {
-            // The rule for breaks may be another.
+            // The break rule may have changed.
             let off = self.workspace.break_after_ms == 0;
             for id in self.agents.keys().cloned().collect::<Vec<_>>() {
                 match off && self.agents[&id].break_due {
@@ -91,15 +92,15 @@ impl State {
         }
         for change in changes {
             if let ConfigChange::PutAgent(Agent { id, .. }) = change {
-                self.unload(id);
+                self.withdraw_excess_offers(id);
             }
         }
-        // What fell due by the new hours falls due now.
+        // Cached return times may be stale under the new schedules.
         self.work.due.clear();
     }
 
-    /// Takes back offers that a lowered capacity has no room for; what the agent talks about already stays.
-    pub(crate) fn unload(&mut self, id: &AgentId) {
+    /// Withdraws offers that exceed a lowered capacity. Active chats stay.
+    pub(crate) fn withdraw_excess_offers(&mut self, id: &AgentId) {
         let offers: Vec<ChatId> = self
             .held(id)
             .filter(|c| matches!(c.phase, Phase::Offered { .. }))
@@ -123,19 +124,19 @@ impl State {
         }
     }
 
-    /// Whether a set of changes would be accepted, without making it; for a dry run.
+    /// Validates a set of changes without applying it.
     ///
     /// # Errors
-    /// The first field at fault. Objects are named by kind and place among the puts of their kind, such as
-    /// `agents[3].capacity`.
-    pub fn check(&self, changes: &[ConfigChange]) -> Result<(), Reject> {
-        let view = View::of(self, changes)?;
+    /// The first invalid field. Objects are named by kind and by index among the puts of that kind,
+    /// such as `agents[3].capacity`.
+    pub fn validate_changes(&self, changes: &[ConfigChange]) -> Result<(), Reject> {
+        let view = PendingConfig::new(self, changes)?;
         let mut places = [0; 4];
         for change in changes {
             let kind = match change {
                 ConfigChange::PutRegion(_) => 0,
-                // One that came too late is ignored, so nothing of it can be at fault.
-                ConfigChange::ExtendSchedule(s) if !self.extends(s) => continue,
+                // A stale extension is ignored, so it needs no validation.
+                ConfigChange::ExtendSchedule(s) if !self.is_current_extension(s) => continue,
                 ConfigChange::PutSchedule(_) | ConfigChange::ExtendSchedule(_) => 1,
                 ConfigChange::PutQueue(_) => 2,
                 ConfigChange::PutAgent(_) => 3,
@@ -147,7 +148,7 @@ impl State {
             view.check_put(change, places[kind])?;
             places[kind] += 1;
         }
-        // A queue left alone may overflow into one that was changed.
+        // An unchanged queue may overflow into a changed one.
         for queue in view
             .all_queues()
             .filter(|q| !view.queues.contains_key(&q.id))
@@ -157,16 +158,16 @@ impl State {
         view.check_removals()
     }
 
-    /// Whether a schedule resolved anew still stands for the one in force.
-    fn extends(&self, resolved: &Schedule) -> bool {
+    /// Returns true if `resolved` has the current schedule's source and zone data at least as new.
+    fn is_current_extension(&self, resolved: &Schedule) -> bool {
         self.schedules.get(&resolved.id).is_some_and(|present| {
             present.source == resolved.source && present.zone_data <= resolved.zone_data
         })
     }
 
-    fn put_in_force(&mut self, change: &ConfigChange) {
+    fn apply_change(&mut self, change: &ConfigChange) {
         let key = match change {
-            ConfigChange::ExtendSchedule(schedule) if !self.extends(schedule) => return,
+            ConfigChange::ExtendSchedule(schedule) if !self.is_current_extension(schedule) => return,
             ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_) => return,
             ConfigChange::PutWorkspace(workspace) => {
                 self.workspace = workspace.clone();
@@ -218,7 +219,7 @@ impl State {
             }
             ConfigChange::RemoveAgent(id) => {
                 if let Some(agent) = self.agents.remove(id) {
-                    // Should an agent of this name come again, old sessions stay fenced.
+                    // Keep old sessions fenced if an agent with this id is added again.
                     self.meta.epoch_floor = self.meta.epoch_floor.max(agent.epoch);
                     if agent.node != 0 {
                         self.work.effects.push(Effect::SessionFenced {

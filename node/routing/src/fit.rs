@@ -2,7 +2,7 @@
 //! that does not depend on who is free just now, so it is worked out once per kind and kept.
 
 use crate::ids::*;
-use crate::language::Resolved;
+use crate::language::ResolvedLanguage;
 use crate::limits::{
     CHAT_LANGUAGES_MAX, LANGUAGE_DISTANCE_MAX, LANGUAGE_FORM_MAX, SKILL_LEVEL_MAX,
 };
@@ -35,7 +35,7 @@ pub(crate) struct Line {
     /// With the visitor's weight of each.
     pub languages: Vec<(Language, u32)>,
     /// Meanings of languages that the state does not know: of a question alone, which changes nothing.
-    pub meanings: Vec<Resolved>,
+    pub meanings: Vec<ResolvedLanguage>,
     pub skills: Vec<(SkillId, u32)>,
     /// Whom the chats are held for, where they are.
     pub held: Option<HeldFor>,
@@ -416,14 +416,14 @@ impl State {
     fn language_rank(
         &self,
         step: &RelaxationStep,
-        (wanted, meanings): (&[(Language, u32)], &[Resolved]),
+        (wanted, meanings): (&[(Language, u32)], &[ResolvedLanguage]),
         spoken: &[(Language, Level)],
     ) -> Option<u32> {
         let near = |tag: &Language| {
             let able = spoken
                 .iter()
                 .filter(|(_, level)| *level >= step.language_level);
-            let apart = able.filter_map(|(has, _)| self.distance(meanings, tag, has));
+            let apart = able.filter_map(|(has, _)| self.language_distance(meanings, tag, has));
             apart.filter(|d| *d <= step.language_distance_max).min()
         };
         let counts = |place: u32, weight: u32| {
@@ -453,10 +453,10 @@ impl State {
 
     /// The languages that the workspace accepts in place of another: by the rule for that tag, else by the rule for its
     /// nearest form in the same script. So a rule for `no` applies to `nb`.
-    fn fallbacks(&self, wanted: &Language, meanings: &[Resolved]) -> &[Language] {
+    fn fallbacks(&self, wanted: &Language, meanings: &[ResolvedLanguage]) -> &[Language] {
         let rules = self.workspace.fallbacks.iter();
         let script = |tag: &Language| {
-            let (_, script) = self.meaning(meanings, tag)?.key.split_once('-')?;
+            let (_, script) = self.resolved_language(meanings, tag)?.key.split_once('-')?;
             Some(script)
         };
         let same = |from: &Language| match script(from).zip(script(wanted)) {
@@ -464,7 +464,7 @@ impl State {
             None => true,
         };
         let nearest = rules
-            .filter_map(|rule| Some((self.distance(meanings, wanted, &rule.0)?, rule)))
+            .filter_map(|rule| Some((self.language_distance(meanings, wanted, &rule.0)?, rule)))
             .filter(|(apart, rule)| *apart <= LANGUAGE_FORM_MAX && same(&rule.0))
             .min_by_key(|(apart, _)| *apart);
         nearest.map_or(&[], |(_, (_, accept))| accept)

@@ -1,5 +1,7 @@
-//! Languages as integers. What a tag means was resolved from locale data before it was proposed; here distances
-//! are looked up and added, so every replica finds the same whatever data its program carries.
+//! Computes language distances with integer arithmetic.
+//!
+//! The proposer resolves tags from locale data. The core only looks up and adds distances, so
+//! replicas agree even if their locale data differs.
 
 use std::collections::BTreeSet;
 
@@ -8,33 +10,35 @@ use crate::limits::LANGUAGES_MAX;
 use crate::model::Agent;
 use crate::state::{Key, State};
 
-/// A tag, resolved: how it is spoken, and what comes near when it is asked for.
+/// A language tag with the locale data needed to compute distances.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Resolved {
+pub struct ResolvedLanguage {
     /// The canonical tag.
     pub language: Language,
     /// Version of the locale data, such as `48.2.0`.
     pub data: String,
-    /// Language and script with nothing left out, such as `zh-Hant`.
+    /// Maximized language and script, such as `zh-Hant`.
     pub key: String,
-    /// The region with nothing left out, such as `TW`.
+    /// Maximized region, such as `TW`.
     pub region: String,
-    /// Which regions it is like; 0 = nothing is said of it.
+    /// The region's match group; 0 = none.
     pub group: u32,
-    /// Whether it stands for its neighbours, and so is nearer than they are by one.
+    /// True for a paradigm locale, whose distance from other regions is reduced by one.
     pub paradigm: bool,
-    /// Beginnings of keys that come near and how far each is; the first that fits counts.
+    /// Key prefixes of nearby languages, with their distances. The first match applies.
     pub near: Vec<(String, u32)>,
-    /// How much farther another region is, by its group.
+    /// Additional distance to another region, by its group.
     pub regions: Vec<(u32, u32)>,
-    /// How much farther one of any other group is.
+    /// Additional distance to a region of any other group.
     pub elsewhere: u32,
 }
 
-impl Resolved {
-    /// How far `spoken` is from what is wanted here; `None` = it is another language. 0 = the same language,
-    /// script and region. By the rules of UTS #35, Enhanced Language Matching, times ten.
-    pub fn distance(&self, spoken: &Resolved) -> Option<u32> {
+impl ResolvedLanguage {
+    /// Returns the distance from this wanted language to `spoken`; `None` if they are unrelated.
+    ///
+    /// 0 = same language, script and region. Values are those of UTS #35, Enhanced Language
+    /// Matching, times ten.
+    pub fn distance(&self, spoken: &ResolvedLanguage) -> Option<u32> {
         let fits = |(key, _): &&(String, u32)| spoken.key.starts_with(key.as_str());
         let (_, apart) = self.near.iter().find(fits)?;
         if self.region == spoken.region {
@@ -46,55 +50,56 @@ impl Resolved {
     }
 }
 
-/// Wanted by a visitor who names no language; every language is as near to it as can be.
+/// The tag of a visitor who names no language. Its distance to every language is 0.
 pub const UNDETERMINED: &str = "und";
 
 impl State {
-    /// How far what is spoken is from what is wanted. A tag that is not resolved is near to itself and to what
-    /// has parts left off at its end, and to nothing else.
-    /// `asked` has the meanings of tags that only a question names.
-    pub(crate) fn distance(
+    /// Returns the distance from `wanted` to `spoken`.
+    ///
+    /// Unresolved tags match only if they are equal or one is a subtag prefix of the other. `extra`
+    /// holds locale data supplied by a read-only query.
+    pub(crate) fn language_distance(
         &self,
-        asked: &[Resolved],
+        extra: &[ResolvedLanguage],
         wanted: &Language,
         spoken: &Language,
     ) -> Option<u32> {
         if wanted == spoken || wanted.as_str() == UNDETERMINED {
             return Some(0);
         }
-        let known = |tag: &Language| self.meaning(asked, tag);
+        let known = |tag: &Language| self.resolved_language(extra, tag);
         match known(wanted).zip(known(spoken)) {
             Some((wanted, spoken)) => wanted.distance(spoken),
-            None => unresolved(wanted, spoken),
+            None => prefix_distance(wanted, spoken),
         }
     }
 
-    /// How far the nearest language an agent speaks is from what is wanted, as [`Resolved::distance`]; `None` = they speak
-    /// another.
-    pub fn language_apart(&self, wanted: &Language, agent: &Agent) -> Option<u32> {
+    /// Returns the smallest [`ResolvedLanguage::distance`] to any of the agent's languages; `None`
+    /// if all are unrelated.
+    pub fn agent_language_distance(&self, wanted: &Language, agent: &Agent) -> Option<u32> {
         let spoken = agent.languages.iter();
         spoken
-            .filter_map(|l| self.distance(&[], wanted, &l.language))
+            .filter_map(|l| self.language_distance(&[], wanted, &l.language))
             .min()
     }
 
-    /// The meaning of a tag, if it is known here or from the question asked.
-    pub(crate) fn meaning<'a>(
+    /// Looks up a tag's locale data in the state, then in `extra`.
+    pub(crate) fn resolved_language<'a>(
         &'a self,
-        asked: &'a [Resolved],
+        extra: &'a [ResolvedLanguage],
         tag: &Language,
-    ) -> Option<&'a Resolved> {
+    ) -> Option<&'a ResolvedLanguage> {
         let known = self.languages.get(tag);
-        known.or_else(|| asked.iter().find(|meaning| meaning.language == *tag))
+        known.or_else(|| extra.iter().find(|meaning| meaning.language == *tag))
     }
 
-    /// Whether a tag is resolved with data at least as new.
+    /// Returns true if the tag is resolved with locale data at least as new as `data`.
     pub fn language_known(&self, language: &Language, data: &str) -> bool {
         let known = self.languages.get(language);
         known.is_some_and(|k| k.data.as_str() >= data)
     }
 
-    /// Tags that agents speak and fallbacks name.
+    /// Returns the tags used by agents and fallback rules.
     pub fn languages_spoken(&self) -> BTreeSet<&Language> {
         let agents = self.agents.values().flat_map(|a| &a.config.languages);
         let fallbacks = self.workspace.fallbacks.iter();
@@ -102,21 +107,22 @@ impl State {
         agents.map(|l| &l.language).chain(fallbacks).collect()
     }
 
-    /// Keeps what a tag means; tells whether that may change who fits whom among those present.
-    pub(crate) fn learn(&mut self, resolved: &Resolved) -> bool {
+    /// Stores a tag's locale data. Returns true if this may change the eligibility of existing
+    /// groups.
+    pub(crate) fn store_language(&mut self, resolved: &ResolvedLanguage) -> bool {
         let tag = &resolved.language;
         if self.language_known(tag, &resolved.data) {
             return false;
         }
         if !self.languages.contains_key(tag) && self.languages.len() >= LANGUAGES_MAX {
-            self.forget_languages();
+            self.evict_unused_languages();
             if self.languages.len() >= LANGUAGES_MAX {
                 return false;
             }
         }
         self.languages.insert(tag.clone(), resolved.clone());
         self.work.dirty.push(Key::Language(tag.clone()));
-        let wanted = |line: &crate::fit::Line| line.languages.iter().any(|(l, _)| l == tag);
+        let wanted = |chat_group: &crate::fit::Line| chat_group.languages.iter().any(|(l, _)| l == tag);
         self.index.line_ids.keys().any(wanted)
             || self
                 .index
@@ -125,8 +131,8 @@ impl State {
                 .any(|b| b.key.languages.iter().any(|(l, _)| l == tag))
     }
 
-    /// Forgets tags that nobody speaks and no chat asks for.
-    fn forget_languages(&mut self) {
+    /// Removes tags that no agent, fallback rule or open chat uses.
+    fn evict_unused_languages(&mut self) {
         let mut used: BTreeSet<Language> = self.languages_spoken().into_iter().cloned().collect();
         let open = self.chats.values().filter(|c| !c.is_closed());
         used.extend(open.flat_map(|c| &c.languages).map(|w| w.language.clone()));
@@ -138,7 +144,7 @@ impl State {
     }
 }
 
-fn unresolved(a: &Language, b: &Language) -> Option<u32> {
+fn prefix_distance(a: &Language, b: &Language) -> Option<u32> {
     let (short, long) = if a.as_str().len() < b.as_str().len() {
         (a.as_str(), b.as_str())
     } else {
@@ -157,13 +163,13 @@ mod tests {
 
     #[test]
     fn a_language_is_not_a_prefix_of_another_word() {
-        assert_eq!(unresolved(&"de".into(), &"den".into()), None);
-        assert_eq!(unresolved(&"pt".into(), &"pt-BR".into()), Some(1));
-        assert_eq!(unresolved(&"pt-PT".into(), &"pt-BR".into()), None);
+        assert_eq!(prefix_distance(&"de".into(), &"den".into()), None);
+        assert_eq!(prefix_distance(&"pt".into(), &"pt-BR".into()), Some(1));
+        assert_eq!(prefix_distance(&"pt-PT".into(), &"pt-BR".into()), None);
     }
 
     #[test]
-    fn a_tag_that_a_page_names_wakes_nobody() {
+    fn new_language_tag_emits_no_effect() {
         let mut state = State::default();
         let mut configure = |index, change| {
             let command = Command::Configure(vec![change]);
@@ -177,7 +183,7 @@ mod tests {
             };
             state.apply(&stamped).effects
         };
-        let named = Resolved {
+        let named = ResolvedLanguage {
             language: "en-AQ".into(),
             data: "1".to_owned(),
             key: "en-Latn".to_owned(),

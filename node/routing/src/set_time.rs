@@ -145,7 +145,7 @@ impl State {
         // Moving time back can lower the capacity of an agent in ramp-up.
         for id in self.index.holdings.keys().cloned().collect::<Vec<_>>() {
             if self.excess_load(&id) > self.agents[&id].excess {
-                self.unload(&id);
+                self.withdraw_excess_offers(&id);
             }
         }
         for (schedule, end) in self.ended_between(from, to) {

@@ -11,14 +11,14 @@ use crate::effect::{Answer, Effect, Reject};
 use crate::explain::Event;
 use crate::ids::*;
 use crate::index::{BenchId, Index, LineId};
-use crate::language::Resolved;
+use crate::language::ResolvedLanguage;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
 use crate::nodes::{NodeDrain, Invitation};
 use crate::pin::LeadershipPin;
 use crate::service::QueueStats;
-use crate::version::Version;
+use crate::version::ConfigVersion;
 
 /// Everything replicas agree on.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +32,7 @@ pub struct State {
     // Shared, so that what is written or told of it costs no copy.
     pub(crate) agents: BTreeMap<AgentId, Arc<AgentState>>,
     pub(crate) chats: BTreeMap<ChatId, Arc<Chat>>,
-    pub(crate) languages: BTreeMap<Language, Resolved>,
+    pub(crate) languages: BTreeMap<Language, ResolvedLanguage>,
     pub(crate) visitors: BTreeMap<String, LastAgent>,
     pub(crate) requests: BTreeMap<u64, Arc<Request>>,
     pub(crate) stats: BTreeMap<QueueId, QueueStats>,
@@ -53,7 +53,7 @@ pub(crate) struct Work {
     pub(crate) dirty: Vec<Key>,
     pub(crate) history: BTreeMap<ChatId, Arc<Chat>>,
     pub(crate) configured: bool,
-    pub(crate) version: Option<Version>,
+    pub(crate) version: Option<ConfigVersion>,
     pub(crate) record: Option<AuditEntry>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
@@ -408,7 +408,7 @@ pub enum Entity {
     /// See [`Key::Request`].
     Request(u64, Arc<Request>),
     /// See [`Key::Language`].
-    Language(Resolved),
+    Language(ResolvedLanguage),
     /// See [`Key::Stats`].
     Stats(QueueId, QueueStats),
     /// See [`Key::Closure`].
@@ -510,7 +510,7 @@ impl State {
         &self.agents
     }
     /// What tags mean, by tag.
-    pub fn languages(&self) -> &BTreeMap<Language, Resolved> {
+    pub fn languages(&self) -> &BTreeMap<Language, ResolvedLanguage> {
         &self.languages
     }
     /// Chats by id: all that are not closed, and those closed within [`crate::limits::CLOSED_KEPT_MS`].

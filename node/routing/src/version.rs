@@ -1,4 +1,4 @@
-//! Versions of the configuration: who changed what and when, and what was there before.
+//! Configuration versions, with their author, time and undo information.
 
 use std::sync::Arc;
 
@@ -6,83 +6,84 @@ use crate::command::ConfigChange;
 use crate::ids::*;
 use crate::state::{AgentState, State};
 
-/// One change of the configuration. Schedules resolved anew and tags learnt are none: they mean what they meant.
+/// One change of the configuration. Schedule extensions and new language tags do not create a
+/// version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Version {
+pub struct ConfigVersion {
     /// Counts from 1; the configuration before the first change is version 0.
     pub number: u64,
     /// Log index of the command.
     pub index: u64,
-    /// When.
+    /// Time of the command.
     pub at: Millis,
-    /// Who asked.
+    /// The actor that made the change.
     pub actor: String,
     /// The objects, in the order in which they were changed.
-    pub changes: Vec<Change>,
+    pub changes: Vec<UndoEntry>,
 }
 
-/// How one object was changed.
+/// The change of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    /// How.
-    pub how: How,
-    /// What puts the object back as it was before.
+pub struct UndoEntry {
+    /// The kind of change.
+    pub kind: EditKind,
+    /// The change that restores the previous state of the object.
     pub undo: ConfigChange,
 }
 
-/// How an object was changed.
+/// The kind of change to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum How {
-    /// It was new.
+pub enum EditKind {
+    /// The object was added.
     Added = 1,
-    /// It was replaced.
+    /// The object was replaced.
     Replaced = 2,
-    /// It went.
+    /// The object was removed.
     Removed = 3,
 }
 
 impl State {
-    /// What a change is about to do, where it does anything.
-    pub(crate) fn about_to(&self, change: &ConfigChange) -> Option<Change> {
+    /// Returns the undo entry for a pending change; `None` if it changes no versioned object.
+    pub(crate) fn undo_entry(&self, change: &ConfigChange) -> Option<UndoEntry> {
         use ConfigChange::*;
         let put = |undo: Option<ConfigChange>, gone: ConfigChange| match undo {
             Some(undo) if undo == *change => None,
-            Some(undo) => Some((How::Replaced, undo)),
-            None => Some((How::Added, gone)),
+            Some(undo) => Some((EditKind::Replaced, undo)),
+            None => Some((EditKind::Added, gone)),
         };
         let (how, undo) = match change {
             PutWorkspace(w) if *w == self.workspace => None,
-            PutWorkspace(_) => Some((How::Replaced, PutWorkspace(self.workspace.clone()))),
-            PutRegion(r) => put(self.region_now(&r.id), RemoveRegion(r.id.clone())),
-            PutSchedule(s) => put(self.schedule_now(&s.id), RemoveSchedule(s.id.clone())),
-            PutQueue(q) => put(self.queue_now(&q.id), RemoveQueue(q.id.clone())),
-            PutAgent(a) => put(self.agent_now(&a.id), RemoveAgent(a.id.clone())),
-            RemoveRegion(id) => self.region_now(id).map(|undo| (How::Removed, undo)),
-            RemoveSchedule(id) => self.schedule_now(id).map(|undo| (How::Removed, undo)),
-            RemoveQueue(id) => self.queue_now(id).map(|undo| (How::Removed, undo)),
-            RemoveAgent(id) => self.agent_now(id).map(|undo| (How::Removed, undo)),
+            PutWorkspace(_) => Some((EditKind::Replaced, PutWorkspace(self.workspace.clone()))),
+            PutRegion(r) => put(self.region_as_put(&r.id), RemoveRegion(r.id.clone())),
+            PutSchedule(s) => put(self.schedule_as_put(&s.id), RemoveSchedule(s.id.clone())),
+            PutQueue(q) => put(self.queue_as_put(&q.id), RemoveQueue(q.id.clone())),
+            PutAgent(a) => put(self.agent_as_put(&a.id), RemoveAgent(a.id.clone())),
+            RemoveRegion(id) => self.region_as_put(id).map(|undo| (EditKind::Removed, undo)),
+            RemoveSchedule(id) => self.schedule_as_put(id).map(|undo| (EditKind::Removed, undo)),
+            RemoveQueue(id) => self.queue_as_put(id).map(|undo| (EditKind::Removed, undo)),
+            RemoveAgent(id) => self.agent_as_put(id).map(|undo| (EditKind::Removed, undo)),
             ExtendSchedule(_) | LearnLanguage(_) | IfVersion(_) => None,
         }?;
-        Some(Change { how, undo })
+        Some(UndoEntry { kind: how, undo })
     }
 
-    fn region_now(&self, id: &RegionId) -> Option<ConfigChange> {
+    fn region_as_put(&self, id: &RegionId) -> Option<ConfigChange> {
         self.regions.get(id).cloned().map(ConfigChange::PutRegion)
     }
-    fn schedule_now(&self, id: &ScheduleId) -> Option<ConfigChange> {
+    fn schedule_as_put(&self, id: &ScheduleId) -> Option<ConfigChange> {
         let schedule = self.schedules.get(id).cloned();
         schedule.map(ConfigChange::PutSchedule)
     }
-    fn queue_now(&self, id: &QueueId) -> Option<ConfigChange> {
+    fn queue_as_put(&self, id: &QueueId) -> Option<ConfigChange> {
         self.queues.get(id).cloned().map(ConfigChange::PutQueue)
     }
-    fn agent_now(&self, id: &AgentId) -> Option<ConfigChange> {
+    fn agent_as_put(&self, id: &AgentId) -> Option<ConfigChange> {
         let agent = self.agents.get(id).map(|a| a.config.clone());
         agent.map(ConfigChange::PutAgent)
     }
 
-    /// The configuration alone, as a state in which nobody is at work and no chat waits, to undo changes in.
-    pub fn configuration(&self) -> State {
+    /// Copies the configuration, without chats or indexes, for use with [`Self::undo`].
+    pub fn clone_configuration(&self) -> State {
         State {
             meta: self.meta.clone(),
             workspace: self.workspace.clone(),
@@ -95,9 +96,8 @@ impl State {
         }
     }
 
-    /// Puts the objects of a version back as they were before it. Of a [`Self::configuration`], from the newest
-    /// version backwards.
-    pub fn undo(&mut self, version: Version) {
+    /// Reverts a version. Call it on a [`Self::clone_configuration`] copy, newest version first.
+    pub fn undo(&mut self, version: ConfigVersion) {
         for change in version.changes.into_iter().rev() {
             match change.undo {
                 ConfigChange::PutWorkspace(w) => self.workspace = w,
@@ -127,7 +127,7 @@ mod tests {
     use crate::command::{Command, StampedCommand};
     use crate::model::*;
 
-    fn configure(state: &mut State, changes: Vec<ConfigChange>) -> Option<Version> {
+    fn configure(state: &mut State, changes: Vec<ConfigChange>) -> Option<ConfigVersion> {
         let stamped = StampedCommand {
             index: state.meta().index + 1,
             at: 0,
@@ -141,14 +141,14 @@ mod tests {
         outcome.version
     }
 
-    fn shown(state: &State) -> String {
+    fn dump_config(state: &State) -> String {
         let agents: Vec<_> = state.agents().values().map(|a| &a.config).collect();
         let (w, r, q) = (state.workspace(), state.regions(), state.queues());
         format!("{w:?} {r:?} {:?} {q:?} {agents:?}", state.schedules())
     }
 
     #[test]
-    fn versions_undone_from_the_newest_backwards_give_every_former_configuration() {
+    fn undo_restores_every_previous_version() {
         use ConfigChange::*;
         let schedule = Schedule {
             id: "s".into(),
@@ -203,7 +203,7 @@ mod tests {
         let mut state = State::default();
         let (mut versions, mut former) = (Vec::new(), Vec::new());
         for changes in steps {
-            former.push(shown(&state));
+            former.push(dump_config(&state));
             versions.push(configure(&mut state, changes).expect("a version"));
         }
         assert_eq!(versions[1].actor, "operator:ann");
@@ -211,21 +211,21 @@ mod tests {
             versions[1]
                 .changes
                 .iter()
-                .map(|c| c.how)
+                .map(|c| c.kind)
                 .collect::<Vec<_>>(),
-            [How::Replaced, How::Removed]
+            [EditKind::Replaced, EditKind::Removed]
         );
-        // What stays the same is no change, and neither is a schedule resolved further ahead.
+        // Neither an identical put nor a schedule extension creates a version.
         assert_eq!(
             configure(&mut state, vec![PutRegion(region("Europe/Berlin"))]),
             None
         );
         assert_eq!(configure(&mut state, vec![ExtendSchedule(schedule)]), None);
         assert_eq!(state.meta().version, 4);
-        let mut then = state.configuration();
+        let mut then = state.clone_configuration();
         for (version, before) in versions.into_iter().zip(former).rev() {
             then.undo(version);
-            assert_eq!(shown(&then), before);
+            assert_eq!(dump_config(&then), before);
         }
         assert_eq!(then.meta().version, 0);
     }

@@ -6,7 +6,7 @@ use meridian_routing::apply::Outcome;
 use meridian_routing::audit::AuditEntry;
 use meridian_routing::ids::ChatId;
 use meridian_routing::state::Chat;
-use meridian_routing::version::{Change, How, Version};
+use meridian_routing::version::{UndoEntry, EditKind, ConfigVersion};
 use prost::Message as _;
 
 use super::access::digest;
@@ -61,7 +61,7 @@ pub fn change_key(number: u64, place: u32) -> Vec<u8> {
 }
 
 /// Writes a version: its head, then its changes, each on its own, for there may be very many.
-pub fn encode_version(version: &Version) -> Vec<(Vec<u8>, Vec<u8>)> {
+pub fn encode_version(version: &ConfigVersion) -> Vec<(Vec<u8>, Vec<u8>)> {
     let head = log::Version {
         number: version.number,
         index: version.index,
@@ -72,7 +72,7 @@ pub fn encode_version(version: &Version) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut entries = vec![(version_key(version.number), head.encode_to_vec())];
     for (place, made) in version.changes.iter().enumerate() {
         let value = log::VersionChange {
-            how: made.how as u32,
+            how: made.kind as u32,
             undo: Some(change(&made.undo)),
         };
         let key = change_key(version.number, place as u32);
@@ -85,9 +85,9 @@ pub fn encode_version(version: &Version) -> Vec<(Vec<u8>, Vec<u8>)> {
 ///
 /// # Errors
 /// The bytes are no such head.
-pub fn decode_version(bytes: &[u8]) -> Result<(Version, u32), Corrupt> {
+pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), Corrupt> {
     let head = log::Version::decode(bytes).map_err(|e| corrupt("version", &e))?;
-    let version = Version {
+    let version = ConfigVersion {
         number: head.number,
         index: head.index,
         at: head.at,
@@ -101,12 +101,12 @@ pub fn decode_version(bytes: &[u8]) -> Result<(Version, u32), Corrupt> {
 ///
 /// # Errors
 /// The bytes are no change this version knows.
-pub fn decode_change(bytes: &[u8]) -> Result<Change, Corrupt> {
+pub fn decode_change(bytes: &[u8]) -> Result<UndoEntry, Corrupt> {
     let decoded = log::VersionChange::decode(bytes).map_err(|e| corrupt("change", &e))?;
-    let all = [How::Added, How::Replaced, How::Removed];
+    let all = [EditKind::Added, EditKind::Replaced, EditKind::Removed];
     let how = all.into_iter().find(|how| *how as u32 == decoded.how);
-    Ok(Change {
-        how: some(how, "change.how")?,
+    Ok(UndoEntry {
+        kind: some(how, "change.how")?,
         undo: read_change(some(decoded.undo, "change.undo")?)?,
     })
 }

@@ -2,7 +2,7 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::ids::*;
-use meridian_routing::language::Resolved;
+use meridian_routing::language::ResolvedLanguage;
 use meridian_routing::limits::{self, LANGUAGE_WEIGHT_MAX};
 use meridian_routing::model::*;
 use meridian_routing::state::{AgentState, Tally};
@@ -100,7 +100,7 @@ pub(super) fn read_wanted(tags: Vec<String>, weights: &[u32]) -> Vec<WantedLangu
     .collect()
 }
 
-pub(super) fn resolved(r: &Resolved) -> log::Resolved {
+pub(super) fn resolved(r: &ResolvedLanguage) -> log::Resolved {
     let near = r.near.iter().map(|(key, distance)| log::resolved::Apart {
         key: key.clone(),
         distance: *distance,
@@ -122,9 +122,9 @@ pub(super) fn resolved(r: &Resolved) -> log::Resolved {
         elsewhere: r.elsewhere,
     }
 }
-pub(super) fn read_resolved(r: log::Resolved) -> Resolved {
+pub(super) fn read_resolved(r: log::Resolved) -> ResolvedLanguage {
     let regions = r.regions.into_iter();
-    Resolved {
+    ResolvedLanguage {
         language: Language::from(r.language),
         data: r.data,
         key: r.key,

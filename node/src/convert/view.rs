@@ -13,7 +13,7 @@ use meridian_routing::model::*;
 use meridian_routing::nodes::{NodeDrain, Invitation};
 use meridian_routing::reason::Candidate;
 use meridian_routing::state::{AgentState, Chat, State};
-use meridian_routing::version::{Change, How, Version};
+use meridian_routing::version::{UndoEntry, EditKind, ConfigVersion};
 use meridian_routing::wait::Wait;
 
 /// A presence as the API numbers it.
@@ -384,7 +384,7 @@ pub fn founding(founding: log::Founding) -> api::Founding {
 }
 
 /// A version of the configuration, with as many changes as are told of `changed`.
-pub fn version(version: &Version, changed: u32) -> api::ConfigurationVersion {
+pub fn version(version: &ConfigVersion, changed: u32) -> api::ConfigurationVersion {
     api::ConfigurationVersion {
         version: version.number,
         log_index: version.index,
@@ -395,7 +395,7 @@ pub fn version(version: &Version, changed: u32) -> api::ConfigurationVersion {
     }
 }
 
-fn object_change(change: &Change) -> api::ObjectChange {
+fn object_change(change: &UndoEntry) -> api::ObjectChange {
     use meridian_routing::command::ConfigChange::*;
     let (kind, id) = match &change.undo {
         PutWorkspace(_) => ("workspace", String::new()),
@@ -410,10 +410,10 @@ fn object_change(change: &Change) -> api::ObjectChange {
         LearnLanguage(r) => ("language", r.language.to_string()),
         IfVersion(version) => ("version", version.to_string()),
     };
-    let how = match change.how {
-        How::Added => api::ChangeKind::Added,
-        How::Replaced => api::ChangeKind::Changed,
-        How::Removed => api::ChangeKind::Removed,
+    let how = match change.kind {
+        EditKind::Added => api::ChangeKind::Added,
+        EditKind::Replaced => api::ChangeKind::Changed,
+        EditKind::Removed => api::ChangeKind::Removed,
     };
     api::ObjectChange {
         kind: kind.to_owned(),

@@ -251,7 +251,7 @@ fn first_answers<'a>(
         let target = state.queues().get(&chat.queue)?.answer_target_ms;
         let agent = state.agents().get(chat.answered_by.as_ref()?)?;
         let wanted = chat.languages.first();
-        let apart = wanted.map(|w| state.language_apart(&w.language, &agent.config));
+        let apart = wanted.map(|w| state.agent_language_distance(&w.language, &agent.config));
         Some(FirstAnswer {
             queue: chat.queue.as_str(),
             wait_ms,

@@ -86,7 +86,7 @@ impl Plan {
             changes.extend(gone.iter().map(|id| remove(kind, id)));
             removed.insert(kind, gone);
         }
-        state.check(&changes).map_err(|r| rejected(&r))?;
+        state.validate_changes(&changes).map_err(|r| rejected(&r))?;
         let needed = changes.iter().any(|change| differs(state, change));
         let told = diff::changes(&before, &wanted, &removed);
         Ok(Self {

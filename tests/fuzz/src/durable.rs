@@ -4,7 +4,7 @@ use std::convert::identity;
 
 use meridian_node::convert::{Corrupt, command as commands, entity, history};
 use meridian_routing::effect::Reject;
-use meridian_routing::version::Version;
+use meridian_routing::version::ConfigVersion;
 
 use crate::names;
 
@@ -81,7 +81,7 @@ pub fn state(data: &[u8]) {
     }
     match history::decode_change(data) {
         Ok(change) => {
-            let version = Version {
+            let version = ConfigVersion {
                 number: 1,
                 index: 2,
                 at: 3,

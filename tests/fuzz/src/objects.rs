@@ -3,7 +3,7 @@
 
 use meridian_routing::command::{ConfigChange, NewChat, TransferTo};
 use meridian_routing::ids::*;
-use meridian_routing::language::Resolved;
+use meridian_routing::language::ResolvedLanguage;
 use meridian_routing::limits;
 use meridian_routing::model::*;
 
@@ -101,8 +101,8 @@ pub fn new_chat(source: &mut Source<'_>) -> NewChat {
     }
 }
 
-pub fn resolved(source: &mut Source<'_>) -> Resolved {
-    Resolved {
+pub fn resolved(source: &mut Source<'_>) -> ResolvedLanguage {
+    ResolvedLanguage {
         language: source.of(&LANGUAGES).into(),
         data: source.of(&["47", "48", ""]).to_owned(),
         key: source.of(&["en-Latn", "es-Latn", "pt-Latn", ""]).to_owned(),

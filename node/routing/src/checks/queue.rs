@@ -1,18 +1,18 @@
-//! What a queue must keep to: its bounds, its steps, and where it overflows.
+//! Validates a queue's bounds, relaxation steps and overflow rules.
 
 use super::agent::check_skills;
-use super::{Check, View, check_id, check_language, check_once, invalid};
+use super::{CheckResult, PendingConfig, check_id, check_language, check_unique, invalid};
 use crate::chat::unknown_object;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
 use crate::offer::{check_range, check_length};
 
-impl View<'_> {
-    pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> Check {
+impl PendingConfig<'_> {
+    pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> CheckResult {
         check_id(&format!("{at}.id"), queue.id.as_str())?;
         if let Some(schedule) = &queue.schedule {
-            self.schedule(&format!("{at}.schedule"), schedule)?;
+            self.require_schedule(&format!("{at}.schedule"), schedule)?;
         }
         let count = queue.steps.len() as u64;
         check_range(&format!("{at}.steps"), count, 1, STEPS_MAX as u64)?;
@@ -36,12 +36,12 @@ impl View<'_> {
         self.check_overflow(queue, at)
     }
 
-    fn check_step(&self, queue: &Queue, i: usize, at: &str) -> Check {
+    fn check_step(&self, queue: &Queue, i: usize, at: &str) -> CheckResult {
         let step = &queue.steps[i];
         let after = format!("{at}.after");
         match i.checked_sub(1).map(|before| queue.steps[before].after_ms) {
             None if step.after_ms != 0 => {
-                let problem = "the first step must hold from the start";
+                let problem = "the first step must apply from the start";
                 return Err(invalid(after, problem, "give 0s"));
             }
             Some(before) if step.after_ms <= before => {
@@ -69,7 +69,7 @@ impl View<'_> {
         if step.near.is_some() && !step.regions.is_empty() {
             return Err(invalid(
                 format!("{at}.near"),
-                "is given beside regions",
+                "cannot be combined with regions",
                 "give one of the two",
             ));
         }
@@ -79,9 +79,9 @@ impl View<'_> {
         ] {
             let field = format!("{at}.{name}");
             for (r, region) in regions.iter().enumerate() {
-                self.region(&format!("{field}[{r}]"), region)?;
+                self.require_region(&format!("{field}[{r}]"), region)?;
             }
-            check_once(&field, "", regions.iter())?;
+            check_unique(&field, "", regions.iter())?;
         }
         let field = format!("{at}.skills_off");
         let count = step.skills_off.len() as u64;
@@ -89,7 +89,7 @@ impl View<'_> {
         for (s, skill) in step.skills_off.iter().enumerate() {
             check_id(&format!("{field}[{s}]"), skill.as_str())?;
         }
-        check_once(&field, "", step.skills_off.iter())?;
+        check_unique(&field, "", step.skills_off.iter())?;
         let field = format!("{at}.prefer_skills");
         check_skills(&field, &step.prefer_skills, CHAT_SKILLS_MAX)?;
         if step.skip_if_nobody && i + 1 == queue.steps.len() {
@@ -102,21 +102,21 @@ impl View<'_> {
         Ok(())
     }
 
-    /// Follows every path a chat would take; each must end, and soon.
-    pub(crate) fn check_overflow(&self, queue: &Queue, at: &str) -> Check {
+    /// Rejects overflow paths that form a cycle, are too long or reach too many queues.
+    pub(crate) fn check_overflow(&self, queue: &Queue, at: &str) -> CheckResult {
         let mut reached = 1;
-        self.follow(queue, &mut vec![&queue.id], &mut reached, at)
+        self.walk_overflow(queue, &mut vec![&queue.id], &mut reached, at)
     }
 
-    fn follow<'b>(
+    fn walk_overflow<'b>(
         &'b self,
         queue: &'b Queue,
         path: &mut Vec<&'b QueueId>,
         reached: &mut usize,
         at: &str,
-    ) -> Check {
+    ) -> CheckResult {
         for (i, overflow) in queue.overflow.iter().enumerate() {
-            // What is wrong further on is told where the path begins.
+            // Report errors further along the path at its first queue.
             let field = match path.len() {
                 1 => format!("{at}.overflow[{i}].queue"),
                 _ => format!("{at}.overflow"),
@@ -124,21 +124,21 @@ impl View<'_> {
             let target = self
                 .queue(&overflow.queue)
                 .ok_or_else(|| unknown_object(&field, "queue", overflow.queue.as_str()))?;
-            let told = || {
+            let format_path = || {
                 let names: Vec<_> = path.iter().map(|q| q.as_str()).collect();
                 names.join(" -> ")
             };
             if path.contains(&&overflow.queue) {
                 return Err(invalid(
                     field,
-                    format!("runs in a circle: {} -> {}", told(), overflow.queue),
-                    "let the last queue overflow nowhere",
+                    format!("forms a cycle: {} -> {}", format_path(), overflow.queue),
+                    "remove the overflow from the last queue",
                 ));
             }
             if path.len() > OVERFLOW_HOPS_MAX {
                 return Err(invalid(
                     field,
-                    format!("is too long: {}", told()),
+                    format!("is too long: {}", format_path()),
                     format!("use at most {OVERFLOW_HOPS_MAX} hops"),
                 ));
             }
@@ -146,19 +146,19 @@ impl View<'_> {
             if *reached > REACH_MAX {
                 return Err(invalid(
                     field,
-                    format!("brings more than {REACH_MAX} queues in reach"),
-                    "let fewer queues overflow, or each into fewer",
+                    format!("reaches more than {REACH_MAX} queues"),
+                    "remove some overflow rules",
                 ));
             }
             path.push(&overflow.queue);
-            self.follow(target, path, reached, at)?;
+            self.walk_overflow(target, path, reached, at)?;
             path.pop();
         }
         Ok(())
     }
 }
 
-fn check_numbers(queue: &Queue, at: &str) -> Check {
+fn check_numbers(queue: &Queue, at: &str) -> CheckResult {
     let number = |name: &str, value: u32, least: u32, most: u32| {
         let field = format!("{at}.{name}");
         check_range(&field, value.into(), least.into(), most.into())
@@ -190,22 +190,22 @@ fn check_numbers(queue: &Queue, at: &str) -> Check {
     Ok(())
 }
 
-fn check_languages(queue: &Queue, at: &str) -> Check {
+fn check_languages(queue: &Queue, at: &str) -> CheckResult {
     let field = format!("{at}.languages");
     let count = queue.languages.len() as u64;
     check_range(&field, count, 0, AGENT_LANGUAGES_MAX as u64)?;
     for (i, language) in queue.languages.iter().enumerate() {
         check_language(&format!("{field}[{i}]"), language)?;
     }
-    check_once(&field, "", queue.languages.iter())
+    check_unique(&field, "", queue.languages.iter())
 }
 
-fn check_reasons(queue: &Queue, at: &str) -> Check {
+fn check_reasons(queue: &Queue, at: &str) -> CheckResult {
     let field = format!("{at}.decline_reasons");
     let count = queue.decline_reasons.len() as u64;
     check_range(&field, count, 0, DECLINE_REASONS_MAX as u64)?;
     for (i, reason) in queue.decline_reasons.iter().enumerate() {
         check_length(&format!("{field}[{i}]"), reason, 1, REASON_BYTES_MAX)?;
     }
-    check_once(&field, "", queue.decline_reasons.iter())
+    check_unique(&field, "", queue.decline_reasons.iter())
 }

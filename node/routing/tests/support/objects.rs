@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use meridian_routing::command::*;
 use meridian_routing::ids::*;
-use meridian_routing::language::Resolved;
+use meridian_routing::language::ResolvedLanguage;
 use meridian_routing::model::*;
 
 use super::millis;
@@ -57,12 +57,12 @@ fn level(text: &str) -> Level {
 }
 
 /// What the node adds to a command: the meaning of a tag.
-fn resolved(text: &str) -> Option<Resolved> {
+fn resolved(text: &str) -> Option<ResolvedLanguage> {
     let tag = text.split_once(':').map_or(text, |(tag, _)| tag);
     let wanted = meridian_language::wanted(tag).ok()?;
     let near = wanted.near.into_iter().map(|(key, d)| (key, d.into()));
     let regions = wanted.regions.into_iter();
-    Some(Resolved {
+    Some(ResolvedLanguage {
         language: tag.into(),
         data: meridian_language::CLDR_VERSION.into(),
         key: wanted.variety.key,
