@@ -317,7 +317,7 @@ fn check_unserved_queues(state: &State, found: &mut Vec<Finding>) {
         .flat_map(|a| &a.config.queues)
         .map(|s| &s.queue)
         .collect();
-    let reached = |queue: &Queue| state.reached(queue).iter().any(|id| served.contains(id));
+    let reached = |queue: &Queue| state.reachable_queue_ids(queue).iter().any(|id| served.contains(id));
     let unserved = state.queues().values().filter(|q| !reached(q));
     add_findings(
         found,

@@ -195,13 +195,13 @@ impl State {
                 Deadline::Offer(chat) => self.expire_offer(chat),
                 Deadline::WrapUp(chat) => self.complete_wrap_up(chat),
                 Deadline::Due(chat) => self.on_deferral_due(chat, overdue),
-                Deadline::Stage(chat) | Deadline::Refusal(chat) => {
+                Deadline::NextStep(chat) | Deadline::Refusal(chat) => {
                     // A waiting chat has no holder, so no agent's load changes.
                     self.unindex_chat(chat);
                     self.index_chat(chat);
                 }
                 Deadline::WaitMax(chat) => self.on_max_wait(chat),
-                Deadline::Forget(chat) => self.evict_chat(chat),
+                Deadline::Evict(chat) => self.evict_chat(chat),
                 Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),
                 Deadline::Lease(chat) if overdue => self.restart_lease(chat),
                 Deadline::Lease(chat) => self.expire_lease(chat),

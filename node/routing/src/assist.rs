@@ -174,7 +174,7 @@ impl State {
             return self.take_over(&chat, id, agent);
         }
         let event = self.event(What::Joined, Some(agent), purpose.description());
-        self.tell_chat(&chat, event);
+        self.append_chat_event(&chat, event);
     }
 
     /// Makes the assisting agent the owner and releases the previous owner.
@@ -215,7 +215,7 @@ impl State {
             None => What::Unassisted,
         };
         let event = self.event(what, assistant.as_ref(), why);
-        self.tell_chat(&chat, event);
+        self.append_chat_event(&chat, event);
         self.reset_idle_time(assistant.as_ref());
         if assistant.is_none() && purpose == Purpose::Relief {
             self.on_relief_failed(&chat);

@@ -136,7 +136,7 @@ impl State {
             meanings |= self.store_language(resolved);
         }
         if meanings {
-            self.reline();
+            self.rebuild_chat_groups();
         }
         let without = ignored
             .iter()
@@ -179,12 +179,12 @@ impl State {
                 // Once an agent has answered, leaving is an end, not an abandon.
                 if self.chats[id].answered > 0 {
                     let event = self.unserved_event(id, What::Ended, detail);
-                    self.tell_chat(id, event);
+                    self.append_chat_event(id, event);
                     self.meta.totals.answered += 1;
                     self.close_chat(id, Closed::Answered);
                 } else {
                     let event = self.unserved_event(id, What::Abandoned, "");
-                    self.tell_chat(id, event);
+                    self.append_chat_event(id, event);
                     self.meta.totals.abandoned += 1;
                     let queue = self.chats[id].queue.clone();
                     self.count_abandoned(&queue);
@@ -243,7 +243,7 @@ impl State {
         };
         self.count_handled(&queue, took);
         let event = self.event(What::WrappedUp, agent.as_ref(), "");
-        self.tell_chat(id, event);
+        self.append_chat_event(id, event);
         if !mutants::is(Mutant::Uncounted) {
             self.meta.totals.answered += 1;
         }

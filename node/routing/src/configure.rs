@@ -60,19 +60,19 @@ impl State {
                 | ConfigChange::ExtendSchedule(_)
                 | ConfigChange::RemoveSchedule(_) => hours = true,
                 ConfigChange::PutAgent(Agent { id, .. }) | ConfigChange::RemoveAgent(id) => {
-                    self.seat(id);
+                    self.assign_group(id);
                     // Chats held for the agent depend on their team and agent group.
-                    demands |= self.index.held_lines.contains_key(id);
+                    demands |= self.index.held_group_counts.contains_key(id);
                 }
                 ConfigChange::RemoveRegion(_)
                 | ConfigChange::LearnLanguage(_)
                 | ConfigChange::IfVersion(_) => {}
             }
         }
-        if self.mostly_empty_benches() || self.orders() != self.index.orders {
+        if self.most_agent_groups_empty() || self.required_orderings() != self.index.orders {
             self.reindex();
         } else if demands {
-            self.reline();
+            self.rebuild_chat_groups();
         }
         if changes
             .iter()

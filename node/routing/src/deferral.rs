@@ -10,7 +10,7 @@
 use crate::effect::Reject;
 use crate::explain::{Event, What};
 use crate::ids::*;
-use crate::index::LineRows;
+use crate::index::ChatGroupRows;
 use crate::limits::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
@@ -34,14 +34,14 @@ impl State {
         if self.queue_open(queue) {
             return Some(queue);
         }
-        let reach = self.reach(queue);
+        let reach = self.reachable_queues(queue);
         let queues = reach.iter().filter_map(|r| self.queues.get(&r.queue));
         queues.into_iter().find(|q| self.queue_open(q))
     }
 
     /// Returns the earliest opening of a closed queue or any of its overflow queues.
     pub fn next_opening(&self, queue: &Queue) -> Option<Millis> {
-        let reach = self.reach(queue);
+        let reach = self.reachable_queues(queue);
         let queues = reach.iter().filter_map(|r| self.queues.get(&r.queue));
         queues.filter_map(|q| self.opening_time(q)).min()
     }
@@ -112,14 +112,14 @@ impl State {
         if weight <= 1 {
             return Ok(());
         }
-        let reach = self.reach(queue);
+        let reach = self.reachable_queues(queue);
         let agent_groups = reach
             .iter()
-            .filter_map(|r| self.index.queue_benches.get(&r.queue));
-        let agent_groups = agent_groups.flatten().map(|(_, b)| &self.index.benches[*b]);
+            .filter_map(|r| self.index.queue_agent_groups.get(&r.queue));
+        let agent_groups = agent_groups.flatten().map(|(_, b)| &self.index.agent_groups[*b]);
         let most = agent_groups
             .filter(|b| !b.members.is_empty())
-            .map(|b| b.key.room(interrupting))
+            .map(|b| b.key.load_limit(interrupting))
             .max();
         match most {
             Some(most) if weight > most => Err(Reject::Invalid {
@@ -179,7 +179,7 @@ impl State {
         let already_deferred = chat.deferred() == Some(why);
         if self.meta.now - chat.arrived > CHAT_AGE_MS_MAX {
             let event = self.unserved_event(id, What::Expired, detail);
-            self.tell_chat(id, event);
+            self.append_chat_event(id, event);
             self.meta.totals.expired += 1;
             return self.close_chat(id, Closed::Expired);
         }
@@ -210,13 +210,13 @@ impl State {
             let next = self.next_opening(queue);
             return next.map_or(ReturnTime::Unknown, ReturnTime::At);
         }
-        let Some((chat_group, _)) = self.index.line_of(id) else {
+        let Some((chat_group, _)) = self.index.chat_group_of(id) else {
             return ReturnTime::Busy;
         };
         if let Some(known) = self.work.due.get(&chat_group) {
             return *known;
         }
-        let next = self.next_shift(&self.index.lines[chat_group]);
+        let next = self.next_shift(&self.index.chat_groups[chat_group]);
         self.work.due.insert(chat_group, next);
         next
     }
@@ -238,8 +238,8 @@ impl State {
             }
             PutOff::Closed => self.next_opening(self.queues.get(&chat.queue)?),
             PutOff::Waited => {
-                let (chat_group, _) = self.index.line_of(&chat.id)?;
-                match self.next_shift(&self.index.lines[chat_group]) {
+                let (chat_group, _) = self.index.chat_group_of(&chat.id)?;
+                match self.next_shift(&self.index.chat_groups[chat_group]) {
                     ReturnTime::At(at) => Some(at),
                     ReturnTime::Busy | ReturnTime::Unknown => None,
                 }
@@ -249,10 +249,10 @@ impl State {
     }
 
     /// Returns the next shift start of an agent who is eligible for a chat group at its last step.
-    pub(crate) fn next_shift(&self, rows: &LineRows) -> ReturnTime {
+    pub(crate) fn next_shift(&self, rows: &ChatGroupRows) -> ReturnTime {
         let now = self.meta.now;
-        let agent_groups = rows.fits.last().into_iter().flatten().map(|r| r.bench);
-        let schedules = agent_groups.flat_map(|b| self.index.benches[b].schedules.keys());
+        let agent_groups = rows.fits.last().into_iter().flatten().map(|r| r.agent_group);
+        let schedules = agent_groups.flat_map(|b| self.index.agent_groups[b].schedules.keys());
         let mut next = ReturnTime::Unknown;
         for schedule in schedules {
             let schedule = schedule.as_ref().map(|id| self.schedules.get(id));

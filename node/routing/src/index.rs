@@ -1,5 +1,7 @@
-//! What is derived from the entities so that no decision scans agents or chats. Every row is put and
-//! taken away here alone; `reindex` rebuilds all of it, and [`crate::invariants`] compares the two.
+//! Indexes derived from the entities, so that no decision scans all agents or chats.
+//!
+//! They are updated incrementally. `reindex` rebuilds them, and [`crate::invariants`] compares the
+//! two results.
 
 mod chats;
 mod compare;
@@ -8,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::emergency_close::CloseTarget;
-use crate::fit::{Bench, Entry, Line, Stage};
+use crate::eligibility::{AgentGroup, Eligibility, ChatGroup, ResolvedStep};
 use crate::ids::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
@@ -17,7 +19,7 @@ use crate::ready::{Orders, Ready, ReadyRow};
 use crate::state::{Key, QueueCounts, State};
 use chats::ChatRow;
 
-/// Something that falls due.
+/// A timer of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Deadline {
     /// A schedule begins or ends.
@@ -30,74 +32,76 @@ pub(crate) enum Deadline {
     WrapUp(ChatId),
     /// A deferred chat comes back.
     Due(ChatId),
-    /// A waiting chat reaches its next stage.
-    Stage(ChatId),
-    /// A chat may be offered again to somebody who refused it.
+    /// A waiting chat reaches its next step.
+    NextStep(ChatId),
+    /// A chat may be offered again to an agent who declined it.
     Refusal(ChatId),
-    /// A chat waited as long as its queue lets it.
+    /// A chat reaches its maximum wait.
     WaitMax(ChatId),
     /// A closed chat leaves the state.
-    Forget(ChatId),
+    Evict(ChatId),
     /// A visitor's last agent is no longer preferred.
     Visitor(String),
-    /// A newcomer's capacity grows.
+    /// A ramp-up step of an agent ends.
     Ramp(AgentId),
-    /// The oldest minute of a queue's service stops counting.
+    /// The oldest minute leaves a queue's statistics window.
     Slide(QueueId),
     /// The visitor's page was away too long.
     Lease(ChatId),
-    /// What is tracked elsewhere was not closed in time.
+    /// A tracked chat was not closed in time.
     Tracked(ChatId),
-    /// What was closed at once opens.
+    /// An emergency close ends.
     Reopen(CloseTarget),
     /// An agent is to be reminded of a break.
     Break(AgentId),
 }
 
-pub(crate) type BenchId = usize;
-pub(crate) type LineId = usize;
+pub(crate) type AgentGroupId = usize;
+pub(crate) type ChatGroupId = usize;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     pub deadlines: BTreeSet<(Millis, Deadline)>,
-    /// Remembered requests by id and actor: ids differ, while there are few actors.
+    /// Cached requests by id and actor. The id comes first because it is more selective.
     pub requests: BTreeMap<(Name, Name), u64>,
     pub holdings: BTreeMap<AgentId, Holding>,
     pub counts: BTreeMap<QueueId, QueueCounts>,
     /// Chats with an agent, by the minute since 1970 in which they were answered.
-    pub talks: BTreeMap<QueueId, BTreeMap<i64, Talks>>,
+    pub conversations: BTreeMap<QueueId, BTreeMap<i64, OpenConversations>>,
     /// Waiting chats by arrival.
     pub arrivals: BTreeMap<QueueId, BTreeSet<(Millis, ChatId)>>,
-    /// Chats in line by the order in which they are served; knows the place of each.
+    /// Chats in line, in serving order. Supports lookup of a chat's position.
     pub order: BTreeMap<QueueId, indexset::BTreeSet<(i64, ChatId)>>,
     pub nodes: BTreeMap<NodeId, BTreeSet<AgentId>>,
-    /// Chats whose visitor's page follows by a node.
+    /// Chats by the node that their visitor's page is connected to.
     pub pages: BTreeMap<NodeId, BTreeSet<ChatId>>,
     pub by_schedule: BTreeMap<ScheduleId, BTreeSet<AgentId>>,
-    pub bench_ids: BTreeMap<Arc<Bench>, BenchId>,
-    pub benches: Vec<BenchRows>,
-    /// Ordered by what the benches are, never by their numbers, which differ from replica to replica.
-    pub queue_benches: BTreeMap<QueueId, BTreeSet<(Arc<Bench>, BenchId)>>,
-    pub line_ids: BTreeMap<Line, LineId>,
-    pub lines: Vec<LineRows>,
-    /// Numbers of lines let go, to be given again.
-    pub lines_free: Vec<LineId>,
-    /// Lines and stages in which chats of more than one unit wait.
-    pub heavy: BTreeSet<(LineId, usize)>,
-    /// Lines and stages in which chats wait that are held for an agent.
-    pub held: BTreeMap<AgentId, BTreeSet<(LineId, usize)>>,
-    /// Chats in line that an agent transferred. Who else is at work decides whether that agent may have them again.
+    pub agent_group_ids: BTreeMap<Arc<AgentGroup>, AgentGroupId>,
+    pub agent_groups: Vec<AgentGroupRows>,
+    /// Agent groups by queue. Ordered by group key, because group ids differ between replicas.
+    pub queue_agent_groups: BTreeMap<QueueId, BTreeSet<(Arc<AgentGroup>, AgentGroupId)>>,
+    pub chat_group_ids: BTreeMap<ChatGroup, ChatGroupId>,
+    pub chat_groups: Vec<ChatGroupRows>,
+    /// Ids of freed chat groups, for reuse.
+    pub free_chat_group_ids: Vec<ChatGroupId>,
+    /// Chat groups and steps with waiting chats of more than one unit.
+    pub heavy: BTreeSet<(ChatGroupId, usize)>,
+    /// Chat groups and steps with waiting chats that are held for an agent.
+    pub held: BTreeMap<AgentId, BTreeSet<(ChatGroupId, usize)>>,
+    /// Transferred chats in line. Their previous agent is excluded only while another eligible
+    /// agent is at work.
     pub transferred: BTreeSet<ChatId>,
-    /// Assists by the chat they are for, in the order they were asked for.
+    /// Assists by parent chat, in request order.
     pub assists: BTreeMap<ChatId, BTreeSet<(u32, ChatId)>>,
-    /// How many lines there are whose chats belong to an agent.
-    pub held_lines: BTreeMap<AgentId, usize>,
-    /// Lines that overflow by what happens in a queue, and the numbers waiting there from which they do.
-    pub watched: BTreeMap<QueueId, BTreeSet<LineId>>,
-    pub watched_sizes: BTreeMap<QueueId, BTreeSet<u32>>,
-    /// When the service of a queue is looked at again.
+    /// Number of chat groups held for each agent.
+    pub held_group_counts: BTreeMap<AgentId, usize>,
+    /// Chat groups whose overflow conditions depend on a queue, and the queue lengths that trigger
+    /// them.
+    pub overflow_dependents: BTreeMap<QueueId, BTreeSet<ChatGroupId>>,
+    pub overflow_thresholds: BTreeMap<QueueId, BTreeSet<u32>>,
+    /// The next time each queue's statistics window slides.
     pub slides: BTreeMap<QueueId, Millis>,
-    /// What queues order ready agents by.
+    /// The orderings of available agents that queues use.
     pub orders: Orders,
     /// Agents at work by queue served.
     pub at_work: BTreeMap<QueueId, usize>,
@@ -107,13 +111,13 @@ pub(crate) struct Index {
 
 /// Chats that were answered in one minute and are still with an agent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Talks {
+pub(crate) struct OpenConversations {
     pub count: u32,
     /// Sum of the times at which they were answered, in ms since 1970.
     pub answered_sum: i64,
 }
 
-/// What an agent holds.
+/// An agent's chats, offers and total load.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Holding {
     pub load: u32,
@@ -121,87 +125,87 @@ pub(crate) struct Holding {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct BenchRows {
-    pub key: Arc<Bench>,
+pub(crate) struct AgentGroupRows {
+    pub key: Arc<AgentGroup>,
     pub members: BTreeSet<AgentId>,
-    /// How many members follow which schedule; `None` = no schedule.
+    /// Number of members per schedule; `None` = no schedule.
     pub schedules: BTreeMap<Option<ScheduleId>, usize>,
     /// Members that may be offered a chat now.
     pub ready: Ready,
-    /// How many members are at work, with room or without.
+    /// Number of members at work, free or not.
     pub at_work: usize,
-    /// Lines, at the stage given, that hold a chat this bench may take.
-    pub lines: BTreeSet<(LineId, usize)>,
+    /// Chat groups and steps with a waiting chat that this group is eligible for.
+    pub chat_groups: BTreeSet<(ChatGroupId, usize)>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct LineRows {
-    pub key: Line,
-    pub stages: Vec<Stage>,
-    /// By stage: who may take its chats, best fit first, then by what they are.
-    pub fits: Vec<Vec<Row>>,
-    /// By stage: the chats waiting, first served first.
+pub(crate) struct ChatGroupRows {
+    pub key: ChatGroup,
+    pub steps: Vec<ResolvedStep>,
+    /// Eligible agent groups per step, ordered by fit, then by group key.
+    pub fits: Vec<Vec<EligibleGroup>>,
+    /// Waiting chats per step, in serving order.
     pub waiting: Vec<BTreeSet<(i64, ChatId)>>,
 }
 
-/// A bench that may take a line's chats, and by what.
+/// An agent group that is eligible for a chat group, with its route.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Row {
-    pub entry: Entry,
-    pub bench: BenchId,
+pub(crate) struct EligibleGroup {
+    pub entry: Eligibility,
+    pub agent_group: AgentGroupId,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct AgentRow {
-    pub bench: BenchId,
+    pub agent_group: AgentGroupId,
     pub schedule: Option<ScheduleId>,
     pub ready: Option<ReadyRow>,
     pub at_work: bool,
     pub ramp: Option<Millis>,
-    pub rest: Option<Millis>,
+    pub break_reminder: Option<Millis>,
     pub grace: Option<Millis>,
     pub node: NodeId,
 }
 
 impl Index {
     pub(crate) fn ready_count(&self, queue: &QueueId) -> u32 {
-        let benches = self.queue_benches.get(queue).into_iter().flatten();
-        benches
-            .map(|(_, b)| self.benches[*b].ready.len() as u32)
+        let agent_groups = self.queue_agent_groups.get(queue).into_iter().flatten();
+        agent_groups
+            .map(|(_, b)| self.agent_groups[*b].ready.len() as u32)
             .sum()
     }
-    pub(crate) fn bench_of(&self, agent: &AgentId) -> Option<BenchId> {
-        self.agents.get(agent).map(|row| row.bench)
+    pub(crate) fn agent_group_of(&self, agent: &AgentId) -> Option<AgentGroupId> {
+        self.agents.get(agent).map(|row| row.agent_group)
     }
-    /// The agent's place on its bench while ready to take a chat.
+    /// Returns the agent's row if they can take a chat now.
     pub(crate) fn ready_row(&self, agent: &AgentId) -> Option<&ReadyRow> {
         self.agents.get(agent)?.ready.as_ref()
     }
-    /// Whether the agent takes chats now, with room for one or without.
+    /// Returns true if the agent is taking chats, with or without free capacity.
     pub(crate) fn at_work(&self, agent: &AgentId) -> bool {
         self.agents.get(agent).is_some_and(|row| row.at_work)
     }
-    /// How many of those who serve a queue are.
+    /// Returns the number of the queue's agents who are at work.
     pub(crate) fn queue_at_work(&self, queue: &QueueId) -> usize {
         self.at_work.get(queue).copied().unwrap_or(0)
     }
-    /// Chats of a queue that agents may be offered, those that waited too long included.
+    /// Returns the number of chats in line, including those past the maximum wait.
     pub(crate) fn line_length(&self, queue: &QueueId) -> u32 {
         self.order.get(queue).map_or(0, |order| order.len() as u32)
     }
-    /// The line and stage of a chat that is in line.
-    pub(crate) fn line_of(&self, chat: &ChatId) -> Option<(LineId, usize)> {
-        let (line, stage, ..) = self.chats.get(chat)?.line?;
-        Some((line, stage))
+    /// Returns the group and step of a chat in line.
+    pub(crate) fn chat_group_of(&self, chat: &ChatId) -> Option<(ChatGroupId, usize)> {
+        let (chat_group, stage, ..) = self.chats.get(chat)?.chat_group?;
+        Some((chat_group, stage))
     }
-    /// The chat of a line and stage that is served first, or first after the one given.
+    /// Returns the first chat of a group and step, or the first one following `after`.
     pub(crate) fn head(
         &self,
-        line: LineId,
+        chat_group: ChatGroupId,
         stage: usize,
         after: Option<&(i64, ChatId)>,
     ) -> Option<&(i64, ChatId)> {
-        let waiting = self.lines.get(line)?.waiting.get(stage)?;
+        let waiting = self.chat_groups.get(chat_group)?.waiting.get(stage)?;
         match after {
             None => waiting.first(),
             Some(key) => waiting
@@ -212,10 +216,10 @@ impl Index {
 }
 
 impl State {
-    /// Throws every index away and derives it again.
+    /// Rebuilds all indexes from the entities.
     pub(crate) fn reindex(&mut self) {
         self.index = Index {
-            orders: self.orders(),
+            orders: self.required_orderings(),
             ..Index::default()
         };
         self.work.benches.clear();
@@ -239,7 +243,7 @@ impl State {
                 .insert((last.until, Deadline::Visitor(visitor.clone())));
         }
         for id in self.agents.keys().cloned().collect::<Vec<_>>() {
-            self.seat(&id);
+            self.assign_group(&id);
         }
         for (what, closure) in &self.closures {
             let deadline = (closure.until, Deadline::Reopen(what.clone()));
@@ -257,8 +261,8 @@ impl State {
         }
     }
 
-    /// What queues order ready agents by.
-    pub(crate) fn orders(&self) -> Orders {
+    /// Returns the orderings of available agents that queues use.
+    pub(crate) fn required_orderings(&self) -> Orders {
         let any = |strategy| self.queues.values().any(|q| q.strategy == strategy);
         Orders {
             turn: any(Strategy::RoundRobin),
@@ -266,7 +270,7 @@ impl State {
         }
     }
 
-    /// Brings an agent's rows in line with presence, shift, session and load.
+    /// Updates an agent's index rows from their presence, shift, session and load.
     pub(crate) fn refresh_agent(&mut self, id: &AgentId) {
         let Some(agent) = self.agents.get(id) else {
             return;
@@ -279,7 +283,7 @@ impl State {
             load,
             full: self.full_queues(agent),
             idle_since: agent.idle_since,
-            // What no queue asks for is left out, so that it moves nobody.
+            // Zero unused sort keys, so that they cause no index updates.
             turn: if self.index.orders.turn {
                 agent.turn
             } else {
@@ -291,25 +295,25 @@ impl State {
                 0
             },
         });
-        let rest = self.rest_due(agent);
+        let break_reminder = self.rest_due(agent);
         let grace = (agent.presence == Presence::Lost).then_some(agent.grace_until);
         let node = agent.node;
         let index = &mut self.index;
         let Some(row) = index.agents.get_mut(id) else {
             return;
         };
-        let comes_or_goes = row.at_work != at_work;
+        let at_work_changed = row.at_work != at_work;
         if row.ready != ready {
-            let bench = &mut index.benches[row.bench];
+            let agent_group = &mut index.agent_groups[row.agent_group];
             if let Some(old) = &row.ready {
-                bench.ready.remove(id, old);
+                agent_group.ready.remove(id, old);
             }
             if let Some(new) = &ready {
-                bench.ready.insert(id, new, index.orders);
-                // Whoever has less room than before can take nothing they could not take then.
+                agent_group.ready.insert(id, new, index.orders);
+                // Less free capacity cannot enable a new match.
                 let more = |old: &ReadyRow| new.load < old.load || new.full != old.full;
                 if row.ready.as_ref().is_none_or(more) {
-                    self.work.benches.insert(row.bench);
+                    self.work.benches.insert(row.agent_group);
                     let held = index.held.get(id).into_iter().flatten();
                     self.work.lines.extend(held);
                 }
@@ -319,8 +323,8 @@ impl State {
         let due = &mut index.deadlines;
         let before = std::mem::replace(&mut row.grace, grace);
         move_deadline(due, before, grace, || Deadline::Grace(id.clone()));
-        let before = std::mem::replace(&mut row.rest, rest);
-        move_deadline(due, before, rest, || Deadline::Break(id.clone()));
+        let before = std::mem::replace(&mut row.break_reminder, break_reminder);
+        move_deadline(due, before, break_reminder, || Deadline::Break(id.clone()));
         if row.node != node {
             let before = std::mem::replace(&mut row.node, node);
             index.leave_node(before, id);
@@ -328,13 +332,14 @@ impl State {
                 index.nodes.entry(node).or_default().insert(id.clone());
             }
         }
-        if comes_or_goes {
-            self.go_to_work(id, at_work);
+        if at_work_changed {
+            self.set_at_work(id, at_work);
         }
     }
 
-    /// Counts an agent among those at work, or no more. Where the last one goes, what waited for them may go on.
-    pub(crate) fn go_to_work(&mut self, id: &AgentId, at_work: bool) {
+    /// Updates the at-work counts for an agent. Marks for matching the chats that their departure
+    /// may unblock.
+    pub(crate) fn set_at_work(&mut self, id: &AgentId, at_work: bool) {
         let index = &mut self.index;
         let Some(row) = index.agents.get_mut(id) else {
             return;
@@ -343,19 +348,19 @@ impl State {
             return;
         }
         row.at_work = at_work;
-        let bench = &mut index.benches[row.bench];
-        let key = bench.key.clone();
+        let agent_group = &mut index.agent_groups[row.agent_group];
+        let key = agent_group.key.clone();
         if at_work {
-            bench.at_work += 1;
+            agent_group.at_work += 1;
         } else {
-            bench.at_work -= 1;
+            agent_group.at_work -= 1;
             let held = index.held.get(id).into_iter().flatten();
             self.work.lines.extend(held);
-            if bench.at_work == 0 {
-                let ways = |(line, stage): &&(LineId, usize)| {
-                    index.lines[*line].stages[*stage].ways.len() > 1
+            if agent_group.at_work == 0 {
+                let tiers = |(chat_group, stage): &&(ChatGroupId, usize)| {
+                    index.chat_groups[*chat_group].steps[*stage].tiers.len() > 1
                 };
-                self.work.lines.extend(bench.lines.iter().filter(ways));
+                self.work.lines.extend(agent_group.chat_groups.iter().filter(tiers));
             }
         }
         let mut left = Vec::new();
@@ -372,16 +377,16 @@ impl State {
             }
         }
         for queue in left {
-            self.look_again(queue);
+            self.recheck_overflow(queue);
         }
         if !at_work {
             let transferred = self.index.transferred.iter();
-            let lines = transferred.filter_map(|chat| self.index.line_of(chat));
-            self.work.lines.extend(lines);
+            let chat_groups = transferred.filter_map(|chat| self.index.chat_group_of(chat));
+            self.work.lines.extend(chat_groups);
         }
     }
 
-    /// Queues of which the agent carries as many chats as they may.
+    /// Returns the queues in which the agent has reached their chat limit.
     pub(crate) fn full_queues(&self, agent: &crate::state::AgentState) -> Vec<QueueId> {
         let bounded = agent.config.queues.iter().filter(|s| s.chats_max > 0);
         let held = |queue: &QueueId| {
@@ -409,7 +414,7 @@ impl State {
     }
 }
 
-/// What falls due at another time than it was known for, or no more.
+/// Adds, moves or removes a deadline.
 pub(crate) fn move_deadline(
     deadlines: &mut BTreeSet<(Millis, Deadline)>,
     before: Option<Millis>,
@@ -433,12 +438,12 @@ impl Deadline {
             Self::Offer(c)
             | Self::WrapUp(c)
             | Self::Due(c)
-            | Self::Stage(c)
+            | Self::NextStep(c)
             | Self::Refusal(c)
             | Self::WaitMax(c)
             | Self::Lease(c)
             | Self::Tracked(c)
-            | Self::Forget(c) => c == id,
+            | Self::Evict(c) => c == id,
             Self::Shift(_)
             | Self::Grace(_)
             | Self::Visitor(_)

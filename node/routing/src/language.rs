@@ -122,11 +122,11 @@ impl State {
         }
         self.languages.insert(tag.clone(), resolved.clone());
         self.work.dirty.push(Key::Language(tag.clone()));
-        let wanted = |chat_group: &crate::fit::Line| chat_group.languages.iter().any(|(l, _)| l == tag);
-        self.index.line_ids.keys().any(wanted)
+        let wanted = |chat_group: &crate::eligibility::ChatGroup| chat_group.languages.iter().any(|(l, _)| l == tag);
+        self.index.chat_group_ids.keys().any(wanted)
             || self
                 .index
-                .benches
+                .agent_groups
                 .iter()
                 .any(|b| b.key.languages.iter().any(|(l, _)| l == tag))
     }

@@ -7,15 +7,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::fit::{Fit, Only};
+use crate::eligibility::{Fit, HoldScope};
 use crate::ids::*;
-use crate::index::{BenchId, LineId, LineRows, Row};
+use crate::index::{AgentGroupId, ChatGroupId, ChatGroupRows, EligibleGroup};
 use crate::limits::HEAVY_WAITS_MS;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::ready::Best;
 use crate::reason::Reason;
-use crate::stage::Gates;
+use crate::relaxation::Conditions;
 use crate::state::{Chat, State};
 use crate::sun::SunOrder;
 
@@ -48,27 +48,27 @@ pub(crate) enum Found {
 /// A chat that looks for an agent, whether it waits or might.
 pub(crate) struct Seeker<'a> {
     pub chat: &'a Chat,
-    pub rows: &'a LineRows,
+    pub rows: &'a ChatGroupRows,
     pub stage: usize,
     /// What of the stage is open just now.
-    pub gates: Gates,
+    pub gates: Conditions,
     pub strategy: Strategy,
 }
 
 impl Seeker<'_> {
     /// Who may take it by their kind, best fit first.
-    pub fn fits(&self) -> &[Row] {
+    pub fn fits(&self) -> &[EligibleGroup] {
         &self.rows.fits[self.stage]
     }
 
     /// The ways of one bench.
-    pub fn of_bench(&self, bench: BenchId) -> impl Iterator<Item = &Row> {
-        self.fits().iter().filter(move |row| row.bench == bench)
+    pub fn of_bench(&self, bench: AgentGroupId) -> impl Iterator<Item = &EligibleGroup> {
+        self.fits().iter().filter(move |row| row.agent_group == bench)
     }
 
     /// The queue by which a row leads.
-    fn via(&self, row: &Row) -> &QueueId {
-        &self.rows.stages[self.stage].reach[usize::from(row.entry.reach)].queue
+    fn via(&self, row: &EligibleGroup) -> &QueueId {
+        &self.rows.steps[self.stage].reach[usize::from(row.entry.reach)].queue
     }
 }
 
@@ -85,7 +85,7 @@ impl State {
             let mut lines = std::mem::take(&mut self.work.lines);
             for bench in std::mem::take(&mut self.work.benches) {
                 if !mutants::is(Mutant::FreeUnseen) {
-                    lines.extend(&self.index.benches[bench].lines);
+                    lines.extend(&self.index.agent_groups[bench].chat_groups);
                 }
             }
             let head = |(line, stage)| {
@@ -139,19 +139,19 @@ impl State {
 
     /// A waiting chat as it looks for an agent.
     pub(crate) fn seeker(&self, id: &ChatId) -> Option<Seeker<'_>> {
-        let (line, stage) = self.index.line_of(id)?;
+        let (line, stage) = self.index.chat_group_of(id)?;
         self.seeker_at(id, line, stage)
     }
 
-    fn seeker_at(&self, id: &ChatId, line: LineId, stage: usize) -> Option<Seeker<'_>> {
-        Some(self.seeker_of(self.chats.get(id)?, &self.index.lines[line], stage))
+    fn seeker_at(&self, id: &ChatId, line: ChatGroupId, stage: usize) -> Option<Seeker<'_>> {
+        Some(self.seeker_of(self.chats.get(id)?, &self.index.chat_groups[line], stage))
     }
 
     /// A chat of a kind at a stage.
     pub(crate) fn seeker_of<'a>(
         &self,
         chat: &'a Chat,
-        rows: &'a LineRows,
+        rows: &'a ChatGroupRows,
         stage: usize,
     ) -> Seeker<'a> {
         let queue = self.queues.get(&chat.queue);
@@ -159,7 +159,7 @@ impl State {
             chat,
             rows,
             stage,
-            gates: self.gates(rows, stage),
+            gates: self.evaluate_conditions(rows, stage),
             strategy: queue.map_or(Strategy::default(), |q| q.strategy),
         }
     }
@@ -175,7 +175,7 @@ impl State {
     /// Whether an agent at work, free or not, could take a chat in line, besides the one given and those who refused it.
     fn others_at_work(&self, chat: &Chat, agent: &AgentId) -> bool {
         let index = &self.index;
-        let Some((line, stage)) = index.line_of(&chat.id) else {
+        let Some((line, stage)) = index.chat_group_of(&chat.id) else {
             return true;
         };
         let refused = chat
@@ -185,14 +185,14 @@ impl State {
         let mut without: BTreeSet<&AgentId> = refused.map(|(who, _)| who).collect();
         without.insert(agent);
         without.retain(|agent| index.at_work(agent));
-        let rows = &index.lines[line];
+        let rows = &index.chat_groups[line];
         rows.fits[stage]
             .iter()
             .any(|row| match rows.held_for(stage, row) {
                 Some(only) => index.at_work(only) && !without.contains(only),
                 None => {
-                    let on_bench = |agent: &&&AgentId| index.bench_of(agent) == Some(row.bench);
-                    index.benches[row.bench].at_work > without.iter().filter(on_bench).count()
+                    let on_bench = |agent: &&&AgentId| index.agent_group_of(agent) == Some(row.agent_group);
+                    index.agent_groups[row.agent_group].at_work > without.iter().filter(on_bench).count()
                 }
             })
     }
@@ -202,10 +202,10 @@ impl State {
         let gates = &seeker.gates;
         if taken.is_empty()
             && let Some(agent) = seeker.chat.belongs_to()
-            && let Some(bench) = self.index.bench_of(agent)
+            && let Some(bench) = self.index.agent_group_of(agent)
         {
             for row in seeker.of_bench(bench) {
-                if gates.open(&row.entry)
+                if gates.allows(&row.entry)
                     && let Ok(best) = self.alone(seeker, row, agent, sun)
                 {
                     return Found::Best(Preference { sticky: 0, ..best });
@@ -218,7 +218,7 @@ impl State {
             if best.as_ref().is_some_and(|b| b.fit < row.entry.fit) {
                 break;
             }
-            if !gates.open(&row.entry) {
+            if !gates.allows(&row.entry) {
                 continue;
             }
             match self.best_of(seeker, row, sun, taken) {
@@ -240,7 +240,7 @@ impl State {
     }
 
     /// The best of one bench by one way.
-    fn best_of(&self, seeker: &Seeker, row: &Row, sun: &SunOrder, taken: &[Preference]) -> Found {
+    fn best_of(&self, seeker: &Seeker, row: &EligibleGroup, sun: &SunOrder, taken: &[Preference]) -> Found {
         let (chat, strategy) = (seeker.chat, seeker.strategy);
         let is_taken = |agent: &AgentId| taken.iter().any(|t| t.agent == *agent);
         if let Some(agent) = seeker.rows.held_for(seeker.stage, row) {
@@ -253,19 +253,19 @@ impl State {
                 Err(_) => Found::Nobody,
             };
         }
-        let bench = &self.index.benches[row.bench];
+        let bench = &self.index.agent_groups[row.agent_group];
         let via = seeker.via(row);
-        let Some(load_max) = bench.key.room(chat.interrupting).checked_sub(chat.weight) else {
+        let Some(load_max) = bench.key.load_limit(chat.interrupting).checked_sub(chat.weight) else {
             return Found::Nobody;
         };
         let may = |agent: &AgentId| {
             !self.refused(chat, agent)
                 && !is_taken(agent)
-                && !self.kept_for_heavier(chat, row.bench, agent)
+                && !self.kept_for_heavier(chat, row.agent_group, agent)
         };
         match bench.ready.best(strategy, load_max, via, may) {
             Best::Agent(load, (first, idle_since, agent)) => {
-                let first = self.first(strategy, row.bench, load, first);
+                let first = self.first(strategy, row.agent_group, load, first);
                 Found::Best(self.preference(row, sun, first, idle_since, &agent, via))
             }
             Best::Unwilling => Found::Refused,
@@ -274,10 +274,10 @@ impl State {
     }
 
     /// What a strategy compares between benches.
-    fn first(&self, strategy: Strategy, bench: BenchId, load: u32, key: u64) -> u64 {
+    fn first(&self, strategy: Strategy, bench: AgentGroupId, load: u32, key: u64) -> u64 {
         match strategy {
             Strategy::LeastOccupied | Strategy::MostSkilled => {
-                u64::from(load) * 1000 / u64::from(self.index.benches[bench].key.capacity)
+                u64::from(load) * 1000 / u64::from(self.index.agent_groups[bench].key.capacity)
             }
             Strategy::LongestIdle => 0,
             Strategy::RoundRobin | Strategy::Weighted => key,
@@ -288,14 +288,14 @@ impl State {
     pub(crate) fn alone(
         &self,
         seeker: &Seeker,
-        row: &Row,
+        row: &EligibleGroup,
         agent: &AgentId,
         sun: &SunOrder,
     ) -> Result<Preference, Reason> {
         let chat = seeker.chat;
-        let bench = &self.index.benches[row.bench];
+        let bench = &self.index.agent_groups[row.agent_group];
         let via = seeker.via(row);
-        let (room, weight) = (bench.key.room(chat.interrupting), chat.weight);
+        let (room, weight) = (bench.key.load_limit(chat.interrupting), chat.weight);
         let full = |load| Reason::Full { load, room, weight };
         let Some(ready) = self.index.ready_row(agent) else {
             return Err(full(self.load(agent)));
@@ -306,7 +306,7 @@ impl State {
         if ready.full.contains(via) {
             return Err(Reason::QueueCap(via.clone()));
         }
-        if self.kept_for_heavier(chat, row.bench, agent) {
+        if self.kept_for_heavier(chat, row.agent_group, agent) {
             return Err(Reason::KeepsRoom);
         }
         if self.refused(chat, agent) {
@@ -317,20 +317,20 @@ impl State {
             Strategy::Weighted => ready.pass,
             _ => 0,
         };
-        let first = self.first(seeker.strategy, row.bench, ready.load, key);
+        let first = self.first(seeker.strategy, row.agent_group, ready.load, key);
         Ok(self.preference(row, sun, first, ready.idle_since, agent, via))
     }
 
     fn preference(
         &self,
-        row: &Row,
+        row: &EligibleGroup,
         sun: &SunOrder,
         first: u64,
         idle_since: Millis,
         agent: &AgentId,
         via: &QueueId,
     ) -> Preference {
-        let region = &self.index.benches[row.bench].key.region;
+        let region = &self.index.agent_groups[row.agent_group].key.region;
         Preference {
             sticky: 1,
             fit: row.entry.fit,
@@ -345,17 +345,17 @@ impl State {
     /// Whether the agent keeps their room for a chat that is served before this one, takes more units, and
     /// has waited [`HEAVY_WAITS_MS`]: otherwise light chats would take every unit that comes free, and the
     /// heavy one would wait for ever.
-    pub(crate) fn kept_for_heavier(&self, chat: &Chat, bench: BenchId, agent: &AgentId) -> bool {
+    pub(crate) fn kept_for_heavier(&self, chat: &Chat, bench: AgentGroupId, agent: &AgentId) -> bool {
         if self.index.heavy.is_empty() {
             return false;
         }
         let place = (self.order_of(chat), chat.id.clone());
-        let lines = self.index.benches[bench].lines.iter();
+        let lines = self.index.agent_groups[bench].chat_groups.iter();
         let held = self.index.held.get(agent).into_iter().flatten();
         lines
             .chain(held)
             .filter(|at| self.index.heavy.contains(at))
-            .filter(|(line, _)| self.index.lines[*line].key.weight > chat.weight)
+            .filter(|(line, _)| self.index.chat_groups[*line].key.weight > chat.weight)
             .filter_map(|(line, stage)| Some((line, stage, self.index.head(*line, *stage, None)?)))
             .filter(|(_, _, head)| **head < place)
             .map(|(line, stage, (_, id))| (line, stage, &self.chats[id]))
@@ -367,24 +367,24 @@ impl State {
     }
 
     /// Whether a line lets a bench in just now.
-    fn let_in(&self, line: LineId, stage: usize, bench: BenchId) -> bool {
-        let rows = &self.index.lines[line];
-        if rows.stages[stage].is_plain() {
+    fn let_in(&self, line: ChatGroupId, stage: usize, bench: AgentGroupId) -> bool {
+        let rows = &self.index.chat_groups[line];
+        if rows.steps[stage].is_unconditional() {
             return true;
         }
-        let of_bench = rows.fits[stage].iter().filter(|r| r.bench == bench);
-        let gates = self.gates(rows, stage);
-        of_bench.into_iter().any(|row| gates.open(&row.entry))
+        let of_bench = rows.fits[stage].iter().filter(|r| r.agent_group == bench);
+        let gates = self.evaluate_conditions(rows, stage);
+        of_bench.into_iter().any(|row| gates.allows(&row.entry))
     }
 
     /// What the queue demanded when the chat was offered, and by which queue the agent was found; empty for a queue
     /// that demands the same all along.
     fn offer_detail(&self, seeker: &Seeker, chosen: &Preference) -> String {
-        let (via, way) = (&chosen.via, usize::from(chosen.fit.way));
+        let (via, way) = (&chosen.via, usize::from(chosen.fit.tier));
         let rows = seeker.rows;
-        let at = &rows.stages[seeker.stage];
+        let at = &rows.steps[seeker.stage];
         let mut told = Vec::new();
-        if rows.stages.len() > 1 || at.ways.len() > 1 || at.reach.len() > 1 {
+        if rows.steps.len() > 1 || at.tiers.len() > 1 || at.reach.len() > 1 {
             let steps = self
                 .queues
                 .get(&rows.key.queue)
@@ -392,11 +392,11 @@ impl State {
             let mut reach: Vec<_> = at.reach.iter().map(|r| r.queue.as_str()).collect();
             let mut seen = BTreeSet::new();
             reach.retain(|q| seen.insert(*q));
-            let (step, reach) = (at.ways[way].step + 1, reach.join(", "));
+            let (step, reach) = (at.tiers[way].step + 1, reach.join(", "));
             told.push(format!("step {step} of {steps}, in reach of {reach}"));
         }
-        match &at.ways[way].only {
-            Only::Anyone => {}
+        match &at.tiers[way].only {
+            HoldScope::Anyone => {}
             only => told.push(format!("held for {only}")),
         }
         let hops = at

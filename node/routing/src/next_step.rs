@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::fit::{Only, Stage};
+use crate::eligibility::{HoldScope, ResolvedStep};
 use crate::ids::*;
-use crate::index::{BenchId, LineRows};
+use crate::index::{AgentGroupId, ChatGroupRows};
 use crate::model::*;
 use crate::state::{Chat, State};
 
@@ -23,16 +23,16 @@ pub struct NextStep {
 
 impl State {
     /// The next step of a chat that waits in a line at a stage; `None` after the last one.
-    pub(crate) fn next_step(&self, chat: &Chat, rows: &LineRows, stage: usize) -> Option<NextStep> {
-        let (now, next) = (&rows.stages[stage], rows.stages.get(stage + 1)?);
+    pub(crate) fn next_step(&self, chat: &Chat, rows: &ChatGroupRows, stage: usize) -> Option<NextStep> {
+        let (now, next) = (&rows.steps[stage], rows.steps.get(stage + 1)?);
         // A chat that is held for one agent is not open to those who are alike.
-        let let_in = |stage: usize| -> BTreeSet<BenchId> {
+        let let_in = |stage: usize| -> BTreeSet<AgentGroupId> {
             let rows_of = rows.fits[stage].iter();
             let open = rows_of.filter(|row| rows.held_for(stage, row).is_none());
-            open.map(|row| row.bench).collect()
+            open.map(|row| row.agent_group).collect()
         };
         let (before, after) = (let_in(stage), let_in(stage + 1));
-        let new = || after.difference(&before).map(|b| &self.index.benches[*b]);
+        let new = || after.difference(&before).map(|b| &self.index.agent_groups[*b]);
         Some(NextStep {
             at: chat.since + next.after,
             agents: new().map(|bench| bench.members.len()).sum(),
@@ -41,17 +41,17 @@ impl State {
         })
     }
 
-    fn changes(&self, queue: &QueueId, now: &Stage, next: &Stage) -> Vec<String> {
+    fn changes(&self, queue: &QueueId, now: &ResolvedStep, next: &ResolvedStep) -> Vec<String> {
         let mut changes = Vec::new();
-        let held = |stage: &Stage| stage.ways.first().map(|way| way.only.clone());
+        let held = |stage: &ResolvedStep| stage.tiers.first().map(|way| way.only.clone());
         match (held(now), held(next)) {
             (Some(before), Some(after)) if before == after => {}
-            (_, Some(Only::Anyone)) => changes.push("no longer held".to_owned()),
+            (_, Some(HoldScope::Anyone)) => changes.push("no longer held".to_owned()),
             (_, Some(after)) => changes.push(format!("held for {after}")),
             (_, None) => {}
         }
-        let step = |stage: &Stage| {
-            let step = stage.ways.first().map_or(0, |way| way.step);
+        let step = |stage: &ResolvedStep| {
+            let step = stage.tiers.first().map_or(0, |way| way.step);
             self.queues.get(queue)?.steps.get(step)
         };
         if let Some((now, next)) = step(now).zip(step(next)) {
@@ -59,7 +59,7 @@ impl State {
         }
         let known = |queue: &QueueId| now.reach.iter().any(|reach| reach.queue == *queue);
         let new = next.reach.iter().filter(|reach| !known(&reach.queue));
-        changes.extend(new.map(|reach| match reach.gates.is_empty() {
+        changes.extend(new.map(|reach| match reach.conditions.is_empty() {
             true => format!("also queue '{}'", reach.queue),
             false => format!("also queue '{}' if its conditions hold", reach.queue),
         }));

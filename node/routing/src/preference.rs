@@ -80,12 +80,12 @@ impl State {
     /// Returns the highest level of a skill among agents reachable from a queue. Returns 0 if none
     /// has the skill, and `None` if there are no agents.
     fn highest_level(&self, queue: &Queue, skill: &SkillId) -> Option<u32> {
-        let reached = self.reached(queue);
+        let reached = self.reachable_queue_ids(queue);
         let groups = reached
             .iter()
-            .filter_map(|queue| self.index.queue_benches.get(queue))
+            .filter_map(|queue| self.index.queue_agent_groups.get(queue))
             .flatten();
-        let groups = groups.filter(|(_, id)| !self.index.benches[*id].members.is_empty());
+        let groups = groups.filter(|(_, id)| !self.index.agent_groups[*id].members.is_empty());
         let level = |skills: &[(SkillId, u32)]| {
             let found = skills.iter().find(|(known, _)| known == skill);
             found.map_or(0, |(_, level)| *level)

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use crate::explain::Rule;
-use crate::fit::{FALLBACK, Misfit, Only, PLACE, RELATED};
+use crate::eligibility::{FALLBACK, Ineligibility, HoldScope, POSITION_WEIGHT, RELATED};
 use crate::ids::*;
 use crate::matching::Preference;
 use crate::model::*;
@@ -48,7 +48,7 @@ pub enum Belongs {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// Their kind may not take chats of this kind yet.
-    Misfit(Misfit),
+    Misfit(Ineligibility),
     /// They are not available.
     Presence(Presence),
     /// Their region was closed at once.
@@ -58,7 +58,7 @@ pub enum Reason {
     /// They are off shift.
     OffShift,
     /// The chat is held for somebody else.
-    HeldFor(Only),
+    HeldFor(HoldScope),
     /// Somebody whom an earlier step lets in is at work.
     EarlierStep,
     /// The chat's queue does not overflow so far just now.
@@ -119,14 +119,14 @@ impl Candidate {
     pub fn rule(&self) -> Rule {
         match &self.reason {
             Reason::Misfit(misfit) => match misfit {
-                Misfit::Held => Rule::Held,
-                Misfit::Bot => Rule::Bot,
-                Misfit::Queue => Rule::Queue,
-                Misfit::Rank => Rule::Rank,
-                Misfit::Region => Rule::Region,
-                Misfit::Language => Rule::Language,
-                Misfit::Skill => Rule::Skill,
-                Misfit::Capacity => Rule::Capacity,
+                Ineligibility::Held => Rule::Held,
+                Ineligibility::Bot => Rule::Bot,
+                Ineligibility::Queue => Rule::Queue,
+                Ineligibility::Rank => Rule::Rank,
+                Ineligibility::Region => Rule::Region,
+                Ineligibility::Language => Rule::Language,
+                Ineligibility::Skill => Rule::Skill,
+                Ineligibility::Capacity => Rule::Capacity,
             },
             Reason::Presence(_) => Rule::Presence,
             Reason::RegionClosed | Reason::LastMoments | Reason::OffShift => Rule::Shift,
@@ -263,7 +263,7 @@ fn difference(
     if best.sticky != other.sticky {
         return Reason::Belongs(chat.belongs().unwrap_or(Belongs::Last));
     }
-    if a.way != b.way {
+    if a.tier != b.tier {
         return Reason::Step;
     }
     if a.person != b.person {
@@ -281,11 +281,11 @@ fn difference(
     if a.region != b.region {
         return Reason::Region;
     }
-    if a.lacking != b.lacking {
-        return Reason::Lacking(fit.lacking);
+    if a.missing_skills != b.missing_skills {
+        return Reason::Lacking(fit.missing_skills);
     }
-    if a.unskilled != b.unskilled {
-        return Reason::Unskilled(fit.unskilled);
+    if a.skill_gap != b.skill_gap {
+        return Reason::Unskilled(fit.skill_gap);
     }
     if best.sun != other.sun {
         return Reason::Sun((it.sun as u64).saturating_add(1));
@@ -375,7 +375,7 @@ impl fmt::Display for Belongs {
     }
 }
 
-impl fmt::Display for Misfit {
+impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Held => "the chat is held for somebody else",
@@ -403,7 +403,7 @@ pub(crate) fn presence_word(presence: Presence) -> &'static str {
 }
 
 fn spoken(rank: u32) -> String {
-    let (place, apart) = (rank % RELATED / PLACE + 1, rank % PLACE);
+    let (place, apart) = (rank % RELATED / POSITION_WEIGHT + 1, rank % POSITION_WEIGHT);
     let wanted = match place {
         1 => "the first language".to_owned(),
         _ => format!("the visitor's language no. {place}"),

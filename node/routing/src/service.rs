@@ -108,7 +108,7 @@ impl State {
         let now = self.meta.now;
         for talks in self
             .index
-            .talks
+            .conversations
             .get(queue)
             .into_iter()
             .flat_map(BTreeMap::values)
@@ -145,7 +145,7 @@ impl State {
         }
         self.work.dirty.push(Key::Stats(queue.clone()));
         self.refresh_slide(queue);
-        self.look_again(queue);
+        self.recheck_overflow(queue);
     }
 
     /// Keeps the time at which a queue's service is looked at again, where something hangs on it.
@@ -171,7 +171,7 @@ impl State {
         stats.minutes.retain(|m| m.minute >= from);
         self.work.dirty.push(Key::Stats(queue.clone()));
         self.refresh_slide(queue);
-        self.look_again(queue);
+        self.recheck_overflow(queue);
     }
 
     pub(crate) fn count_accepted(&mut self, queue: &QueueId) {

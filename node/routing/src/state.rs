@@ -10,7 +10,7 @@ use crate::deferral::ReturnTime;
 use crate::effect::{Answer, Effect, Reject};
 use crate::explain::Event;
 use crate::ids::*;
-use crate::index::{BenchId, Index, LineId};
+use crate::index::{AgentGroupId, Index, ChatGroupId};
 use crate::language::ResolvedLanguage;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
@@ -58,11 +58,11 @@ pub(crate) struct Work {
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
     /// Lines and stages that a chat joined.
-    pub(crate) lines: BTreeSet<(LineId, usize)>,
+    pub(crate) lines: BTreeSet<(ChatGroupId, usize)>,
     /// Benches on which somebody became ready or gained room.
-    pub(crate) benches: BTreeSet<BenchId>,
+    pub(crate) benches: BTreeSet<AgentGroupId>,
     /// When chats of a line that cannot be served now come back, worked out once a command.
-    pub(crate) due: BTreeMap<LineId, ReturnTime>,
+    pub(crate) due: BTreeMap<ChatGroupId, ReturnTime>,
 }
 
 /// Time, place in the log, and totals since the cluster began.

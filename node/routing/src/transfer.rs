@@ -6,7 +6,7 @@ use crate::chat::unknown_object;
 use crate::command::Validate;
 use crate::effect::{Answer, Reject};
 use crate::explain::What;
-use crate::fit::{Bench, Fit};
+use crate::eligibility::{AgentGroup, Fit};
 use crate::ids::*;
 use crate::limits::*;
 use crate::matching::Preference;
@@ -145,7 +145,7 @@ impl State {
             .agents
             .get(other)
             .ok_or_else(|| unknown_object("to.agent_id", "agent", other.as_str()))?;
-        let most = Bench::of(&state.config, self.meta.now).room(chat.interrupting);
+        let most = AgentGroup::from_agent(&state.config, self.meta.now).load_limit(chat.interrupting);
         let room = self.load(other) + chat.weight <= most;
         if Some(other) == from || !room || self.index.ready_row(other).is_none() {
             return Err(Reject::Conflict(format!(

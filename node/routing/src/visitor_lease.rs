@@ -165,7 +165,7 @@ impl State {
             )));
         };
         let event = self.event(What::Ended, None, &format!("by {actor}: {outcome}"));
-        self.tell_chat(id, event);
+        self.append_chat_event(id, event);
         self.meta.totals.answered += 1;
         self.close_chat(id, Closed::Answered);
         Ok(self.chat_answer(id))

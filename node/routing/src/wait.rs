@@ -21,9 +21,9 @@ use crate::chat::Admission;
 use crate::command::NewChat;
 use crate::deferral::ReturnTime;
 use crate::effect::Reject;
-use crate::fit::Line;
+use crate::eligibility::ChatGroup;
 use crate::ids::*;
-use crate::index::{BenchId, LineRows};
+use crate::index::{AgentGroupId, ChatGroupRows};
 use crate::limits::LINES_WEIGHED_MAX;
 use crate::matching::Found;
 use crate::state::{Chat, State};
@@ -83,15 +83,15 @@ impl State {
     /// How long a waiting chat is expected to wait from now on. `None` if nothing is known: no agent who may take it is at
     /// work, or no chat of its queue ended in the last half hour.
     pub fn expected_wait(&self, chat: &Chat) -> Option<Wait> {
-        let (line, stage) = self.index.line_of(&chat.id)?;
-        self.expected_wait_at(chat, &self.index.lines[line], stage)
+        let (line, stage) = self.index.chat_group_of(&chat.id)?;
+        self.expected_wait_at(chat, &self.index.chat_groups[line], stage)
     }
 
     /// As [`Self::expected_wait`], for a chat that is or would be in a line at a stage.
-    fn expected_wait_at(&self, chat: &Chat, rows: &LineRows, stage: usize) -> Option<Wait> {
+    fn expected_wait_at(&self, chat: &Chat, rows: &ChatGroupRows, stage: usize) -> Option<Wait> {
         let waited = self.meta.now - chat.since;
         let mut best: Option<Wait> = None;
-        for (at, step) in rows.stages.iter().enumerate().skip(stage) {
+        for (at, step) in rows.steps.iter().enumerate().skip(stage) {
             let until = (step.after - waited).max(0).unsigned_abs();
             if best.is_some_and(|best| until >= u64::from(best.mean)) {
                 break;
@@ -130,23 +130,23 @@ impl State {
     fn wait_for_slot(
         &self,
         chat: &Chat,
-        rows: &LineRows,
+        rows: &ChatGroupRows,
         stage: usize,
         later: bool,
     ) -> Option<Wait> {
         let index = &self.index;
-        let gates = self.gates(rows, stage);
-        let mut slots: BTreeMap<BenchId, u64> = BTreeMap::new();
+        let gates = self.evaluate_conditions(rows, stage);
+        let mut slots: BTreeMap<AgentGroupId, u64> = BTreeMap::new();
         let mut free = 0;
-        for row in rows.fits[stage].iter().filter(|r| gates.open(&r.entry)) {
-            let bench = &index.benches[row.bench];
+        for row in rows.fits[stage].iter().filter(|r| gates.allows(&r.entry)) {
+            let bench = &index.agent_groups[row.agent_group];
             let at_work = match rows.held_for(stage, row) {
                 Some(agent) => usize::from(index.at_work(agent)),
                 None => bench.at_work,
             };
-            let room = u64::from(bench.key.room(chat.interrupting) / chat.weight);
-            if at_work > 0 && room > 0 && !slots.contains_key(&row.bench) {
-                slots.insert(row.bench, at_work as u64 * room);
+            let room = u64::from(bench.key.load_limit(chat.interrupting) / chat.weight);
+            if at_work > 0 && room > 0 && !slots.contains_key(&row.agent_group) {
+                slots.insert(row.agent_group, at_work as u64 * room);
                 free += bench.ready.len() as u64;
             }
         }
@@ -164,7 +164,7 @@ impl State {
 
     /// Chats that take a slot of these benches before a chat does, in thousandths. Of each line it is estimated by the
     /// length, since lines of a queue are served evenly. `None` if too many kinds of chats wait to tell.
-    fn ahead(&self, chat: &Chat, rows: &LineRows, slots: &BTreeMap<BenchId, u64>) -> Option<u64> {
+    fn ahead(&self, chat: &Chat, rows: &ChatGroupRows, slots: &BTreeMap<AgentGroupId, u64>) -> Option<u64> {
         let index = &self.index;
         let key = (self.order_of(chat), chat.id.clone());
         // Those of a line that are ahead, in thousandths.
@@ -172,24 +172,24 @@ impl State {
             let order = index.order.get(queue).filter(|order| !order.is_empty());
             order.map_or(0, |o| (o.rank(&key) * waiting * 1_000 / o.len()) as u64)
         };
-        let own = index.line_ids.get(&rows.key);
+        let own = index.chat_group_ids.get(&rows.key);
         let alike = own.map_or(0, |own| {
-            index.lines[*own].waiting.iter().map(BTreeSet::len).sum()
+            index.chat_groups[*own].waiting.iter().map(BTreeSet::len).sum()
         });
         let mut sum = ahead(&rows.key.queue, alike);
-        let lines = slots.keys().flat_map(|bench| &index.benches[*bench].lines);
+        let lines = slots.keys().flat_map(|bench| &index.agent_groups[*bench].chat_groups);
         let lines: BTreeSet<_> = lines.filter(|(line, _)| Some(line) != own).collect();
         if lines.len() > LINES_WEIGHED_MAX {
             return None;
         }
         for (line, stage) in lines {
-            let other = &index.lines[*line];
+            let other = &index.chat_groups[*line];
             let (mut ours, mut all) = (0, 0);
             for row in &other.fits[*stage] {
-                let bench = &index.benches[row.bench];
+                let bench = &index.agent_groups[row.agent_group];
                 let theirs = bench.at_work as u64 * u64::from(bench.key.capacity);
                 all += theirs;
-                ours += if slots.contains_key(&row.bench) {
+                ours += if slots.contains_key(&row.agent_group) {
                     theirs
                 } else {
                     0
@@ -207,12 +207,12 @@ impl State {
     /// As starting it would be refused.
     pub fn has_agents_for(&self, new: &NewChat) -> Result<bool, Reject> {
         let Admission { chat, .. } = self.admit(new)?;
-        let rows = self.line_rows(Line {
-            meanings: new.resolved.clone(),
-            ..self.line_key(&chat)
+        let rows = self.build_chat_group_rows(ChatGroup {
+            extra_languages: new.resolved.clone(),
+            ..self.chat_group_key(&chat)
         });
         let mut first = rows.fits.first().into_iter().flatten();
-        Ok(first.any(|row| !self.index.benches[row.bench].members.is_empty()))
+        Ok(first.any(|row| !self.index.agent_groups[row.agent_group].members.is_empty()))
     }
 
     /// How a new chat would fare now. Changes nothing: what its languages mean counts for this question alone.
@@ -241,9 +241,9 @@ impl State {
         if let Some(Err(_)) = self.queues.get(&chat.queue).map(|q| self.check_full(q)) {
             return Ok(none(Chance::Full));
         }
-        let rows = self.line_rows(Line {
-            meanings: new.resolved.clone(),
-            ..self.line_key(&chat)
+        let rows = self.build_chat_group_rows(ChatGroup {
+            extra_languages: new.resolved.clone(),
+            ..self.chat_group_key(&chat)
         });
         let seeker = self.seeker_of(&chat, &rows, 0);
         if let Found::Best(_) = self.best_for(&seeker, &self.sun_order(), &[]) {
@@ -253,7 +253,7 @@ impl State {
         let place = order.map_or(0, |o| o.rank(&(self.order_of(&chat), chat.id.clone())));
         let place = place as u32 + 1;
         let mut staffed = rows.fits.iter().flatten();
-        if staffed.any(|r| self.index.benches[r.bench].at_work > 0) {
+        if staffed.any(|r| self.index.agent_groups[r.agent_group].at_work > 0) {
             return Ok(Outlook {
                 chance: Chance::Busy,
                 place,

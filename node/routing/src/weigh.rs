@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::fit::{Misfit, Only};
+use crate::eligibility::{Ineligibility, HoldScope};
 use crate::ids::*;
-use crate::index::{BenchId, Row};
+use crate::index::{AgentGroupId, EligibleGroup};
 use crate::limits::CANDIDATES_MAX;
 use crate::matching::{Preference, Seeker};
 use crate::model::*;
@@ -27,7 +27,7 @@ const BENCHES_TOLD: usize = 16;
 const LOOKED_AT: usize = 4;
 
 /// A bench that fits, and its ways to the chat.
-type Ways<'a> = (BenchId, Cow<'a, [Row]>);
+type Ways<'a> = (AgentGroupId, Cow<'a, [EligibleGroup]>);
 
 impl State {
     /// Who was weighed when `chosen` was, or when nobody was: the chosen, runners-up, best first, then some who could
@@ -48,7 +48,7 @@ impl State {
         // That nobody else was free is told only when it is certain.
         let mut all_seen = !more;
         for (id, rows) in &benches {
-            let bench = &self.index.benches[*id];
+            let bench = &self.index.agent_groups[*id];
             let mut unwilling = 0;
             for agent in bench.ready.iter() {
                 if chosen.is_some_and(|c| c.agent == *agent) {
@@ -75,7 +75,7 @@ impl State {
             }
         }
         // Benches in reach that do not fit at all: one member each.
-        let first = |b: BenchId| Some((b, self.index.benches[b].members.first()?));
+        let first = |b: AgentGroupId| Some((b, self.index.agent_groups[b].members.first()?));
         let misfits = self.in_reach(seeker).filter_map(first).take(CANDIDATES_MAX);
         let misfits = misfits.filter(|(b, _)| seeker.of_bench(*b).next().is_none());
         let misfits = misfits.take(MISFITS_TOLD);
@@ -103,18 +103,18 @@ impl State {
     /// The benches that fit best, with all their ways, and whether there are more. Those without anybody are left out,
     /// since not every replica has them.
     fn nearest<'a>(&self, seeker: &Seeker<'a>) -> (Vec<Ways<'a>>, bool) {
-        let at = &seeker.rows.stages[seeker.stage];
-        let several = at.ways.len() > 1 || at.reach.len() > 1;
+        let at = &seeker.rows.steps[seeker.stage];
+        let several = at.tiers.len() > 1 || at.reach.len() > 1;
         let mut nearest: Vec<Ways> = Vec::new();
         let fits = &seeker.rows.fits[seeker.stage];
-        let some = |row: &&Row| !self.index.benches[row.bench].members.is_empty();
+        let some = |row: &&EligibleGroup| !self.index.agent_groups[row.agent_group].members.is_empty();
         let mut more = false;
         for row in fits.iter().filter(some) {
-            let known = several.then(|| nearest.iter().position(|(b, _)| *b == row.bench));
+            let known = several.then(|| nearest.iter().position(|(b, _)| *b == row.agent_group));
             match known.flatten() {
                 Some(at) => nearest[at].1.to_mut().push(*row),
                 None if nearest.len() < BENCHES_TOLD => {
-                    nearest.push((row.bench, Cow::Borrowed(std::slice::from_ref(row))));
+                    nearest.push((row.agent_group, Cow::Borrowed(std::slice::from_ref(row))));
                 }
                 None => more = true,
             }
@@ -165,16 +165,16 @@ impl State {
         // The first stage that lets each bench in, from now on.
         let mut let_in_at = BTreeMap::new();
         for (stage, fits) in seeker.rows.fits.iter().enumerate().skip(seeker.stage).rev() {
-            let_in_at.extend(fits.iter().map(|row| (row.bench, stage)));
+            let_in_at.extend(fits.iter().map(|row| (row.agent_group, stage)));
         }
-        let mut ways: BTreeMap<BenchId, Vec<Row>> = BTreeMap::new();
+        let mut ways: BTreeMap<AgentGroupId, Vec<EligibleGroup>> = BTreeMap::new();
         for row in seeker.fits() {
-            ways.entry(row.bench).or_default().push(*row);
+            ways.entry(row.agent_group).or_default().push(*row);
         }
         for bench in self.in_reach(seeker).collect::<BTreeSet<_>>() {
             let ways = ways.get(&bench).map_or(&[][..], Vec::as_slice);
             let let_in_at = let_in_at.get(&bench).copied().unwrap_or(usize::MAX);
-            for agent in &self.index.benches[bench].members {
+            for agent in &self.index.agent_groups[bench].members {
                 if chosen.is_some_and(|c| c.agent == *agent) {
                     continue;
                 }
@@ -220,9 +220,9 @@ impl State {
     }
 
     /// The benches of the queues in reach, by what they are; one that serves several comes several times.
-    fn in_reach(&self, seeker: &Seeker) -> impl Iterator<Item = BenchId> {
-        let reach = seeker.rows.stages[seeker.stage].reach.iter();
-        let benches = reach.filter_map(|r| self.index.queue_benches.get(&r.queue));
+    fn in_reach(&self, seeker: &Seeker) -> impl Iterator<Item = AgentGroupId> {
+        let reach = seeker.rows.steps[seeker.stage].reach.iter();
+        let benches = reach.filter_map(|r| self.index.queue_agent_groups.get(&r.queue));
         benches.flatten().map(|(_, bench)| *bench)
     }
 
@@ -230,22 +230,22 @@ impl State {
     fn verdict(
         &self,
         seeker: &Seeker,
-        bench: BenchId,
-        ways: &[Row],
+        bench: AgentGroupId,
+        ways: &[EligibleGroup],
         agent: &AgentId,
         sun: &SunOrder,
     ) -> Result<Preference, Candidate> {
         let (rows, stage) = (seeker.rows, seeker.stage);
         let no = |reason| Err(Candidate::refused(agent, reason));
         if ways.is_empty() {
-            let key = &self.index.benches[bench].key;
-            let misfit = self.entries(&rows.key, &rows.stages[stage], key).err();
-            return no(Reason::Misfit(misfit.unwrap_or(Misfit::Queue)));
+            let key = &self.index.agent_groups[bench].key;
+            let misfit = self.eligibilities(&rows.key, &rows.steps[stage], key).err();
+            return no(Reason::Misfit(misfit.unwrap_or(Ineligibility::Queue)));
         }
-        let mine = |row: &&Row| rows.held_for(stage, row).is_none_or(|only| only == agent);
+        let mine = |row: &&EligibleGroup| rows.held_for(stage, row).is_none_or(|only| only == agent);
         let mine = || ways.iter().filter(mine);
         let mut first = None;
-        for row in mine().filter(|row| seeker.gates.open(&row.entry)) {
+        for row in mine().filter(|row| seeker.gates.allows(&row.entry)) {
             match self.alone(seeker, row, agent, sun) {
                 Ok(preference) => return Ok(preference),
                 // By another queue there may be room still.
@@ -256,10 +256,10 @@ impl State {
             return no(reason);
         }
         no(first.unwrap_or_else(|| {
-            let in_reach = mine().all(|row| seeker.gates.in_reach(&row.entry));
-            match &rows.stages[stage].ways[usize::from(seeker.gates.way)].only {
+            let in_reach = mine().all(|row| seeker.gates.allows_queue(&row.entry));
+            match &rows.steps[stage].tiers[usize::from(seeker.gates.tier)].only {
                 _ if !in_reach => Reason::NoOverflow,
-                Only::Anyone => Reason::EarlierStep,
+                HoldScope::Anyone => Reason::EarlierStep,
                 only => Reason::HeldFor(only.clone()),
             }
         }))
@@ -289,8 +289,8 @@ impl State {
         agent: &AgentId,
         sun: &SunOrder,
     ) -> Option<Candidate> {
-        let bench = self.index.bench_of(agent)?;
-        let ways: Vec<Row> = seeker.of_bench(bench).copied().collect();
+        let bench = self.index.agent_group_of(agent)?;
+        let ways: Vec<EligibleGroup> = seeker.of_bench(bench).copied().collect();
         self.verdict(seeker, bench, &ways, agent, sun).err()
     }
 }

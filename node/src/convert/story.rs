@@ -2,7 +2,7 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::explain::{Event, What};
-use meridian_routing::fit::{Misfit, Only};
+use meridian_routing::eligibility::{Ineligibility, HoldScope};
 use meridian_routing::ids::*;
 use meridian_routing::reason::{Belongs, Candidate, Reason, Standing};
 
@@ -78,10 +78,10 @@ fn reason(reason: &Reason) -> (u32, Vec<u64>, &str) {
         Reason::LastMoments => plain(4),
         Reason::OffShift => plain(5),
         Reason::HeldFor(only) => match only {
-            Only::Anyone => with(6, 0),
-            Only::Agent(agent) => (6, vec![1], agent.as_str()),
-            Only::Team(team) => (6, vec![2], team),
-            Only::Region(region) => (6, vec![3], region.as_str()),
+            HoldScope::Anyone => with(6, 0),
+            HoldScope::Agent(agent) => (6, vec![1], agent.as_str()),
+            HoldScope::Team(team) => (6, vec![2], team),
+            HoldScope::Region(region) => (6, vec![3], region.as_str()),
         },
         Reason::EarlierStep => plain(7),
         Reason::NoOverflow => plain(8),
@@ -116,16 +116,16 @@ fn read_reason(number: u32, figures: &[u64], name: String) -> Option<Reason> {
     let first = figure(0);
     let short = || u32::try_from(first?).ok();
     Some(match number {
-        1 => Reason::Misfit(Misfit::ALL.into_iter().find(|m| Some(*m as u64) == first)?),
+        1 => Reason::Misfit(Ineligibility::ALL.into_iter().find(|m| Some(*m as u64) == first)?),
         2 => Reason::Presence(read_presence(i32::try_from(first?).ok()?).ok()?),
         3 => Reason::RegionClosed,
         4 => Reason::LastMoments,
         5 => Reason::OffShift,
         6 => Reason::HeldFor(match first? {
-            0 => Only::Anyone,
-            1 => Only::Agent(name.into()),
-            2 => Only::Team(name),
-            3 => Only::Region(name.into()),
+            0 => HoldScope::Anyone,
+            1 => HoldScope::Agent(name.into()),
+            2 => HoldScope::Team(name),
+            3 => HoldScope::Region(name.into()),
             _ => return None,
         }),
         7 => Reason::EarlierStep,

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_routing::lines::Awaited;
+use meridian_routing::chat_groups::LanguageDemand;
 use meridian_routing::model::{Presence, Queue};
 use meridian_routing::service::Minute;
 use meridian_routing::state::{State, Totals};
@@ -113,7 +113,7 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
 
 /// Registers the waiting chats by language.
 fn register_languages(meter: &Meter, driver: &Arc<Driver>) {
-    let gauges: [MetricReader<Awaited, u32>; 2] = [
+    let gauges: [MetricReader<LanguageDemand, u32>; 2] = [
         (
             (
                 "meridian.queue.language_waiting",
@@ -135,7 +135,7 @@ fn register_languages(meter: &Meter, driver: &Arc<Driver>) {
     for (about, read) in gauges {
         register_gauge(meter, driver, about, move |d, emit| {
             let state = d.state();
-            for ((id, language), awaited) in group_languages(state.awaited()) {
+            for ((id, language), awaited) in group_languages(state.language_demand()) {
                 let labels = [queue_label(id), KeyValue::new("language", language)];
                 emit(read(&awaited).into(), &labels);
             }
@@ -146,10 +146,10 @@ fn register_languages(meter: &Meter, driver: &Arc<Driver>) {
 /// Groups by queue and primary language subtag, with at most [`LANGUAGES_MAX`] named languages per
 /// queue.
 fn group_languages<Q: Ord + Copy, L: std::fmt::Display>(
-    awaited: BTreeMap<(Q, L), Awaited>,
-) -> BTreeMap<(Q, String), Awaited> {
-    let mut queues = BTreeMap::<Q, BTreeMap<String, Awaited>>::new();
-    let add = |sum: &mut Awaited, more: Awaited| {
+    awaited: BTreeMap<(Q, L), LanguageDemand>,
+) -> BTreeMap<(Q, String), LanguageDemand> {
+    let mut queues = BTreeMap::<Q, BTreeMap<String, LanguageDemand>>::new();
+    let add = |sum: &mut LanguageDemand, more: LanguageDemand| {
         sum.waiting += more.waiting;
         sum.uncovered += more.uncovered;
     };
@@ -440,7 +440,7 @@ mod tests {
 
     #[test]
     fn merges_regional_variants_and_rare_languages() {
-        let one = Awaited {
+        let one = LanguageDemand {
             waiting: 1,
             uncovered: 1,
         };

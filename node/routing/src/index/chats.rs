@@ -1,8 +1,8 @@
-//! The rows of chats.
+//! Maintains the index rows of chats.
 
 use std::sync::Arc;
 
-use super::{Deadline, Index, LineId};
+use super::{Deadline, Index, ChatGroupId};
 use crate::explain::Event;
 use crate::ids::*;
 use crate::model::*;
@@ -10,17 +10,17 @@ use crate::mutants::{self, Mutant};
 use crate::service::MINUTE_MS;
 use crate::state::{Chat, Key, State};
 
-/// Of a chat, what it does not say itself; the rest of its rows is told by the chat as it stands.
+/// Index data of a chat that cannot be recomputed from the chat itself.
 #[derive(Clone, Debug)]
 pub(crate) struct ChatRow {
-    /// Where it waits, and its place in the order there.
-    pub line: Option<(LineId, usize, i64)>,
+    /// The group, step and sort key of a chat in line.
+    pub chat_group: Option<(ChatGroupId, usize, i64)>,
     pub deadlines: Box<[(Millis, Deadline)]>,
 }
 
 impl Index {
-    /// Counts a chat in its queue, or no more.
-    fn count(&mut self, chat: &Chat, up: bool) {
+    /// Increments or decrements the queue's count for the chat's phase.
+    fn update_counts(&mut self, chat: &Chat, up: bool) {
         let counts = self.counts.entry(chat.queue.clone()).or_default();
         let count = match &chat.phase {
             Phase::Waiting => &mut counts.waiting,
@@ -33,13 +33,13 @@ impl Index {
         };
         *count = if up { *count + 1 } else { *count - 1 };
         if matches!(chat.phase, Phase::Active { .. } | Phase::WrapUp { .. }) {
-            self.count_talk(chat, up);
+            self.update_conversations(chat, up);
         }
     }
 
-    /// Adds a chat with an agent to the minute in which it was answered, or takes it away.
-    fn count_talk(&mut self, chat: &Chat, up: bool) {
-        let minutes = self.talks.entry(chat.queue.clone()).or_default();
+    /// Adds an answered chat to the bucket for its answer minute, or removes it.
+    fn update_conversations(&mut self, chat: &Chat, up: bool) {
+        let minutes = self.conversations.entry(chat.queue.clone()).or_default();
         let minute = chat.answered.div_euclid(MINUTE_MS);
         let talks = minutes.entry(minute).or_default();
         if up {
@@ -67,7 +67,7 @@ impl State {
             after = self.index_chat(id);
             self.work.dirty.push(Key::Chat(id.clone()));
         }
-        // Only now, so that nobody seems to gain room they do not have.
+        // Refresh agents last, so that none appears to gain capacity in between.
         for agent in before
             .iter()
             .chain(after.iter().filter(|a| !before.contains(a)))
@@ -77,8 +77,8 @@ impl State {
         }
     }
 
-    /// Adds to the story of a chat, on which no row hangs.
-    pub(crate) fn tell_chat(&mut self, id: &ChatId, event: Event) {
+    /// Appends an event to a chat's timeline. No index depends on the timeline.
+    pub(crate) fn append_chat_event(&mut self, id: &ChatId, event: Event) {
         let index = self.meta.index;
         let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
             return;
@@ -89,17 +89,18 @@ impl State {
         self.work.dirty.push(Key::Chat(id.clone()));
     }
 
-    /// Takes a chat's rows away before it changes; tells whose load went down, for [`Self::refresh_agent`].
+    /// Removes a chat's rows before it changes. Returns the agents whose load fell, for
+    /// [`Self::refresh_agent`].
     pub(crate) fn unindex_chat(&mut self, id: &ChatId) -> Vec<AgentId> {
         let Some((row, chat)) = self.index.chats.remove(id).zip(self.chats.get(id)) else {
             return Vec::new();
         };
         let index = &mut self.index;
-        index.count(chat, false);
+        index.update_counts(chat, false);
         for deadline in &row.deadlines {
             index.deadlines.remove(deadline);
         }
-        if let Some(node) = page_at(chat)
+        if let Some(node) = page_node(chat)
             && let Some(pages) = index.pages.get_mut(&node)
         {
             pages.remove(id);
@@ -126,7 +127,7 @@ impl State {
                 }
             }
         }
-        if let Some((line, stage, order)) = row.line {
+        if let Some((chat_group, stage, order)) = row.chat_group {
             let key = (order, id.clone());
             if let Some(set) = index.order.get_mut(&chat.queue) {
                 set.remove(&key);
@@ -134,12 +135,12 @@ impl State {
             if let Some(set) = index.arrivals.get_mut(&chat.queue) {
                 set.remove(&(chat.arrived, id.clone()));
             }
-            self.leave_line(line, stage, &key);
+            self.leave_chat_group(chat_group, stage, &key);
         }
         holders
     }
 
-    /// Puts a chat's rows; tells whose load went up.
+    /// Adds a chat's rows. Returns the agents whose load rose.
     pub(crate) fn index_chat(&mut self, id: &ChatId) -> Vec<AgentId> {
         let Some(chat) = self.chats.get(id) else {
             return Vec::new();
@@ -155,10 +156,10 @@ impl State {
             Phase::Tracked { due, .. } => deadlines.push((*due, Deadline::Tracked(id.clone()))),
             Phase::Closed(_) => {
                 let until = chat.closed + crate::limits::CLOSED_KEPT_MS;
-                deadlines.push((until, Deadline::Forget(id.clone())));
+                deadlines.push((until, Deadline::Evict(id.clone())));
             }
         }
-        // While it is put off the visitor need not be there.
+        // The visitor need not stay connected while the chat is deferred.
         if let Page::Gone(until) = chat.page
             && !matches!(
                 chat.phase,
@@ -168,10 +169,10 @@ impl State {
             deadlines.push((until, Deadline::Lease(id.clone())));
         }
         let waits = chat.in_line();
-        let line = waits.then(|| self.join_line(id, &mut deadlines));
+        let chat_group = waits.then(|| self.join_chat_group(id, &mut deadlines));
         let index = &mut self.index;
         index.deadlines.extend(deadlines.iter().cloned());
-        index.count(&chat, true);
+        index.update_counts(&chat, true);
         let holders = chat.holders().to_vec();
         for agent in &holders {
             let holding = index.holdings.entry(agent.clone()).or_default();
@@ -181,37 +182,37 @@ impl State {
         if waits && chat.transferred_by.is_some() {
             index.transferred.insert(id.clone());
         }
-        let sizes = index.watched_sizes.get(&chat.queue);
+        let sizes = index.overflow_thresholds.get(&chat.queue);
         let length = index.line_length(&chat.queue);
         let grown = waits && sizes.is_some_and(|s| s.contains(&length));
         if let Some((of, _)) = &chat.assist {
             let assists = index.assists.entry(of.clone()).or_default();
             assists.insert((assist_number(id), id.clone()));
         }
-        if let Some(node) = page_at(&chat) {
+        if let Some(node) = page_node(&chat) {
             index.pages.entry(node).or_default().insert(id.clone());
         }
         let row = ChatRow {
-            line,
+            chat_group,
             deadlines: deadlines.into_boxed_slice(),
         };
         index.chats.insert(id.clone(), Box::new(row));
         if grown {
-            self.look_again(&chat.queue);
+            self.recheck_overflow(&chat.queue);
         }
         holders
     }
 }
 
-/// The node by which the visitor's page follows a chat that is open.
-fn page_at(chat: &Chat) -> Option<NodeId> {
+/// Returns the node that the page of an open chat is connected to.
+fn page_node(chat: &Chat) -> Option<NodeId> {
     match chat.page {
         Page::There(node) if !chat.is_closed() => Some(node),
         _ => None,
     }
 }
 
-/// The number that ends the id of an assist.
+/// Returns the numeric suffix of an assist id.
 fn assist_number(id: &ChatId) -> u32 {
     let number = id
         .as_str()

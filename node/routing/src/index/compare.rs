@@ -1,20 +1,20 @@
-//! Whether two indexes say the same; for the invariants.
+//! Compares two indexes, for the invariant checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Index, LineId};
-use crate::fit::Line;
+use super::{Index, ChatGroupId};
+use crate::eligibility::ChatGroup;
 use crate::state::QueueCounts;
 
 impl Index {
-    /// Compares two indexes, whatever numbers their benches and lines happen to carry.
+    /// Compares two indexes, ignoring the ids of agent groups and chat groups.
     pub(crate) fn same_as(&self, other: &Index) -> Result<(), String> {
         let differ = |what: &str, same: bool| {
             if same {
                 Ok(())
             } else {
                 Err(format!(
-                    "10: the index of {what} is not what the state says"
+                    "10: the index of {what} does not match the state"
                 ))
             }
         };
@@ -36,7 +36,7 @@ impl Index {
                 .collect::<BTreeMap<_, _>>()
         };
         let talks = |i: &Index| {
-            let some = i.talks.iter().filter(|(_, minutes)| !minutes.is_empty());
+            let some = i.conversations.iter().filter(|(_, minutes)| !minutes.is_empty());
             some.map(|(q, minutes)| (q.clone(), minutes.clone()))
                 .collect::<BTreeMap<_, _>>()
         };
@@ -44,13 +44,13 @@ impl Index {
         differ("requests", self.requests == other.requests)?;
         differ("holdings", self.holdings == other.holdings)?;
         differ("counts", counts(self) == counts(other))?;
-        differ("talks", talks(self) == talks(other))?;
+        differ("conversations", talks(self) == talks(other))?;
         differ("arrivals", arrivals(self) == arrivals(other))?;
         differ("order", order(self) == order(other))?;
         differ("sessions by node", self.nodes == other.nodes)?;
         differ("agents by schedule", self.by_schedule == other.by_schedule)?;
         let ready = |i: &Index| {
-            let some = i.benches.iter().filter(|b| !b.members.is_empty());
+            let some = i.agent_groups.iter().filter(|b| !b.members.is_empty());
             some.map(|b| {
                 let rows = (
                     b.members.clone(),
@@ -65,21 +65,21 @@ impl Index {
         differ("ready agents", ready(self) == ready(other))?;
         let waiting = |i: &Index| {
             let rows = i
-                .line_ids
+                .chat_group_ids
                 .iter()
-                .map(|(key, id)| (key.clone(), i.lines[*id].waiting.clone()));
+                .map(|(key, id)| (key.clone(), i.chat_groups[*id].waiting.clone()));
             rows.filter(|(_, w)| w.iter().any(|s| !s.is_empty()))
                 .collect::<BTreeMap<_, _>>()
         };
-        differ("waiting lines", waiting(self) == waiting(other))?;
+        differ("chat groups", waiting(self) == waiting(other))?;
         let reach = |i: &Index| {
-            let names: BTreeMap<LineId, &Line> =
-                i.line_ids.iter().map(|(key, id)| (*id, key)).collect();
-            let some = i.benches.iter().filter(|b| !b.members.is_empty());
+            let names: BTreeMap<ChatGroupId, &ChatGroup> =
+                i.chat_group_ids.iter().map(|(key, id)| (*id, key)).collect();
+            let some = i.agent_groups.iter().filter(|b| !b.members.is_empty());
             let rows = some.map(|b| {
                 (
                     b.key.clone(),
-                    b.lines
+                    b.chat_groups
                         .iter()
                         .map(|(l, s)| (names[l].clone(), *s))
                         .collect::<BTreeSet<_>>(),
@@ -87,21 +87,21 @@ impl Index {
             });
             rows.collect::<BTreeMap<_, _>>()
         };
-        differ("lines within reach", reach(self) == reach(other))?;
+        differ("eligible chat groups", reach(self) == reach(other))?;
         let heavy = |i: &Index| {
-            let names = i.line_ids.iter().map(|(key, id)| (*id, key));
-            let names: BTreeMap<LineId, &Line> = names.collect();
+            let names = i.chat_group_ids.iter().map(|(key, id)| (*id, key));
+            let names: BTreeMap<ChatGroupId, &ChatGroup> = names.collect();
             let rows = i.heavy.iter().map(|(l, s)| (names[l].clone(), *s));
             rows.collect::<BTreeSet<_>>()
         };
         differ("heavy chats", heavy(self) == heavy(other))?;
         let held = |i: &Index| {
-            let names = i.line_ids.iter().map(|(key, id)| (*id, key));
-            let names: BTreeMap<LineId, &Line> = names.collect();
-            let some = i.held.iter().filter(|(_, lines)| !lines.is_empty());
-            let rows = some.map(|(agent, lines)| {
-                let lines = lines.iter().map(|(l, s)| (names[l].clone(), *s));
-                (agent.clone(), lines.collect::<BTreeSet<_>>())
+            let names = i.chat_group_ids.iter().map(|(key, id)| (*id, key));
+            let names: BTreeMap<ChatGroupId, &ChatGroup> = names.collect();
+            let some = i.held.iter().filter(|(_, chat_groups)| !chat_groups.is_empty());
+            let rows = some.map(|(agent, chat_groups)| {
+                let chat_groups = chat_groups.iter().map(|(l, s)| (names[l].clone(), *s));
+                (agent.clone(), chat_groups.collect::<BTreeSet<_>>())
             });
             rows.collect::<BTreeMap<_, _>>()
         };

@@ -1,8 +1,8 @@
 //! Invariant 5: no chat waits, or is deferred in an open queue, beside a free agent.
 
-use crate::fit::{Bench, Entry, Only};
+use crate::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::ids::AgentId;
-use crate::index::LineId;
+use crate::index::ChatGroupId;
 use crate::model::{Page, Phase, Presence, PutOff};
 use crate::state::{Chat, State};
 
@@ -16,7 +16,7 @@ pub(super) fn check(state: &State, pairs_max: usize) -> Result<(usize, usize), S
     let mut looked_at = 0;
     for chat in waiting.by_ref().take(chats_max) {
         looked_at += 1;
-        let Some((line, stage)) = state.index.line_of(&chat.id) else {
+        let Some((line, stage)) = state.index.chat_group_of(&chat.id) else {
             let id = &chat.id;
             return Err(match chat.phase {
                 Phase::Waiting => format!("10: chat '{id}' waits in no line"),
@@ -53,12 +53,12 @@ fn to_be_served(state: &State, chat: &Chat) -> bool {
 pub(super) fn may_take(
     state: &State,
     chat: &Chat,
-    at: (LineId, usize),
+    at: (ChatGroupId, usize),
     id: &AgentId,
     free: u32,
 ) -> bool {
     let agent = &state.agents[id];
-    let room = agent.config.room_at(state.meta.now, chat.interrupting);
+    let room = agent.config.load_limit_at(state.meta.now, chat.interrupting);
     // First what costs nothing: it is asked of every pair.
     if agent.presence != Presence::Available
         || state.load(id) + chat.weight > room + free
@@ -67,20 +67,20 @@ pub(super) fn may_take(
     {
         return false;
     }
-    let bench = Bench::of(&agent.config, state.meta.now);
-    let rows = &state.index.lines[at.0];
-    let stage = &rows.stages[at.1];
-    let Ok(entries) = state.entries(&state.line_key(chat), stage, &bench) else {
+    let bench = AgentGroup::from_agent(&agent.config, state.meta.now);
+    let rows = &state.index.chat_groups[at.0];
+    let stage = &rows.steps[at.1];
+    let Ok(entries) = state.eligibilities(&state.chat_group_key(chat), stage, &bench) else {
         return false;
     };
-    let (gates, full) = (state.gates(rows, at.1), state.full_queues(agent));
-    let lets_in = |e: &Entry| {
-        let theirs = match &stage.ways[usize::from(e.fit.way)].only {
-            Only::Agent(only) => only == id,
+    let (gates, full) = (state.evaluate_conditions(rows, at.1), state.full_queues(agent));
+    let lets_in = |e: &Eligibility| {
+        let theirs = match &stage.tiers[usize::from(e.fit.tier)].only {
+            HoldScope::Agent(only) => only == id,
             _ => true,
         };
-        theirs && gates.open(e) && !full.contains(&stage.reach[usize::from(e.reach)].queue)
+        theirs && gates.allows(e) && !full.contains(&stage.reach[usize::from(e.reach)].queue)
     };
     let kept = |bench| state.kept_for_heavier(chat, bench, id);
-    entries.iter().any(lets_in) && !state.index.bench_of(id).is_some_and(kept)
+    entries.iter().any(lets_in) && !state.index.agent_group_of(id).is_some_and(kept)
 }

@@ -62,15 +62,15 @@ fn alike(one: &Chat, other: &Chat) -> bool {
 
 /// Whether an agent could have had a chat at a moment, instead of another that takes as much.
 fn could_have(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> bool {
-    let Some((line, stage)) = state.index.line_of(&chat.id) else {
+    let Some((line, stage)) = state.index.chat_group_of(&chat.id) else {
         return false;
     };
-    let stages = &state.index.lines[line].stages;
+    let stages = &state.index.chat_groups[line].steps;
     let then = stages.iter().rposition(|s| s.after <= at - chat.since);
     let declined = |(who, until): &(AgentId, Millis)| who == agent && *until > at;
     let bounded = |a: &crate::state::AgentState| a.config.queues.iter().any(|q| q.chats_max > 0);
     then.unwrap_or(0) == stage
-        && stages[stage].is_plain()
+        && stages[stage].is_unconditional()
         && !chat
             .refusals
             .iter()

@@ -1,5 +1,7 @@
-//! Whether people like these may take chats like those, and how well they fit: the part of the decision
-//! that does not depend on who is free just now, so it is worked out once per kind and kept.
+//! Decides whether an agent group is eligible for a chat group, and how well it fits.
+//!
+//! The result does not depend on current availability. It is computed once per pair of groups and
+//! cached.
 
 use crate::ids::*;
 use crate::language::ResolvedLanguage;
@@ -10,13 +12,13 @@ use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::state::{Chat, State};
 
-/// Agents that are alike to routing sit on one bench.
+/// The attributes shared by agents that are interchangeable for routing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Bench {
+pub(crate) struct AgentGroup {
     pub region: RegionId,
     pub team: String,
     pub bot: bool,
-    /// As it is now: a newcomer's is smaller.
+    /// Current capacity, which is lower during ramp-up.
     pub capacity: u32,
     pub extra: u32,
     pub queues: Vec<Served>,
@@ -24,68 +26,69 @@ pub(crate) struct Bench {
     pub skills: Vec<(SkillId, u32)>,
 }
 
-/// Chats that are alike to routing wait in one line.
+/// The attributes shared by chats that are interchangeable for routing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Line {
+pub(crate) struct ChatGroup {
     pub queue: QueueId,
     pub weight: u32,
     pub interrupting: bool,
-    /// Only where a step of the queue asks for it.
+    /// Set only if a relaxation step of the queue uses the chat's region.
     pub region: Option<RegionId>,
-    /// With the visitor's weight of each.
+    /// Languages with the visitor's weights.
     pub languages: Vec<(Language, u32)>,
-    /// Meanings of languages that the state does not know: of a question alone, which changes nothing.
-    pub meanings: Vec<ResolvedLanguage>,
+    /// Locale data for tags that the state lacks. Set only by read-only queries.
+    pub extra_languages: Vec<ResolvedLanguage>,
     pub skills: Vec<(SkillId, u32)>,
-    /// Whom the chats are held for, where they are.
-    pub held: Option<HeldFor>,
-    /// Whether bots are left out.
+    /// The agent or region that the chats are held for, if any.
+    pub held: Option<HoldTarget>,
+    /// True if bots are excluded.
     pub people_only: bool,
 }
 
-/// Whom chats of a line are held for.
+/// The agent or region that a chat group is held for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum HeldFor {
+pub(crate) enum HoldTarget {
     /// An agent, then the agent's team.
     Agent(AgentId),
     /// A region.
     Region(Toward),
 }
 
-/// What holds for a line after a waiting time.
+/// The relaxation step, holds and overflow queues that apply to a chat group after a waiting time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stage {
-    /// Waiting time from which it holds.
+pub(crate) struct ResolvedStep {
+    /// Waiting time from which the step applies.
     pub after: Millis,
-    /// Who is let in: by the first way, and by a later one while nobody let in by those before it is at work.
-    pub ways: Vec<Way>,
+    /// Tiers of eligible agents. A later tier applies only while no agent of an earlier one is at
+    /// work.
+    pub tiers: Vec<Tier>,
     /// The queue itself, then those it overflows into, nearest first.
-    pub reach: Vec<Reach>,
+    pub reach: Vec<ReachableQueue>,
 }
 
-/// Whom a stage lets in.
+/// One tier of eligible agents within a resolved step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Way {
-    /// By which step of the queue.
+pub(crate) struct Tier {
+    /// Index of the queue's relaxation step.
     pub step: usize,
-    /// Whom alone.
-    pub only: Only,
+    /// The agents that the tier is restricted to.
+    pub only: HoldScope,
 }
 
-/// Whom a chat is held for.
+/// The agents that a chat is restricted to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Only {
+pub enum HoldScope {
     /// The agent it belongs to.
     Agent(AgentId),
-    /// That agent's team.
+    /// The team of the agent it belongs to.
     Team(String),
     /// The region it should go to.
     Region(RegionId),
-    /// Nobody: anyone may take it.
+    /// No restriction.
     Anyone,
 }
 
-impl std::fmt::Display for Only {
+impl std::fmt::Display for HoldScope {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Agent(agent) => write!(f, "agent '{agent}'"),
@@ -96,21 +99,21 @@ impl std::fmt::Display for Only {
     }
 }
 
-/// A queue whose agents may take a line's chats.
+/// A queue whose agents may take the chats of a chat group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Reach {
+pub(crate) struct ReachableQueue {
     pub queue: QueueId,
     /// Overflow hops away.
     pub hops: u8,
-    /// Waiting time from which it is in reach.
+    /// Waiting time from which the queue is reachable.
     pub after: Millis,
-    /// What must hold on the way there.
-    pub gates: Vec<Gate>,
+    /// Conditions along the overflow path. All must hold.
+    pub conditions: Vec<OverflowCondition>,
 }
 
-/// What must hold for chats of a queue to overflow, but for the wait.
+/// The conditions of an overflow rule, other than the waiting time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Gate {
+pub(crate) struct OverflowCondition {
     /// The queue that overflows.
     pub queue: QueueId,
     pub waiting_min: u32,
@@ -118,11 +121,11 @@ pub(crate) struct Gate {
     pub service_level_below: u32,
 }
 
-/// How well a bench fits a line; smaller is better, field by field.
+/// The score of an agent group for a chat group. Compared field by field; smaller is better.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fit {
-    /// By which way it is let in: 0 = what the stage asks itself.
-    pub way: u16,
+    /// Index of the tier that admits the group.
+    pub tier: u16,
     /// 0 = a bot.
     pub person: u8,
     /// Overflow hops away: 0 = the chat's own queue.
@@ -133,32 +136,32 @@ pub struct Fit {
     pub language: u32,
     /// Place among the regions that the step prefers.
     pub region: u8,
-    /// How many of the skills that the step prefers are lacking.
-    pub lacking: u8,
-    /// Levels short of the highest in the wanted skills, where the queue's strategy asks for it.
-    pub unskilled: u16,
+    /// Number of preferred skills that are missing.
+    pub missing_skills: u8,
+    /// Total levels below the maximum in the wanted skills. 0 unless the strategy is `MostSkilled`.
+    pub skill_gap: u16,
 }
 
-/// A way for a bench to take a line's chats: who sits there, how well they fit, and by what they are let in.
+/// One route by which an agent group is eligible for a chat group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Entry {
+pub(crate) struct Eligibility {
     pub fit: Fit,
-    /// Which of the stage's queues in reach.
+    /// Index into the step's reachable queues.
     pub reach: u8,
 }
 
-/// Why a bench may not take a line's chats.
+/// The reason an agent group is not eligible for a chat group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Misfit {
-    /// The chat is held for somebody else.
+pub enum Ineligibility {
+    /// The chat is held for other agents.
     Held = 1,
-    /// A bot, and the chat is for people alone.
+    /// The agent is a bot, and the chat excludes bots.
     Bot = 2,
-    /// Serves none of the queues in reach.
+    /// The agent serves no reachable queue.
     Queue = 3,
-    /// Serves one, but their rank is not let in at this step.
+    /// The agent's rank is not allowed at this step.
     Rank = 4,
-    /// Its region is not let in at this step.
+    /// The agent's region is not allowed at this step.
     Region = 5,
     /// Speaks none of the languages well enough at this step.
     Language = 6,
@@ -168,8 +171,8 @@ pub enum Misfit {
     Capacity = 8,
 }
 
-impl Misfit {
-    /// Every one, so that a written number can be read.
+impl Ineligibility {
+    /// All variants, for decoding a stored discriminant.
     pub const ALL: [Self; 8] = [
         Self::Held,
         Self::Bot,
@@ -182,9 +185,9 @@ impl Misfit {
     ];
 }
 
-impl Bench {
-    pub(crate) fn of(agent: &Agent, now: Millis) -> Self {
-        let mut bench = Self {
+impl AgentGroup {
+    pub(crate) fn from_agent(agent: &Agent, now: Millis) -> Self {
+        let mut agent_group = Self {
             region: agent.region.clone(),
             team: agent.team.clone(),
             bot: agent.bot,
@@ -202,41 +205,41 @@ impl Bench {
                 .map(|s| (s.skill.clone(), s.level))
                 .collect(),
         };
-        bench.queues.sort();
-        bench.languages.sort();
-        bench.skills.sort();
-        bench
+        agent_group.queues.sort();
+        agent_group.languages.sort();
+        agent_group.skills.sort();
+        agent_group
     }
 
-    /// How its agents serve a queue.
-    pub(crate) fn serves(&self, queue: &QueueId) -> Option<&Served> {
+    /// Returns the group's assignment to a queue, if any.
+    pub(crate) fn queue_assignment(&self, queue: &QueueId) -> Option<&Served> {
         self.queues.iter().find(|s| s.queue == *queue)
     }
 
-    /// Units that a chat may fill up to.
-    pub(crate) fn room(&self, interrupting: bool) -> u32 {
-        room(self.capacity, self.extra, interrupting)
+    /// Returns the load limit for a chat. Interrupting chats may also use the extra units.
+    pub(crate) fn load_limit(&self, interrupting: bool) -> u32 {
+        load_limit(self.capacity, self.extra, interrupting)
     }
 }
 
-fn room(capacity: u32, extra: u32, interrupting: bool) -> u32 {
+fn load_limit(capacity: u32, extra: u32, interrupting: bool) -> u32 {
     let more = u32::from(mutants::is(Mutant::OverCapacity));
     capacity + more + if interrupting { extra } else { 0 }
 }
 
 impl Agent {
-    /// [`Bench::room`] of its bench.
-    pub(crate) fn room_at(&self, now: Millis, interrupting: bool) -> u32 {
-        room(self.capacity_at(now), self.extra, interrupting)
+    /// Returns the [`AgentGroup::load_limit`] of the agent's group at `now`.
+    pub(crate) fn load_limit_at(&self, now: Millis, interrupting: bool) -> u32 {
+        load_limit(self.capacity_at(now), self.extra, interrupting)
     }
 
-    /// Capacity units at a time: a newcomer has fewer.
+    /// Returns the capacity at `now`, which is lower during ramp-up.
     pub fn capacity_at(&self, now: Millis) -> u32 {
         let ramp = self.ramp_up.iter().find(|r| r.until > now);
         ramp.map_or(self.capacity, |r| r.capacity)
     }
 
-    /// When the present capacity of a newcomer ends.
+    /// Returns the end of the current ramp-up step.
     pub(crate) fn ramp_end(&self, now: Millis) -> Option<Millis> {
         let ramp = self.ramp_up.iter().find(|r| r.until > now);
         ramp.map(|r| r.until)
@@ -244,17 +247,17 @@ impl Agent {
 }
 
 impl State {
-    pub(crate) fn line_key(&self, chat: &Chat) -> Line {
+    pub(crate) fn chat_group_key(&self, chat: &Chat) -> ChatGroup {
         let queue = self.queues.get(&chat.queue);
         let by_region = queue.is_some_and(|q| q.steps.iter().any(|s| s.near.is_some()));
         let holds = queue.is_some_and(|q| q.hold_agent_ms > 0 || q.hold_team_ms > 0);
         let toward = chat.toward.clone().filter(|t| t.hold_ms > 0);
         let owner = chat.belongs_to().filter(|_| holds).cloned();
         let held = match toward {
-            Some(toward) => Some(HeldFor::Region(toward)),
-            None => owner.map(HeldFor::Agent),
+            Some(toward) => Some(HoldTarget::Region(toward)),
+            None => owner.map(HoldTarget::Agent),
         };
-        Line {
+        ChatGroup {
             queue: chat.queue.clone(),
             weight: chat.weight,
             interrupting: chat.interrupting,
@@ -264,7 +267,7 @@ impl State {
                 .iter()
                 .map(|w| (w.language.clone(), w.weight))
                 .collect(),
-            meanings: Vec::new(),
+            extra_languages: Vec::new(),
             skills: chat
                 .skills
                 .iter()
@@ -275,46 +278,46 @@ impl State {
         }
     }
 
-    /// The hard filter that depends on kind alone: every way in which a bench may take a line's chats at a stage,
-    /// best first; or why there is none.
-    pub(crate) fn entries(
+    /// Returns every route by which an agent group is eligible at a step, best first. Returns the
+    /// reason if there is none.
+    pub(crate) fn eligibilities(
         &self,
-        line: &Line,
-        stage: &Stage,
-        bench: &Bench,
-    ) -> Result<Vec<Entry>, Misfit> {
-        if bench.bot && line.people_only {
-            return Err(Misfit::Bot);
+        chat_group: &ChatGroup,
+        stage: &ResolvedStep,
+        agent_group: &AgentGroup,
+    ) -> Result<Vec<Eligibility>, Ineligibility> {
+        if agent_group.bot && chat_group.people_only {
+            return Err(Ineligibility::Bot);
         }
         let mut entries = Vec::new();
-        let mut misfit = Misfit::Held;
-        for (way, rule) in stage.ways.iter().enumerate() {
+        let mut misfit = Ineligibility::Held;
+        for (tier, rule) in stage.tiers.iter().enumerate() {
             match &rule.only {
-                Only::Agent(agent) => {
+                HoldScope::Agent(agent) => {
                     let agent = self.agents.get(agent);
-                    if agent.is_none_or(|a| Bench::of(&a.config, self.meta.now) != *bench) {
+                    if agent.is_none_or(|a| AgentGroup::from_agent(&a.config, self.meta.now) != *agent_group) {
                         continue;
                     }
                 }
-                Only::Team(team) if *team != bench.team => continue,
-                Only::Region(region) if *region != bench.region => continue,
+                HoldScope::Team(team) if *team != agent_group.team => continue,
+                HoldScope::Region(region) if *region != agent_group.region => continue,
                 _ => {}
             }
             let step = self
                 .queues
-                .get(&line.queue)
+                .get(&chat_group.queue)
                 .and_then(|q| q.steps.get(rule.step));
             let Some(step) = step else { continue };
             for (reach, queue) in stage.reach.iter().enumerate() {
-                match self.fit(line, step, queue, bench) {
-                    Ok(fit) => entries.push(Entry {
+                match self.score_fit(chat_group, step, queue, agent_group) {
+                    Ok(fit) => entries.push(Eligibility {
                         fit: Fit {
-                            way: way as u16,
+                            tier: tier as u16,
                             ..fit
                         },
                         reach: reach as u8,
                     }),
-                    // What comes nearest to letting it in is what is told.
+                    // Report the reason from the route that passed the most checks.
                     Err(why) => misfit = misfit.max(why),
                 }
             }
@@ -326,70 +329,71 @@ impl State {
         Ok(entries)
     }
 
-    /// One step, one queue in reach, one bench; refusals in the order in which they are told.
-    fn fit(
+    /// Scores an agent group for one step and reachable queue. Checks run in the order of
+    /// [`Ineligibility`].
+    fn score_fit(
         &self,
-        line: &Line,
+        chat_group: &ChatGroup,
         step: &RelaxationStep,
-        reach: &Reach,
-        bench: &Bench,
-    ) -> Result<Fit, Misfit> {
-        let served = bench.serves(&reach.queue).ok_or(Misfit::Queue)?;
+        reach: &ReachableQueue,
+        agent_group: &AgentGroup,
+    ) -> Result<Fit, Ineligibility> {
+        let served = agent_group.queue_assignment(&reach.queue).ok_or(Ineligibility::Queue)?;
         if served.rank > step.rank_max {
-            return Err(Misfit::Rank);
+            return Err(Ineligibility::Rank);
         }
-        if !self.lets_in(step, line, &bench.region) {
-            return Err(Misfit::Region);
+        if !self.allows_region(step, chat_group, &agent_group.region) {
+            return Err(Ineligibility::Region);
         }
         let language = self
-            .language_rank(step, (&line.languages, &line.meanings), &bench.languages)
-            .ok_or(Misfit::Language)?;
+            .language_rank(step, (&chat_group.languages, &chat_group.extra_languages), &agent_group.languages)
+            .ok_or(Ineligibility::Language)?;
         let level = |skill: &SkillId| {
-            let has = bench.skills.iter().find(|(has, _)| has == skill);
+            let has = agent_group.skills.iter().find(|(has, _)| has == skill);
             has.map_or(0, |(_, level)| *level)
         };
-        let skilled = line.skills.iter().all(|(skill, wanted)| {
+        let skilled = chat_group.skills.iter().all(|(skill, wanted)| {
             let wanted = wanted.saturating_sub(step.skill_levels_off);
             step.skills_off.contains(skill) || level(skill) >= wanted
         });
         if !skilled {
-            return Err(Misfit::Skill);
+            return Err(Ineligibility::Skill);
         }
-        if line.weight > bench.room(line.interrupting) {
-            return Err(Misfit::Capacity);
+        if chat_group.weight > agent_group.load_limit(chat_group.interrupting) {
+            return Err(Ineligibility::Capacity);
         }
         let preferred = step.prefer_regions.iter();
         let region = preferred
             .clone()
-            .position(|r| *r == bench.region)
+            .position(|r| *r == agent_group.region)
             .unwrap_or(preferred.len());
         let lacking = step.prefer_skills.iter();
         let lacking = lacking.filter(|s| level(&s.skill) < s.level).count();
-        let most = self.queues.get(&line.queue);
+        let most = self.queues.get(&chat_group.queue);
         let unskilled = if most.is_some_and(|q| q.strategy == Strategy::MostSkilled) {
-            let short = line.skills.iter().map(|(s, _)| SKILL_LEVEL_MAX - level(s));
+            let short = chat_group.skills.iter().map(|(s, _)| SKILL_LEVEL_MAX - level(s));
             short.sum::<u32>() as u16
         } else {
             0
         };
         Ok(Fit {
-            way: 0,
-            person: u8::from(!bench.bot),
+            tier: 0,
+            person: u8::from(!agent_group.bot),
             hop: reach.hops,
             rank: served.rank as u8,
             language,
             region: region as u8,
-            lacking: lacking as u8,
-            unskilled,
+            missing_skills: lacking as u8,
+            skill_gap: unskilled,
         })
     }
 
-    /// Whether a step lets a region in.
-    fn lets_in(&self, step: &RelaxationStep, line: &Line, region: &RegionId) -> bool {
+    /// Returns true if the step allows agents of the region.
+    fn allows_region(&self, step: &RelaxationStep, chat_group: &ChatGroup, region: &RegionId) -> bool {
         let Some(near) = step.near else {
             return step.regions.is_empty() || step.regions.contains(region);
         };
-        let Some(own) = &line.region else {
+        let Some(own) = &chat_group.region else {
             return true;
         };
         let neighbours = self.regions.get(own).map(|r| &r.neighbours);
@@ -398,21 +402,21 @@ impl State {
     }
 }
 
-/// The weight of one place in [`Fit::language`]: more than any distance.
-pub(crate) const PLACE: u32 = LANGUAGE_DISTANCE_MAX + 1;
+/// The weight of one list position in [`Fit::language`]. It exceeds every distance.
+pub(crate) const POSITION_WEIGHT: u32 = LANGUAGE_DISTANCE_MAX + 1;
 
-/// The first place of languages related to those that the visitor listed.
-pub(crate) const RELATED: u32 = CHAT_LANGUAGES_MAX as u32 * PLACE;
+/// The first rank of languages related to those that the visitor listed.
+pub(crate) const RELATED: u32 = CHAT_LANGUAGES_MAX as u32 * POSITION_WEIGHT;
 
-/// The first place of the workspace's fallbacks.
+/// The first rank of the workspace's fallbacks.
 pub(crate) const FALLBACK: u32 = 2 * RELATED;
 
 impl State {
-    /// Ranks the spoken languages by the wanted ones; `None` if none is near enough. The result is a place times
-    /// [`PLACE`], plus the distance.
+    /// Ranks the spoken languages by the wanted ones; `None` if none is near enough. The result is
+    /// a place times [`POSITION_WEIGHT`], plus the distance.
     ///
-    /// All languages that the visitor listed come first, in any of their forms. Related languages follow, then the
-    /// workspace's fallbacks.
+    /// All languages that the visitor listed come first, in any of their forms. Related languages
+    /// follow, then the workspace's fallbacks.
     fn language_rank(
         &self,
         step: &RelaxationStep,
@@ -423,20 +427,20 @@ impl State {
             let able = spoken
                 .iter()
                 .filter(|(_, level)| *level >= step.language_level);
-            let apart = able.filter_map(|(has, _)| self.language_distance(meanings, tag, has));
-            apart.filter(|d| *d <= step.language_distance_max).min()
+            let distance = able.filter_map(|(has, _)| self.language_distance(meanings, tag, has));
+            distance.filter(|d| *d <= step.language_distance_max).min()
         };
         let counts = |place: u32, weight: u32| {
             place == 0 || step.fallback_languages || weight >= step.language_weight_min
         };
         let listed = (0..).zip(wanted).filter_map(|(place, (tag, weight))| {
-            let apart = near(tag).filter(|_| counts(place, *weight))?;
-            let related = if apart > LANGUAGE_FORM_MAX {
+            let distance = near(tag).filter(|_| counts(place, *weight))?;
+            let related = if distance > LANGUAGE_FORM_MAX {
                 RELATED
             } else {
                 0
             };
-            Some(related + place * PLACE + apart)
+            Some(related + place * POSITION_WEIGHT + distance)
         });
         if let Some(rank) = listed.min() {
             return Some(rank);
@@ -448,15 +452,15 @@ impl State {
             .iter()
             .flat_map(|(tag, _)| self.fallbacks(tag, meanings));
         let mut ranks = (0..).zip(accepted);
-        ranks.find_map(|(place, tag)| Some(FALLBACK + place * PLACE + near(tag)?))
+        ranks.find_map(|(place, tag)| Some(FALLBACK + place * POSITION_WEIGHT + near(tag)?))
     }
 
-    /// The languages that the workspace accepts in place of another: by the rule for that tag, else by the rule for its
-    /// nearest form in the same script. So a rule for `no` applies to `nb`.
-    fn fallbacks(&self, wanted: &Language, meanings: &[ResolvedLanguage]) -> &[Language] {
+    /// Returns the fallbacks for a tag, or else for its nearest variant in the same script. For
+    /// example, a rule for `no` applies to `nb`.
+    fn fallbacks(&self, wanted: &Language, extra_languages: &[ResolvedLanguage]) -> &[Language] {
         let rules = self.workspace.fallbacks.iter();
         let script = |tag: &Language| {
-            let (_, script) = self.resolved_language(meanings, tag)?.key.split_once('-')?;
+            let (_, script) = self.resolved_language(extra_languages, tag)?.key.split_once('-')?;
             Some(script)
         };
         let same = |from: &Language| match script(from).zip(script(wanted)) {
@@ -464,9 +468,9 @@ impl State {
             None => true,
         };
         let nearest = rules
-            .filter_map(|rule| Some((self.language_distance(meanings, wanted, &rule.0)?, rule)))
-            .filter(|(apart, rule)| *apart <= LANGUAGE_FORM_MAX && same(&rule.0))
-            .min_by_key(|(apart, _)| *apart);
+            .filter_map(|rule| Some((self.language_distance(extra_languages, wanted, &rule.0)?, rule)))
+            .filter(|(distance, rule)| *distance <= LANGUAGE_FORM_MAX && same(&rule.0))
+            .min_by_key(|(distance, _)| *distance);
         nearest.map_or(&[], |(_, (_, accept))| accept)
     }
 }
@@ -482,7 +486,7 @@ mod tests {
             ..RelaxationStep::default()
         }
     }
-    /// The rank of a visitor's languages, of weight 1000 but for the last.
+    /// Ranks `spoken` for `wanted`. The last wanted language has weight 100, the others 1000.
     fn rank(fallback: bool, wanted: &[&str], spoken: &[(&str, Level)]) -> Option<u32> {
         let state = State {
             workspace: Workspace {
@@ -512,13 +516,13 @@ mod tests {
         );
         assert_eq!(
             rank(false, &["pt-BR", "es", "fr"], &[("es", Native)]),
-            Some(PLACE),
+            Some(POSITION_WEIGHT),
             "wanted enough"
         );
-        assert_eq!(rank(true, &["pt-BR", "es"], &[("es", Native)]), Some(PLACE));
+        assert_eq!(rank(true, &["pt-BR", "es"], &[("es", Native)]), Some(POSITION_WEIGHT));
         assert_eq!(
             rank(true, &["ca"], &[("fr", Native), ("es", Working)]),
-            Some(FALLBACK + PLACE),
+            Some(FALLBACK + POSITION_WEIGHT),
             "es is not fluent"
         );
         assert_eq!(rank(true, &["ca"], &[("es", Fluent)]), Some(FALLBACK));
