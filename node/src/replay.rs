@@ -192,13 +192,13 @@ impl Driver {
                 let decision_index = decided.filter(|index| {
                     let replayed = replay_range(past, index - 1, *index, |next, state| {
                         if next.index == *index {
-                            state.ask_of(&chat);
+                            state.trace_chat(&chat);
                         }
                         true
                     });
                     match replayed.as_ref().ok().and_then(|(s, _)| s.chats().get(&chat)) {
                         Some(replayed_chat) => {
-                            then.recall(replayed_chat, *index);
+                            then.copy_candidates(replayed_chat, *index);
                             true
                         }
                         None => false,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::chat::unknown_object;
 use crate::effect::{Answer, Reject};
-use crate::explain::What;
+use crate::explain::EventKind;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
@@ -116,10 +116,10 @@ impl State {
     pub(crate) fn start_assist(&mut self, params: &AssistParams<'_>, to: ResolvedTarget, by: &AgentId) -> ChatId {
         let now = self.meta.now;
         let detail = format!("{}, from {}", params.purpose.description(), params.to);
-        let event = self.event(What::Asked, Some(by), &detail);
+        let event = self.new_event(EventKind::Asked, Some(by), &detail);
         self.edit_chat(params.chat, |c| {
             c.asked += 1;
-            c.tell(event);
+            c.push_event(event);
         });
         let chat = &self.chats[params.chat];
         let id = ChatId::from(format!("{}~{}", chat.id, chat.asked));
@@ -159,7 +159,7 @@ impl State {
         // The visitor's lease applies only to the parent chat.
         assist.be_asynchronous();
         params.to.apply_to(&mut assist);
-        assist.tell(self.event(What::Arrived, Some(by), params.purpose.description()));
+        assist.push_event(self.new_event(EventKind::Arrived, Some(by), params.purpose.description()));
         self.chats.insert(id.clone(), Arc::new(assist));
         self.route_to_target(&id, to, by);
         id
@@ -173,7 +173,7 @@ impl State {
         if purpose.takes_over() {
             return self.take_over(&chat, id, agent);
         }
-        let event = self.event(What::Joined, Some(agent), purpose.description());
+        let event = self.new_event(EventKind::Joined, Some(agent), purpose.description());
         self.append_chat_event(&chat, event);
     }
 
@@ -185,7 +185,7 @@ impl State {
         let from = before
             .as_ref()
             .map_or(String::new(), |a| format!("from {a}"));
-        let event = self.event(What::HandedOver, Some(agent), &from);
+        let event = self.new_event(EventKind::HandedOver, Some(agent), &from);
         self.edit_chat(chat, |c| {
             c.phase = Phase::Active {
                 agent: agent.clone(),
@@ -194,7 +194,7 @@ impl State {
             if !note.is_empty() {
                 c.note = note;
             }
-            c.tell(event);
+            c.push_event(event);
         });
         self.reset_idle_time(before.as_ref());
     }
@@ -211,10 +211,10 @@ impl State {
         self.withdraw_silently(id);
         self.remove_assist(id);
         let what = match assistant {
-            Some(_) => What::Parted,
-            None => What::Unassisted,
+            Some(_) => EventKind::Parted,
+            None => EventKind::Unassisted,
         };
-        let event = self.event(what, assistant.as_ref(), why);
+        let event = self.new_event(what, assistant.as_ref(), why);
         self.append_chat_event(&chat, event);
         self.reset_idle_time(assistant.as_ref());
         if assistant.is_none() && purpose == Purpose::Relief {
@@ -351,7 +351,7 @@ impl State {
             return;
         }
         self.end_all_assists(chat, "the chat went back to the line");
-        let event = self.event(What::ShiftOver, Some(&agent), "no agent took over in time");
+        let event = self.new_event(EventKind::ShiftOver, Some(&agent), "no agent took over in time");
         let until = self.meta.now + self.exclusion_period(&self.chats[chat]);
         self.reset_to_waiting(chat, event, |c| {
             c.transferred_by = Some((agent.clone(), until))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::command::NewChat;
 use crate::effect::{Answer, UnmetPreference, Reject};
-use crate::explain::What;
+use crate::explain::EventKind;
 use crate::ids::*;
 use crate::index::{Deadline, move_deadline};
 use crate::limits::*;
@@ -142,7 +142,7 @@ impl State {
             .iter()
             .map(|i| format!("without {} '{}': {}", i.field, i.value, i.reason));
         let without: Vec<_> = without.collect();
-        chat.tell(self.event(What::Arrived, None, &without.join("; ")));
+        chat.push_event(self.new_event(EventKind::Arrived, None, &without.join("; ")));
         self.meta.totals.accepted += 1;
         self.count_accepted(place.as_ref().unwrap_or(&new.queue));
         self.chats.insert(new.chat.clone(), Arc::new(chat));
@@ -175,15 +175,15 @@ impl State {
             | Phase::Waiting
             | Phase::Deferred { .. }
             | Phase::Tracked { .. } => {
-                self.withdraw_all(id, What::OfferWithdrawn, detail, false);
+                self.withdraw_all(id, EventKind::OfferWithdrawn, detail, false);
                 // Once an agent has answered, leaving is an end, not an abandon.
                 if self.chats[id].answered > 0 {
-                    let event = self.unserved_event(id, What::Ended, detail);
+                    let event = self.unserved_event(id, EventKind::Ended, detail);
                     self.append_chat_event(id, event);
                     self.meta.totals.answered += 1;
                     self.close_chat(id, Closed::Answered);
                 } else {
-                    let event = self.unserved_event(id, What::Abandoned, "");
+                    let event = self.unserved_event(id, EventKind::Abandoned, "");
                     self.append_chat_event(id, event);
                     self.meta.totals.abandoned += 1;
                     let queue = self.chats[id].queue.clone();
@@ -202,14 +202,14 @@ impl State {
         let queue = self.queues.get(&self.chats[id].queue);
         let (wrap_up, sticky) = queue.map_or((0, 0), |q| (q.wrap_up_ms, q.sticky_ms));
         let until = self.meta.now + Millis::from(wrap_up);
-        let event = self.event(What::Ended, Some(agent), detail);
+        let event = self.new_event(EventKind::Ended, Some(agent), detail);
         let visitor = self.chats[id].visitor.clone();
         self.edit_chat(id, |c| {
             c.phase = Phase::WrapUp {
                 agent: agent.clone(),
                 until,
             };
-            c.tell(event);
+            c.push_event(event);
         });
         if sticky > 0 && !visitor.is_empty() {
             let last = LastAgent {
@@ -242,7 +242,7 @@ impl State {
             (chat.queue.clone(), self.meta.now - chat.answered)
         };
         self.count_handled(&queue, took);
-        let event = self.event(What::WrappedUp, agent.as_ref(), "");
+        let event = self.new_event(EventKind::WrappedUp, agent.as_ref(), "");
         self.append_chat_event(id, event);
         if !mutants::is(Mutant::Uncounted) {
             self.meta.totals.answered += 1;
@@ -385,11 +385,11 @@ impl State {
         if chat.stars > 0 {
             return Err(Reject::Conflict(format!("chat '{id}' is rated already")));
         }
-        let event = self.event(What::Rated, None, &format!("{stars} of 5"));
+        let event = self.new_event(EventKind::Rated, None, &format!("{stars} of 5"));
         self.edit_chat(id, |c| {
             c.stars = stars;
             c.comment = comment.to_owned();
-            c.tell(event);
+            c.push_event(event);
         });
         if self.chats[id].is_closed() {
             self.work.history.insert(id.clone(), self.chats[id].clone());

@@ -6,7 +6,7 @@ use crate::checks::PendingConfig;
 use crate::emergency_close::CloseTarget;
 use crate::command::{ConfigChange, count_requested_changes};
 use crate::effect::{Answer, Effect, Reject};
-use crate::explain::What;
+use crate::explain::EventKind;
 use crate::ids::*;
 use crate::model::*;
 use crate::state::{AgentState, Key, State};
@@ -113,7 +113,7 @@ impl State {
             self.withdraw(
                 &chat,
                 id,
-                What::OfferWithdrawn,
+                EventKind::OfferWithdrawn,
                 "the agent's capacity was lowered",
                 false,
             );

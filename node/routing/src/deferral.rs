@@ -8,7 +8,7 @@
 //! | the visitor's page is gone | when the page returns, or when the visitor leaves a contact |
 
 use crate::effect::Reject;
-use crate::explain::{Event, What};
+use crate::explain::{TimelineEvent, EventKind};
 use crate::ids::*;
 use crate::index::ChatGroupRows;
 use crate::limits::*;
@@ -70,7 +70,7 @@ impl State {
 
     /// Makes a chat wait again. It keeps its arrival time; relaxation and the maximum wait restart.
     /// The caller must release the previous owner and enqueue the chat.
-    pub(crate) fn reset_to_waiting(&mut self, id: &ChatId, event: Event, change: impl FnOnce(&mut Chat)) {
+    pub(crate) fn reset_to_waiting(&mut self, id: &ChatId, event: TimelineEvent, change: impl FnOnce(&mut Chat)) {
         let now = self.meta.now;
         self.edit_chat(id, |c| {
             c.phase = Phase::Waiting;
@@ -79,7 +79,7 @@ impl State {
                 c.arrived = now;
             }
             change(c);
-            c.tell(event);
+            c.push_event(event);
         });
     }
 
@@ -90,12 +90,12 @@ impl State {
             self.edit_chat(id, |_| {});
             return self.defer(id, PutOff::Closed);
         };
-        let mut moved = self.event(What::Overflowed, None, "");
+        let mut moved = self.new_event(EventKind::Overflowed, None, "");
         self.edit_chat(id, |c| {
             if c.queue != queue {
                 moved.detail = format!("queue '{}' is closed, goes to '{queue}'", c.queue);
                 c.queue = queue;
-                c.tell(moved);
+                c.push_event(moved);
             }
         });
     }
@@ -155,12 +155,12 @@ impl State {
     }
 
     /// Builds an event for a chat that no agent took, with the candidates considered.
-    pub(crate) fn unserved_event(&self, id: &ChatId, what: What, detail: &str) -> Event {
+    pub(crate) fn unserved_event(&self, id: &ChatId, what: EventKind, detail: &str) -> TimelineEvent {
         let context = self.seeker(id);
-        let candidates = context.map(|s| self.weighed(&s, None, &self.sun_order()));
-        Event {
+        let candidates = context.map(|s| self.collect_candidates(&s, None, &self.sun_order()));
+        TimelineEvent {
             candidates: candidates.unwrap_or_default(),
-            ..self.event(what, None, detail)
+            ..self.new_event(what, None, detail)
         }
     }
 
@@ -178,7 +178,7 @@ impl State {
         // A repeated deferral for the same reason only moves the due time.
         let already_deferred = chat.deferred() == Some(why);
         if self.meta.now - chat.arrived > CHAT_AGE_MS_MAX {
-            let event = self.unserved_event(id, What::Expired, detail);
+            let event = self.unserved_event(id, EventKind::Expired, detail);
             self.append_chat_event(id, event);
             self.meta.totals.expired += 1;
             return self.close_chat(id, Closed::Expired);
@@ -189,12 +189,12 @@ impl State {
             ReturnTime::Busy => self.meta.now + DEFER_BUSY_MS * times,
             ReturnTime::Unknown => self.meta.now + DEFER_UNKNOWN_MS,
         };
-        let event = (!already_deferred).then(|| self.unserved_event(id, What::Deferred, detail));
+        let event = (!already_deferred).then(|| self.unserved_event(id, EventKind::Deferred, detail));
         self.edit_chat(id, |c| {
             c.phase = Phase::Deferred { due, why };
             c.deferrals += 1;
             if let Some(event) = event {
-                c.tell(event);
+                c.push_event(event);
             }
         });
         self.meta.totals.deferrals += u64::from(!already_deferred);
@@ -284,7 +284,7 @@ impl State {
         if chat.page_gone() {
             return self.await_page(id);
         }
-        let event = self.event(What::Returned, None, "");
+        let event = self.new_event(EventKind::Returned, None, "");
         self.reset_to_waiting(id, event, |_| {});
         self.enqueue_or_defer(id, Some(place));
     }

@@ -252,7 +252,7 @@ impl State {
         let by_region = queue.is_some_and(|q| q.steps.iter().any(|s| s.near.is_some()));
         let holds = queue.is_some_and(|q| q.hold_agent_ms > 0 || q.hold_team_ms > 0);
         let toward = chat.toward.clone().filter(|t| t.hold_ms > 0);
-        let owner = chat.belongs_to().filter(|_| holds).cloned();
+        let owner = chat.preferred_agent().filter(|_| holds).cloned();
         let held = match toward {
             Some(toward) => Some(HoldTarget::Region(toward)),
             None => owner.map(HoldTarget::Agent),

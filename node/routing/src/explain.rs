@@ -1,32 +1,32 @@
-//! Why a chat is where it is, told from what was recorded when it was decided.
+//! Timeline events, which record each routing decision when it is made.
 
 use crate::ids::*;
 use crate::reason::Candidate;
 use crate::state::{Chat, State};
 
-/// A step in a chat's story.
+/// An event in a chat's timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
+pub struct TimelineEvent {
     /// Log index of the command that decided.
     pub index: u64,
-    /// When.
+    /// Time of the command.
     pub at: Millis,
-    /// Version of the configuration in force.
+    /// The configuration version at that time.
     pub version: u64,
-    /// What happened.
-    pub what: What,
+    /// The kind of event.
+    pub kind: EventKind,
     /// The agent concerned.
     pub agent: Option<AgentId>,
-    /// Why, in words; may be empty.
+    /// Human-readable detail; may be empty.
     pub detail: String,
-    /// When it was offered: who was weighed, the chosen one first.
+    /// The agents considered, with the chosen one first.
     pub candidates: Vec<Candidate>,
 }
 
-/// What happened to a chat.
+/// The kind of a timeline event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum What {
-    /// Taken in.
+pub enum EventKind {
+    /// The chat was created.
     Arrived = 1,
     /// Offered to an agent.
     Offered = 2,
@@ -36,15 +36,15 @@ pub enum What {
     Declined = 4,
     /// The agent did not answer in time.
     OfferTimedOut = 5,
-    /// The offer was withdrawn because the session was lost.
+    /// The offer was withdrawn, for example because the session was lost.
     OfferWithdrawn = 6,
-    /// Put off to a later time.
+    /// Deferred to a later time.
     Deferred = 7,
     /// Came back to the line.
     Returned = 8,
-    /// Its agent vanished; back to the line at its place.
+    /// The agent went offline; the chat returned to its place in line.
     AgentLost = 9,
-    /// Handed on by its agent.
+    /// Transferred by its agent.
     Transferred = 10,
     /// The agent or visitor ended it.
     Ended = 11,
@@ -52,25 +52,25 @@ pub enum What {
     WrappedUp = 12,
     /// The visitor left before an answer.
     Abandoned = 13,
-    /// Put off too often.
+    /// Exceeded the maximum age while waiting.
     Expired = 14,
     /// The visitor rated it.
     Rated = 15,
     /// Its queue is closed; it waits in one it overflows into.
     Overflowed = 16,
-    /// Its agent asked for another; an assist is on its way.
+    /// The agent requested an assist.
     Asked = 17,
-    /// The other agent takes part.
+    /// An assisting agent joined.
     Joined = 18,
-    /// The other agent takes part no more.
+    /// An assisting agent left.
     Parted = 19,
-    /// Nobody came for what its agent asked.
+    /// No agent accepted the assist.
     Unassisted = 20,
-    /// Another agent took it over, the one before staying until then.
+    /// Another agent took over through a handover.
     HandedOver = 21,
-    /// A supervisor takes part, in another way, or no more.
+    /// A supervisor started, changed or stopped supervising.
     Supervised = 22,
-    /// A supervisor sent it elsewhere.
+    /// A supervisor moved it.
     Moved = 23,
     /// Its agent's working day is over.
     ShiftOver = 24,
@@ -78,14 +78,14 @@ pub enum What {
     VisitorGone = 25,
     /// The visitor left a message or asked for a call.
     MessageLeft = 26,
-    /// Goes on by e-mail or phone.
+    /// Escalated to an external channel, such as e-mail or phone.
     Escalated = 27,
-    /// Was not closed in time there.
+    /// Not closed in time on the external channel.
     Overdue = 28,
 }
 
-impl What {
-    /// Every one, so that a written number can be read.
+impl EventKind {
+    /// All variants, for decoding a stored discriminant.
     pub const ALL: [Self; 28] = [
         Self::Arrived,
         Self::Offered,
@@ -118,14 +118,14 @@ impl What {
     ];
 }
 
-/// The rules of a decision.
+/// A rule that excludes or ranks an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Rule {
+pub enum DecisionRule {
     /// Not available.
     Presence = 1,
     /// Off shift.
     Shift = 2,
-    /// No room.
+    /// No free capacity.
     Capacity = 3,
     /// Does not serve a queue in reach.
     Queue = 4,
@@ -133,9 +133,9 @@ pub enum Rule {
     Language = 5,
     /// Lacks a skill.
     Skill = 6,
-    /// Region not let in at this step.
+    /// Region not allowed at this step.
     Region = 7,
-    /// Declined or ignored it just now.
+    /// Recently declined or ignored the chat.
     Declined = 8,
     /// Spoke with the visitor last.
     Sticky = 9,
@@ -149,11 +149,11 @@ pub enum Rule {
     Idle = 13,
     /// All else equal: the smaller id.
     Id = 14,
-    /// Named by the agent who handed it on.
+    /// Named as the target of a transfer.
     Named = 15,
     /// Nearer queue: fewer overflow hops away.
     Hop = 16,
-    /// Lower rank in the queue, or a rank not let in at this step.
+    /// Lower rank in the queue, or a rank not allowed at this step.
     Rank = 17,
     /// Region that the step prefers.
     PreferredRegion = 18,
@@ -161,33 +161,33 @@ pub enum Rule {
     PreferredSkill = 19,
     /// Higher levels in the wanted skills.
     SkillLevel = 20,
-    /// Asked longest ago.
+    /// Least recently offered a chat.
     Turn = 21,
     /// Farther behind their share.
     Share = 22,
-    /// Carries as many chats of the queue as they may.
+    /// Reached the chat limit for the queue.
     QueueCap = 23,
-    /// The chat is held for somebody else.
+    /// The chat is held for other agents.
     Held = 24,
-    /// The chat does not overflow so far just now.
+    /// The overflow conditions do not currently hold.
     Overflow = 25,
     /// The chat belongs to them.
     Owner = 26,
-    /// Let in by an earlier step.
+    /// Eligible at an earlier step.
     Step = 27,
-    /// A bot: asked before people, but not for what a bot handed on.
+    /// Bots rank before people, but are excluded once a bot has transferred or declined the chat.
     Bot = 28,
 }
 
 impl State {
-    /// A step of a chat's story as of now, which [`Chat::tell`] adds to it.
-    pub(crate) fn event(&self, what: What, agent: Option<&AgentId>, detail: &str) -> Event {
+    /// Builds an event at the current time, for [`Chat::push_event`].
+    pub(crate) fn new_event(&self, kind: EventKind, agent: Option<&AgentId>, detail: &str) -> TimelineEvent {
         let (index, at) = (self.meta.index, self.meta.now);
-        Event {
+        TimelineEvent {
             index,
             at,
             version: self.meta.version,
-            what,
+            kind,
             agent: agent.cloned(),
             detail: detail.to_owned(),
             candidates: Vec::new(),
@@ -196,12 +196,13 @@ impl State {
 }
 
 impl Chat {
-    pub(crate) fn tell(&mut self, event: Event) {
+    pub(crate) fn push_event(&mut self, event: TimelineEvent) {
         if self.events.len() >= crate::limits::EVENTS_MAX {
-            // How it began stays; the oldest of the rest goes.
+            // Keep the first event and drop the oldest of the rest.
             self.events.remove(1);
         }
-        // Most chats wait with a single one: room for four would be half of what they take.
+        // Most waiting chats have one event. The default capacity of four would be half of their
+        // memory.
         self.events.reserve_exact(1);
         self.events.push(event);
     }

@@ -49,5 +49,5 @@ mod sun;
 mod transfer;
 pub mod version;
 pub mod wait;
-mod weigh;
-pub mod why;
+mod candidates;
+pub mod what_if;

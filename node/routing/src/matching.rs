@@ -14,7 +14,7 @@ use crate::limits::HEAVY_WAITS_MS;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::ready::Best;
-use crate::reason::Reason;
+use crate::reason::DecisionReason;
 use crate::relaxation::Conditions;
 use crate::state::{Chat, State};
 use crate::sun::SunOrder;
@@ -107,7 +107,7 @@ impl State {
                 match self.best_for(&seeker, &sun, &[]) {
                     Found::Best(chosen) => {
                         let told = self.offer_detail(&seeker, &chosen);
-                        let candidates = self.weighed(&seeker, Some(&chosen), &sun);
+                        let candidates = self.collect_candidates(&seeker, Some(&chosen), &sun);
                         let to = self.offer_to(&seeker, chosen, &sun);
                         self.make_offer(&chat, &to, &told, candidates);
                     }
@@ -201,7 +201,7 @@ impl State {
     pub(crate) fn best_for(&self, seeker: &Seeker, sun: &SunOrder, taken: &[Preference]) -> Found {
         let gates = &seeker.gates;
         if taken.is_empty()
-            && let Some(agent) = seeker.chat.belongs_to()
+            && let Some(agent) = seeker.chat.preferred_agent()
             && let Some(bench) = self.index.agent_group_of(agent)
         {
             for row in seeker.of_bench(bench) {
@@ -249,7 +249,7 @@ impl State {
             }
             return match self.alone(seeker, row, agent, sun) {
                 Ok(best) => Found::Best(best),
-                Err(Reason::Declined(_)) => Found::Refused,
+                Err(DecisionReason::Declined(_)) => Found::Refused,
                 Err(_) => Found::Nobody,
             };
         }
@@ -291,12 +291,12 @@ impl State {
         row: &EligibleGroup,
         agent: &AgentId,
         sun: &SunOrder,
-    ) -> Result<Preference, Reason> {
+    ) -> Result<Preference, DecisionReason> {
         let chat = seeker.chat;
         let bench = &self.index.agent_groups[row.agent_group];
         let via = seeker.via(row);
         let (room, weight) = (bench.key.load_limit(chat.interrupting), chat.weight);
-        let full = |load| Reason::Full { load, room, weight };
+        let full = |load| DecisionReason::Full { load, room, weight };
         let Some(ready) = self.index.ready_row(agent) else {
             return Err(full(self.load(agent)));
         };
@@ -304,13 +304,13 @@ impl State {
             return Err(full(ready.load));
         }
         if ready.full.contains(via) {
-            return Err(Reason::QueueCap(via.clone()));
+            return Err(DecisionReason::QueueCap(via.clone()));
         }
         if self.kept_for_heavier(chat, row.agent_group, agent) {
-            return Err(Reason::KeepsRoom);
+            return Err(DecisionReason::CapacityReserved);
         }
         if self.refused(chat, agent) {
-            return Err(Reason::Declined(self.exclusion_period(chat)));
+            return Err(DecisionReason::Declined(self.exclusion_period(chat)));
         }
         let key = match seeker.strategy {
             Strategy::RoundRobin => ready.turn,

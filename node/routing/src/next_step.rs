@@ -1,4 +1,4 @@
-//! Tells what changes for a waiting chat when its next step comes.
+//! Describes the changes at the next relaxation step of a waiting chat.
 
 use std::collections::BTreeSet;
 
@@ -11,39 +11,39 @@ use crate::state::{Chat, State};
 /// The next step of a waiting chat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
-    /// When it comes.
+    /// Start time of the step.
     pub at: Millis,
-    /// Agents that it lets in and the present step does not.
+    /// Number of agents who become eligible.
     pub agents: usize,
-    /// Those of them who are at work.
+    /// Number of newly eligible agents who are at work.
     pub at_work: usize,
-    /// Differences from the present step, in words.
+    /// Descriptions of the differences from the current step.
     pub changes: Vec<String>,
 }
 
 impl State {
-    /// The next step of a chat that waits in a line at a stage; `None` after the last one.
+    /// Returns the next step of a waiting chat; `None` at the last step.
     pub(crate) fn next_step(&self, chat: &Chat, rows: &ChatGroupRows, stage: usize) -> Option<NextStep> {
         let (now, next) = (&rows.steps[stage], rows.steps.get(stage + 1)?);
-        // A chat that is held for one agent is not open to those who are alike.
-        let let_in = |stage: usize| -> BTreeSet<AgentGroupId> {
+        // A chat held for one agent is not open to the rest of their group.
+        let eligible_at = |stage: usize| -> BTreeSet<AgentGroupId> {
             let rows_of = rows.fits[stage].iter();
             let open = rows_of.filter(|row| rows.held_for(stage, row).is_none());
             open.map(|row| row.agent_group).collect()
         };
-        let (before, after) = (let_in(stage), let_in(stage + 1));
+        let (before, after) = (eligible_at(stage), eligible_at(stage + 1));
         let new = || after.difference(&before).map(|b| &self.index.agent_groups[*b]);
         Some(NextStep {
             at: chat.since + next.after,
-            agents: new().map(|bench| bench.members.len()).sum(),
-            at_work: new().map(|bench| bench.at_work).sum(),
-            changes: self.changes(&rows.key.queue, now, next),
+            agents: new().map(|agent_group| agent_group.members.len()).sum(),
+            at_work: new().map(|agent_group| agent_group.at_work).sum(),
+            changes: self.describe_step_changes(&rows.key.queue, now, next),
         })
     }
 
-    fn changes(&self, queue: &QueueId, now: &ResolvedStep, next: &ResolvedStep) -> Vec<String> {
+    fn describe_step_changes(&self, queue: &QueueId, now: &ResolvedStep, next: &ResolvedStep) -> Vec<String> {
         let mut changes = Vec::new();
-        let held = |stage: &ResolvedStep| stage.tiers.first().map(|way| way.only.clone());
+        let held = |stage: &ResolvedStep| stage.tiers.first().map(|tier| tier.only.clone());
         match (held(now), held(next)) {
             (Some(before), Some(after)) if before == after => {}
             (_, Some(HoldScope::Anyone)) => changes.push("no longer held".to_owned()),
@@ -51,11 +51,11 @@ impl State {
             (_, None) => {}
         }
         let step = |stage: &ResolvedStep| {
-            let step = stage.tiers.first().map_or(0, |way| way.step);
+            let step = stage.tiers.first().map_or(0, |tier| tier.step);
             self.queues.get(queue)?.steps.get(step)
         };
         if let Some((now, next)) = step(now).zip(step(next)) {
-            changes.extend(differences(now, next));
+            changes.extend(describe_differences(now, next));
         }
         let known = |queue: &QueueId| now.reach.iter().any(|reach| reach.queue == *queue);
         let new = next.reach.iter().filter(|reach| !known(&reach.queue));
@@ -67,8 +67,8 @@ impl State {
     }
 }
 
-/// What a step asks of agents and the one before it does not, or the other way round.
-fn differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<String> {
+/// Describes the differences between two relaxation steps.
+fn describe_differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<String> {
     let mut changes = Vec::new();
     let mut add = |differs: bool, what: String| {
         if differs {
@@ -77,7 +77,7 @@ fn differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<String> {
     };
     add(
         now.language_level != next.language_level,
-        format!("language level {}", level_word(next.language_level)),
+        format!("language level {}", level_name(next.language_level)),
     );
     let (near, far) = (now.language_distance_max, next.language_distance_max);
     let reach = if far > near { "more" } else { "less" };
@@ -116,7 +116,7 @@ fn differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<String> {
     changes
 }
 
-fn level_word(level: Level) -> &'static str {
+fn level_name(level: Level) -> &'static str {
     match level {
         Level::Translated => "translated",
         Level::Working => "working",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::effect::{Answer, Effect, Reject};
-use crate::explain::{Event, What};
+use crate::explain::{TimelineEvent, EventKind};
 use crate::ids::*;
 use crate::limits::*;
 use crate::matching::Preference;
@@ -38,9 +38,9 @@ impl State {
             let comma = if detail.is_empty() { "" } else { ", " };
             detail = format!("{detail}{comma}to {} agents at once", agents.len());
         }
-        let event = Event {
+        let event = TimelineEvent {
             candidates,
-            ..self.event(What::Offered, Some(&best.agent), &detail)
+            ..self.new_event(EventKind::Offered, Some(&best.agent), &detail)
         };
         // Must precede `edit_chat`, which refreshes the agents' index rows.
         self.advance_turns(&agents, share_of);
@@ -51,7 +51,7 @@ impl State {
                 to: agents.clone(),
                 until,
             };
-            c.tell(event);
+            c.push_event(event);
         });
         self.meta.totals.offers += agents.len() as u64;
         if auto_accept {
@@ -118,7 +118,7 @@ impl State {
     }
 
     /// Withdraws an offer from all agents. The chat returns to its place in line.
-    pub(crate) fn withdraw_all(&mut self, chat: &ChatId, what: What, detail: &str, exclude: bool) {
+    pub(crate) fn withdraw_all(&mut self, chat: &ChatId, what: EventKind, detail: &str, exclude: bool) {
         for agent in self.chats[chat].holders().to_vec() {
             self.withdraw(chat, &agent, what, detail, exclude);
         }
@@ -130,7 +130,7 @@ impl State {
         &mut self,
         chat: &ChatId,
         agent: &AgentId,
-        what: What,
+        what: EventKind,
         detail: &str,
         exclude: bool,
     ) {
@@ -151,7 +151,7 @@ impl State {
                 until: *until,
             }
         };
-        let event = self.event(what, Some(agent), detail);
+        let event = self.new_event(what, Some(agent), detail);
         let (now, period) = (self.meta.now, self.exclusion_period(c));
         self.edit_chat(chat, |c| {
             c.phase = phase;
@@ -163,7 +163,7 @@ impl State {
                     c.refusals.remove(0);
                 }
             }
-            c.tell(event);
+            c.push_event(event);
         });
         self.work.effects.push(Effect::OfferWithdrawn {
             agent: agent.clone(),
@@ -201,7 +201,7 @@ impl State {
         let made = until - self.offer_timeout(&self.chats[chat]);
         let queue = self.queues.get(&self.chats[chat].queue);
         let ignored_max = queue.map_or(IGNORED_MAX, |q| q.ignored_max);
-        self.withdraw_all(chat, What::OfferTimedOut, "", true);
+        self.withdraw_all(chat, EventKind::OfferTimedOut, "", true);
         for agent in to {
             self.count_ignored_offer(&agent, made, ignored_max);
         }
@@ -271,7 +271,7 @@ impl State {
             self.withdraw(
                 chat,
                 other,
-                What::OfferWithdrawn,
+                EventKind::OfferWithdrawn,
                 "another agent was first",
                 false,
             );
@@ -285,7 +285,7 @@ impl State {
 
     /// Makes the agent the owner of an offered chat.
     fn assign_chat(&mut self, chat: &ChatId, agent: &AgentId, detail: &str) {
-        let event = self.event(What::Accepted, Some(agent), detail);
+        let event = self.new_event(EventKind::Accepted, Some(agent), detail);
         let now = self.meta.now;
         if self.chats[chat].answered == 0 && self.chats[chat].assist.is_none() {
             self.count_answered(chat);
@@ -300,7 +300,7 @@ impl State {
             }
             c.refusals.clear();
             c.transferred_by = None;
-            c.tell(event);
+            c.push_event(event);
         });
         self.edit_agent(agent, |a| {
             a.ignored = 0;
@@ -330,7 +330,7 @@ impl State {
         }
         let of = self.chats[chat].assist.clone().map(|(of, _)| of);
         let bot = self.agents.get(agent).is_some_and(|a| a.config.bot);
-        self.withdraw(chat, agent, What::Declined, reason, true);
+        self.withdraw(chat, agent, EventKind::Declined, reason, true);
         if bot && self.chats.contains_key(chat) {
             self.edit_chat(chat, |c| c.people_only = true);
         }

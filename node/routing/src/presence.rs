@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::chat::unknown_object;
 use crate::effect::{Answer, Effect, Reject};
-use crate::explain::What;
+use crate::explain::EventKind;
 use crate::ids::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
@@ -162,7 +162,7 @@ impl State {
                 }
                 _ => {
                     self.end_all_assists(&chat, detail);
-                    let event = self.event(What::AgentLost, Some(id), detail);
+                    let event = self.new_event(EventKind::AgentLost, Some(id), detail);
                     self.reset_to_waiting(&chat, event, |_| {});
                     if mutants::is(Mutant::ChatLost) {
                         self.evict_chat(&chat);
@@ -220,7 +220,7 @@ impl State {
             .map(|c| c.id.clone())
             .collect();
         for chat in offers {
-            self.withdraw(&chat, id, What::OfferWithdrawn, detail, false);
+            self.withdraw(&chat, id, EventKind::OfferWithdrawn, detail, false);
         }
     }
 }

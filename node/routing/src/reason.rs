@@ -1,88 +1,92 @@
-//! Why an agent was chosen for a chat, or was not: recorded as numbers, for the words cost more than the decision,
-//! and put into words when somebody asks.
+//! Reasons for choosing or rejecting an agent.
+//!
+//! They are stored as data and formatted on demand, because formatting costs more than the
+//! decision.
 
 use std::fmt;
 
-use crate::explain::Rule;
+use crate::explain::DecisionRule;
 use crate::eligibility::{FALLBACK, Ineligibility, HoldScope, POSITION_WEIGHT, RELATED};
 use crate::ids::*;
 use crate::matching::Preference;
 use crate::model::*;
 use crate::state::Chat;
 
-/// One agent weighed for a chat. In words by `Display`.
+/// An agent considered for a chat. `Display` explains the verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// Who.
+    /// The agent.
     pub agent: AgentId,
-    /// What came of it.
-    pub standing: Standing,
-    /// What spoke for or against them.
-    pub reason: Reason,
-    /// Of somebody refused: that the chat is theirs before all others, and why.
-    pub theirs: Option<Belongs>,
+    /// The result of the evaluation.
+    pub verdict: CandidateVerdict,
+    /// The deciding reason.
+    pub reason: DecisionReason,
+    /// Set if the agent was rejected although the chat belongs to them.
+    pub affinity: Option<Affinity>,
 }
 
-/// What came of weighing an agent.
+/// The result of evaluating an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
-    /// Had it.
+pub enum CandidateVerdict {
+    /// The agent was chosen.
     Chosen = 1,
-    /// Might have had it.
+    /// The agent was eligible but ranked lower.
     Eligible = 2,
-    /// Might not.
+    /// The agent could not take the chat.
     Refused = 3,
 }
 
-/// Why a chat is offered to one agent before all others.
+/// The reason a chat is offered to one agent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Belongs {
-    /// Whoever started it said whose it is.
+pub enum Affinity {
+    /// The agent was named as owner when the chat started.
     Owner = 1,
     /// They spoke with the visitor last.
     Last = 2,
 }
 
-/// What spoke for or against an agent. Of those who might have taken the chat: what set the chosen one apart from the
-/// next best, or one of the others from the chosen one.
+/// The deciding reason for or against an agent.
+///
+/// For the chosen agent, it is the difference from the runner-up. For other eligible agents, it is
+/// the difference from the chosen one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reason {
-    /// Their kind may not take chats of this kind yet.
-    Misfit(Ineligibility),
+pub enum DecisionReason {
+    /// The agent's group is not eligible at this step.
+    Ineligible(Ineligibility),
     /// They are not available.
     Presence(Presence),
-    /// Their region was closed at once.
+    /// Their region is under an emergency close.
     RegionClosed,
     /// Their shift is about to end.
-    LastMoments,
+    ShiftEnding,
     /// They are off shift.
     OffShift,
-    /// The chat is held for somebody else.
+    /// The chat is held for other agents.
     HeldFor(HoldScope),
-    /// Somebody whom an earlier step lets in is at work.
+    /// An agent eligible at an earlier step is at work.
     EarlierStep,
-    /// The chat's queue does not overflow so far just now.
+    /// The overflow conditions do not currently hold.
     NoOverflow,
-    /// They have too little room.
+    /// They have too little free capacity.
     Full {
         /// Units in use.
         load: u32,
-        /// Units they may carry.
+        /// The load limit.
         room: u32,
         /// Units the chat takes.
         weight: u32,
     },
-    /// They carry as many chats of this queue as they may.
+    /// They have reached their chat limit for this queue.
     QueueCap(QueueId),
-    /// They keep their room for a chat that came before and takes more units.
-    KeepsRoom,
-    /// They refused this very chat less than so many ms ago.
+    /// Their capacity is reserved for an earlier, heavier chat.
+    CapacityReserved,
+    /// They declined, ignored or transferred the chat within this many ms.
     Declined(Millis),
-    /// Whoever handed it on named them.
+    /// This actor named them as the target.
     Named(String),
     /// The chat belongs to the chosen one.
-    Belongs(Belongs),
-    /// Let in by an earlier step, or a later one.
+    Affinity(Affinity),
+    /// Eligible at an earlier or later step.
     Step,
     /// A bot or not.
     Bot(bool),
@@ -90,21 +94,21 @@ pub enum Reason {
     Hop(u8),
     /// Rank in the queue.
     Rank(u8),
-    /// How near their languages come: [`crate::fit::Fit::language`].
+    /// The language rank: [`crate::eligibility::Fit::language`].
     Language(u32),
-    /// The same, and nobody else was free.
-    Alone(u32),
+    /// The language rank of the only free agent.
+    OnlyFreeAgent(u32),
     /// Place among the regions that the step prefers.
     Region,
-    /// How many of the skills that the step prefers are lacking.
-    Lacking(u8),
-    /// Levels short of the highest in the wanted skills.
-    Unskilled(u16),
+    /// Number of preferred skills that are missing.
+    MissingSkills(u8),
+    /// Total levels below the maximum in the wanted skills.
+    SkillGap(u16),
     /// Place of their region in sun order, from 1.
     Sun(u64),
-    /// Turn.
+    /// Round-robin order.
     Turn,
-    /// Share.
+    /// Progress on the weighted share.
     Share,
     /// Occupancy in thousandths.
     Occupancy(u64),
@@ -115,53 +119,53 @@ pub enum Reason {
 }
 
 impl Candidate {
-    /// The rule that spoke.
-    pub fn rule(&self) -> Rule {
+    /// Returns the deciding rule.
+    pub fn rule(&self) -> DecisionRule {
         match &self.reason {
-            Reason::Misfit(misfit) => match misfit {
-                Ineligibility::Held => Rule::Held,
-                Ineligibility::Bot => Rule::Bot,
-                Ineligibility::Queue => Rule::Queue,
-                Ineligibility::Rank => Rule::Rank,
-                Ineligibility::Region => Rule::Region,
-                Ineligibility::Language => Rule::Language,
-                Ineligibility::Skill => Rule::Skill,
-                Ineligibility::Capacity => Rule::Capacity,
+            DecisionReason::Ineligible(misfit) => match misfit {
+                Ineligibility::Held => DecisionRule::Held,
+                Ineligibility::Bot => DecisionRule::Bot,
+                Ineligibility::Queue => DecisionRule::Queue,
+                Ineligibility::Rank => DecisionRule::Rank,
+                Ineligibility::Region => DecisionRule::Region,
+                Ineligibility::Language => DecisionRule::Language,
+                Ineligibility::Skill => DecisionRule::Skill,
+                Ineligibility::Capacity => DecisionRule::Capacity,
             },
-            Reason::Presence(_) => Rule::Presence,
-            Reason::RegionClosed | Reason::LastMoments | Reason::OffShift => Rule::Shift,
-            Reason::HeldFor(_) => Rule::Held,
-            Reason::EarlierStep | Reason::NoOverflow => Rule::Overflow,
-            Reason::Full { .. } | Reason::KeepsRoom => Rule::Capacity,
-            Reason::QueueCap(_) => Rule::QueueCap,
-            Reason::Declined(_) => Rule::Declined,
-            Reason::Named(_) => Rule::Named,
-            Reason::Belongs(Belongs::Owner) => Rule::Owner,
-            Reason::Belongs(Belongs::Last) => Rule::Sticky,
-            Reason::Step => Rule::Step,
-            Reason::Bot(_) => Rule::Bot,
-            Reason::Hop(_) => Rule::Hop,
-            Reason::Rank(_) => Rule::Rank,
-            Reason::Language(_) | Reason::Alone(_) => Rule::LanguageRank,
-            Reason::Region => Rule::PreferredRegion,
-            Reason::Lacking(_) => Rule::PreferredSkill,
-            Reason::Unskilled(_) => Rule::SkillLevel,
-            Reason::Sun(_) => Rule::Sun,
-            Reason::Turn => Rule::Turn,
-            Reason::Share => Rule::Share,
-            Reason::Occupancy(_) => Rule::Occupancy,
-            Reason::Idle => Rule::Idle,
-            Reason::Id => Rule::Id,
+            DecisionReason::Presence(_) => DecisionRule::Presence,
+            DecisionReason::RegionClosed | DecisionReason::ShiftEnding | DecisionReason::OffShift => DecisionRule::Shift,
+            DecisionReason::HeldFor(_) => DecisionRule::Held,
+            DecisionReason::EarlierStep | DecisionReason::NoOverflow => DecisionRule::Overflow,
+            DecisionReason::Full { .. } | DecisionReason::CapacityReserved => DecisionRule::Capacity,
+            DecisionReason::QueueCap(_) => DecisionRule::QueueCap,
+            DecisionReason::Declined(_) => DecisionRule::Declined,
+            DecisionReason::Named(_) => DecisionRule::Named,
+            DecisionReason::Affinity(Affinity::Owner) => DecisionRule::Owner,
+            DecisionReason::Affinity(Affinity::Last) => DecisionRule::Sticky,
+            DecisionReason::Step => DecisionRule::Step,
+            DecisionReason::Bot(_) => DecisionRule::Bot,
+            DecisionReason::Hop(_) => DecisionRule::Hop,
+            DecisionReason::Rank(_) => DecisionRule::Rank,
+            DecisionReason::Language(_) | DecisionReason::OnlyFreeAgent(_) => DecisionRule::LanguageRank,
+            DecisionReason::Region => DecisionRule::PreferredRegion,
+            DecisionReason::MissingSkills(_) => DecisionRule::PreferredSkill,
+            DecisionReason::SkillGap(_) => DecisionRule::SkillLevel,
+            DecisionReason::Sun(_) => DecisionRule::Sun,
+            DecisionReason::Turn => DecisionRule::Turn,
+            DecisionReason::Share => DecisionRule::Share,
+            DecisionReason::Occupancy(_) => DecisionRule::Occupancy,
+            DecisionReason::Idle => DecisionRule::Idle,
+            DecisionReason::Id => DecisionRule::Id,
         }
     }
 
-    /// Whether they might have taken it.
+    /// Returns true if the agent could have taken the chat.
     pub fn eligible(&self) -> bool {
-        self.standing != Standing::Refused
+        self.verdict != CandidateVerdict::Refused
     }
 
-    /// The winner: tells the first rule that set it apart from the next best. That nobody else was free is
-    /// told only when everybody who fits was looked at.
+    /// Builds the chosen candidate, with the first rule that beat the runner-up. Reports them as
+    /// the only free agent only if `all_seen`.
     pub(crate) fn chosen(
         chat: &Chat,
         strategy: Strategy,
@@ -169,53 +173,54 @@ impl Candidate {
         next: Option<&Preference>,
         all_seen: bool,
     ) -> Self {
-        let belongs = chat.belongs().filter(|_| best.sticky == 0);
+        let belongs = chat.affinity().filter(|_| best.sticky == 0);
         let reason = match (next, belongs) {
-            (Some(next), _) => difference(chat, strategy, best, next, best),
-            (None, Some(belongs)) => Reason::Belongs(belongs),
-            (None, None) if all_seen => Reason::Alone(best.fit.language),
-            (None, None) => Reason::Language(best.fit.language),
+            (Some(next), _) => deciding_reason(chat, strategy, best, next, best),
+            (None, Some(belongs)) => DecisionReason::Affinity(belongs),
+            (None, None) if all_seen => DecisionReason::OnlyFreeAgent(best.fit.language),
+            (None, None) => DecisionReason::Language(best.fit.language),
         };
-        Self::told(&best.agent, Standing::Chosen, reason)
+        Self::new(&best.agent, CandidateVerdict::Chosen, reason)
     }
 
-    /// One who might have taken it, but for the rule told.
+    /// Builds an eligible candidate that ranked below `best`.
     pub(crate) fn runner_up(
         chat: &Chat,
         strategy: Strategy,
         best: &Preference,
         other: &Preference,
     ) -> Self {
-        let reason = difference(chat, strategy, best, other, other);
-        Self::told(&other.agent, Standing::Eligible, reason)
+        let reason = deciding_reason(chat, strategy, best, other, other);
+        Self::new(&other.agent, CandidateVerdict::Eligible, reason)
     }
 
-    /// One who may not take it.
-    pub(crate) fn refused(agent: &AgentId, reason: Reason) -> Self {
-        Self::told(agent, Standing::Refused, reason)
+    /// Builds a candidate that cannot take the chat.
+    pub(crate) fn rejected(agent: &AgentId, reason: DecisionReason) -> Self {
+        Self::new(agent, CandidateVerdict::Refused, reason)
     }
 
-    /// The one whom somebody named.
-    pub(crate) fn named(agent: &AgentId, by: &dyn fmt::Display) -> Self {
-        Self::told(agent, Standing::Chosen, Reason::Named(by.to_string()))
+    /// Builds a candidate that `by` named as the target.
+    pub(crate) fn named_by(agent: &AgentId, by: &dyn fmt::Display) -> Self {
+        Self::new(agent, CandidateVerdict::Chosen, DecisionReason::Named(by.to_string()))
     }
 
-    fn told(agent: &AgentId, standing: Standing, reason: Reason) -> Self {
+    fn new(agent: &AgentId, verdict: CandidateVerdict, reason: DecisionReason) -> Self {
         Self {
             agent: agent.clone(),
-            standing,
+            verdict,
             reason,
-            theirs: None,
+            affinity: None,
         }
     }
 
-    /// Orders the refused: those who might soon be free first, then those of another kind, then the absent.
-    pub(crate) fn weight(&self) -> (u32, &AgentId) {
+    /// Returns the sort key for rejected candidates: temporarily blocked first, then ineligible,
+    /// then absent.
+    pub(crate) fn rejection_order(&self) -> (u32, &AgentId) {
         let place = match self.rule() {
-            Rule::Declined => 0,
-            Rule::Capacity => 1,
-            Rule::Shift => 2,
-            Rule::Presence => 100,
+            DecisionRule::Declined => 0,
+            DecisionRule::Capacity => 1,
+            DecisionRule::Shift => 2,
+            DecisionRule::Presence => 100,
             other => 3 + other as u32,
         };
         (place, &self.agent)
@@ -223,150 +228,152 @@ impl Candidate {
 }
 
 impl Candidate {
-    /// Orders agents whom the same step lets in by how easily they could take the chat; smaller is easier.
-    pub(crate) fn ease(&self) -> u32 {
+    /// Ranks agents eligible at the same step by the effort to make them available; smaller is
+    /// easier.
+    pub(crate) fn effort_to_unblock(&self) -> u32 {
         match &self.reason {
-            Reason::OffShift | Reason::LastMoments => 0,
-            Reason::Presence(Presence::Break) => 1,
-            Reason::Presence(Presence::NotResponding) => 2,
-            Reason::Presence(Presence::Draining) => 3,
-            Reason::Presence(Presence::Lost) => 4,
-            Reason::Presence(_) => 5,
-            Reason::RegionClosed => 6,
-            _ => self.weight().0,
+            DecisionReason::OffShift | DecisionReason::ShiftEnding => 0,
+            DecisionReason::Presence(Presence::Break) => 1,
+            DecisionReason::Presence(Presence::NotResponding) => 2,
+            DecisionReason::Presence(Presence::Draining) => 3,
+            DecisionReason::Presence(Presence::Lost) => 4,
+            DecisionReason::Presence(_) => 5,
+            DecisionReason::RegionClosed => 6,
+            _ => self.rejection_order().0,
         }
     }
 }
 
 impl Chat {
-    /// The agent it belongs to: its owner, or who spoke with the visitor last.
-    pub(crate) fn belongs_to(&self) -> Option<&AgentId> {
+    /// Returns the named owner, or else the visitor's last agent.
+    pub(crate) fn preferred_agent(&self) -> Option<&AgentId> {
         self.owner.as_ref().or(self.last.as_ref())
     }
 
-    /// Why it belongs to an agent, where it does.
-    pub(crate) fn belongs(&self) -> Option<Belongs> {
-        let owner = self.owner.as_ref().map(|_| Belongs::Owner);
-        owner.or(self.last.as_ref().map(|_| Belongs::Last))
+    /// Returns the reason the chat has a preferred agent, if it has one.
+    pub(crate) fn affinity(&self) -> Option<Affinity> {
+        let owner = self.owner.as_ref().map(|_| Affinity::Owner);
+        owner.or(self.last.as_ref().map(|_| Affinity::Last))
     }
 }
 
-/// The first rule by which `best` came before `other`, told of `it`, one of the two.
-fn difference(
+/// Returns the first rule that ranks `best` before `other`, with the value of `subject`, one of the
+/// two.
+fn deciding_reason(
     chat: &Chat,
     strategy: Strategy,
     best: &Preference,
     other: &Preference,
-    it: &Preference,
-) -> Reason {
-    let (fit, a, b) = (it.fit, best.fit, other.fit);
+    subject: &Preference,
+) -> DecisionReason {
+    let (fit, a, b) = (subject.fit, best.fit, other.fit);
     if best.sticky != other.sticky {
-        return Reason::Belongs(chat.belongs().unwrap_or(Belongs::Last));
+        return DecisionReason::Affinity(chat.affinity().unwrap_or(Affinity::Last));
     }
     if a.tier != b.tier {
-        return Reason::Step;
+        return DecisionReason::Step;
     }
     if a.person != b.person {
-        return Reason::Bot(fit.person == 0);
+        return DecisionReason::Bot(fit.person == 0);
     }
     if a.hop != b.hop {
-        return Reason::Hop(fit.hop);
+        return DecisionReason::Hop(fit.hop);
     }
     if a.rank != b.rank {
-        return Reason::Rank(fit.rank);
+        return DecisionReason::Rank(fit.rank);
     }
     if a.language != b.language {
-        return Reason::Language(fit.language);
+        return DecisionReason::Language(fit.language);
     }
     if a.region != b.region {
-        return Reason::Region;
+        return DecisionReason::Region;
     }
     if a.missing_skills != b.missing_skills {
-        return Reason::Lacking(fit.missing_skills);
+        return DecisionReason::MissingSkills(fit.missing_skills);
     }
     if a.skill_gap != b.skill_gap {
-        return Reason::Unskilled(fit.skill_gap);
+        return DecisionReason::SkillGap(fit.skill_gap);
     }
     if best.sun != other.sun {
-        return Reason::Sun((it.sun as u64).saturating_add(1));
+        return DecisionReason::Sun((subject.sun as u64).saturating_add(1));
     }
     if best.first != other.first {
         return match strategy {
-            Strategy::RoundRobin => Reason::Turn,
-            Strategy::Weighted => Reason::Share,
-            _ => Reason::Occupancy(it.first),
+            Strategy::RoundRobin => DecisionReason::Turn,
+            Strategy::Weighted => DecisionReason::Share,
+            _ => DecisionReason::Occupancy(subject.first),
         };
     }
     if best.idle_since != other.idle_since {
-        return Reason::Idle;
+        return DecisionReason::Idle;
     }
-    Reason::Id
+    DecisionReason::Id
 }
 
 impl fmt::Display for Candidate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(belongs) = self.theirs {
+        if let Some(belongs) = self.affinity {
             write!(f, "{belongs}, but ")?;
         }
-        let chosen = self.standing == Standing::Chosen;
+        let chosen = self.verdict == CandidateVerdict::Chosen;
         let mut pick = |a: &str, b: &str| f.write_str(if chosen { a } else { b });
         match &self.reason {
-            Reason::Misfit(misfit) => write!(f, "{misfit}"),
-            Reason::Presence(presence) => write!(f, "is {}", presence_word(*presence)),
-            Reason::RegionClosed => f.write_str("is in a region that was closed"),
-            Reason::LastMoments => f.write_str("is near the end of their shift"),
-            Reason::OffShift => f.write_str("is off shift"),
-            Reason::HeldFor(only) => write!(f, "the chat is held for {only} for now"),
-            Reason::EarlierStep => f.write_str("somebody whom an earlier step lets in is at work"),
-            Reason::NoOverflow => f.write_str("the chat's queue does not overflow so far just now"),
-            Reason::Full { load, room, weight } => {
+            DecisionReason::Ineligible(misfit) => write!(f, "{misfit}"),
+            DecisionReason::Presence(presence) => write!(f, "is {}", presence_name(*presence)),
+            DecisionReason::RegionClosed => f.write_str("is in a region that was closed"),
+            DecisionReason::ShiftEnding => f.write_str("is near the end of their shift"),
+            DecisionReason::OffShift => f.write_str("is off shift"),
+            DecisionReason::HeldFor(only) => write!(f, "the chat is held for {only} for now"),
+            DecisionReason::EarlierStep => f.write_str("an agent eligible at an earlier step is at work"),
+            DecisionReason::NoOverflow => f.write_str("the queue's overflow conditions are not met"),
+            DecisionReason::Full { load, room, weight } => {
                 write!(f, "{load} of {room} units in use, the chat takes {weight}")
             }
-            Reason::QueueCap(queue) => {
-                write!(f, "carries as many chats of queue '{queue}' as they may")
+            DecisionReason::QueueCap(queue) => {
+                write!(f, "has reached their chat limit for queue '{queue}'")
             }
-            Reason::KeepsRoom => {
-                f.write_str("keeps room for a chat that came before and takes more")
+            DecisionReason::CapacityReserved => {
+                f.write_str("capacity is reserved for an earlier, heavier chat")
             }
-            Reason::Declined(kept) => {
+            DecisionReason::Declined(kept) => {
                 let seconds = (*kept as u64).div_ceil(1000);
                 write!(
                     f,
-                    "declined, ignored or handed it on within the last {seconds} s"
+                    "declined, ignored or transferred it within the last {seconds} s"
                 )
             }
-            Reason::Named(by) => write!(f, "named by agent '{by}'"),
-            Reason::Belongs(belongs) if chosen => write!(f, "{belongs}"),
-            Reason::Belongs(Belongs::Owner) => f.write_str("the chat belongs to another"),
-            Reason::Belongs(Belongs::Last) => write!(f, "another {}", Belongs::Last),
-            Reason::Step => pick("let in by an earlier step", "let in by a later step"),
-            Reason::Bot(true) => f.write_str("is a bot, asked before people"),
-            Reason::Bot(false) => f.write_str("is a person"),
-            Reason::Hop(hops) => f.write_str(&hops_words(*hops)),
-            Reason::Rank(rank) => write!(f, "is of rank {rank} in the queue"),
-            Reason::Language(near) => f.write_str(&spoken(*near)),
-            Reason::Alone(near) => write!(f, "{}; nobody else was free", spoken(*near)),
-            Reason::Region => pick("is in a preferred region", "is in a less preferred region"),
-            Reason::Lacking(0) => f.write_str("has every preferred skill"),
-            Reason::Lacking(n) => write!(f, "lacks {n} of the preferred skills"),
-            Reason::Unskilled(0) => f.write_str("has the wanted skills at the highest level"),
-            Reason::Unskilled(n) => {
+            DecisionReason::Named(by) => write!(f, "named by agent '{by}'"),
+            DecisionReason::Affinity(belongs) if chosen => write!(f, "{belongs}"),
+            DecisionReason::Affinity(Affinity::Owner) => f.write_str("the chat belongs to another"),
+            DecisionReason::Affinity(Affinity::Last) => write!(f, "another {}", Affinity::Last),
+            DecisionReason::Step => pick("eligible at an earlier step", "eligible at a later step"),
+            DecisionReason::Bot(true) => f.write_str("is a bot, preferred over people"),
+            DecisionReason::Bot(false) => f.write_str("is a person"),
+            DecisionReason::Hop(hops) => f.write_str(&describe_hops(*hops)),
+            DecisionReason::Rank(rank) => write!(f, "is of rank {rank} in the queue"),
+            DecisionReason::Language(near) => f.write_str(&describe_language_rank(*near)),
+            DecisionReason::OnlyFreeAgent(near) => write!(f, "{}; no other agent was free", describe_language_rank(*near)),
+            DecisionReason::Region => pick("is in a preferred region", "is in a less preferred region"),
+            DecisionReason::MissingSkills(0) => f.write_str("has every preferred skill"),
+            DecisionReason::MissingSkills(n) => write!(f, "lacks {n} of the preferred skills"),
+            DecisionReason::SkillGap(0) => f.write_str("has the wanted skills at the highest level"),
+            DecisionReason::SkillGap(n) => {
                 write!(f, "is {n} short of the highest levels of the wanted skills")
             }
-            Reason::Sun(place) => write!(f, "region is no. {place} in sun order"),
-            Reason::Turn => pick("was asked longest ago", "was asked since"),
-            Reason::Share => pick(
+            DecisionReason::Sun(place) => write!(f, "region is no. {place} in sun order"),
+            DecisionReason::Turn => pick("was offered a chat least recently", "was offered a chat more recently"),
+            DecisionReason::Share => pick(
                 "is farthest behind their share",
                 "is less far behind their share",
             ),
-            Reason::Occupancy(part) => write!(f, "{}.{} % occupied", part / 10, part % 10),
-            Reason::Idle => pick("idle longest", "idle less long"),
-            Reason::Id => pick("all else equal, first by id", "all else equal, later by id"),
+            DecisionReason::Occupancy(part) => write!(f, "{}.{} % occupied", part / 10, part % 10),
+            DecisionReason::Idle => pick("idle longest", "idle for less time"),
+            DecisionReason::Id => pick("all else equal, first by id", "all else equal, later by id"),
         }
     }
 }
 
-impl fmt::Display for Belongs {
+impl fmt::Display for Affinity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Owner => "the chat belongs to them",
@@ -378,20 +385,20 @@ impl fmt::Display for Belongs {
 impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Held => "the chat is held for somebody else",
-            Self::Bot => "is a bot, and a bot handed the chat on",
-            Self::Queue => "serves no queue in reach yet",
-            Self::Rank => "is of a rank not let in yet",
-            Self::Region => "is in a region not let in yet",
+            Self::Held => "the chat is held for other agents",
+            Self::Bot => "is a bot, and a bot already transferred or declined the chat",
+            Self::Queue => "serves no reachable queue yet",
+            Self::Rank => "has a rank not allowed yet",
+            Self::Region => "is in a region not allowed yet",
             Self::Language => "speaks no wanted language well enough yet",
             Self::Skill => "lacks a wanted skill",
-            Self::Capacity => "could never carry a chat so heavy",
+            Self::Capacity => "the chat exceeds their total capacity",
         })
     }
 }
 
-/// A presence in words.
-pub(crate) fn presence_word(presence: Presence) -> &'static str {
+/// Returns the display name of a presence.
+pub(crate) fn presence_name(presence: Presence) -> &'static str {
     match presence {
         Presence::Offline => "offline",
         Presence::Available => "available",
@@ -402,7 +409,7 @@ pub(crate) fn presence_word(presence: Presence) -> &'static str {
     }
 }
 
-fn spoken(rank: u32) -> String {
+fn describe_language_rank(rank: u32) -> String {
     let (place, apart) = (rank % RELATED / POSITION_WEIGHT + 1, rank % POSITION_WEIGHT);
     let wanted = match place {
         1 => "the first language".to_owned(),
@@ -417,7 +424,7 @@ fn spoken(rank: u32) -> String {
     }
 }
 
-fn hops_words(hops: u8) -> String {
+fn describe_hops(hops: u8) -> String {
     match hops {
         0 => "serves the chat's own queue".to_owned(),
         1 => "serves the queue it overflows into".to_owned(),

@@ -8,7 +8,7 @@ use crate::audit::{AuditChain, AuditEntry};
 use crate::emergency_close::{EmergencyClose, CloseTarget};
 use crate::deferral::ReturnTime;
 use crate::effect::{Answer, Effect, Reject};
-use crate::explain::Event;
+use crate::explain::TimelineEvent;
 use crate::ids::*;
 use crate::index::{AgentGroupId, Index, ChatGroupId};
 use crate::language::ResolvedLanguage;
@@ -305,7 +305,7 @@ pub struct Chat {
     /// The visitor's words.
     pub comment: String,
     /// What happened and why.
-    pub events: Vec<Event>,
+    pub events: Vec<TimelineEvent>,
     /// Log index of the last command that changed it.
     pub index: u64,
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::chat::unknown_object;
 use crate::command::Validate;
 use crate::effect::{Answer, Reject};
-use crate::explain::What;
+use crate::explain::EventKind;
 use crate::eligibility::{AgentGroup, Fit};
 use crate::ids::*;
 use crate::limits::*;
@@ -161,7 +161,7 @@ impl State {
             ResolvedTarget::Queue { place } => self.enqueue_or_defer(id, place),
             ResolvedTarget::Agent(agent) => {
                 self.edit_chat(id, |_| {});
-                let named = Candidate::named(&agent, by);
+                let named = Candidate::named_by(&agent, by);
                 let to = Preference {
                     sticky: 0,
                     fit: Fit::default(),
@@ -189,7 +189,7 @@ impl State {
         self.check_visitor_chat(id)?;
         let destination = self.resolve_target(id, to, Some(agent))?;
         self.end_all_assists(id, "the chat was transferred");
-        let event = self.event(What::Transferred, Some(agent), &format!("to {to}"));
+        let event = self.new_event(EventKind::Transferred, Some(agent), &format!("to {to}"));
         let until = self.meta.now + self.exclusion_period(&self.chats[id]);
         let bot = self.agents.get(agent).is_some_and(|a| a.config.bot);
         self.reset_to_waiting(id, event, |c| {
@@ -228,9 +228,9 @@ impl State {
         };
         let destination = self.resolve_target(id, to, from.as_ref())?;
         self.end_all_assists(id, "the chat was moved");
-        self.withdraw_all(id, What::OfferWithdrawn, "the chat was moved", false);
+        self.withdraw_all(id, EventKind::OfferWithdrawn, "the chat was moved", false);
         let detail = format!("by {supervisor} to {to}");
-        let event = self.event(What::Moved, from.as_ref(), &detail);
+        let event = self.new_event(EventKind::Moved, from.as_ref(), &detail);
         self.reset_to_waiting(id, event, |c| {
             to.apply_to(c);
             if !note.is_empty() {
@@ -275,7 +275,7 @@ impl State {
             Some(Watch::Whisper) => "whispers to the agents",
             Some(Watch::Barge) => "joins",
         };
-        let event = self.event(What::Supervised, None, &format!("{supervisor} {words}"));
+        let event = self.new_event(EventKind::Supervised, None, &format!("{supervisor} {words}"));
         self.edit_chat(id, |c| {
             match (how, c.watchers.iter_mut().find(|w| w.who == supervisor)) {
                 (None, _) => c.watchers.retain(|w| w.who != supervisor),
@@ -285,7 +285,7 @@ impl State {
                     how,
                 }),
             }
-            c.tell(event);
+            c.push_event(event);
         });
         Ok(self.chat_answer(id))
     }

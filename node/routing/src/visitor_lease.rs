@@ -4,7 +4,7 @@
 //! an agent answers. An escalated chat is tracked until it is closed externally.
 
 use crate::effect::{Answer, Reject};
-use crate::explain::What;
+use crate::explain::EventKind;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
@@ -51,10 +51,10 @@ impl State {
 
     /// Ends a chat whose visitor did not return in time. An unanswered chat counts as abandoned.
     pub(crate) fn expire_lease(&mut self, id: &ChatId) {
-        let event = self.event(What::VisitorGone, None, "");
+        let event = self.new_event(EventKind::VisitorGone, None, "");
         self.edit_chat(id, |c| {
             c.page = Page::Unknown;
-            c.tell(event);
+            c.push_event(event);
         });
         // An open chat can always be left.
         let left = self.on_visitor_left(id, "the visitor is gone");
@@ -95,9 +95,9 @@ impl State {
             0 => format!("to be answered by {contact}"),
             at => format!("to be called back by {contact} at {at}"),
         };
-        let event = self.event(What::MessageLeft, None, &detail);
+        let event = self.new_event(EventKind::MessageLeft, None, &detail);
         if at != 0 {
-            self.withdraw_all(id, What::OfferWithdrawn, PutOff::Asked.words(), false);
+            self.withdraw_all(id, EventKind::OfferWithdrawn, PutOff::Asked.words(), false);
         }
         self.edit_chat(id, |c| {
             c.be_asynchronous();
@@ -110,7 +110,7 @@ impl State {
                     why: PutOff::Asked,
                 };
             }
-            c.tell(event);
+            c.push_event(event);
         });
         match self.chats[id].deferred() {
             // The visitor can be reached now, or no longer asks for a later time.
@@ -134,7 +134,7 @@ impl State {
         self.end_all_assists(id, "the chat was escalated");
         let due = self.meta.now + Millis::from(track.due_ms);
         let detail = format!("by {}, reference '{}'", track.channel, track.reference);
-        let event = self.event(What::Escalated, Some(agent), &detail);
+        let event = self.new_event(EventKind::Escalated, Some(agent), &detail);
         self.edit_chat(id, |c| {
             c.phase = Phase::Tracked {
                 channel: track.channel.clone(),
@@ -145,7 +145,7 @@ impl State {
             if !track.note.is_empty() {
                 c.note = track.note.clone();
             }
-            c.tell(event);
+            c.push_event(event);
         });
         self.reset_idle_time(Some(agent));
         Ok(self.chat_answer(id))
@@ -164,7 +164,7 @@ impl State {
                 "chat '{id}' is not tracked elsewhere; look at the chat again"
             )));
         };
-        let event = self.event(What::Ended, None, &format!("by {actor}: {outcome}"));
+        let event = self.new_event(EventKind::Ended, None, &format!("by {actor}: {outcome}"));
         self.append_chat_event(id, event);
         self.meta.totals.answered += 1;
         self.close_chat(id, Closed::Answered);
@@ -173,7 +173,7 @@ impl State {
 
     /// Requeues a tracked chat that was not closed in time.
     pub(crate) fn requeue_overdue(&mut self, id: &ChatId) {
-        let event = self.event(What::Overdue, None, "not closed in time on the external channel");
+        let event = self.new_event(EventKind::Overdue, None, "not closed in time on the external channel");
         self.reset_to_waiting(id, event, |c| c.refusals.clear());
         self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
     }

@@ -6,7 +6,7 @@ use meridian_routing::access::ApiKey;
 use meridian_routing::audit::AuditEntry;
 use meridian_routing::emergency_close::{EmergencyClose, CloseTarget};
 use meridian_routing::effect::UnmetPreference;
-use meridian_routing::explain::{Event, Rule, What};
+use meridian_routing::explain::{TimelineEvent, DecisionRule, EventKind};
 use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
@@ -424,12 +424,12 @@ fn object_change(change: &UndoEntry) -> api::ObjectChange {
 }
 
 /// A step of a chat's story.
-pub fn event(e: &Event) -> api::ChatEvent {
+pub fn event(e: &TimelineEvent) -> api::ChatEvent {
     api::ChatEvent {
         log_index: e.index,
         at_ms: e.at,
         version: e.version,
-        what: what(e.what).to_owned(),
+        what: what(e.kind).to_owned(),
         agent_id: e.agent.as_ref().map(|a| a.to_string()).unwrap_or_default(),
         detail: e.detail.clone(),
         candidates: e.candidates.iter().map(candidate).collect(),
@@ -447,70 +447,70 @@ pub fn candidate(c: &Candidate) -> api::Candidate {
     }
 }
 
-fn what(what: What) -> &'static str {
+fn what(what: EventKind) -> &'static str {
     match what {
-        What::Arrived => "arrived",
-        What::Offered => "offered",
-        What::Accepted => "accepted",
-        What::Declined => "declined",
-        What::OfferTimedOut => "offer timed out",
-        What::OfferWithdrawn => "offer withdrawn",
-        What::Deferred => "deferred",
-        What::Returned => "returned to the line",
-        What::AgentLost => "agent lost",
-        What::Transferred => "transferred",
-        What::Ended => "ended",
-        What::WrappedUp => "wrapped up",
-        What::Abandoned => "abandoned",
-        What::Expired => "expired",
-        What::Rated => "rated",
-        What::Overflowed => "overflowed",
-        What::Asked => "asked for another agent",
-        What::Joined => "another agent joined",
-        What::Parted => "another agent left",
-        What::Unassisted => "nobody came",
-        What::HandedOver => "handed over",
-        What::Supervised => "supervised",
-        What::Moved => "moved by a supervisor",
-        What::ShiftOver => "shift over",
-        What::VisitorGone => "visitor gone",
-        What::MessageLeft => "message left",
-        What::Escalated => "goes on elsewhere",
-        What::Overdue => "overdue",
+        EventKind::Arrived => "arrived",
+        EventKind::Offered => "offered",
+        EventKind::Accepted => "accepted",
+        EventKind::Declined => "declined",
+        EventKind::OfferTimedOut => "offer timed out",
+        EventKind::OfferWithdrawn => "offer withdrawn",
+        EventKind::Deferred => "deferred",
+        EventKind::Returned => "returned to the line",
+        EventKind::AgentLost => "agent lost",
+        EventKind::Transferred => "transferred",
+        EventKind::Ended => "ended",
+        EventKind::WrappedUp => "wrapped up",
+        EventKind::Abandoned => "abandoned",
+        EventKind::Expired => "expired",
+        EventKind::Rated => "rated",
+        EventKind::Overflowed => "overflowed",
+        EventKind::Asked => "asked for another agent",
+        EventKind::Joined => "another agent joined",
+        EventKind::Parted => "another agent left",
+        EventKind::Unassisted => "nobody came",
+        EventKind::HandedOver => "handed over",
+        EventKind::Supervised => "supervised",
+        EventKind::Moved => "moved by a supervisor",
+        EventKind::ShiftOver => "shift over",
+        EventKind::VisitorGone => "visitor gone",
+        EventKind::MessageLeft => "message left",
+        EventKind::Escalated => "goes on elsewhere",
+        EventKind::Overdue => "overdue",
     }
 }
 
 /// A rule's name.
-pub fn rule(rule: Rule) -> &'static str {
+pub fn rule(rule: DecisionRule) -> &'static str {
     match rule {
-        Rule::Presence => "presence",
-        Rule::Shift => "shift",
-        Rule::Capacity => "capacity",
-        Rule::Queue => "queue",
-        Rule::Language => "language",
-        Rule::Skill => "skill",
-        Rule::Region => "region",
-        Rule::Declined => "declined",
-        Rule::Sticky => "sticky",
-        Rule::LanguageRank => "language_rank",
-        Rule::Sun => "sun",
-        Rule::Occupancy => "occupancy",
-        Rule::Idle => "idle",
-        Rule::Id => "id",
-        Rule::Named => "named",
-        Rule::Hop => "hop",
-        Rule::Rank => "rank",
-        Rule::PreferredRegion => "preferred_region",
-        Rule::PreferredSkill => "preferred_skill",
-        Rule::SkillLevel => "skill_level",
-        Rule::Turn => "turn",
-        Rule::Share => "share",
-        Rule::QueueCap => "queue_cap",
-        Rule::Held => "held",
-        Rule::Overflow => "overflow",
-        Rule::Owner => "owner",
-        Rule::Step => "step",
-        Rule::Bot => "bot",
+        DecisionRule::Presence => "presence",
+        DecisionRule::Shift => "shift",
+        DecisionRule::Capacity => "capacity",
+        DecisionRule::Queue => "queue",
+        DecisionRule::Language => "language",
+        DecisionRule::Skill => "skill",
+        DecisionRule::Region => "region",
+        DecisionRule::Declined => "declined",
+        DecisionRule::Sticky => "sticky",
+        DecisionRule::LanguageRank => "language_rank",
+        DecisionRule::Sun => "sun",
+        DecisionRule::Occupancy => "occupancy",
+        DecisionRule::Idle => "idle",
+        DecisionRule::Id => "id",
+        DecisionRule::Named => "named",
+        DecisionRule::Hop => "hop",
+        DecisionRule::Rank => "rank",
+        DecisionRule::PreferredRegion => "preferred_region",
+        DecisionRule::PreferredSkill => "preferred_skill",
+        DecisionRule::SkillLevel => "skill_level",
+        DecisionRule::Turn => "turn",
+        DecisionRule::Share => "share",
+        DecisionRule::QueueCap => "queue_cap",
+        DecisionRule::Held => "held",
+        DecisionRule::Overflow => "overflow",
+        DecisionRule::Owner => "owner",
+        DecisionRule::Step => "step",
+        DecisionRule::Bot => "bot",
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use meridian_language::{FAR, NEAR};
 use meridian_routing::command::StampedCommand;
-use meridian_routing::explain::What;
+use meridian_routing::explain::EventKind;
 use meridian_routing::ids::Millis;
 use meridian_routing::state::{Key, State};
 use opentelemetry::KeyValue;
@@ -243,7 +243,7 @@ fn first_answers<'a>(
             return None;
         }
         // Taking over a chat is not a first answer.
-        let mut accepted = chat.events.iter().filter(|e| e.what == What::Accepted);
+        let mut accepted = chat.events.iter().filter(|e| e.kind == EventKind::Accepted);
         if accepted.next()?.index != index {
             return None;
         }

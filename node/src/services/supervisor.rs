@@ -7,13 +7,13 @@ use std::time::Duration;
 use meridian_proto::livechat::v1::supervisor_service_server::SupervisorService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
-use meridian_routing::explain::Rule;
+use meridian_routing::explain::DecisionRule;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::Watch;
 use meridian_routing::reason::Candidate as Weighed;
 use meridian_routing::state::State;
-use meridian_routing::why::Waits;
+use meridian_routing::what_if::WaitExplanation;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
@@ -179,7 +179,7 @@ fn explain(
     chat: &meridian_routing::state::Chat,
     standing_max: usize,
 ) -> ExplainChatResponse {
-    let standing = state.standing(&chat.id);
+    let standing = state.current_candidates(&chat.id);
     ExplainChatResponse {
         chat: Some(view::chat(state, chat)),
         events: chat.events.iter().map(view::event).collect(),
@@ -190,12 +190,12 @@ fn explain(
             .collect(),
         log_index: state.meta().index,
         at_ms: state.meta().now,
-        waits: state.why_waits(&chat.id, &standing).map(waits),
+        waits: state.explain_wait(&chat.id, &standing).map(waits),
     }
 }
 
 /// Why a chat waits, for people and for programs.
-fn waits(w: Waits) -> WaitReasons {
+fn waits(w: WaitExplanation) -> WaitReasons {
     let counts: Vec<String> = w
         .rules
         .iter()
@@ -209,7 +209,7 @@ fn waits(w: Waits) -> WaitReasons {
             counts.join(", ")
         )
     };
-    let count = |(rule, agents): &(Rule, u32)| RuleCount {
+    let count = |(rule, agents): &(DecisionRule, u32)| RuleCount {
         rule: view::rule(*rule).to_owned(),
         agents: *agents,
     };

@@ -281,8 +281,8 @@ impl Play {
     /// Questions change nothing and find an answer, whatever the state.
     fn asked(&self, source: &mut Source<'_>) {
         for (id, chat) in self.state.chats() {
-            let standing = self.state.standing(id);
-            let _ = self.state.why_waits(id, &standing);
+            let standing = self.state.current_candidates(id);
+            let _ = self.state.explain_wait(id, &standing);
             let _ = self.state.position(chat);
         }
         for agent in self.state.agents().keys() {

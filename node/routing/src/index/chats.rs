@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Deadline, Index, ChatGroupId};
-use crate::explain::Event;
+use crate::explain::TimelineEvent;
 use crate::ids::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
@@ -78,12 +78,12 @@ impl State {
     }
 
     /// Appends an event to a chat's timeline. No index depends on the timeline.
-    pub(crate) fn append_chat_event(&mut self, id: &ChatId, event: Event) {
+    pub(crate) fn append_chat_event(&mut self, id: &ChatId, event: TimelineEvent) {
         let index = self.meta.index;
         let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
             return;
         };
-        chat.tell(event);
+        chat.push_event(event);
         chat.index = index;
         self.work.touched.extend_from_slice(chat.holders());
         self.work.dirty.push(Key::Chat(id.clone()));

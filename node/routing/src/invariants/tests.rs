@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Seen, acts, check, unchanged_by_refusal};
 use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
-use crate::explain::What;
+use crate::explain::EventKind;
 use crate::ids::*;
 use crate::model::*;
 use crate::state::{AgentState, Chat, State};
@@ -321,7 +321,7 @@ fn order() {
 fn turns() {
     let third = |state: &mut State| {
         state.meta.index += 1;
-        let event = state.event(What::Offered, None, "");
+        let event = state.new_event(EventKind::Offered, None, "");
         chat(state, "first").phase = Phase::Closed(Closed::Abandoned);
         let third = chat(state, "third");
         third.assignment += 1;

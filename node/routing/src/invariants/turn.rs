@@ -1,9 +1,9 @@
 //! Invariant 8: whoever is served first is offered first.
 
 use super::matched::may_take;
-use crate::explain::What;
+use crate::explain::EventKind;
 use crate::ids::{AgentId, ChatId, Millis};
-use crate::reason::Reason;
+use crate::reason::DecisionReason;
 use crate::state::{Chat, State};
 
 /// How a chat waits; as long as it is the same, it has waited all along.
@@ -31,11 +31,11 @@ pub(super) fn kept<'a>(
     chat: &Chat,
     waited: impl Iterator<Item = (&'a ChatId, Turn)>,
 ) -> Result<(), String> {
-    let offered = chat.events.iter().rfind(|e| e.what == What::Offered);
+    let offered = chat.events.iter().rfind(|e| e.kind == EventKind::Offered);
     let Some(offered) = offered.filter(|e| e.index == state.meta.index) else {
         return Ok(());
     };
-    let named = |c: &crate::reason::Candidate| matches!(c.reason, Reason::Named(_));
+    let named = |c: &crate::reason::Candidate| matches!(c.reason, DecisionReason::Named(_));
     if offered.candidates.iter().any(named) {
         return Ok(());
     }

@@ -130,7 +130,7 @@ impl Play {
             "standing" => {
                 return self
                     .state
-                    .standing(&args.word(1).into())
+                    .current_candidates(&args.word(1).into())
                     .iter()
                     .map(|c| format!("  {} {:?}: {c}", c.agent, c.rule()))
                     .collect();
@@ -463,8 +463,8 @@ impl Play {
 
     fn why(&self, chat: &str) -> Vec<String> {
         let chat = chat.into();
-        let standing = self.state.standing(&chat);
-        let Some(waits) = self.state.why_waits(&chat, &standing) else {
+        let standing = self.state.current_candidates(&chat);
+        let Some(waits) = self.state.explain_wait(&chat, &standing) else {
             return vec!["  does not wait".to_owned()];
         };
         let rules: Vec<_> = waits
@@ -492,7 +492,7 @@ impl Play {
         let mut then = State::default();
         for stamped in self.log.iter().take_while(|s| s.index <= index) {
             if stamped.index == index {
-                then.ask_of(&chat);
+                then.trace_chat(&chat);
             }
             then.apply(stamped);
         }
@@ -500,7 +500,7 @@ impl Play {
         let decided = events.filter(|e| e.index == index);
         decided
             .flat_map(|e| &e.candidates)
-            .map(|c| format!("  {:?} {} {:?}: {c}", c.standing, c.agent, c.rule()))
+            .map(|c| format!("  {:?} {} {:?}: {c}", c.verdict, c.agent, c.rule()))
             .collect()
     }
 
@@ -560,7 +560,7 @@ impl Play {
             };
             lines.push(format!(
                 "  [{}] {}ms {:?}{agent}{detail}",
-                event.index, event.at, event.what
+                event.index, event.at, event.kind
             ));
             for c in &event.candidates {
                 let sign = if c.eligible() { '+' } else { '-' };

@@ -1,5 +1,5 @@
-//! Questions people ask: why does nobody take this chat, and what would happen if this agent signed on. Both walk
-//! agents or copy the state: for people, not for the hot path.
+//! Explains why a chat waits, and simulates an agent signing on. Both scan agents or copy the
+//! state, so keep them off the hot path.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::chat::unknown_object;
 use crate::command::{Command, StampedCommand};
 use crate::deferral::ReturnTime;
 use crate::effect::{Effect, Reject};
-use crate::explain::Rule;
+use crate::explain::DecisionRule;
 use crate::ids::*;
 use crate::limits::GRACE_MS;
 use crate::model::*;
@@ -15,62 +15,61 @@ use crate::next_step::NextStep;
 use crate::reason::Candidate;
 use crate::state::{Chat, State};
 
-/// Why a chat waits.
+/// The reasons a chat is waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Waits {
-    /// The first rule that refused each agent of the queues in reach, with how many agents; most first.
-    pub rules: Vec<(Rule, u32)>,
-    /// What comes next.
+pub struct WaitExplanation {
+    /// Number of reachable agents by the first rule that rejected them, largest first.
+    pub rules: Vec<(DecisionRule, u32)>,
+    /// The next relaxation step.
     pub next_step: Option<NextStep>,
-    /// When the next shift begins of somebody who could take it in the end; `None` = not known, or somebody who could
-    /// is at work.
+    /// The next shift start of an agent eligible at the last step; `None` if unknown or one is on
+    /// shift.
     pub next_shift: Option<Millis>,
 }
 
-/// What would happen.
+/// The simulated result of an agent signing on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WhatIf {
-    /// Chats the agent would be offered at once, in that order, as they would be.
+pub struct WhatIfOutcome {
+    /// Chats that the agent would be offered immediately, in order.
     pub offered: Vec<Chat>,
-    /// Units they would carry.
+    /// The agent's resulting load.
     pub load: u32,
-    /// For chats of the agent's queues that would wait still, the first served first: why the agent would not have
-    /// them.
+    /// Chats of the agent's queues that would still wait, in serving order, each with the reason.
     pub refusals: Vec<(ChatId, Candidate)>,
 }
 
 impl State {
-    /// Why a waiting chat waits, by how everybody stands towards it ([`Self::standing`]); `None` for one that does not.
-    pub fn why_waits(&self, id: &ChatId, standing: &[Candidate]) -> Option<Waits> {
-        let (chat, (line, stage)) = self.chats.get(id).zip(self.index.chat_group_of(id))?;
-        let rows = &self.index.chat_groups[line];
-        let mut counts: BTreeMap<Rule, u32> = BTreeMap::new();
-        for candidate in standing {
+    /// Summarizes the [`Self::current_candidates`] of a waiting chat; `None` if it is not waiting.
+    pub fn explain_wait(&self, id: &ChatId, candidates: &[Candidate]) -> Option<WaitExplanation> {
+        let (chat, (chat_group, stage)) = self.chats.get(id).zip(self.index.chat_group_of(id))?;
+        let rows = &self.index.chat_groups[chat_group];
+        let mut counts: BTreeMap<DecisionRule, u32> = BTreeMap::new();
+        for candidate in candidates {
             *counts.entry(candidate.rule()).or_default() += 1;
         }
-        let mut rules: Vec<(Rule, u32)> = counts.into_iter().collect();
+        let mut rules: Vec<(DecisionRule, u32)> = counts.into_iter().collect();
         rules.sort_by_key(|(rule, count)| (std::cmp::Reverse(*count), *rule));
         let next_shift = match self.next_shift(rows) {
             ReturnTime::At(at) => Some(at),
             ReturnTime::Busy | ReturnTime::Unknown => None,
         };
-        Some(Waits {
+        Some(WaitExplanation {
             rules,
             next_step: self.next_step(chat, rows, stage),
             next_shift,
         })
     }
 
-    /// What would happen if an agent signed on and were available now: the same commands, on a copy.
+    /// Simulates an agent signing on and becoming available, on a copy of the state.
     ///
     /// # Errors
-    /// There is no such agent.
+    /// The agent does not exist.
     pub fn what_if(
         &self,
         agent: &AgentId,
         overtime: bool,
         refusals_max: usize,
-    ) -> Result<WhatIf, Reject> {
+    ) -> Result<WhatIfOutcome, Reject> {
         let known = self
             .agents
             .get(agent)
@@ -108,7 +107,7 @@ impl State {
             _ => None,
         };
         let mut offered: Vec<Chat> = effects.iter().filter_map(theirs).cloned().collect();
-        // What a queue accepts by itself is theirs without an offer.
+        // Auto-accepted chats produce no offer effect.
         let accepted = copy.held(agent).filter(|c| {
             let had = self
                 .chats
@@ -118,16 +117,17 @@ impl State {
         });
         let accepted: Vec<Chat> = accepted.cloned().collect();
         offered.extend(accepted);
-        let refusals = copy.refusals_of(agent, refusals_max);
-        Ok(WhatIf {
+        let refusals = copy.rejections_of(agent, refusals_max);
+        Ok(WhatIfOutcome {
             offered,
             load: copy.load(agent),
             refusals,
         })
     }
 
-    /// Why an agent does not have the chats that wait in their queues, the first served first.
-    fn refusals_of(&self, agent: &AgentId, most: usize) -> Vec<(ChatId, Candidate)> {
+    /// Returns the reasons an agent cannot take the waiting chats of their queues, in serving
+    /// order.
+    fn rejections_of(&self, agent: &AgentId, most: usize) -> Vec<(ChatId, Candidate)> {
         let Some(known) = self.agents.get(agent) else {
             return Vec::new();
         };
@@ -137,7 +137,7 @@ impl State {
         waiting.sort();
         waiting.truncate(most);
         let sun = self.sun_order();
-        let refusal = |id| self.refusal_of(&self.seeker(id)?, agent, &sun);
+        let refusal = |id| self.rejection_of(&self.seeker(id)?, agent, &sun);
         waiting
             .into_iter()
             .filter_map(|(_, id)| Some((id.clone(), refusal(id)?)))

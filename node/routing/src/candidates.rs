@@ -1,0 +1,300 @@
+//! Collects the candidates recorded with a decision, and the reason for or against each.
+
+use std::sync::Arc;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::eligibility::{Ineligibility, HoldScope};
+use crate::ids::*;
+use crate::index::{AgentGroupId, EligibleGroup};
+use crate::limits::CANDIDATES_MAX;
+use crate::matching::{Preference, Seeker};
+use crate::model::*;
+use crate::reason::{Candidate, DecisionReason};
+use crate::state::{Chat, State};
+use crate::sun::SunOrder;
+
+/// Maximum eligible agents recorded with a decision, including the chosen one.
+const ELIGIBLE_SAMPLE: usize = 3;
+/// Maximum absent agents recorded.
+const ABSENT_SAMPLE: usize = 2;
+/// Maximum ineligible agent groups recorded.
+const INELIGIBLE_SAMPLE: usize = 2;
+/// Maximum eligible agent groups examined.
+const GROUP_SAMPLE: usize = 16;
+/// Maximum members of one group examined for rejections.
+const MEMBER_SAMPLE: usize = 4;
+
+/// An eligible agent group and its routes to the chat.
+type GroupRoutes<'a> = (AgentGroupId, Cow<'a, [EligibleGroup]>);
+
+impl State {
+    /// Returns the candidates of a decision: the chosen agent if any, runners-up, then rejected
+    /// agents.
+    ///
+    /// Unless the chat is traced, this is a sample, so that recording costs no more than deciding.
+    pub(crate) fn collect_candidates(
+        &self,
+        context: &Seeker,
+        chosen: Option<&Preference>,
+        sun: &SunOrder,
+    ) -> Vec<Candidate> {
+        if self.asked_of.as_ref() == Some(&context.chat.id) {
+            return self.all_candidates(context, chosen, sun);
+        }
+        let mut eligible: Vec<Preference> = chosen.cloned().into_iter().collect();
+        let mut rejected = Vec::with_capacity(CANDIDATES_MAX);
+        let (agent_groups, more) = self.best_agent_groups(context);
+        // Report "no other agent was free" only if it is certain.
+        let mut all_seen = !more;
+        for (id, rows) in &agent_groups {
+            let agent_group = &self.index.agent_groups[*id];
+            let mut excluded = 0;
+            for agent in agent_group.ready.iter() {
+                if chosen.is_some_and(|c| c.agent == *agent) {
+                    continue;
+                }
+                if eligible.len() == ELIGIBLE_SAMPLE || excluded == MEMBER_SAMPLE {
+                    all_seen = false;
+                    break;
+                }
+                match self.evaluate_agent(context, *id, rows, agent, sun) {
+                    Ok(preference) => eligible.push(preference),
+                    Err(refusal) => {
+                        excluded += 1;
+                        rejected.push(refusal);
+                    }
+                }
+            }
+            let all_ready = agent_group.ready.len() == agent_group.members.len();
+            if !all_ready && rejected.len() < CANDIDATES_MAX {
+                let others = agent_group.members.iter().take(MEMBER_SAMPLE);
+                let others = others.filter(|a| self.index.ready_row(a).is_none());
+                rejected
+                    .extend(others.filter_map(|a| self.evaluate_agent(context, *id, rows, a, sun).err()));
+            }
+        }
+        // Sample one member of each reachable but ineligible group.
+        let first = |b: AgentGroupId| Some((b, self.index.agent_groups[b].members.first()?));
+        let misfits = self.reachable_agent_groups(context).filter_map(first).take(CANDIDATES_MAX);
+        let misfits = misfits.filter(|(b, _)| context.of_bench(*b).next().is_none());
+        let misfits = misfits.take(INELIGIBLE_SAMPLE);
+        rejected.extend(misfits.filter_map(|(b, a)| self.evaluate_agent(context, b, &[], a, sun).err()));
+        let mut candidates = self.rank_candidates(context, eligible, all_seen);
+        // Present agents are more informative than absent ones.
+        rejected.sort_by(|a, b| a.rejection_order().cmp(&b.rejection_order()));
+        rejected.dedup_by(|a, b| a.agent == b.agent);
+        let absent = |c: &Candidate| matches!(c.reason, DecisionReason::Presence(_));
+        let there = rejected.partition_point(|c| !absent(c));
+        rejected.truncate((there + ABSENT_SAMPLE).min(CANDIDATES_MAX - 1 - candidates.len()));
+        let theirs = context.chat.preferred_agent();
+        let theirs = theirs.filter(|agent| chosen.is_none_or(|c| c.agent != **agent));
+        if let Some(rejection) = theirs.and_then(|agent| self.rejection_of(context, agent, sun)) {
+            rejected.retain(|c| c.agent != rejection.agent);
+            candidates.push(Candidate {
+                affinity: context.chat.affinity(),
+                ..rejection
+            });
+        }
+        candidates.extend(rejected);
+        candidates
+    }
+
+    /// Returns the best-fitting agent groups with their routes, and whether more exist. Skips empty
+    /// groups, which not every replica has.
+    fn best_agent_groups<'a>(&self, context: &Seeker<'a>) -> (Vec<GroupRoutes<'a>>, bool) {
+        let at = &context.rows.steps[context.stage];
+        let several = at.tiers.len() > 1 || at.reach.len() > 1;
+        let mut nearest: Vec<GroupRoutes> = Vec::new();
+        let fits = &context.rows.fits[context.stage];
+        let some = |row: &&EligibleGroup| !self.index.agent_groups[row.agent_group].members.is_empty();
+        let mut more = false;
+        for row in fits.iter().filter(some) {
+            let known = several.then(|| nearest.iter().position(|(b, _)| *b == row.agent_group));
+            match known.flatten() {
+                Some(at) => nearest[at].1.to_mut().push(*row),
+                None if nearest.len() < GROUP_SAMPLE => {
+                    nearest.push((row.agent_group, Cow::Borrowed(std::slice::from_ref(row))));
+                }
+                None => more = true,
+            }
+            // With several routes per group, later rows may belong to groups already collected.
+            if more && !several {
+                break;
+            }
+        }
+        (nearest, more)
+    }
+
+    /// Records all candidates, rather than a sample, in later decisions about a chat. Use only in a
+    /// replay: a live state would diverge from its replicas.
+    pub fn trace_chat(&mut self, chat: &ChatId) {
+        self.asked_of = Some(chat.clone());
+    }
+
+    /// Copies the candidates of the events at a log index from a replayed copy of the chat.
+    pub fn copy_candidates(&mut self, replayed: &Chat, index: u64) {
+        let Some(chat) = self.chats.get_mut(&replayed.id).map(Arc::make_mut) else {
+            return;
+        };
+        for event in chat.events.iter_mut().filter(|e| e.index == index) {
+            let mut same = replayed.events.iter().filter(|e| e.index == event.index);
+            if let Some(source) = same.find(|e| e.kind == event.kind && e.agent == event.agent) {
+                event.candidates.clone_from(&source.candidates);
+            }
+        }
+    }
+
+    /// Evaluates every agent of the reachable queues for a waiting chat, best first. Empty if the
+    /// chat is not waiting.
+    ///
+    /// Scans all those agents, so keep it off the hot path.
+    pub fn current_candidates(&self, chat: &ChatId) -> Vec<Candidate> {
+        let context = self.seeker(chat);
+        let all = context.map(|s| self.all_candidates(&s, None, &self.sun_order()));
+        all.unwrap_or_default()
+    }
+
+    /// Evaluates every agent of the reachable queues.
+    fn all_candidates(
+        &self,
+        context: &Seeker,
+        chosen: Option<&Preference>,
+        sun: &SunOrder,
+    ) -> Vec<Candidate> {
+        let mut eligible: Vec<Preference> = chosen.cloned().into_iter().collect();
+        let mut rejected = Vec::new();
+        // The first remaining step at which each agent group is eligible.
+        let mut eligible_at = BTreeMap::new();
+        for (stage, fits) in context.rows.fits.iter().enumerate().skip(context.stage).rev() {
+            eligible_at.extend(fits.iter().map(|row| (row.agent_group, stage)));
+        }
+        let mut routes: BTreeMap<AgentGroupId, Vec<EligibleGroup>> = BTreeMap::new();
+        for row in context.fits() {
+            routes.entry(row.agent_group).or_default().push(*row);
+        }
+        for agent_group in self.reachable_agent_groups(context).collect::<BTreeSet<_>>() {
+            let routes = routes.get(&agent_group).map_or(&[][..], Vec::as_slice);
+            let eligible_at = eligible_at.get(&agent_group).copied().unwrap_or(usize::MAX);
+            for agent in &self.index.agent_groups[agent_group].members {
+                if chosen.is_some_and(|c| c.agent == *agent) {
+                    continue;
+                }
+                match self.evaluate_agent(context, agent_group, routes, agent, sun) {
+                    Ok(preference) => eligible.push(preference),
+                    Err(refusal) => rejected.push((eligible_at, refusal)),
+                }
+            }
+        }
+        rejected.sort_by_cached_key(|(eligible_at, rejection)| {
+            let away = !self.index.at_work(&rejection.agent);
+            (*eligible_at, away, rejection.effort_to_unblock(), rejection.agent.clone())
+        });
+        let mut rejected: Vec<_> = rejected.into_iter().map(|(_, rejection)| rejection).collect();
+        let theirs = context.chat.preferred_agent();
+        for rejection in &mut rejected {
+            rejection.affinity = context
+                .chat
+                .affinity()
+                .filter(|_| Some(&rejection.agent) == theirs);
+        }
+        let mut candidates = self.rank_candidates(context, eligible, true);
+        candidates.extend(rejected);
+        candidates
+    }
+
+    /// Returns the chosen agent and the runners-up, best first.
+    fn rank_candidates(
+        &self,
+        context: &Seeker,
+        mut eligible: Vec<Preference>,
+        all_seen: bool,
+    ) -> Vec<Candidate> {
+        eligible.sort();
+        let Some((best, others)) = eligible.split_first() else {
+            return Vec::new();
+        };
+        let (chat, strategy) = (context.chat, context.strategy);
+        let chosen = Candidate::chosen(chat, strategy, best, others.first(), all_seen);
+        let others = others.iter();
+        let others = others.map(|p| Candidate::runner_up(chat, strategy, best, p));
+        [chosen].into_iter().chain(others).collect()
+    }
+
+    /// Returns the agent groups of each reachable queue, by group key. A group appears once per
+    /// queue it serves.
+    fn reachable_agent_groups(&self, context: &Seeker) -> impl Iterator<Item = AgentGroupId> {
+        let reach = context.rows.steps[context.stage].reach.iter();
+        let agent_groups = reach.filter_map(|r| self.index.queue_agent_groups.get(&r.queue));
+        agent_groups.flatten().map(|(_, agent_group)| *agent_group)
+    }
+
+    /// Ranks an agent by their group's routes, or returns the first rule that rejects them.
+    fn evaluate_agent(
+        &self,
+        context: &Seeker,
+        agent_group: AgentGroupId,
+        routes: &[EligibleGroup],
+        agent: &AgentId,
+        sun: &SunOrder,
+    ) -> Result<Preference, Candidate> {
+        let (rows, stage) = (context.rows, context.stage);
+        let no = |reason| Err(Candidate::rejected(agent, reason));
+        if routes.is_empty() {
+            let key = &self.index.agent_groups[agent_group].key;
+            let misfit = self.eligibilities(&rows.key, &rows.steps[stage], key).err();
+            return no(DecisionReason::Ineligible(misfit.unwrap_or(Ineligibility::Queue)));
+        }
+        let mine = |row: &&EligibleGroup| rows.held_for(stage, row).is_none_or(|only| only == agent);
+        let mine = || routes.iter().filter(mine);
+        let mut first = None;
+        for row in mine().filter(|row| context.gates.allows(&row.entry)) {
+            match self.alone(context, row, agent, sun) {
+                Ok(preference) => return Ok(preference),
+                // Another queue's chat limit may still allow it.
+                Err(reason) => first = first.or(Some(reason)),
+            }
+        }
+        if let Some(reason) = self.unavailable_reason(agent) {
+            return no(reason);
+        }
+        no(first.unwrap_or_else(|| {
+            let in_reach = mine().all(|row| context.gates.allows_queue(&row.entry));
+            match &rows.steps[stage].tiers[usize::from(context.gates.tier)].only {
+                _ if !in_reach => DecisionReason::NoOverflow,
+                HoldScope::Anyone => DecisionReason::EarlierStep,
+                only => DecisionReason::HeldFor(only.clone()),
+            }
+        }))
+    }
+
+    /// Returns the reason an agent is not taking any chats now.
+    fn unavailable_reason(&self, id: &AgentId) -> Option<DecisionReason> {
+        if self.index.at_work(id) {
+            return None;
+        }
+        let agent = self.agents.get(id)?;
+        Some(if agent.presence != Presence::Available {
+            DecisionReason::Presence(agent.presence)
+        } else if self.is_region_closed(&agent.config.region) {
+            DecisionReason::RegionClosed
+        } else if self.on_shift(agent) {
+            DecisionReason::ShiftEnding
+        } else {
+            DecisionReason::OffShift
+        })
+    }
+
+    /// Returns the reason an agent cannot take a chat now; `None` if they can.
+    pub(crate) fn rejection_of(
+        &self,
+        context: &Seeker,
+        agent: &AgentId,
+        sun: &SunOrder,
+    ) -> Option<Candidate> {
+        let agent_group = self.index.agent_group_of(agent)?;
+        let routes: Vec<EligibleGroup> = context.of_bench(agent_group).copied().collect();
+        self.evaluate_agent(context, agent_group, &routes, agent, sun).err()
+    }
+}
