@@ -9,7 +9,7 @@ use meridian_proto::log::v1 as log;
 use meridian_routing::audit::AuditEntry;
 use meridian_routing::command::StampedCommand;
 use meridian_routing::ids::*;
-use meridian_routing::invariants::Seen;
+use meridian_routing::invariants::TransitionChecker;
 use meridian_routing::state::{Chat, State};
 use meridian_routing::version::ConfigVersion;
 
@@ -235,11 +235,11 @@ fn replay_and_compare(store: &ReplayLog, live: &State, time_limit: Duration) -> 
     let object_count = live.chats().len() + live.agents().len() + live.queues().len();
     // Number of final commands to check the invariants for.
     let checked_commands = (COMPARISONS_MAX / object_count.max(1)) as u64;
-    let mut seen: Option<Seen> = None;
+    let mut seen: Option<TransitionChecker> = None;
     let mut broken: Option<String> = None;
     let mut check = |state: &State| match &mut seen {
-        None => seen = Some(Seen::of(state)),
-        Some(seen) if broken.is_none() => broken = seen.then(state).err(),
+        None => seen = Some(TransitionChecker::from_state(state)),
+        Some(seen) if broken.is_none() => broken = seen.check_next(state).err(),
         Some(_) => {}
     };
     // Start the timer at the first command: loading the base state may take longer than the replay.

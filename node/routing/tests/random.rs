@@ -243,7 +243,7 @@ proptest! {
     #[test]
     fn invariants_hold_whatever_happens(steps in prop::collection::vec(step(), 1..400)) {
         let (mut one, mut two) = (world(), world());
-        let mut seen = invariants::Seen::default();
+        let mut seen = invariants::TransitionChecker::default();
         for (n, step) in steps.iter().enumerate() {
             let todo = match step {
                 Step::Wait(ms) => vec![format!("wait {ms}ms")],
@@ -259,10 +259,10 @@ proptest! {
                 let told = one.line(&line);
                 two.line(&line);
                 must(invariants::check(&one.state), &line);
-                must(seen.then(&one.state), &line);
+                must(seen.check_next(&one.state), &line);
                 must(fenced(&before, &line, &told), &line);
                 if told.iter().any(|l| l.starts_with("  refused")) && before.meta().now == one.state.meta().now {
-                    must(invariants::unchanged_by_refusal(&before, &one.state), &line);
+                    must(invariants::check_unchanged_by_rejection(&before, &one.state), &line);
                 }
                 prop_assert_eq!(bytes(&one.state), bytes(&two.state), "replicas differ after {}", line);
             }
@@ -397,7 +397,7 @@ fn a_restarted_replica_tells_the_same_of_a_decision() {
 /// A queue set anew after an outage: what was due is fired first, and what it offers stands by the former rule.
 #[test]
 fn an_offer_made_before_its_queue_was_set_stands_as_it_was_made() {
-    let (mut play, mut seen) = (world(), invariants::Seen::default());
+    let (mut play, mut seen) = (world(), invariants::TransitionChecker::default());
     for line in [
         "chat c0 a langs=en",
         "wait 1h",
@@ -407,7 +407,7 @@ fn an_offer_made_before_its_queue_was_set_stands_as_it_was_made() {
         "queue a offer=5s wrap=1s waiting=1 overflow=b@5s",
     ] {
         play.line(line);
-        must(seen.then(&play.state), line);
+        must(seen.check_next(&play.state), line);
     }
 }
 
@@ -415,7 +415,7 @@ fn an_offer_made_before_its_queue_was_set_stands_as_it_was_made() {
 /// a moment later.
 #[test]
 fn an_offer_may_be_made_and_accepted_by_one_command() {
-    let (mut play, mut seen) = (Play::default(), invariants::Seen::default());
+    let (mut play, mut seen) = (Play::default(), invariants::TransitionChecker::default());
     for line in [
         "schedule always spans=0s-900h",
         "region eu always",
@@ -431,7 +431,7 @@ fn an_offer_may_be_made_and_accepted_by_one_command() {
         "outage 3s",
     ] {
         play.line(line);
-        must(seen.then(&play.state), line);
+        must(seen.check_next(&play.state), line);
     }
     let guess = "accept eve c2 assignment=1";
     let told = play.line(guess);
@@ -439,5 +439,5 @@ fn an_offer_may_be_made_and_accepted_by_one_command() {
         told.first().map(String::as_str),
         Some("  c2 is active with eve")
     );
-    must(seen.then(&play.state), guess);
+    must(seen.check_next(&play.state), guess);
 }

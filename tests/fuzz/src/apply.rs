@@ -10,7 +10,7 @@ use meridian_routing::access::{ApiKey, Secret};
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::{Command, CloseTarget, StampedCommand};
 use meridian_routing::ids::*;
-use meridian_routing::invariants::{self, Seen};
+use meridian_routing::invariants::{self, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
 use meridian_routing::nodes::Invitation;
@@ -55,7 +55,7 @@ pub fn apply(data: &[u8]) {
 
 struct Play {
     state: State,
-    seen: Seen,
+    seen: TransitionChecker,
     second: Second,
     now: Millis,
     index: u64,
@@ -140,7 +140,7 @@ impl Play {
     fn new() -> Self {
         Self {
             state: State::default(),
-            seen: Seen::default(),
+            seen: TransitionChecker::default(),
             second: Second::default(),
             now: 3_600_000,
             index: 0,
@@ -205,15 +205,15 @@ impl Play {
             }
         };
         must(invariants::check(&self.state));
-        must(self.seen.then(&self.state));
+        must(self.seen.check_next(&self.state));
         let now = self.state.meta().now;
         match (&outcome.result, &before) {
-            (Ok(_), None) if request.is_empty() => must(invariants::acts(&stamped, &self.state)),
+            (Ok(_), None) if request.is_empty() => must(invariants::check_command_fencing(&stamped, &self.state)),
             (Ok(_), None) => {}
             (Err(reject), Some(before)) => {
                 assert!(!reject.to_string().is_empty());
                 if before.next_deadline().is_none_or(|due| due > now) {
-                    must(invariants::unchanged_by_refusal(before, &self.state));
+                    must(invariants::check_unchanged_by_rejection(before, &self.state));
                 }
             }
             _ => panic!("one replica refuses {stamped:?}, the other does not"),

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_node::env::{ApplyEvent, ApplyObserver};
-use meridian_routing::invariants::{self, Seen};
+use meridian_routing::invariants::{self, TransitionChecker};
 use meridian_routing::model::Page;
 use meridian_routing::state::{Chat, Key};
 use parking_lot::{Mutex, MutexGuard};
@@ -45,7 +45,7 @@ struct Kept {
     leaders: BTreeMap<u64, u64>,
     /// The newest state that was checked.
     checked: u64,
-    seen: Seen,
+    seen: TransitionChecker,
     /// What every request came to, and what was told of it.
     acknowledged: Acknowledged,
     /// The newest command that anybody was told of, each time there was a newer one.
@@ -330,7 +330,7 @@ impl ApplyObserver for Ledger {
             .acknowledged
             .carried_out(command, &moment.outcome.result);
         let acted = first.and_then(|first| match first {
-            true => invariants::acts(command, moment.state),
+            true => invariants::check_command_fencing(command, moment.state),
             false => Ok(()),
         });
         if let Err(broken) = acted {
@@ -352,9 +352,9 @@ impl ApplyObserver for Ledger {
         kept.open = open.map(|c| c.id.to_string()).collect();
         let check = match index.is_multiple_of(INDEXES_EVERY) {
             true => invariants::check,
-            false => invariants::check_but_index,
+            false => invariants::check_without_index,
         };
-        let checked = check(moment.state).and_then(|()| kept.seen.then(moment.state));
+        let checked = check(moment.state).and_then(|()| kept.seen.check_next(moment.state));
         if let Err(broken) = checked {
             self.trace.tell(format!("broken at {index}: {broken}"));
             kept.breaks(format!("{broken}, after {:?}", command.command));

@@ -1,5 +1,7 @@
-//! Invariant 6: a fenced session changes nothing. Whoever acts holds the session, and accepts the offer, that they name;
-//! both are numbered upwards; and whoever has no session holds nothing.
+//! Invariant 6: a fenced session changes nothing.
+//!
+//! Commands must name the current session and offer. Epochs and assignment numbers never decrease.
+//! Offline agents hold no chats.
 
 use crate::command::{Command, StampedCommand};
 use crate::ids::{AgentId, ChatId, Epoch, NodeId};
@@ -8,14 +10,14 @@ use crate::state::{AgentState, Chat, State};
 
 /// The newest session of an agent.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Session {
+pub(super) struct SessionSnapshot {
     epoch: Epoch,
     node: NodeId,
     live: bool,
 }
 
-impl Session {
-    pub(super) fn of(agent: &AgentState) -> Self {
+impl SessionSnapshot {
+    pub(super) fn from_agent(agent: &AgentState) -> Self {
         Self {
             epoch: agent.epoch,
             node: agent.node,
@@ -24,8 +26,8 @@ impl Session {
     }
 }
 
-/// 6: whoever is offline holds no chat.
-pub(super) fn check(state: &State) -> Result<(), String> {
+/// Checks that offline agents hold no chats.
+pub(super) fn check_offline_agents(state: &State) -> Result<(), String> {
     let mut holders = state.chats.values().flat_map(|chat| chat.holders());
     let offline = |id: &&AgentId| {
         let agent = state.agents.get(*id);
@@ -37,31 +39,31 @@ pub(super) fn check(state: &State) -> Result<(), String> {
     }
 }
 
-/// 6: the offers of a chat are numbered upwards.
-pub(super) fn offers(id: &ChatId, before: u64, now: &Chat) -> Result<(), String> {
+/// Checks that a chat's assignment number never decreases.
+pub(super) fn check_assignment(id: &ChatId, before: u64, now: &Chat) -> Result<(), String> {
     if before > now.assignment {
-        return Err(format!("6: the offers of chat '{id}' are numbered anew"));
+        return Err(format!("6: the assignment number of chat '{id}' decreased"));
     }
     Ok(())
 }
 
-/// 6: the sessions of an agent are numbered upwards, and each has a number of its own.
-pub(super) fn sessions(id: &AgentId, before: Session, state: &State) -> Result<(), String> {
-    let now = state.agents.get(id).map(|agent| Session::of(agent));
+/// Checks that each new session of an agent has a higher epoch.
+pub(super) fn check_epoch(id: &AgentId, before: SessionSnapshot, state: &State) -> Result<(), String> {
+    let now = state.agents.get(id).map(|agent| SessionSnapshot::from_agent(agent));
     let epoch = now.map_or(state.meta.epoch_floor, |now| now.epoch);
     let another = now.is_some_and(|now| now.live && (!before.live || before.node != now.node));
     if epoch < before.epoch || another && epoch == before.epoch {
-        return Err(format!("6: the sessions of agent '{id}' are numbered anew"));
+        return Err(format!("6: agent '{id}' reused a session epoch"));
     }
     Ok(())
 }
 
-/// Checks a command that was carried out, for the first time, against the state it left.
+/// Checks a newly executed command against the resulting state.
 ///
 /// # Errors
-/// The number and story of the broken invariant.
-pub fn acts(stamped: &StampedCommand, state: &State) -> Result<(), String> {
-    if let Some((agent, epoch)) = session(&stamped.command)
+/// The number and description of the violated invariant.
+pub fn check_command_fencing(stamped: &StampedCommand, state: &State) -> Result<(), String> {
+    if let Some((agent, epoch)) = session_of(&stamped.command)
         && let Some(known) = state.agents.get(agent)
         && known.epoch != epoch
     {
@@ -84,8 +86,8 @@ pub fn acts(stamped: &StampedCommand, state: &State) -> Result<(), String> {
     Ok(())
 }
 
-/// The session that a command is of.
-fn session(command: &Command) -> Option<(&AgentId, Epoch)> {
+/// Returns the session that sent a command.
+fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
     match command {
         Command::LoseSession { agent, epoch }
         | Command::CloseSession { agent, epoch }

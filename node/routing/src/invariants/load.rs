@@ -1,12 +1,12 @@
-//! Invariant 2: no agent carries more than they can.
+//! Invariant 2: no agent's load exceeds their capacity.
 
 use std::collections::BTreeMap;
 
 use crate::ids::AgentId;
 use crate::state::State;
 
-/// 2: no agent carries more than their capacity, but for what a lowered capacity left over.
-pub(super) fn check(state: &State) -> Result<(), String> {
+/// Checks each agent's load, allowing for the excess left by a lowered capacity.
+pub(super) fn check_loads(state: &State) -> Result<(), String> {
     let mut loads: BTreeMap<&AgentId, u32> = BTreeMap::new();
     for chat in state.chats.values() {
         for agent in chat.holders() {

@@ -1,4 +1,4 @@
-//! Invariant 5: no chat waits, or is deferred in an open queue, beside a free agent.
+//! Invariant 5: no chat waits, or is deferred in an open queue, while an eligible agent is free.
 
 use crate::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::ids::AgentId;
@@ -6,17 +6,15 @@ use crate::index::ChatGroupId;
 use crate::model::{Page, Phase, Presence, PutOff};
 use crate::state::{Chat, State};
 
-/// 5: no chat waits, or is deferred in an open queue, while an agent who may take it is free. Asks each pair without the
-/// indexes.
-///
-/// Looks at so many pairs of a chat and an agent at most; tells at how many chats, and how many wait.
-pub(super) fn check(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
+/// Checks up to `pairs_max` pairs of a chat and an agent, without the cached eligibility. Returns
+/// the examined and total numbers of waiting chats.
+pub(super) fn check_no_missed_match(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
     let chats_max = pairs_max / state.agents.len().max(1);
-    let mut waiting = state.chats.values().filter(|c| to_be_served(state, c));
+    let mut waiting = state.chats.values().filter(|c| needs_agent(state, c));
     let mut looked_at = 0;
     for chat in waiting.by_ref().take(chats_max) {
         looked_at += 1;
-        let Some((line, stage)) = state.index.chat_group_of(&chat.id) else {
+        let Some((chat_group, stage)) = state.index.chat_group_of(&chat.id) else {
             let id = &chat.id;
             return Err(match chat.phase {
                 Phase::Waiting => format!("10: chat '{id}' waits in no line"),
@@ -24,7 +22,7 @@ pub(super) fn check(state: &State, pairs_max: usize) -> Result<(usize, usize), S
             });
         };
         for agent in state.agents.keys() {
-            if may_take(state, chat, (line, stage), agent, 0) {
+            if may_take(state, chat, (chat_group, stage), agent, 0) {
                 return Err(format!(
                     "5: chat '{}' waits though agent '{agent}' may take it",
                     chat.id
@@ -35,21 +33,21 @@ pub(super) fn check(state: &State, pairs_max: usize) -> Result<(usize, usize), S
     Ok((looked_at, looked_at + waiting.count()))
 }
 
-/// Whether a free agent should have the chat: it waits, or is deferred in an open queue. Exempt are visitors who asked for
-/// a later call, and live chats whose page is gone.
-fn to_be_served(state: &State, chat: &Chat) -> bool {
+/// Returns true if the chat waits, or is deferred in an open queue. Excludes requested call-backs
+/// and deferred live chats whose page is disconnected.
+fn needs_agent(state: &State, chat: &Chat) -> bool {
     let Phase::Deferred { due, why } = chat.phase else {
         return chat.phase == Phase::Waiting;
     };
     let queue = state.queues.get(&chat.queue);
-    // What is due already returns before anything else happens.
+    // A chat that is already due is requeued before the next command.
     due > state.meta.now
         && why != PutOff::Asked
         && (chat.lease_ms == 0 || matches!(chat.page, Page::There(_)))
         && queue.is_some_and(|q| state.nearest_open_queue(q).is_some())
 }
 
-/// Whether an agent may take a waiting chat, if so many units more were free.
+/// Returns true if an agent could take a waiting chat, given `free` additional units.
 pub(super) fn may_take(
     state: &State,
     chat: &Chat,
@@ -59,7 +57,7 @@ pub(super) fn may_take(
 ) -> bool {
     let agent = &state.agents[id];
     let room = agent.config.load_limit_at(state.meta.now, chat.interrupting);
-    // First what costs nothing: it is asked of every pair.
+    // Cheap checks first: this runs for every pair.
     if agent.presence != Presence::Available
         || state.load(id) + chat.weight > room + free
         || !state.takes_chats(agent)
@@ -67,20 +65,20 @@ pub(super) fn may_take(
     {
         return false;
     }
-    let bench = AgentGroup::from_agent(&agent.config, state.meta.now);
+    let agent_group = AgentGroup::from_agent(&agent.config, state.meta.now);
     let rows = &state.index.chat_groups[at.0];
     let stage = &rows.steps[at.1];
-    let Ok(entries) = state.eligibilities(&state.chat_group_key(chat), stage, &bench) else {
+    let Ok(entries) = state.eligibilities(&state.chat_group_key(chat), stage, &agent_group) else {
         return false;
     };
-    let (gates, full) = (state.evaluate_conditions(rows, at.1), state.full_queues(agent));
-    let lets_in = |e: &Eligibility| {
+    let (conditions, full) = (state.evaluate_conditions(rows, at.1), state.full_queues(agent));
+    let allows = |e: &Eligibility| {
         let theirs = match &stage.tiers[usize::from(e.fit.tier)].only {
             HoldScope::Agent(only) => only == id,
             _ => true,
         };
-        theirs && gates.allows(e) && !full.contains(&stage.reach[usize::from(e.reach)].queue)
+        theirs && conditions.allows(e) && !full.contains(&stage.reach[usize::from(e.reach)].queue)
     };
-    let kept = |bench| state.kept_for_heavier(chat, bench, id);
-    entries.iter().any(lets_in) && !state.index.agent_group_of(id).is_some_and(kept)
+    let reserved = |agent_group| state.kept_for_heavier(chat, agent_group, id);
+    entries.iter().any(allows) && !state.index.agent_group_of(id).is_some_and(reserved)
 }

@@ -1,61 +1,65 @@
-//! What must hold after every command, one promise a file. The numbers are those of ARCHITECTURE.md. Checked in tests
-//! and under simulation after each step, and by the running node on demand; walks everything.
+//! Invariants that hold after every command, numbered as in ARCHITECTURE.md.
+//!
+//! Tests and the simulation check them after each step, and a running node on demand. The checks
+//! scan the whole state.
 
 mod arrival;
 mod counters;
-mod ends;
+mod deadlines;
 mod fencing;
 mod history;
-mod lasting;
+mod monotonic;
 mod load;
 mod matched;
 mod order;
 mod owner;
-mod refusal;
+mod rejection;
 #[cfg(test)]
 mod tests;
-mod turn;
+mod offer_order;
 
 use crate::state::State;
 
-pub use fencing::acts;
-pub use history::Seen;
-pub use refusal::unchanged_by_refusal;
+pub use fencing::check_command_fencing;
+pub use history::TransitionChecker;
+pub use rejection::check_unchanged_by_rejection;
 
-/// Checks every invariant the state alone can break.
+/// Checks all invariants of a single state.
 ///
 /// # Errors
-/// The number and story of the first broken one.
+/// The number and description of the first violated invariant.
 pub fn check(state: &State) -> Result<(), String> {
     check_within(state, usize::MAX).map(drop)
 }
 
-/// The same without what is derived from the state, to derive which anew costs more than all the rest: for whoever looks
-/// after every command, and at that every now and then. Where it is wrong it stays so, until what it is derived from changes.
+/// Like [`check`], but skips the index rebuild, which dominates the cost.
+///
+/// Call this after every command and [`check`] occasionally. An index error persists until its
+/// source entity changes.
 ///
 /// # Errors
 /// As [`check`].
-pub fn check_but_index(state: &State) -> Result<(), String> {
+pub fn check_without_index(state: &State) -> Result<(), String> {
     check_entities(state, usize::MAX).map(drop)
 }
 
-/// As [`check`], but looks at no more than so many pairs of a waiting chat and an agent, of which there may be very many. Tells how
-/// many of the waiting chats it looked at, and how many there are.
+/// Like [`check`], but examines at most `pairs_max` pairs of a waiting chat and an agent. Returns
+/// the examined and total numbers of waiting chats.
 ///
 /// # Errors
 /// As [`check`].
 pub fn check_within(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
     let looked_at = check_entities(state, pairs_max)?;
-    counters::check(state)?;
+    counters::check_counters(state)?;
     Ok(looked_at)
 }
 
 fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
-    load::check(state)?;
-    owner::check(state)?;
-    fencing::check(state)?;
-    ends::check(state)?;
-    let looked_at = matched::check(state, pairs_max)?;
-    order::check(state)?;
+    load::check_loads(state)?;
+    owner::check_assists(state)?;
+    fencing::check_offline_agents(state)?;
+    deadlines::check_deadlines(state)?;
+    let looked_at = matched::check_no_missed_match(state, pairs_max)?;
+    order::check_serving_order(state)?;
     Ok(looked_at)
 }

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use crate::ids::Millis;
 use crate::state::State;
 
-/// 8: within one queue and for equal points of priority, chats are served in arrival order; and no chat of any queue
-/// is overtaken by one that arrived later than any head start reaches. Checked where it could break: in the order
-/// indexes.
-pub(super) fn check(state: &State) -> Result<(), String> {
+/// Checks the order indexes. Chats of equal queue and priority must be in arrival order. No chat
+/// may be overtaken by more than the largest head start.
+pub(super) fn check_serving_order(state: &State) -> Result<(), String> {
     let mut all = Vec::new();
     for (queue, order) in &state.index.order {
         let mut last: BTreeMap<(u32, bool), Millis> = BTreeMap::new();

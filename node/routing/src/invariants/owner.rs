@@ -1,19 +1,19 @@
-//! Invariant 1: a chat has at most one owner. The phase can hold no two; what is left to check are those who help.
+//! Invariant 1: a chat has at most one owner. `Phase` enforces this, so only assists need checking.
 
 use std::collections::BTreeSet;
 
 use crate::model::Phase;
 use crate::state::State;
 
-/// 1: an assist is for a chat that an agent has, and whoever assists is another and does so once.
-pub(super) fn check(state: &State) -> Result<(), String> {
+/// Checks that each assist has an active parent, and that no agent takes part twice.
+pub(super) fn check_assists(state: &State) -> Result<(), String> {
     let mut there = BTreeSet::new();
     for chat in state.chats.values() {
         let Some((of, _)) = &chat.assist else {
             continue;
         };
         let Some(Phase::Active { agent }) = state.chats.get(of).map(|c| &c.phase) else {
-            return Err(format!("1: assist '{}' is for a chat nobody has", chat.id));
+            return Err(format!("1: assist '{}' is for a chat without an owner", chat.id));
         };
         if chat.holders().contains(agent) {
             return Err(format!("1: agent '{agent}' assists themselves in '{of}'"));

@@ -1,25 +1,26 @@
-//! Each invariant notices a state that breaks it. The states are made by hand: the core does not come to them.
+//! Tests that each invariant detects a violation. The states are corrupted by hand, since the core
+//! never produces them.
 
 use std::sync::Arc;
 
-use super::{Seen, acts, check, unchanged_by_refusal};
+use super::{TransitionChecker, check_command_fencing, check, check_unchanged_by_rejection};
 use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
 use crate::explain::EventKind;
 use crate::ids::*;
 use crate::model::*;
 use crate::state::{AgentState, Chat, State};
 
-/// When the offers of the world below end, after they are made, in ms.
+/// The fixture's offer timeout in ms.
 const OFFER_MS: u32 = 20_000;
 
-struct World {
+struct InvariantFixture {
     state: State,
     index: u64,
-    seen: Seen,
+    seen: TransitionChecker,
 }
 
-impl World {
-    /// An agent, `anna`, who carries one chat at a time, and `bela`, who is not there.
+impl InvariantFixture {
+    /// Creates two agents of capacity 1: `anna` is available and `bela` is offline.
     fn new() -> Self {
         let agent = |id: &str| {
             ConfigChange::PutAgent(Agent {
@@ -37,7 +38,7 @@ impl World {
         let mut world = Self {
             state: State::default(),
             index: 0,
-            seen: Seen::default(),
+            seen: TransitionChecker::default(),
         };
         world.apply(Command::Configure(vec![
             ConfigChange::PutSchedule(Schedule {
@@ -82,8 +83,8 @@ impl World {
         world
     }
 
-    /// In which `first` is offered to anna, and `second` and `third` wait.
-    fn offered() -> Self {
+    /// Creates a state in which `first` is offered to anna, and `second` and `third` wait.
+    fn with_offer() -> Self {
         let mut world = Self::new();
         for chat in ["first", "second", "third"] {
             world.apply(Command::StartChat(NewChat {
@@ -99,9 +100,9 @@ impl World {
         world
     }
 
-    /// The same, and anna has taken `first`.
-    fn talking() -> Self {
-        let mut world = Self::offered();
+    /// Like `with_offer`, but anna has accepted `first`.
+    fn with_active_chat() -> Self {
+        let mut world = Self::with_offer();
         world.apply(acceptance(1));
         world
     }
@@ -121,13 +122,13 @@ impl World {
     fn apply(&mut self, command: Command) {
         let stamped = self.stamped(command);
         let done = self.state.apply(&stamped).result;
-        done.expect("carried out");
-        check(&self.state).expect("as it should be");
-        self.seen.then(&self.state).expect("as it should be");
+        done.expect("the command succeeds");
+        check(&self.state).expect("the invariants hold");
+        self.seen.check_next(&self.state).expect("the transition is valid");
     }
 }
 
-/// Anna's, of `first`.
+/// Returns the command by which anna accepts `first`.
 fn acceptance(assignment: u64) -> Command {
     Command::AcceptOffer {
         agent: "anna".into(),
@@ -137,12 +138,12 @@ fn acceptance(assignment: u64) -> Command {
     }
 }
 
-fn chat<'a>(state: &'a mut State, id: &str) -> &'a mut Chat {
+fn chat_mut<'a>(state: &'a mut State, id: &str) -> &'a mut Chat {
     let chat = state.chats.get_mut(&ChatId::from(id)).expect("a chat");
     Arc::make_mut(chat)
 }
 
-fn agent<'a>(state: &'a mut State, id: &str) -> &'a mut AgentState {
+fn agent_mut<'a>(state: &'a mut State, id: &str) -> &'a mut AgentState {
     let agent = state.agents.get_mut(&AgentId::from(id)).expect("an agent");
     Arc::make_mut(agent)
 }
@@ -153,34 +154,34 @@ fn active(agent: &str) -> Phase {
     }
 }
 
-/// Makes a state wrong, and sees that it is noticed as this.
-fn notices(world: World, wrong: impl FnOnce(&mut State), told: &str) {
+/// Corrupts the state and asserts that `check` reports `expected`.
+fn assert_violation(world: InvariantFixture, corrupt: impl FnOnce(&mut State), expected: &str) {
     let mut state = world.state;
-    wrong(&mut state);
-    let broken = check(&state).expect_err(told);
-    assert!(broken.starts_with(told), "{broken}");
+    corrupt(&mut state);
+    let broken = check(&state).expect_err(expected);
+    assert!(broken.starts_with(expected), "{broken}");
 }
 
-/// The same of what is told from the state before, the indexes being as they should, by whoever has looked on from the beginning or
-/// from that state alone.
-fn sees(world: World, wrong: impl FnOnce(&mut State), told: &str) {
-    let late = Seen::of(&world.state);
+/// Corrupts and reindexes the state, then asserts that the transition check reports `expected`.
+/// Tests both a checker that saw all states and one that saw only the last.
+fn assert_bad_transition(world: InvariantFixture, corrupt: impl FnOnce(&mut State), expected: &str) {
+    let late = TransitionChecker::from_state(&world.state);
     let mut state = world.state;
-    wrong(&mut state);
+    corrupt(&mut state);
     state.reindex();
     for mut seen in [world.seen, late] {
-        let broken = seen.then(&state).expect_err(told);
-        assert!(broken.starts_with(told), "{broken}");
+        let broken = seen.check_next(&state).expect_err(expected);
+        assert!(broken.starts_with(expected), "{broken}");
     }
 }
 
-/// An assist for a chat, in this phase.
+/// Adds an assist in the given phase.
 fn assist(state: &mut State, of: &str, phase: Phase) {
-    let mut assist = chat(state, of).clone();
+    let mut assist = chat_mut(state, of).clone();
     assist.id = format!("{of}~1").as_str().into();
     assist.assist = Some((of.into(), Purpose::Join));
     assist.phase = phase;
-    agent(state, "anna").config.capacity = 2;
+    agent_mut(state, "anna").config.capacity = 2;
     state.chats.insert(assist.id.clone(), Arc::new(assist));
     state.reindex();
 }
@@ -188,28 +189,28 @@ fn assist(state: &mut State, of: &str, phase: Phase) {
 #[test]
 fn owners() {
     let nobodys = |state: &mut State| assist(state, "second", Phase::Waiting);
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         nobodys,
-        "1: assist 'second~1' is for a chat nobody has",
+        "1: assist 'second~1' is for a chat without an owner",
     );
     let own = |state: &mut State| {
         assist(state, "first", active("anna"));
     };
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         own,
         "1: agent 'anna' assists themselves in 'first'",
     );
-    let unknown = |state: &mut State| chat(state, "first").phase = active("nobody");
-    notices(
-        World::talking(),
+    let unknown = |state: &mut State| chat_mut(state, "first").phase = active("nobody");
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         unknown,
         "1: a chat is held by agent 'nobody'",
     );
-    let another = |state: &mut State| chat(state, "first").phase = active("bela");
-    sees(
-        World::talking(),
+    let another = |state: &mut State| chat_mut(state, "first").phase = active("bela");
+    assert_bad_transition(
+        InvariantFixture::with_active_chat(),
         another,
         "1: agent 'bela' has chat 'first', which was never offered",
     );
@@ -218,15 +219,15 @@ fn owners() {
 #[test]
 fn loads() {
     let two = |state: &mut State| {
-        chat(state, "second").phase = active("anna");
+        chat_mut(state, "second").phase = active("anna");
         state.reindex();
     };
-    notices(World::talking(), two, "2: agent 'anna' carries 2 of 1");
-    let gone = |state: &mut State| agent(state, "anna").presence = Presence::Offline;
-    notices(World::talking(), gone, "6: agent 'anna' is offline");
+    assert_violation(InvariantFixture::with_active_chat(), two, "2: agent 'anna' carries 2 of 1");
+    let gone = |state: &mut State| agent_mut(state, "anna").presence = Presence::Offline;
+    assert_violation(InvariantFixture::with_active_chat(), gone, "6: agent 'anna' is offline");
     let miscounted = |state: &mut State| state.index.holdings.clear();
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         miscounted,
         "10: agent 'anna' carries 1 units, counted 0",
     );
@@ -235,46 +236,46 @@ fn loads() {
 #[test]
 fn deadlines() {
     let forgotten = |state: &mut State| state.index.deadlines.clear();
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         forgotten,
         "9: chat 'second' has no deadline",
     );
     let late = |state: &mut State| state.meta.now += 2 * i64::from(OFFER_MS);
-    notices(
-        World::offered(),
+    assert_violation(
+        InvariantFixture::with_offer(),
         late,
         "5: the offer of chat 'first' outlived its deadline",
     );
     let long = |state: &mut State| {
-        let first = chat(state, "first");
+        let first = chat_mut(state, "first");
         first.assignment += 1;
         first.phase = Phase::Offered {
             to: vec!["anna".into()],
             until: 2 * i64::from(OFFER_MS),
         };
     };
-    sees(
-        World::offered(),
+    assert_bad_transition(
+        InvariantFixture::with_offer(),
         long,
-        "5: the offer of chat 'first' stands longer",
+        "5: the offer of chat 'first' lasts longer",
     );
 }
 
 #[test]
-fn who_waits_beside_a_free_agent() {
+fn detects_a_missed_match() {
     let free = |state: &mut State| {
-        agent(state, "bela").presence = Presence::Available;
+        agent_mut(state, "bela").presence = Presence::Available;
         state.reindex();
     };
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         free,
         "5: chat 'second' waits though agent 'bela' may take it",
     );
     let nowhere = |state: &mut State| state.index.chats.clear();
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         nowhere,
         "10: chat 'second' waits in no line",
     );
@@ -285,18 +286,18 @@ fn a_deferred_chat_beside_a_free_agent() {
     let deferred = |why| {
         move |state: &mut State| {
             let due = 1 << 30;
-            chat(state, "second").phase = Phase::Deferred { due, why };
-            agent(state, "bela").presence = Presence::Available;
+            chat_mut(state, "second").phase = Phase::Deferred { due, why };
+            agent_mut(state, "bela").presence = Presence::Available;
             state.reindex();
         }
     };
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         deferred(PutOff::Waited),
         "5: chat 'second' waits though agent 'bela' may take it",
     );
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         deferred(PutOff::Closed),
         "5: chat 'second' is deferred in an open queue, and not in line",
     );
@@ -310,20 +311,20 @@ fn order() {
         let (place, id) = order.pop_first().expect("a chat");
         order.insert((place + 1_000_000, id));
     };
-    notices(
-        World::talking(),
+    assert_violation(
+        InvariantFixture::with_active_chat(),
         behind,
         "8: chat 'second' of queue 'q' is placed behind a later arrival",
     );
 }
 
 #[test]
-fn turns() {
+fn detects_an_offer_out_of_order() {
     let third = |state: &mut State| {
         state.meta.index += 1;
         let event = state.new_event(EventKind::Offered, None, "");
-        chat(state, "first").phase = Phase::Closed(Closed::Abandoned);
-        let third = chat(state, "third");
+        chat_mut(state, "first").phase = Phase::Closed(Closed::Abandoned);
+        let third = chat_mut(state, "third");
         third.assignment += 1;
         third.phase = Phase::Offered {
             to: vec!["anna".into()],
@@ -331,8 +332,8 @@ fn turns() {
         };
         third.events.push(event);
     };
-    sees(
-        World::offered(),
+    assert_bad_transition(
+        InvariantFixture::with_offer(),
         third,
         "8: chat 'third' was offered to agent 'anna' before 'second'",
     );
@@ -341,64 +342,64 @@ fn turns() {
 #[test]
 fn counts() {
     let indexes = |state: &mut State| state.index.counts.clear();
-    notices(World::talking(), indexes, "10: the index of counts");
+    assert_violation(InvariantFixture::with_active_chat(), indexes, "10: the index of counts");
     let totals = |state: &mut State| state.meta.totals.accepted += 1;
-    notices(World::talking(), totals, "10: 4 accepted");
+    assert_violation(InvariantFixture::with_active_chat(), totals, "10: 4 accepted");
 }
 
 #[test]
-fn what_no_command_may_change() {
+fn detects_illegal_transitions() {
     let back = |state: &mut State| state.meta.now -= 1;
-    sees(World::talking(), back, "3: log index");
-    let later = |state: &mut State| chat(state, "second").arrived += 1;
-    sees(
-        World::talking(),
+    assert_bad_transition(InvariantFixture::with_active_chat(), back, "3: log index");
+    let later = |state: &mut State| chat_mut(state, "second").arrived += 1;
+    assert_bad_transition(
+        InvariantFixture::with_active_chat(),
         later,
         "4: chat 'second' lost its arrival time",
     );
-    let offers = |state: &mut State| chat(state, "first").assignment = 0;
-    sees(
-        World::talking(),
+    let offers = |state: &mut State| chat_mut(state, "first").assignment = 0;
+    assert_bad_transition(
+        InvariantFixture::with_active_chat(),
         offers,
-        "6: the offers of chat 'first' are numbered anew",
+        "6: the assignment number of chat 'first' decreased",
     );
-    let sessions = |state: &mut State| agent(state, "anna").epoch = 0;
-    sees(
-        World::talking(),
+    let sessions = |state: &mut State| agent_mut(state, "anna").epoch = 0;
+    assert_bad_transition(
+        InvariantFixture::with_active_chat(),
         sessions,
-        "6: the sessions of agent 'anna' are numbered anew",
+        "6: agent 'anna' reused a session epoch",
     );
-    let moved = |state: &mut State| agent(state, "anna").node = 2;
-    sees(
-        World::talking(),
+    let moved = |state: &mut State| agent_mut(state, "anna").node = 2;
+    assert_bad_transition(
+        InvariantFixture::with_active_chat(),
         moved,
-        "6: the sessions of agent 'anna' are numbered anew",
+        "6: agent 'anna' reused a session epoch",
     );
     let gone = |state: &mut State| drop(state.chats.remove(&ChatId::from("second")));
-    sees(
-        World::talking(),
+    assert_bad_transition(
+        InvariantFixture::with_active_chat(),
         gone,
         "9: chat 'second' is gone and was not closed",
     );
-    let mut left = World::talking();
+    let mut left = InvariantFixture::with_active_chat();
     left.apply(Command::LeaveChat {
         chat: "second".into(),
     });
-    let reopened = |state: &mut State| chat(state, "second").phase = Phase::Waiting;
-    sees(left, reopened, "9: chat 'second' came back");
+    let reopened = |state: &mut State| chat_mut(state, "second").phase = Phase::Waiting;
+    assert_bad_transition(left, reopened, "9: chat 'second' came back");
 }
 
 #[test]
-fn who_acts() {
-    let mut world = World::talking();
-    let accepted = |world: &mut World, assignment| world.stamped(acceptance(assignment));
+fn detects_stale_sessions_and_offers() {
+    let mut world = InvariantFixture::with_active_chat();
+    let accepted = |world: &mut InvariantFixture, assignment| world.stamped(acceptance(assignment));
     let now = accepted(&mut world, 1);
-    assert_eq!(acts(&now, &world.state), Ok(()));
+    assert_eq!(check_command_fencing(&now, &world.state), Ok(()));
     let older = accepted(&mut world, 0);
-    let broken = acts(&older, &world.state).expect_err("an older offer");
+    let broken = check_command_fencing(&older, &world.state).expect_err("an older offer");
     assert!(broken.starts_with("6: offer 0 of chat 'first'"), "{broken}");
-    agent(&mut world.state, "anna").epoch = 2;
-    let broken = acts(&now, &world.state).expect_err("an older session");
+    agent_mut(&mut world.state, "anna").epoch = 2;
+    let broken = check_command_fencing(&now, &world.state).expect_err("an older session");
     assert!(
         broken.starts_with("6: session 1 of agent 'anna' acted"),
         "{broken}"
@@ -406,13 +407,13 @@ fn who_acts() {
 }
 
 #[test]
-fn refusals() {
-    let before = World::talking().state;
-    assert_eq!(unchanged_by_refusal(&before, &before), Ok(()));
+fn detects_changes_by_a_rejected_command() {
+    let before = InvariantFixture::with_active_chat().state;
+    assert_eq!(check_unchanged_by_rejection(&before, &before), Ok(()));
     let mut after = before.clone();
-    chat(&mut after, "second").priority = 9;
-    assert!(unchanged_by_refusal(&before, &after).is_err());
+    chat_mut(&mut after, "second").priority = 9;
+    assert!(check_unchanged_by_rejection(&before, &after).is_err());
     let mut after = before.clone();
     after.meta.totals.offers += 1;
-    assert!(unchanged_by_refusal(&before, &after).is_err());
+    assert!(check_unchanged_by_rejection(&before, &after).is_err());
 }

@@ -9,7 +9,7 @@ use crate::model::Phase;
 use crate::state::State;
 
 /// 5 and 9: every open chat has an owner or a next deadline, and none is overdue.
-pub(super) fn check(state: &State) -> Result<(), String> {
+pub(super) fn check_deadlines(state: &State) -> Result<(), String> {
     let now = state.meta.now;
     let mut due: BTreeMap<Millis, Vec<&Deadline>> = BTreeMap::new();
     for (at, deadline) in &state.index.deadlines {
