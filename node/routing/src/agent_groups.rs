@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::ids::*;
 use crate::index::{AgentRow, AgentGroupId, AgentGroupRows, Deadline, ChatGroupId, EligibleGroup, move_deadline};
-use crate::ready::Ready;
+use crate::available_agents::AvailableAgents;
 use crate::state::State;
 
 impl State {
@@ -96,7 +96,7 @@ impl State {
             key: key.clone(),
             members: BTreeSet::new(),
             schedules: BTreeMap::new(),
-            ready: Ready::default(),
+            ready: AvailableAgents::default(),
             at_work: 0,
             chat_groups: BTreeSet::new(),
         });

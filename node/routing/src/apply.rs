@@ -50,7 +50,7 @@ impl State {
             Some(first) => first,
             None => {
                 let result = self.execute(stamped);
-                self.settle();
+                self.match_waiting_chats();
                 if let Ok(answer) = &result {
                     self.append_audit_entry(stamped);
                     self.cache_answer(stamped, answer);
@@ -207,16 +207,16 @@ impl State {
                 Deadline::Lease(chat) => self.expire_lease(chat),
                 Deadline::Tracked(chat) => self.requeue_overdue(chat),
                 Deadline::Reopen(what) => self.reopen(what),
-                Deadline::Break(agent) => self.remind(agent),
+                Deadline::Break(agent) => self.mark_break_due(agent),
                 Deadline::Ramp(agent) => self.ramp_up(agent),
-                Deadline::Slide(queue) => self.slide(queue),
+                Deadline::Slide(queue) => self.slide_window(queue),
             }
             debug_assert!(
                 !self.index.deadlines.contains(&(at, deadline)),
                 "a deadline must remove itself"
             );
         }
-        self.settle();
+        self.match_waiting_chats();
     }
 
     /// Returns the cached answer to a repeated request. Rejects a request id reused with different

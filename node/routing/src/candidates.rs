@@ -9,7 +9,7 @@ use crate::eligibility::{Ineligibility, HoldScope};
 use crate::ids::*;
 use crate::index::{AgentGroupId, EligibleGroup};
 use crate::limits::CANDIDATES_MAX;
-use crate::matching::{Preference, Seeker};
+use crate::matching::{AgentRank, MatchContext};
 use crate::model::*;
 use crate::reason::{Candidate, DecisionReason};
 use crate::state::{Chat, State};
@@ -36,14 +36,14 @@ impl State {
     /// Unless the chat is traced, this is a sample, so that recording costs no more than deciding.
     pub(crate) fn collect_candidates(
         &self,
-        context: &Seeker,
-        chosen: Option<&Preference>,
+        context: &MatchContext,
+        chosen: Option<&AgentRank>,
         sun: &SunOrder,
     ) -> Vec<Candidate> {
         if self.asked_of.as_ref() == Some(&context.chat.id) {
             return self.all_candidates(context, chosen, sun);
         }
-        let mut eligible: Vec<Preference> = chosen.cloned().into_iter().collect();
+        let mut eligible: Vec<AgentRank> = chosen.cloned().into_iter().collect();
         let mut rejected = Vec::with_capacity(CANDIDATES_MAX);
         let (agent_groups, more) = self.best_agent_groups(context);
         // Report "no other agent was free" only if it is certain.
@@ -78,7 +78,7 @@ impl State {
         // Sample one member of each reachable but ineligible group.
         let first = |b: AgentGroupId| Some((b, self.index.agent_groups[b].members.first()?));
         let misfits = self.reachable_agent_groups(context).filter_map(first).take(CANDIDATES_MAX);
-        let misfits = misfits.filter(|(b, _)| context.of_bench(*b).next().is_none());
+        let misfits = misfits.filter(|(b, _)| context.routes_of(*b).next().is_none());
         let misfits = misfits.take(INELIGIBLE_SAMPLE);
         rejected.extend(misfits.filter_map(|(b, a)| self.evaluate_agent(context, b, &[], a, sun).err()));
         let mut candidates = self.rank_candidates(context, eligible, all_seen);
@@ -103,7 +103,7 @@ impl State {
 
     /// Returns the best-fitting agent groups with their routes, and whether more exist. Skips empty
     /// groups, which not every replica has.
-    fn best_agent_groups<'a>(&self, context: &Seeker<'a>) -> (Vec<GroupRoutes<'a>>, bool) {
+    fn best_agent_groups<'a>(&self, context: &MatchContext<'a>) -> (Vec<GroupRoutes<'a>>, bool) {
         let at = &context.rows.steps[context.stage];
         let several = at.tiers.len() > 1 || at.reach.len() > 1;
         let mut nearest: Vec<GroupRoutes> = Vec::new();
@@ -151,7 +151,7 @@ impl State {
     ///
     /// Scans all those agents, so keep it off the hot path.
     pub fn current_candidates(&self, chat: &ChatId) -> Vec<Candidate> {
-        let context = self.seeker(chat);
+        let context = self.match_context(chat);
         let all = context.map(|s| self.all_candidates(&s, None, &self.sun_order()));
         all.unwrap_or_default()
     }
@@ -159,11 +159,11 @@ impl State {
     /// Evaluates every agent of the reachable queues.
     fn all_candidates(
         &self,
-        context: &Seeker,
-        chosen: Option<&Preference>,
+        context: &MatchContext,
+        chosen: Option<&AgentRank>,
         sun: &SunOrder,
     ) -> Vec<Candidate> {
-        let mut eligible: Vec<Preference> = chosen.cloned().into_iter().collect();
+        let mut eligible: Vec<AgentRank> = chosen.cloned().into_iter().collect();
         let mut rejected = Vec::new();
         // The first remaining step at which each agent group is eligible.
         let mut eligible_at = BTreeMap::new();
@@ -207,8 +207,8 @@ impl State {
     /// Returns the chosen agent and the runners-up, best first.
     fn rank_candidates(
         &self,
-        context: &Seeker,
-        mut eligible: Vec<Preference>,
+        context: &MatchContext,
+        mut eligible: Vec<AgentRank>,
         all_seen: bool,
     ) -> Vec<Candidate> {
         eligible.sort();
@@ -224,7 +224,7 @@ impl State {
 
     /// Returns the agent groups of each reachable queue, by group key. A group appears once per
     /// queue it serves.
-    fn reachable_agent_groups(&self, context: &Seeker) -> impl Iterator<Item = AgentGroupId> {
+    fn reachable_agent_groups(&self, context: &MatchContext) -> impl Iterator<Item = AgentGroupId> {
         let reach = context.rows.steps[context.stage].reach.iter();
         let agent_groups = reach.filter_map(|r| self.index.queue_agent_groups.get(&r.queue));
         agent_groups.flatten().map(|(_, agent_group)| *agent_group)
@@ -233,12 +233,12 @@ impl State {
     /// Ranks an agent by their group's routes, or returns the first rule that rejects them.
     fn evaluate_agent(
         &self,
-        context: &Seeker,
+        context: &MatchContext,
         agent_group: AgentGroupId,
         routes: &[EligibleGroup],
         agent: &AgentId,
         sun: &SunOrder,
-    ) -> Result<Preference, Candidate> {
+    ) -> Result<AgentRank, Candidate> {
         let (rows, stage) = (context.rows, context.stage);
         let no = |reason| Err(Candidate::rejected(agent, reason));
         if routes.is_empty() {
@@ -249,8 +249,8 @@ impl State {
         let mine = |row: &&EligibleGroup| rows.held_for(stage, row).is_none_or(|only| only == agent);
         let mine = || routes.iter().filter(mine);
         let mut first = None;
-        for row in mine().filter(|row| context.gates.allows(&row.entry)) {
-            match self.alone(context, row, agent, sun) {
+        for row in mine().filter(|row| context.conditions.allows(&row.entry)) {
+            match self.rank_agent(context, row, agent, sun) {
                 Ok(preference) => return Ok(preference),
                 // Another queue's chat limit may still allow it.
                 Err(reason) => first = first.or(Some(reason)),
@@ -260,8 +260,8 @@ impl State {
             return no(reason);
         }
         no(first.unwrap_or_else(|| {
-            let in_reach = mine().all(|row| context.gates.allows_queue(&row.entry));
-            match &rows.steps[stage].tiers[usize::from(context.gates.tier)].only {
+            let in_reach = mine().all(|row| context.conditions.allows_queue(&row.entry));
+            match &rows.steps[stage].tiers[usize::from(context.conditions.tier)].only {
                 _ if !in_reach => DecisionReason::NoOverflow,
                 HoldScope::Anyone => DecisionReason::EarlierStep,
                 only => DecisionReason::HeldFor(only.clone()),
@@ -289,12 +289,12 @@ impl State {
     /// Returns the reason an agent cannot take a chat now; `None` if they can.
     pub(crate) fn rejection_of(
         &self,
-        context: &Seeker,
+        context: &MatchContext,
         agent: &AgentId,
         sun: &SunOrder,
     ) -> Option<Candidate> {
         let agent_group = self.index.agent_group_of(agent)?;
-        let routes: Vec<EligibleGroup> = context.of_bench(agent_group).copied().collect();
+        let routes: Vec<EligibleGroup> = context.routes_of(agent_group).copied().collect();
         self.evaluate_agent(context, agent_group, &routes, agent, sun).err()
     }
 }

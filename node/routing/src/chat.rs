@@ -148,10 +148,10 @@ impl State {
         self.chats.insert(new.chat.clone(), Arc::new(chat));
         self.enqueue_or_defer(&new.chat, place);
         // Match first, so that the answer does not report a wait that is already over.
-        self.settle();
+        self.match_waiting_chats();
         let chat = &self.chats[&new.chat];
         if chat.phase == Phase::Waiting {
-            let wait = self.expected_wait(chat);
+            let wait = self.estimated_wait(chat);
             self.edit_chat(&new.chat, |c| c.estimate_ms = wait.map(|w| w.mean));
         }
         Ok(Answer::Chat {

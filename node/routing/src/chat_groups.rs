@@ -71,7 +71,7 @@ impl State {
             self.index_chat(id);
         }
         for id in self.queues.keys().cloned().collect::<Vec<_>>() {
-            self.refresh_slide(&id);
+            self.schedule_window_slide(&id);
         }
     }
 
@@ -93,7 +93,7 @@ impl State {
         deadlines: &mut Vec<(Millis, Deadline)>,
     ) -> (ChatGroupId, usize, i64) {
         let (now, chat) = (self.meta.now, &self.chats[id]);
-        let (since, arrived, order) = (chat.since, chat.arrived, self.order_of(chat));
+        let (since, arrived, order) = (chat.since, chat.arrived, self.sort_key(chat));
         let (queue, key) = (chat.queue.clone(), self.chat_group_key(chat));
         let refused = chat.refusals.iter().chain(&chat.transferred_by);
         let refused = refused.filter(|(_, until)| *until > now);

@@ -214,7 +214,7 @@ impl State {
                 if self.stats.remove(id).is_some() {
                     self.work.dirty.push(Key::Stats(id.clone()));
                 }
-                self.refresh_slide(id);
+                self.schedule_window_slide(id);
                 Key::Queue(id.clone())
             }
             ConfigChange::RemoveAgent(id) => {

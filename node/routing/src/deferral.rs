@@ -148,7 +148,7 @@ impl State {
     /// Handles the end of the maximum wait: offers the chat if an agent is free, otherwise defers
     /// it.
     pub(crate) fn on_max_wait(&mut self, id: &ChatId) {
-        self.settle();
+        self.match_waiting_chats();
         if self.chats[id].in_line() {
             self.defer(id, PutOff::Waited);
         }
@@ -156,7 +156,7 @@ impl State {
 
     /// Builds an event for a chat that no agent took, with the candidates considered.
     pub(crate) fn unserved_event(&self, id: &ChatId, what: EventKind, detail: &str) -> TimelineEvent {
-        let context = self.seeker(id);
+        let context = self.match_context(id);
         let candidates = context.map(|s| self.collect_candidates(&s, None, &self.sun_order()));
         TimelineEvent {
             candidates: candidates.unwrap_or_default(),

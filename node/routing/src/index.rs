@@ -15,7 +15,7 @@ use crate::ids::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
-use crate::ready::{Orders, Ready, ReadyRow};
+use crate::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
 use crate::state::{Key, QueueCounts, State};
 use chats::ChatRow;
 
@@ -102,7 +102,7 @@ pub(crate) struct Index {
     /// The next time each queue's statistics window slides.
     pub slides: BTreeMap<QueueId, Millis>,
     /// The orderings of available agents that queues use.
-    pub orders: Orders,
+    pub orders: AgentOrderings,
     /// Agents at work by queue served.
     pub at_work: BTreeMap<QueueId, usize>,
     pub agents: BTreeMap<AgentId, Box<AgentRow>>,
@@ -131,7 +131,7 @@ pub(crate) struct AgentGroupRows {
     /// Number of members per schedule; `None` = no schedule.
     pub schedules: BTreeMap<Option<ScheduleId>, usize>,
     /// Members that may be offered a chat now.
-    pub ready: Ready,
+    pub ready: AvailableAgents,
     /// Number of members at work, free or not.
     pub at_work: usize,
     /// Chat groups and steps with a waiting chat that this group is eligible for.
@@ -250,7 +250,7 @@ impl State {
             self.index.deadlines.insert(deadline);
         }
         for id in self.queues.keys().cloned().collect::<Vec<_>>() {
-            self.refresh_slide(&id);
+            self.schedule_window_slide(&id);
         }
         for id in self.chats.keys().cloned().collect::<Vec<_>>() {
             self.index_chat(&id);
@@ -262,9 +262,9 @@ impl State {
     }
 
     /// Returns the orderings of available agents that queues use.
-    pub(crate) fn required_orderings(&self) -> Orders {
+    pub(crate) fn required_orderings(&self) -> AgentOrderings {
         let any = |strategy| self.queues.values().any(|q| q.strategy == strategy);
-        Orders {
+        AgentOrderings {
             turn: any(Strategy::RoundRobin),
             pass: any(Strategy::Weighted),
         }
@@ -295,7 +295,7 @@ impl State {
                 0
             },
         });
-        let break_reminder = self.rest_due(agent);
+        let break_reminder = self.break_reminder_at(agent);
         let grace = (agent.presence == Presence::Lost).then_some(agent.grace_until);
         let node = agent.node;
         let index = &mut self.index;

@@ -6,7 +6,7 @@ use crate::effect::{Answer, Effect, Reject};
 use crate::explain::{TimelineEvent, EventKind};
 use crate::ids::*;
 use crate::limits::*;
-use crate::matching::Preference;
+use crate::matching::AgentRank;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::reason::Candidate;
@@ -18,7 +18,7 @@ impl State {
     pub(crate) fn make_offer(
         &mut self,
         chat: &ChatId,
-        to: &[Preference],
+        to: &[AgentRank],
         detail: &str,
         candidates: Vec<Candidate>,
     ) {

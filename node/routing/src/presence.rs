@@ -191,7 +191,7 @@ impl State {
         }
         self.check_session(id, epoch)?;
         if presence == Presence::Break {
-            self.may_rest(id)?;
+            self.check_break_allowed(id)?;
         }
         let now = self.meta.now;
         if presence == Presence::Available {

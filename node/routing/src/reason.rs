@@ -8,7 +8,7 @@ use std::fmt;
 use crate::explain::DecisionRule;
 use crate::eligibility::{FALLBACK, Ineligibility, HoldScope, POSITION_WEIGHT, RELATED};
 use crate::ids::*;
-use crate::matching::Preference;
+use crate::matching::AgentRank;
 use crate::model::*;
 use crate::state::Chat;
 
@@ -169,8 +169,8 @@ impl Candidate {
     pub(crate) fn chosen(
         chat: &Chat,
         strategy: Strategy,
-        best: &Preference,
-        next: Option<&Preference>,
+        best: &AgentRank,
+        next: Option<&AgentRank>,
         all_seen: bool,
     ) -> Self {
         let belongs = chat.affinity().filter(|_| best.sticky == 0);
@@ -187,8 +187,8 @@ impl Candidate {
     pub(crate) fn runner_up(
         chat: &Chat,
         strategy: Strategy,
-        best: &Preference,
-        other: &Preference,
+        best: &AgentRank,
+        other: &AgentRank,
     ) -> Self {
         let reason = deciding_reason(chat, strategy, best, other, other);
         Self::new(&other.agent, CandidateVerdict::Eligible, reason)
@@ -262,9 +262,9 @@ impl Chat {
 fn deciding_reason(
     chat: &Chat,
     strategy: Strategy,
-    best: &Preference,
-    other: &Preference,
-    subject: &Preference,
+    best: &AgentRank,
+    other: &AgentRank,
+    subject: &AgentRank,
 ) -> DecisionReason {
     let (fit, a, b) = (subject.fit, best.fit, other.fit);
     if best.sticky != other.sticky {
@@ -297,11 +297,11 @@ fn deciding_reason(
     if best.sun != other.sun {
         return DecisionReason::Sun((subject.sun as u64).saturating_add(1));
     }
-    if best.first != other.first {
+    if best.strategy_key != other.strategy_key {
         return match strategy {
             Strategy::RoundRobin => DecisionReason::Turn,
             Strategy::Weighted => DecisionReason::Share,
-            _ => DecisionReason::Occupancy(subject.first),
+            _ => DecisionReason::Occupancy(subject.strategy_key),
         };
     }
     if best.idle_since != other.idle_since {

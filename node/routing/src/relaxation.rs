@@ -132,7 +132,7 @@ impl State {
     /// Returns true if an overflow condition currently holds.
     pub(crate) fn condition_holds(&self, condition: &OverflowCondition) -> bool {
         let level = |below: u32| {
-            let level = self.service(&condition.queue).service_level();
+            let level = self.recent_stats(&condition.queue).service_level();
             level.is_some_and(|level| level < below)
         };
         (condition.waiting_min == 0 || self.index.line_length(&condition.queue) >= condition.waiting_min)

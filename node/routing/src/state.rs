@@ -17,7 +17,7 @@ use crate::mutants::{self, Mutant};
 use crate::name::Name;
 use crate::nodes::{NodeDrain, Invitation};
 use crate::pin::LeadershipPin;
-use crate::service::QueueStats;
+use crate::service_level::QueueStats;
 use crate::version::ConfigVersion;
 
 /// Everything replicas agree on.
@@ -549,7 +549,7 @@ impl State {
     pub fn takes_chats(&self, agent: &AgentState) -> bool {
         let schedule = agent.config.schedule.as_ref();
         let schedule = schedule.and_then(|s| self.schedules.get(s));
-        let last = schedule.is_some_and(|s| s.last_moments(self.meta.now));
+        let last = schedule.is_some_and(|s| s.past_offer_cutoff(self.meta.now));
         let due = agent.overtime || (self.on_shift(agent) && !last);
         due && !self.is_region_closed(&agent.config.region)
     }
@@ -577,7 +577,7 @@ impl State {
         if chat.phase != Phase::Waiting {
             return None;
         }
-        let key = (self.order_of(chat), chat.id.clone());
+        let key = (self.sort_key(chat), chat.id.clone());
         Some(self.index.order.get(&chat.queue)?.rank(&key) as u32 + 1)
     }
     /// Agents of the queue ready to take a chat now.

@@ -1,4 +1,4 @@
-//! Where the sun is: spans of working time and the order of regions at an instant.
+//! Schedule lookups and the follow-the-sun order of regions.
 
 use std::collections::BTreeMap;
 
@@ -10,25 +10,26 @@ use crate::state::State;
 /// The place of each region in sun order, 0 the best.
 pub type SunOrder = BTreeMap<RegionId, usize>;
 
-/// Spans with no more than this between them belong to one working day: a lunch break does not end it.
+/// Maximum gap between spans of one working day, so that a lunch break does not end it.
 const SAME_DAY_MS: Millis = 6 * 3_600_000;
 
 impl Schedule {
-    /// The span that holds `at`.
+    /// Returns the span that contains `at`.
     pub fn span_at(&self, at: Millis) -> Option<Span> {
         let next = self.spans.partition_point(|s| s.end <= at);
         self.spans.get(next).copied().filter(|s| s.start <= at)
     }
-    /// Whether `at` is working time.
+    /// Returns true if `at` is working time.
     pub fn contains(&self, at: Millis) -> bool {
         self.span_at(at).is_some()
     }
-    /// The first start after `at`, as far as the spans are known.
+    /// Returns the first known start after `at`.
     pub fn next_start(&self, at: Millis) -> Option<Millis> {
         let next = self.spans.partition_point(|s| s.start <= at);
         self.spans.get(next).map(|s| s.start)
     }
-    /// When the working day of a span ends: breaks within the day do not count, and round the clock is a day.
+    /// Returns the end of a span's working day. Later spans extend the day across breaks, up to 24
+    /// hours.
     pub fn day_end(&self, span: Span) -> Millis {
         let mut end = span.end;
         let from = self.spans.partition_point(|s| s.start <= span.start);
@@ -41,15 +42,15 @@ impl Schedule {
         }
         end
     }
-    /// Whether `at` is so near the end of the working day that nothing new is offered.
-    pub fn last_moments(&self, at: Millis) -> bool {
+    /// Returns true if `at` is too close to the end of the working day for new offers.
+    pub fn past_offer_cutoff(&self, at: Millis) -> bool {
         let last = Millis::from(self.last_offer_ms);
         last > 0
             && self
                 .span_at(at)
                 .is_some_and(|span| at >= self.day_end(span) - last)
     }
-    /// The first time after `at` at which who follows the schedule begins or ends to take chats.
+    /// Returns the first time after `at` at which the schedule's agents start or stop taking chats.
     pub(crate) fn next_change(&self, at: Millis) -> Option<Millis> {
         let edge = self.next_edge(at)?;
         let last = self.span_at(at).filter(|_| self.last_offer_ms > 0);
@@ -59,7 +60,7 @@ impl Schedule {
                 .map_or(edge, |last| last.min(edge)),
         )
     }
-    /// The first start or end after `at`.
+    /// Returns the first start or end after `at`.
     pub fn next_edge(&self, at: Millis) -> Option<Millis> {
         let end = self.span_at(at).map(|s| s.end);
         end.or_else(|| self.next_start(at))
@@ -67,13 +68,13 @@ impl Schedule {
 }
 
 impl State {
-    /// Whether a region is inside its working hours, and not closed.
+    /// Returns true if a region is inside its working hours, and not closed.
     pub(crate) fn region_at_work(&self, region: &RegionId) -> bool {
         let hours = self.regions.get(region).map(|r| &r.schedule);
         hours.is_some_and(|s| self.schedule_open(s)) && !self.is_region_closed(region)
     }
-    /// Regions in sun order: those at work first, the one with most of its working day left leading; then
-    /// the others, the one that begins soonest leading; ties by id.
+    /// Ranks the regions. Working regions come first, by most working time left. The others follow,
+    /// by earliest start. Ties are broken by id.
     pub fn sun_order(&self) -> SunOrder {
         let now = self.meta.now;
         let mut order: Vec<_> = self

@@ -9,7 +9,7 @@ use crate::explain::EventKind;
 use crate::eligibility::{AgentGroup, Fit};
 use crate::ids::*;
 use crate::limits::*;
-use crate::matching::Preference;
+use crate::matching::AgentRank;
 use crate::model::*;
 use crate::offer::{check_range, check_length};
 use crate::reason::Candidate;
@@ -162,11 +162,11 @@ impl State {
             ResolvedTarget::Agent(agent) => {
                 self.edit_chat(id, |_| {});
                 let named = Candidate::named_by(&agent, by);
-                let to = Preference {
+                let to = AgentRank {
                     sticky: 0,
                     fit: Fit::default(),
                     sun: 0,
-                    first: 0,
+                    strategy_key: 0,
                     idle_since: 0,
                     agent,
                     via: self.chats[id].queue.clone(),

@@ -137,7 +137,7 @@ impl State {
         waiting.sort();
         waiting.truncate(most);
         let sun = self.sun_order();
-        let refusal = |id| self.rejection_of(&self.seeker(id)?, agent, &sun);
+        let refusal = |id| self.rejection_of(&self.match_context(id)?, agent, &sun);
         waiting
             .into_iter()
             .filter_map(|(_, id)| Some((id.clone(), refusal(id)?)))

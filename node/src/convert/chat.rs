@@ -5,7 +5,7 @@ use meridian_routing::emergency_close::{EmergencyClose, CloseTarget};
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::*;
-use meridian_routing::service::{Minute, QueueStats};
+use meridian_routing::service_level::{MinuteStats, QueueStats};
 use meridian_routing::state::Chat;
 
 use super::Corrupt;
@@ -256,7 +256,7 @@ pub(super) fn read_watch(number: u32) -> Read<Option<Watch>> {
 }
 
 pub(super) fn stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
-    let minute = |m: &Minute| log::Minute {
+    let minute = |m: &MinuteStats| log::Minute {
         minute: m.minute,
         accepted: m.accepted,
         answered: m.answered,
@@ -275,7 +275,7 @@ pub(super) fn stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
     }
 }
 pub(super) fn read_stats(s: log::QueueStats) -> (QueueId, QueueStats) {
-    let minute = |m: log::Minute| Minute {
+    let minute = |m: log::Minute| MinuteStats {
         minute: m.minute,
         accepted: m.accepted,
         answered: m.answered,

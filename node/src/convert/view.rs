@@ -14,7 +14,7 @@ use meridian_routing::nodes::{NodeDrain, Invitation};
 use meridian_routing::reason::Candidate;
 use meridian_routing::state::{AgentState, Chat, State};
 use meridian_routing::version::{UndoEntry, EditKind, ConfigVersion};
-use meridian_routing::wait::Wait;
+use meridian_routing::estimated_wait::WaitRange;
 
 /// A presence as the API numbers it.
 pub fn presence(presence: Presence) -> api::Presence {
@@ -62,7 +62,7 @@ pub fn chat(state: &State, c: &Chat) -> api::Chat {
         _ => Default::default(),
     };
     let position = state.position(c).unwrap_or(0);
-    let expected = state.expected_wait(c).filter(|_| position > 0);
+    let expected = state.estimated_wait(c).filter(|_| position > 0);
     let (assist_of, purpose) = c.assist.as_ref().map_or_else(Default::default, |(of, p)| {
         (of.to_string(), self::purpose(*p) as i32)
     });
@@ -140,7 +140,7 @@ pub fn visitor_chat(state: &State, c: &Chat) -> api::VisitorChat {
         phase: phase(&c.phase).into(),
         arrived_ms: c.arrived,
         position,
-        expected_wait: state.expected_wait(c).filter(|_| position > 0).map(wait),
+        expected_wait: state.estimated_wait(c).filter(|_| position > 0).map(wait),
         due_ms: state.expected_return(c).unwrap_or(0),
         queue_closed: closed_queue.is_some(),
         opens_ms: closed_queue
@@ -208,7 +208,7 @@ fn watcher(w: &Watcher) -> api::Watcher {
 }
 
 /// An expected wait.
-pub fn wait(w: Wait) -> api::ExpectedWait {
+pub fn wait(w: WaitRange) -> api::ExpectedWait {
     api::ExpectedWait {
         mean_ms: w.mean,
         low_ms: w.low,
@@ -281,7 +281,7 @@ pub fn queue(state: &State, q: &Queue, now: Millis) -> api::QueueState {
         CloseTarget::Queue(id) if *id == q.id => Some(c),
         _ => None,
     });
-    let service = state.service_at(&q.id, now);
+    let service = state.recent_stats_at(&q.id, now);
     let mean = |sum: u64, count: u32| {
         let mean = sum.checked_div(count.into())?;
         Some(u32::try_from(mean).unwrap_or(u32::MAX))
@@ -308,7 +308,7 @@ pub fn queue(state: &State, q: &Queue, now: Millis) -> api::QueueState {
         wait_ms: mean(service.wait_ms, service.answered).unwrap_or(0),
         handle_ms: mean(service.handle_ms, service.handled).unwrap_or(0),
         wait_error_ms: mean(service.error_ms, service.estimated),
-        expected_wait: state.expected_wait_in(&q.id).map(wait),
+        expected_wait: state.estimated_queue_wait(&q.id).map(wait),
         agents_at_work: state.agents_at_work(&q.id),
         tracked: counts.tracked,
         closed_until_ms: shut.map_or(0, |c| c.until),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use meridian_routing::chat_groups::LanguageDemand;
 use meridian_routing::model::{Presence, Queue};
-use meridian_routing::service::Minute;
+use meridian_routing::service_level::MinuteStats;
 use meridian_routing::state::{State, Totals};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
@@ -180,7 +180,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
     fn mean(sum_ms: u64, count: u32) -> Option<f64> {
         (count > 0).then(|| sum_ms as f64 / f64::from(count) / 1e3)
     }
-    let gauges: [MetricReader<Minute, Option<f64>>; 6] = [
+    let gauges: [MetricReader<MinuteStats, Option<f64>>; 6] = [
         (
             (
                 "meridian.queue.service_level",
@@ -236,7 +236,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
             let now = d.now();
             let state = d.state();
             for id in state.queues().keys() {
-                if let Some(value) = read(&state.service_at(id, now)) {
+                if let Some(value) = read(&state.recent_stats_at(id, now)) {
                     emit(value, &[queue_label(id)]);
                 }
             }

@@ -9,7 +9,7 @@ use meridian_routing::command::{Command, NewChat};
 use meridian_routing::effect::{Answer, UnmetPreference};
 use meridian_routing::ids::*;
 use meridian_routing::limits::CHAT_LANGUAGES_MAX;
-use meridian_routing::wait::Chance as Found;
+use meridian_routing::estimated_wait::Availability as Found;
 use tonic::{Request, Response, Status};
 
 use super::place_limit::{PlaceLimit, Reservation};
@@ -234,7 +234,7 @@ impl VisitorService for Visitors {
             return Err(Status::internal("a question changed under way"));
         };
         let state = self.driver.state();
-        let outlook = state.outlook(&new).map_err(|r| rejected(&r))?;
+        let outlook = state.estimate_new_chat(&new).map_err(|r| rejected(&r))?;
         let local = outlook.opens.and_then(|at| {
             let at = jiff::Timestamp::from_millisecond(at).ok()?;
             Some(
@@ -243,7 +243,7 @@ impl VisitorService for Visitors {
                     .to_string(),
             )
         });
-        let chance = match outlook.chance {
+        let chance = match outlook.availability {
             Found::Open => Chance::Open,
             Found::Busy => Chance::Busy,
             Found::Unstaffed => Chance::Unstaffed,

@@ -289,9 +289,9 @@ impl Play {
             let _ = self.state.what_if(agent, true, 3);
         }
         for queue in self.state.queues().keys() {
-            let _ = self.state.service(queue).service_level();
+            let _ = self.state.recent_stats(queue).service_level();
         }
-        let _ = self.state.outlook(&new_chat(source));
+        let _ = self.state.estimate_new_chat(&new_chat(source));
     }
 
     /// What somebody does: mostly the agent who has something to do, about what they have.

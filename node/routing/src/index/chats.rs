@@ -7,7 +7,7 @@ use crate::explain::TimelineEvent;
 use crate::ids::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
-use crate::service::MINUTE_MS;
+use crate::service_level::MINUTE_MS;
 use crate::state::{Chat, Key, State};
 
 /// Index data of a chat that cannot be recomputed from the chat itself.

@@ -61,7 +61,7 @@ pub(super) fn may_take(
     if agent.presence != Presence::Available
         || state.load(id) + chat.weight > room + free
         || !state.takes_chats(agent)
-        || state.refused(chat, id)
+        || state.is_excluded(chat, id)
     {
         return false;
     }
@@ -79,6 +79,6 @@ pub(super) fn may_take(
         };
         theirs && conditions.allows(e) && !full.contains(&stage.reach[usize::from(e.reach)].queue)
     };
-    let reserved = |agent_group| state.kept_for_heavier(chat, agent_group, id);
+    let reserved = |agent_group| state.reserved_for_heavier(chat, agent_group, id);
     entries.iter().any(allows) && !state.index.agent_group_of(id).is_some_and(reserved)
 }

@@ -17,7 +17,7 @@ pub(super) struct WaitPosition {
 impl WaitPosition {
     pub(super) fn from_chat(state: &State, chat: &Chat) -> Option<Self> {
         chat.in_line().then(|| Self {
-            place: state.order_of(chat),
+            place: state.sort_key(chat),
             since: chat.since,
             assignment: chat.assignment,
         })
@@ -41,7 +41,7 @@ pub(super) fn check_not_overtaken<'a>(
     if offered.candidates.iter().any(named) {
         return Ok(());
     }
-    let place = (state.order_of(chat), &chat.id);
+    let place = (state.sort_key(chat), &chat.id);
     for (id, turn) in waited.filter(|(id, turn)| (turn.place, *id) < place) {
         let before = state.chats.get(id);
         let before = before.filter(|c| WaitPosition::from_chat(state, c) == Some(turn) && is_comparable(c, chat));

@@ -444,7 +444,7 @@ impl Play {
         let Command::StartChat(new) = ask else {
             return Vec::new();
         };
-        let outlook = match self.state.outlook(new) {
+        let outlook = match self.state.estimate_new_chat(new) {
             Ok(outlook) => outlook,
             Err(reject) => return vec![format!("  refused: {reject}")],
         };
@@ -458,7 +458,7 @@ impl Play {
         let opens = outlook
             .opens
             .map_or(String::new(), |at| format!(", from {at}ms"));
-        vec![format!("  {:?}{place}{wait}{opens}", outlook.chance)]
+        vec![format!("  {:?}{place}{wait}{opens}", outlook.availability)]
     }
 
     fn why(&self, chat: &str) -> Vec<String> {
@@ -522,7 +522,7 @@ impl Play {
     }
 
     fn service(&self, queue: &str) -> Vec<String> {
-        let m = self.state.service(&queue.into());
+        let m = self.state.recent_stats(&queue.into());
         let level = m
             .service_level()
             .map_or("none".into(), |l| format!("{l} %"));

@@ -1,16 +1,17 @@
-//! In which order chats are served: one number per chat that never changes while it waits, so that the lines stay
-//! sorted by themselves and nothing starves.
+//! Defines the serving order of chats.
+//!
+//! Each chat has a sort key that is constant while it waits. Queues therefore stay sorted, and no
+//! chat starves.
 //!
 //! ```text
-//! place      = arrived − head start                    Order::Arrival
-//!            = arrived + answer target − head start    Order::Deadline
+//! sort key   = arrived − head start                    ServingOrder::Arrival
+//!            = arrived + answer target − head start    ServingOrder::Deadline
 //! head start = points × ageing of the chat's queue
-//! points     = chat.priority + queue.priority + (queue.vip_priority if the visitor is very important)
+//! points     = chat.priority + queue.priority + (queue.vip_priority for a VIP)
 //! ```
 //!
-//! It is "priority + time waited / ageing", solved for the arrival, in milliseconds, so that chats of several queues
-//! compare. A chat can only be overtaken by one that arrives less than [`State::overtaking_max`] after it: waiting
-//! that long is worth more than any head start.
+//! This is "priority + time waited / ageing" expressed in milliseconds, so that keys compare across
+//! queues. Only a chat that arrives within [`State::overtaking_max`] of another can overtake it.
 
 use crate::ids::*;
 use crate::limits::PRIORITY_MAX;
@@ -19,8 +20,8 @@ use crate::mutants::{self, Mutant};
 use crate::state::{Chat, State};
 
 impl State {
-    /// A chat's place among all that wait: smaller is served first.
-    pub(crate) fn order_of(&self, chat: &Chat) -> i64 {
+    /// Returns the chat's sort key. Smaller keys are served first.
+    pub(crate) fn sort_key(&self, chat: &Chat) -> i64 {
         let Some(queue) = self.queues.get(&chat.queue) else {
             return chat.arrived;
         };
@@ -34,14 +35,14 @@ impl State {
         due - points * Millis::from(queue.ageing_ms)
     }
 
-    /// Of any two chats the one that arrived more than this many ms before the other is served first, whatever their
-    /// priorities, visitors and queues: the largest head start, and the largest difference of answer targets.
+    /// Returns the largest arrival gap, in ms, across which one chat can overtake another. It is
+    /// the spread of head starts plus the spread of answer targets.
     pub fn overtaking_max(&self) -> Millis {
         let start = |q: &Queue| {
             Millis::from(PRIORITY_MAX + q.priority + q.vip_priority) * Millis::from(q.ageing_ms)
         };
         let head = self.queues.values().map(start).max().unwrap_or(0);
-        // The smallest a chat can have: no points of its own.
+        // The smallest head start is that of a chat with priority 0.
         let least = |q: &Queue| Millis::from(q.priority) * Millis::from(q.ageing_ms);
         let least = self.queues.values().map(least).min().unwrap_or(0);
         let targets = self

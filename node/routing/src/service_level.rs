@@ -1,5 +1,5 @@
-//! How a queue has served of late: what became of its chats, minute by minute, over the last
-//! [`SERVICE_MINUTES`]; the service level and the expected wait follow from it.
+//! Per-minute queue statistics over the last [`SERVICE_MINUTES`]. The service level and estimated
+//! wait derive from them.
 
 use std::collections::BTreeMap;
 
@@ -9,49 +9,49 @@ use crate::limits::SERVICE_MINUTES;
 use crate::model::*;
 use crate::state::{Key, State};
 
-/// What became of a queue's chats of late; only minutes in which something did, oldest first.
+/// Recent statistics of a queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueStats {
-    /// The minutes.
-    pub minutes: Vec<Minute>,
-    /// Where a weighted queue stands: the pass of the agent it chose last. Whoever comes back from an absence goes on
-    /// from here, so that they need not make up for it.
+    /// Minutes with activity, oldest first.
+    pub minutes: Vec<MinuteStats>,
+    /// The pass of the agent that a weighted queue chose last. Returning agents resume from here,
+    /// so they need not catch up.
     pub pass: u64,
 }
 
-/// What became of a queue's chats in one minute.
+/// Statistics of a queue for one minute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Minute {
+pub struct MinuteStats {
     /// Minutes since 1970.
     pub minute: i64,
-    /// Chats taken in.
+    /// Chats started.
     pub accepted: u32,
     /// Chats answered for the first time.
     pub answered: u32,
-    /// Of those, within the answer target.
+    /// Chats answered within the answer target.
     pub in_target: u32,
     /// Chats whose visitor left before an answer.
     pub abandoned: u32,
-    /// Wait of the answered ones, in ms.
+    /// Total wait of answered chats, in ms.
     pub wait_ms: u64,
-    /// Chats brought to their end.
+    /// Chats handled to completion.
     pub handled: u32,
-    /// Time those took from the answer to the end of wrap-up, in ms.
+    /// Total time of handled chats from answer to end of wrap-up, in ms.
     pub handle_ms: u64,
-    /// Of the answered ones, those that were told a wait.
+    /// Answered chats that had an estimated wait.
     pub estimated: u32,
-    /// How far those waits were from what was told, in ms.
+    /// Total absolute error of the estimated waits, in ms.
     pub error_ms: u64,
 }
 
 pub(crate) const MINUTE_MS: Millis = 60_000;
 
 impl QueueStats {
-    /// The sum over the minutes that still count at `now`; its `minute` is 0.
-    pub fn of_late(&self, now: Millis) -> Minute {
+    /// Sums the minutes in the window that ends at `now`. The result's `minute` is 0.
+    pub fn window_total(&self, now: Millis) -> MinuteStats {
         let from = first_minute(now);
         let counted = self.minutes.iter().filter(|m| m.minute >= from);
-        counted.fold(Minute::default(), |sum, m| Minute {
+        counted.fold(MinuteStats::default(), |sum, m| MinuteStats {
             minute: 0,
             accepted: sum.accepted + m.accepted,
             answered: sum.answered + m.answered,
@@ -65,16 +65,18 @@ impl QueueStats {
         })
     }
 
-    /// When the oldest minute stops counting.
+    /// Returns the time at which the oldest minute leaves the window.
     pub(crate) fn next_slide(&self) -> Option<Millis> {
         let oldest = self.minutes.first()?;
         Some((oldest.minute + SERVICE_MINUTES) * MINUTE_MS)
     }
 }
 
-impl Minute {
-    /// Percent of chats answered within the target, of those answered or abandoned; `None` where there are none.
-    /// Who left before an answer counts as not served: the strictest of the usual definitions.
+impl MinuteStats {
+    /// Returns the percentage of answered or abandoned chats that were answered within the target;
+    /// `None` if there are none.
+    ///
+    /// Abandoned chats count as missed, which is the strictest common definition.
     pub fn service_level(&self) -> Option<u32> {
         let offered = self.answered + self.abandoned;
         (offered > 0).then(|| (u64::from(self.in_target) * 100 / u64::from(offered)) as u32)
@@ -86,15 +88,15 @@ fn first_minute(now: Millis) -> i64 {
 }
 
 impl State {
-    /// What became of a queue's chats within the last [`SERVICE_MINUTES`], as the rules see it.
-    pub fn service(&self, queue: &QueueId) -> Minute {
-        self.service_at(queue, self.meta.now)
+    /// Returns a queue's statistics for the last [`SERVICE_MINUTES`], as of the last command.
+    pub fn recent_stats(&self, queue: &QueueId) -> MinuteStats {
+        self.recent_stats_at(queue, self.meta.now)
     }
 
-    /// The same as of `now`, which may be later than the last command, for whoever looks on.
-    pub fn service_at(&self, queue: &QueueId, now: Millis) -> Minute {
+    /// Returns a queue's recent statistics as of `now`, which may be later than the last command.
+    pub fn recent_stats_at(&self, queue: &QueueId, now: Millis) -> MinuteStats {
         let stats = self.stats.get(queue);
-        stats.map_or(Minute::default(), |s| s.of_late(now.max(self.meta.now)))
+        stats.map_or(MinuteStats::default(), |s| s.window_total(now.max(self.meta.now)))
     }
 
     /// Returns how long a chat of the queue takes on average, in ms. `None` if none ended in the last [`SERVICE_MINUTES`].
@@ -102,7 +104,7 @@ impl State {
     /// Short chats end first. So an open chat that has taken longer than the average of the ended ones counts as if it ended
     /// now. Each counts for at most [`SERVICE_MINUTES`], so that a forgotten chat does not spoil the average.
     pub(crate) fn average_handle_ms(&self, queue: &QueueId) -> Option<u64> {
-        let service = self.service(queue);
+        let service = self.recent_stats(queue);
         let (mut sum, mut count) = (service.handle_ms, u64::from(service.handled));
         let average = sum.checked_div(count)?;
         let now = self.meta.now;
@@ -123,8 +125,8 @@ impl State {
         Some(sum / count)
     }
 
-    /// Counts something that happened to a queue's chats.
-    fn count(&mut self, queue: &QueueId, what: impl FnOnce(&mut Minute)) {
+    /// Updates a queue's statistics for the current minute.
+    fn update_stats(&mut self, queue: &QueueId, update: impl FnOnce(&mut MinuteStats)) {
         if !self.queues.contains_key(queue) {
             return;
         }
@@ -133,25 +135,25 @@ impl State {
         let stats = self.stats.entry(queue.clone()).or_default();
         stats.minutes.retain(|m| m.minute >= from);
         match stats.minutes.last_mut().filter(|m| m.minute == minute) {
-            Some(last) => what(last),
+            Some(last) => update(last),
             None => {
-                let mut last = Minute {
+                let mut last = MinuteStats {
                     minute,
-                    ..Minute::default()
+                    ..MinuteStats::default()
                 };
-                what(&mut last);
+                update(&mut last);
                 stats.minutes.push(last);
             }
         }
         self.work.dirty.push(Key::Stats(queue.clone()));
-        self.refresh_slide(queue);
+        self.schedule_window_slide(queue);
         self.recheck_overflow(queue);
     }
 
-    /// Keeps the time at which a queue's service is looked at again, where something hangs on it.
-    pub(crate) fn refresh_slide(&mut self, queue: &QueueId) {
-        let hangs = |q: &Queue| q.overflow.iter().any(|o| o.service_level_below > 0);
-        let watched = self.queues.get(queue).is_some_and(hangs);
+    /// Schedules the next slide of the window, if an overflow rule depends on the service level.
+    pub(crate) fn schedule_window_slide(&mut self, queue: &QueueId) {
+        let uses_service_level = |q: &Queue| q.overflow.iter().any(|o| o.service_level_below > 0);
+        let watched = self.queues.get(queue).is_some_and(uses_service_level);
         let stats = self.stats.get(queue).filter(|_| watched);
         let next = stats.and_then(QueueStats::next_slide);
         let before = match next {
@@ -162,27 +164,27 @@ impl State {
         move_deadline(due, before, next, || Deadline::Slide(queue.clone()));
     }
 
-    /// The oldest minute of a queue stops counting.
-    pub(crate) fn slide(&mut self, queue: &QueueId) {
+    /// Drops the minutes that have left a queue's window.
+    pub(crate) fn slide_window(&mut self, queue: &QueueId) {
         let from = first_minute(self.meta.now);
         let Some(stats) = self.stats.get_mut(queue) else {
             return;
         };
         stats.minutes.retain(|m| m.minute >= from);
         self.work.dirty.push(Key::Stats(queue.clone()));
-        self.refresh_slide(queue);
+        self.schedule_window_slide(queue);
         self.recheck_overflow(queue);
     }
 
     pub(crate) fn count_accepted(&mut self, queue: &QueueId) {
-        self.count(queue, |m| m.accepted += 1);
+        self.update_stats(queue, |m| m.accepted += 1);
     }
 
     pub(crate) fn count_abandoned(&mut self, queue: &QueueId) {
-        self.count(queue, |m| m.abandoned += 1);
+        self.update_stats(queue, |m| m.abandoned += 1);
     }
 
-    /// A chat is answered for the first time, now.
+    /// Counts the first answer to a chat.
     pub(crate) fn count_answered(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
         let Some(queue) = self.queues.get(&chat.queue) else {
@@ -190,10 +192,10 @@ impl State {
         };
         let waited = self.meta.now - chat.arrived;
         let in_target = waited <= Millis::from(queue.answer_target_ms);
-        // One put off was told another time.
+        // A deferral supersedes the estimate given at arrival.
         let estimate = chat.estimate_ms.filter(|_| chat.deferrals == 0);
-        let error = estimate.map(|told| (Millis::from(told) - waited).unsigned_abs());
-        self.count(&chat.queue.clone(), |m| {
+        let error = estimate.map(|estimate_ms| (Millis::from(estimate_ms) - waited).unsigned_abs());
+        self.update_stats(&chat.queue.clone(), |m| {
             m.answered += 1;
             m.in_target += u32::from(in_target);
             m.wait_ms += waited.unsigned_abs();
@@ -205,7 +207,7 @@ impl State {
     }
 
     pub(crate) fn count_handled(&mut self, queue: &QueueId, took: Millis) {
-        self.count(queue, |m| {
+        self.update_stats(queue, |m| {
             m.handled += 1;
             m.handle_ms += took.unsigned_abs();
         });

@@ -1,28 +1,30 @@
-//! Breaks: a reminder when one is due by the workspace's rule, and none that would leave too few at work.
+//! Reminds agents of breaks and enforces minimum staffing.
 
 use crate::effect::Reject;
 use crate::ids::*;
 use crate::state::{AgentState, State};
 
 impl State {
-    /// When an agent is to be reminded of a break; `None` = no rule, not at work, or reminded already.
-    pub(crate) fn rest_due(&self, agent: &AgentState) -> Option<Millis> {
+    /// Returns the time of the agent's break reminder; `None` = no rule, not at work, or already
+    /// reminded.
+    pub(crate) fn break_reminder_at(&self, agent: &AgentState) -> Option<Millis> {
         self.break_due(agent).filter(|_| !agent.break_due)
     }
 
-    /// When a break is due for an agent by the workspace's rule; `None` = no rule, or not at work.
+    /// Returns the time the agent's break is due; `None` = no rule, or not at work.
     pub fn break_due(&self, agent: &AgentState) -> Option<Millis> {
         let after = Millis::from(self.workspace.break_after_ms);
         let works = agent.working_since != 0 && agent.stopped_at == 0 && !agent.config.bot;
         (after > 0 && works).then(|| agent.working_since + after)
     }
 
-    /// Reminds an agent.
-    pub(crate) fn remind(&mut self, id: &AgentId) {
+    /// Marks the agent's break as due.
+    pub(crate) fn mark_break_due(&mut self, id: &AgentId) {
         self.edit_agent(id, |a| a.break_due = true);
     }
 
-    /// An agent goes to work: anew where the time since they stopped was a break, else it did not interrupt.
+    /// Records that an agent starts working. Resets the work period only after a pause long enough
+    /// to be a break.
     pub(crate) fn begin_work(&mut self, id: &AgentId) {
         let (now, rest) = (self.meta.now, Millis::from(self.workspace.break_ms));
         self.edit_agent(id, |a| {
@@ -35,7 +37,7 @@ impl State {
         });
     }
 
-    /// An agent stops working.
+    /// Records that an agent stops working.
     pub(crate) fn stop_work(&mut self, id: &AgentId) {
         let now = self.meta.now;
         self.edit_agent(id, |a| {
@@ -45,8 +47,8 @@ impl State {
         });
     }
 
-    /// Refuses a break that would leave a queue with fewer at work than it needs; one that is due is never refused.
-    pub(crate) fn may_rest(&self, id: &AgentId) -> Result<(), Reject> {
+    /// Rejects a break that would leave an open queue understaffed. A due break is always allowed.
+    pub(crate) fn check_break_allowed(&self, id: &AgentId) -> Result<(), Reject> {
         let Some(agent) = self.agents.get(id) else {
             return Ok(());
         };

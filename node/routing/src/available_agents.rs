@@ -1,47 +1,47 @@
-//! Who of a bench may be offered a chat, kept in every order that a queue may ask for.
+//! Keeps the available agents of a group sorted for each strategy in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::*;
 use crate::model::Strategy;
 
-/// A ready agent: what of them matters to the order in which they are asked.
+/// The sort keys of an available agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReadyRow {
     pub load: u32,
-    /// Queues of which they carry as many chats as they may, ordered.
+    /// Queues in which the agent has reached their chat limit, sorted.
     pub full: Vec<QueueId>,
     pub idle_since: Millis,
     pub turn: u64,
     pub pass: u64,
 }
 
-/// Which orders any queue asks for; those that none does are not kept.
+/// The optional orderings that some queue uses. Only these are maintained.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Orders {
+pub(crate) struct AgentOrderings {
     pub turn: bool,
     pub pass: bool,
 }
 
-/// What a strategy compares, then the longest idle, then the id.
+/// Sort key: the strategy's value, then the start of idle time, then the id.
 pub(crate) type ReadyKey = (u64, Millis, AgentId);
 
-/// The ready agents of a bench: those who carry the same together, each group in every order.
+/// The available agents of a group, bucketed by load and full queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Ready {
-    groups: BTreeMap<(u32, Vec<QueueId>), Group>,
+pub(crate) struct AvailableAgents {
+    buckets: BTreeMap<(u32, Vec<QueueId>), LoadBucket>,
     count: usize,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Group {
+struct LoadBucket {
     idle: BTreeSet<ReadyKey>,
     turn: BTreeSet<ReadyKey>,
     pass: BTreeSet<ReadyKey>,
 }
 
-impl Group {
-    fn by(&self, strategy: Strategy) -> &BTreeSet<ReadyKey> {
+impl LoadBucket {
+    fn sorted_by(&self, strategy: Strategy) -> &BTreeSet<ReadyKey> {
         match strategy {
             Strategy::LeastOccupied | Strategy::LongestIdle | Strategy::MostSkilled => &self.idle,
             Strategy::RoundRobin => &self.turn,
@@ -57,10 +57,10 @@ impl ReadyRow {
     }
 }
 
-impl Ready {
-    pub fn insert(&mut self, agent: &AgentId, row: &ReadyRow, orders: Orders) {
+impl AvailableAgents {
+    pub fn insert(&mut self, agent: &AgentId, row: &ReadyRow, orders: AgentOrderings) {
         let key = (row.load, row.full.clone());
-        let group = self.groups.entry(key).or_default();
+        let group = self.buckets.entry(key).or_default();
         let [idle, turn, pass] = row.keys(agent);
         group.idle.insert(idle);
         if orders.turn {
@@ -74,7 +74,7 @@ impl Ready {
 
     pub fn remove(&mut self, agent: &AgentId, row: &ReadyRow) {
         let key = (row.load, row.full.clone());
-        let Some(group) = self.groups.get_mut(&key) else {
+        let Some(group) = self.buckets.get_mut(&key) else {
             return;
         };
         let [idle, turn, pass] = row.keys(agent);
@@ -84,7 +84,7 @@ impl Ready {
         group.turn.remove(&turn);
         group.pass.remove(&pass);
         if group.idle.is_empty() {
-            self.groups.remove(&key);
+            self.buckets.remove(&key);
         }
     }
 
@@ -96,18 +96,18 @@ impl Ready {
         self.count == 0
     }
 
-    /// The best that `may` take a chat, by a strategy: of those who carry at most `load_max` and have room for the
-    /// queue, with what the strategy compares. Looks at heads alone, past those who may not.
+    /// Returns the best agent with at most `load_max` load who is below their limit for `queue`.
+    /// Reads each bucket only up to the first `allowed` agent.
     pub fn best(
         &self,
         strategy: Strategy,
         load_max: u32,
         queue: &QueueId,
-        mut may: impl FnMut(&AgentId) -> bool,
-    ) -> Best {
+        mut allowed: impl FnMut(&AgentId) -> bool,
+    ) -> GroupMatch {
         let mut best: Option<(u32, &ReadyKey)> = None;
-        let mut somebody = false;
-        for ((load, full), group) in &self.groups {
+        let mut any_capacity = false;
+        for ((load, full), group) in &self.buckets {
             if *load > load_max {
                 break;
             }
@@ -115,38 +115,38 @@ impl Ready {
                 continue;
             }
             let by_load = matches!(strategy, Strategy::LeastOccupied | Strategy::MostSkilled);
-            // Groups come by load, so nobody further on is less occupied.
+            // Buckets are sorted by load, so no later agent is less occupied.
             if by_load && best.is_some_and(|(least, _)| least < *load) {
                 break;
             }
-            somebody = true;
-            if let Some(key) = group.by(strategy).iter().find(|key| may(&key.2))
+            any_capacity = true;
+            if let Some(key) = group.sorted_by(strategy).iter().find(|key| allowed(&key.2))
                 && best.is_none_or(|(_, b)| key < b)
             {
                 best = Some((*load, key));
             }
         }
         match best {
-            Some((load, key)) => Best::Agent(load, key.clone()),
-            None if somebody => Best::Unwilling,
-            None => Best::Nobody,
+            Some((load, key)) => GroupMatch::Agent(load, key.clone()),
+            None if any_capacity => GroupMatch::AllExcluded,
+            None => GroupMatch::NoCapacity,
         }
     }
 
-    /// Everybody, the least loaded first, then the longest idle.
+    /// Iterates over all agents, least loaded first, then longest idle.
     pub fn iter(&self) -> impl Iterator<Item = &AgentId> {
-        self.groups
+        self.buckets
             .values()
             .flat_map(|g| g.idle.iter().map(|key| &key.2))
     }
 }
 
-/// What came of looking for the best of a bench.
-pub(crate) enum Best {
+/// The result of searching one agent group.
+pub(crate) enum GroupMatch {
     /// Load and key.
     Agent(u32, ReadyKey),
-    /// Somebody has room, but none who may.
-    Unwilling,
-    /// Nobody has room.
-    Nobody,
+    /// Some agents have capacity, but all are excluded.
+    AllExcluded,
+    /// No agent has capacity.
+    NoCapacity,
 }
