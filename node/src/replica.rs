@@ -8,7 +8,7 @@ use std::sync::Arc;
 use meridian_routing::command::Command;
 use meridian_routing::effect::Effect;
 use meridian_routing::mutants::{self, Mutant};
-use meridian_routing::state::{Entity, Key, State};
+use meridian_routing::state::{Entity, EntityKey, State};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -33,7 +33,7 @@ pub struct RoutingStateMachine {
     hash: u64,
     /// Keys changed since they were last persisted. The value is true if the state hash includes
     /// the change.
-    changed: BTreeMap<Key, bool>,
+    changed: BTreeMap<EntityKey, bool>,
     pending: Vec<Effect>,
     /// The minute of the last command.
     minute: i64,

@@ -7,7 +7,7 @@ use crate::chat::unknown_object;
 use crate::effect::{Answer, Reject};
 use crate::ids::Millis;
 use crate::limits::{API_KEYS_MAX, TIME_MAX};
-use crate::state::{Key, State};
+use crate::state::{EntityKey, State};
 
 /// A SHA-256 digest.
 pub type Digest = [u8; 32];
@@ -92,7 +92,7 @@ impl State {
                 retry_ms: 0,
             });
         }
-        self.work.dirty.push(Key::ApiKey(key.id.clone()));
+        self.work.dirty.push(EntityKey::ApiKey(key.id.clone()));
         self.api_keys.insert(key.id.clone(), key);
         Ok(Answer::Done)
     }
@@ -102,7 +102,7 @@ impl State {
         if self.api_keys.remove(id).is_none() {
             return Err(unknown_object("id", "API key", id));
         }
-        self.work.dirty.push(Key::ApiKey(id.to_owned()));
+        self.work.dirty.push(EntityKey::ApiKey(id.to_owned()));
         Ok(Answer::Done)
     }
 
@@ -113,7 +113,7 @@ impl State {
     pub(crate) fn set_token_secret(&mut self, secret: Secret, replace: bool) -> Result<Answer, Reject> {
         if replace || self.token_secret.is_none() {
             self.token_secret = Some(secret);
-            self.work.dirty.push(Key::TokenSecret);
+            self.work.dirty.push(EntityKey::TokenSecret);
         }
         Ok(Answer::Done)
     }

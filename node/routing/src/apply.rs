@@ -12,7 +12,7 @@ use crate::limits::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
 use crate::offer::check_length;
-use crate::state::{Chat, Key, Request, State};
+use crate::state::{Chat, EntityKey, CachedRequest, State};
 use crate::version::ConfigVersion;
 
 /// The outcome of a command.
@@ -23,7 +23,7 @@ pub struct Outcome {
     /// Effects in order, including those of deadlines that fired.
     pub effects: Vec<Effect>,
     /// Entities to write, or to delete if [`State::entity`] returns `None`.
-    pub dirty: Vec<Key>,
+    pub dirty: Vec<EntityKey>,
     /// Chats to write to the history: those just closed, or rated after closing.
     pub history: Vec<Arc<Chat>>,
     /// The configuration version to write to the history, if the command created one.
@@ -44,7 +44,7 @@ impl State {
             self.meta.now = at;
         }
         self.meta.index = stamped.index;
-        self.work.dirty.push(Key::Meta);
+        self.work.dirty.push(EntityKey::Meta);
         self.fire_due_deadlines();
         let result = match self.cached_answer(stamped) {
             Some(first) => first,
@@ -225,7 +225,7 @@ impl State {
         if stamped.request_id.is_empty() || mutants::is(Mutant::RequestsRepeat) {
             return None;
         }
-        let request = self.request(&stamped.actor, &stamped.request_id)?;
+        let request = self.cached_request(&stamped.actor, &stamped.request_id)?;
         if mutants::is(Mutant::LastRequestAlone) {
             let mut newest = self.requests.values().rev();
             let last = newest.find(|r| r.actor == request.actor);
@@ -266,9 +266,9 @@ impl State {
         let key = (id.clone(), actor.clone());
         if let Some(replaced) = self.index.requests.insert(key, number) {
             self.requests.remove(&replaced);
-            self.work.dirty.push(Key::Request(replaced));
+            self.work.dirty.push(EntityKey::Request(replaced));
         }
-        let request = Request {
+        let request = CachedRequest {
             actor,
             id,
             digest: stamped.request_digest,
@@ -278,11 +278,11 @@ impl State {
         };
         self.requests.insert(number, Arc::new(request));
         if !mutants::is(Mutant::AnswersForgotten) {
-            self.work.dirty.push(Key::Request(number));
+            self.work.dirty.push(EntityKey::Request(number));
         }
         // Evict up to two entries per insert, to bound the cost of one command.
         for _ in 0..2 {
-            let unexpired = |r: &Request| r.at + REQUEST_KEPT_MS >= self.meta.now;
+            let unexpired = |r: &CachedRequest| r.at + REQUEST_KEPT_MS >= self.meta.now;
             let oldest = self.requests.first_key_value();
             if self.requests.len() <= REQUESTS_MAX && oldest.is_none_or(|(_, r)| unexpired(r)) {
                 break;
@@ -290,7 +290,7 @@ impl State {
             if let Some((oldest, request)) = self.requests.pop_first() {
                 let key = (request.id.clone(), request.actor.clone());
                 self.index.requests.remove(&key);
-                self.work.dirty.push(Key::Request(oldest));
+                self.work.dirty.push(EntityKey::Request(oldest));
             }
         }
     }
@@ -302,7 +302,7 @@ impl State {
             return 0;
         };
         let capacity = agent.config.capacity_at(self.meta.now);
-        let ordinary = self.held(id).filter(|c| !c.interrupting);
+        let ordinary = self.held_chats(id).filter(|c| !c.interrupting);
         let ordinary: u32 = ordinary.map(|c| c.weight).sum();
         let above = self.load(id).saturating_sub(capacity + agent.config.extra);
         above.max(ordinary.saturating_sub(capacity))
@@ -320,7 +320,7 @@ impl State {
                 let excess = agent.excess.min(excess);
                 if agent.excess != excess {
                     agent.excess = excess;
-                    self.work.dirty.push(Key::Agent(id.clone()));
+                    self.work.dirty.push(EntityKey::Agent(id.clone()));
                 }
             }
         }
@@ -335,7 +335,7 @@ impl State {
         work.dirty.dedup();
         let mut effects = work.effects;
         for key in &work.dirty {
-            if let Key::Chat(chat) = key {
+            if let EntityKey::Chat(chat) = key {
                 effects.push(Effect::ChatChanged { chat: chat.clone() });
             }
         }

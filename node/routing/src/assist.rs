@@ -11,7 +11,7 @@ use crate::explain::EventKind;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
-use crate::state::{Chat, Key, State};
+use crate::state::{Chat, EntityKey, State};
 use crate::transfer::{ResolvedTarget, TransferTo};
 
 /// The parameters of an assist request.
@@ -66,7 +66,7 @@ impl State {
             return Err(Reject::Full {
                 field: "chat_id".into(),
                 limit: ASSISTS_MAX as u64,
-                retry_ms: PATIENCE_USUAL_MS,
+                retry_ms: PATIENCE_DEFAULT_MS,
             });
         }
         if params.purpose.takes_over() && self.handover_pending(id) {
@@ -118,11 +118,11 @@ impl State {
         let detail = format!("{}, from {}", params.purpose.description(), params.to);
         let event = self.new_event(EventKind::Asked, Some(by), &detail);
         self.edit_chat(params.chat, |c| {
-            c.asked += 1;
+            c.assist_count += 1;
             c.push_event(event);
         });
         let chat = &self.chats[params.chat];
-        let id = ChatId::from(format!("{}~{}", chat.id, chat.asked));
+        let id = ChatId::from(format!("{}~{}", chat.id, chat.assist_count));
         // Exclude agents who already take part.
         let there = self.assists_of(params.chat).flat_map(Chat::holders);
         let there = there.chain(chat.holders()).map(|a| (a.clone(), TIME_MAX));
@@ -132,14 +132,14 @@ impl State {
             phase: Phase::Waiting,
             visitor: String::new(),
             owner: None,
-            last: None,
+            last_agent: None,
             people_only: chat.people_only || bot,
             assist: Some((params.chat.clone(), params.purpose)),
             patience_ms: match params.patience_ms {
-                0 => PATIENCE_USUAL_MS,
+                0 => PATIENCE_DEFAULT_MS,
                 given => given,
             },
-            asked: 0,
+            assist_count: 0,
             watchers: Vec::new(),
             estimate_ms: None,
             note: params.note.to_owned(),
@@ -157,7 +157,7 @@ impl State {
             assist.owner = Some(agent.clone());
         }
         // The visitor's lease applies only to the parent chat.
-        assist.be_asynchronous();
+        assist.make_asynchronous();
         params.to.apply_to(&mut assist);
         assist.push_event(self.new_event(EventKind::Arrived, Some(by), params.purpose.description()));
         self.chats.insert(id.clone(), Arc::new(assist));
@@ -272,7 +272,7 @@ impl State {
     fn remove_assist(&mut self, id: &ChatId) {
         let holders = self.unindex_chat(id);
         self.chats.remove(id);
-        self.work.dirty.push(Key::Chat(id.clone()));
+        self.work.dirty.push(EntityKey::Chat(id.clone()));
         for agent in holders {
             self.work.touched.push(agent.clone());
             self.refresh_agent(&agent);
@@ -296,7 +296,7 @@ impl State {
             }
             let open = |c: &&Chat| matches!(c.phase, Phase::Active { .. }) && c.assist.is_none();
             let held: Vec<ChatId> = self
-                .held(&agent)
+                .held_chats(&agent)
                 .filter(open)
                 .map(|c| c.id.clone())
                 .collect();
@@ -318,7 +318,7 @@ impl State {
         let next = at_work.min_by_key(|(_, place)| *place);
         let own = || self.agents.get(agent).map(|a| a.config.region.clone());
         let to = match next.map(|(region, _)| region).or_else(own) {
-            Some(region) => TransferTo::Region(Toward {
+            Some(region) => TransferTo::Region(RegionHold {
                 region,
                 hold_ms: patience_ms / 2,
             }),

@@ -40,7 +40,7 @@ impl State {
         chosen: Option<&AgentRank>,
         sun: &SunOrder,
     ) -> Vec<Candidate> {
-        if self.asked_of.as_ref() == Some(&context.chat.id) {
+        if self.traced_chat.as_ref() == Some(&context.chat.id) {
             return self.all_candidates(context, chosen, sun);
         }
         let mut eligible: Vec<AgentRank> = chosen.cloned().into_iter().collect();
@@ -130,7 +130,7 @@ impl State {
     /// Records all candidates, rather than a sample, in later decisions about a chat. Use only in a
     /// replay: a live state would diverge from its replicas.
     pub fn trace_chat(&mut self, chat: &ChatId) {
-        self.asked_of = Some(chat.clone());
+        self.traced_chat = Some(chat.clone());
     }
 
     /// Copies the candidates of the events at a log index from a replayed copy of the chat.

@@ -11,7 +11,7 @@ use crate::limits::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::preference::Preferences;
-use crate::state::{Chat, Key, LastAgent, State};
+use crate::state::{Chat, EntityKey, LastAgent, State};
 
 /// A new chat that may be started.
 pub(crate) struct Admission {
@@ -49,7 +49,7 @@ impl State {
             ignored,
         } = self.resolve_preferences(new, queue);
         let channel = match new.channel.as_str() {
-            "" => CHANNEL_USUAL,
+            "" => CHANNEL_DEFAULT,
             given => given,
         };
         let (weight, interrupting) = self.load_of(channel, &new.kind, new.weight);
@@ -76,16 +76,16 @@ impl State {
             weight,
             interrupting,
             owner,
-            last: self.last_agent(queue, &new.visitor),
-            toward: None,
+            last_agent: self.last_agent(queue, &new.visitor),
+            region_hold: None,
             people_only: false,
             assist: None,
             patience_ms: 0,
-            asked: 0,
+            assist_count: 0,
             lease_ms: new.lease_ms,
             page: match new.lease_ms {
-                0 => Page::Unknown,
-                lease => Page::Gone(now + Millis::from(lease)),
+                0 => PageState::Unknown,
+                lease => PageState::Disconnected(now + Millis::from(lease)),
             },
             message: String::new(),
             contact: String::new(),
@@ -181,14 +181,14 @@ impl State {
                     let event = self.unserved_event(id, EventKind::Ended, detail);
                     self.append_chat_event(id, event);
                     self.meta.totals.answered += 1;
-                    self.close_chat(id, Closed::Answered);
+                    self.close_chat(id, ChatOutcome::Answered);
                 } else {
                     let event = self.unserved_event(id, EventKind::Abandoned, "");
                     self.append_chat_event(id, event);
                     self.meta.totals.abandoned += 1;
                     let queue = self.chats[id].queue.clone();
                     self.count_abandoned(&queue);
-                    self.close_chat(id, Closed::Abandoned);
+                    self.close_chat(id, ChatOutcome::Abandoned);
                 }
             }
         }
@@ -231,7 +231,7 @@ impl State {
         };
         let (due, before) = (&mut self.index.deadlines, old.map(|l| l.until));
         move_deadline(due, before, after, || Deadline::Visitor(visitor.clone()));
-        self.work.dirty.push(Key::Visitor(visitor));
+        self.work.dirty.push(EntityKey::Visitor(visitor));
     }
 
     /// Closes a chat whose wrap-up was finished or timed out.
@@ -247,7 +247,7 @@ impl State {
         if !mutants::is(Mutant::Uncounted) {
             self.meta.totals.answered += 1;
         }
-        self.close_chat(id, Closed::Answered);
+        self.close_chat(id, ChatOutcome::Answered);
         let now = self.meta.now;
         if let Some(agent) = agent {
             self.edit_agent(&agent, |a| {
@@ -283,7 +283,7 @@ impl State {
         }
     }
 
-    pub(crate) fn close_chat(&mut self, id: &ChatId, how: Closed) {
+    pub(crate) fn close_chat(&mut self, id: &ChatId, how: ChatOutcome) {
         let now = self.meta.now;
         self.edit_chat(id, |c| {
             c.phase = Phase::Closed(how);
@@ -298,7 +298,7 @@ impl State {
     pub(crate) fn evict_chat(&mut self, id: &ChatId) {
         self.unindex_chat(id);
         self.chats.remove(id);
-        self.work.dirty.push(Key::Chat(id.clone()));
+        self.work.dirty.push(EntityKey::Chat(id.clone()));
     }
 
     /// Checks that the agent's current session owns the chat.
@@ -368,7 +368,7 @@ impl State {
         let chat = self.chat(id)?;
         if matches!(
             chat.phase,
-            Phase::Closed(Closed::Abandoned | Closed::Expired)
+            Phase::Closed(ChatOutcome::Abandoned | ChatOutcome::Expired)
         ) {
             return Err(Reject::Conflict(format!(
                 "no agent answered chat '{id}', so there is nothing to rate"
@@ -376,7 +376,7 @@ impl State {
         }
         if !matches!(
             chat.phase,
-            Phase::Closed(Closed::Answered) | Phase::WrapUp { .. }
+            Phase::Closed(ChatOutcome::Answered) | Phase::WrapUp { .. }
         ) {
             return Err(Reject::Conflict(format!(
                 "chat '{id}' is not over; rate it once it has ended"

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::eligibility::{AgentGroup, HoldTarget, ChatGroup, HoldScope, ResolvedStep};
 use crate::ids::*;
 use crate::index::{AgentGroupId, Deadline, ChatGroupId, ChatGroupRows, EligibleGroup};
-use crate::limits::LINES_MAX;
+use crate::limits::CHAT_GROUPS_MAX;
 use crate::model::Phase;
 use crate::state::{Chat, State};
 
@@ -66,7 +66,7 @@ impl State {
         for agent_group in &mut index.agent_groups {
             agent_group.chat_groups.clear();
         }
-        self.work.lines.clear();
+        self.work.chat_groups.clear();
         for id in &waiting {
             self.index_chat(id);
         }
@@ -133,7 +133,7 @@ impl State {
             let arrivals = index.arrivals.entry(queue).or_default();
             arrivals.insert((arrived, id.clone()));
         }
-        self.work.lines.insert((at, stage));
+        self.work.chat_groups.insert((at, stage));
         (at, stage, order)
     }
 
@@ -147,7 +147,7 @@ impl State {
             // Agents may have reserved capacity for this chat.
             let ready = |r: &&EligibleGroup| !index.agent_groups[r.agent_group].ready.is_empty();
             let fits = rows.fits[stage].iter().filter(ready);
-            self.work.benches.extend(fits.map(|r| r.agent_group));
+            self.work.agent_groups.extend(fits.map(|r| r.agent_group));
         }
         if !rows.waiting[stage].is_empty() {
             return;
@@ -168,7 +168,7 @@ impl State {
             }
         }
         index.heavy.remove(&(chat_group, stage));
-        if index.chat_group_ids.len() > LINES_MAX && rows.waiting.iter().all(BTreeSet::is_empty) {
+        if index.chat_group_ids.len() > CHAT_GROUPS_MAX && rows.waiting.iter().all(BTreeSet::is_empty) {
             self.free_chat_group(chat_group);
         }
     }

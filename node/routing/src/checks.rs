@@ -437,7 +437,7 @@ fn check_workspace(workspace: &Workspace) -> CheckResult {
         let weight = load.weight.into();
         check_range(&format!("{at}.weight"), weight, 1, WEIGHT_MAX.into())?;
     }
-    let pair = |l: &Load| format!("{}/{}", l.channel, l.kind);
+    let pair = |l: &ChannelLoad| format!("{}/{}", l.channel, l.kind);
     check_unique("workspace.loads", "", workspace.loads.iter().map(pair))
 }
 

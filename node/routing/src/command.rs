@@ -231,7 +231,7 @@ pub enum Command {
         /// The chat.
         chat: ChatId,
         /// The mode; `None` stops supervising.
-        mode: Option<Watch>,
+        mode: Option<SupervisionMode>,
     },
     /// The actor, a supervisor, moves an open chat regardless of its owner.
     MoveChat {

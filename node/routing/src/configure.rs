@@ -9,7 +9,7 @@ use crate::effect::{Answer, Effect, Reject};
 use crate::explain::EventKind;
 use crate::ids::*;
 use crate::model::*;
-use crate::state::{AgentState, Key, State};
+use crate::state::{AgentState, EntityKey, State};
 use crate::version::ConfigVersion;
 
 impl State {
@@ -102,7 +102,7 @@ impl State {
     /// Withdraws offers that exceed a lowered capacity. Active chats stay.
     pub(crate) fn withdraw_excess_offers(&mut self, id: &AgentId) {
         let offers: Vec<ChatId> = self
-            .held(id)
+            .held_chats(id)
             .filter(|c| matches!(c.phase, Phase::Offered { .. }))
             .map(|c| c.id.clone())
             .collect();
@@ -171,22 +171,22 @@ impl State {
             ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_) => return,
             ConfigChange::PutWorkspace(workspace) => {
                 self.workspace = workspace.clone();
-                Key::Workspace
+                EntityKey::Workspace
             }
             ConfigChange::PutRegion(region) => {
                 self.regions.insert(region.id.clone(), region.clone());
-                Key::Region(region.id.clone())
+                EntityKey::Region(region.id.clone())
             }
             ConfigChange::PutSchedule(schedule) | ConfigChange::ExtendSchedule(schedule) => {
                 let (id, now) = (&schedule.id, self.meta.now);
                 let edge = self.schedules.get(id).and_then(|s| s.next_change(now));
                 self.schedules.insert(id.clone(), schedule.clone());
                 self.reschedule(id, edge);
-                Key::Schedule(id.clone())
+                EntityKey::Schedule(id.clone())
             }
             ConfigChange::PutQueue(queue) => {
                 self.queues.insert(queue.id.clone(), queue.clone());
-                Key::Queue(queue.id.clone())
+                EntityKey::Queue(queue.id.clone())
             }
             ConfigChange::PutAgent(agent) => {
                 let floor = self.meta.epoch_floor;
@@ -196,26 +196,26 @@ impl State {
                     .or_insert_with(|| Arc::new(AgentState::new(agent.clone(), floor)));
                 Arc::make_mut(state).config = agent.clone();
                 self.work.touched.push(agent.id.clone());
-                Key::Agent(agent.id.clone())
+                EntityKey::Agent(agent.id.clone())
             }
             ConfigChange::RemoveRegion(id) => {
                 self.regions.remove(id);
                 self.remove_emergency_close(&CloseTarget::Region(id.clone()));
-                Key::Region(id.clone())
+                EntityKey::Region(id.clone())
             }
             ConfigChange::RemoveSchedule(id) => {
                 let gone = self.schedules.remove(id);
                 self.reschedule(id, gone.and_then(|s| s.next_change(self.meta.now)));
-                Key::Schedule(id.clone())
+                EntityKey::Schedule(id.clone())
             }
             ConfigChange::RemoveQueue(id) => {
                 self.queues.remove(id);
                 self.remove_emergency_close(&CloseTarget::Queue(id.clone()));
                 if self.stats.remove(id).is_some() {
-                    self.work.dirty.push(Key::Stats(id.clone()));
+                    self.work.dirty.push(EntityKey::Stats(id.clone()));
                 }
                 self.schedule_window_slide(id);
-                Key::Queue(id.clone())
+                EntityKey::Queue(id.clone())
             }
             ConfigChange::RemoveAgent(id) => {
                 if let Some(agent) = self.agents.remove(id) {
@@ -228,7 +228,7 @@ impl State {
                         });
                     }
                 }
-                Key::Agent(id.clone())
+                EntityKey::Agent(id.clone())
             }
         };
         self.work.dirty.push(key);

@@ -88,7 +88,7 @@ impl State {
     pub(crate) fn enqueue_or_defer(&mut self, id: &ChatId, place: Option<QueueId>) {
         let Some(queue) = place else {
             self.edit_chat(id, |_| {});
-            return self.defer(id, PutOff::Closed);
+            return self.defer(id, DeferralReason::Closed);
         };
         let mut moved = self.new_event(EventKind::Overflowed, None, "");
         self.edit_chat(id, |c| {
@@ -150,7 +150,7 @@ impl State {
     pub(crate) fn on_max_wait(&mut self, id: &ChatId) {
         self.match_waiting_chats();
         if self.chats[id].in_line() {
-            self.defer(id, PutOff::Waited);
+            self.defer(id, DeferralReason::MaxWait);
         }
     }
 
@@ -165,12 +165,12 @@ impl State {
     }
 
     /// Defers a chat until an agent is expected, or expires it if it is too old.
-    pub(crate) fn defer(&mut self, id: &ChatId, why: PutOff) {
+    pub(crate) fn defer(&mut self, id: &ChatId, why: DeferralReason) {
         let why = match self.nearest_open_queue_id(&self.chats[id].queue) {
             Some(_) => why,
-            None => PutOff::Closed,
+            None => DeferralReason::Closed,
         };
-        let detail = why.words();
+        let detail = why.description();
         if self.chats[id].assist.is_some() {
             return self.end_assist(id, "no agent accepted in time");
         }
@@ -181,7 +181,7 @@ impl State {
             let event = self.unserved_event(id, EventKind::Expired, detail);
             self.append_chat_event(id, event);
             self.meta.totals.expired += 1;
-            return self.close_chat(id, Closed::Expired);
+            return self.close_chat(id, ChatOutcome::Expired);
         }
         let times = Millis::from((chat.deferrals + 1).min(DEFER_BUSY_TIMES_MAX));
         let due = match self.return_time(id) {
@@ -230,21 +230,21 @@ impl State {
         };
         match why {
             // The queue may be closed at that time.
-            PutOff::Asked => {
+            DeferralReason::CallBack => {
                 let schedule = self.queues.get(&chat.queue)?.schedule.as_ref();
                 let schedule = schedule.and_then(|id| self.schedules.get(id));
                 let closed = schedule.filter(|s| !s.contains(due));
                 Some(closed.and_then(|s| s.next_start(due)).unwrap_or(due))
             }
-            PutOff::Closed => self.next_opening(self.queues.get(&chat.queue)?),
-            PutOff::Waited => {
+            DeferralReason::Closed => self.next_opening(self.queues.get(&chat.queue)?),
+            DeferralReason::MaxWait => {
                 let (chat_group, _) = self.index.chat_group_of(&chat.id)?;
                 match self.next_shift(&self.index.chat_groups[chat_group]) {
                     ReturnTime::At(at) => Some(at),
                     ReturnTime::Busy | ReturnTime::Unknown => None,
                 }
             }
-            PutOff::PageGone => None,
+            DeferralReason::PageGone => None,
         }
     }
 
@@ -279,7 +279,7 @@ impl State {
     pub(crate) fn return_to_line(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
         let Some(place) = self.nearest_open_queue_id(&chat.queue) else {
-            return self.defer(id, PutOff::Closed);
+            return self.defer(id, DeferralReason::Closed);
         };
         if chat.page_gone() {
             return self.await_page(id);
@@ -295,7 +295,7 @@ impl State {
         let now = self.meta.now;
         self.edit_chat(id, |c| {
             let due = now + Millis::from(c.lease_ms);
-            let why = PutOff::PageGone;
+            let why = DeferralReason::PageGone;
             c.phase = Phase::Deferred { due, why };
         });
     }
@@ -303,9 +303,9 @@ impl State {
     /// Handles a deferred chat that is due.
     pub(crate) fn on_deferral_due(&mut self, id: &ChatId, overdue: bool) {
         match self.chats[id].deferred() {
-            Some(PutOff::PageGone) if overdue => self.await_page(id),
-            Some(PutOff::PageGone) => self.expire_lease(id),
-            Some(PutOff::Waited) if self.chats[id].in_line() => self.on_max_wait(id),
+            Some(DeferralReason::PageGone) if overdue => self.await_page(id),
+            Some(DeferralReason::PageGone) => self.expire_lease(id),
+            Some(DeferralReason::MaxWait) if self.chats[id].in_line() => self.on_max_wait(id),
             _ => self.return_to_line(id),
         }
     }
@@ -323,16 +323,16 @@ impl State {
                 continue;
             };
             // Requested call-back times and leases are never shortened.
-            if chat.call_back > now || why == PutOff::PageGone {
+            if chat.call_back > now || why == DeferralReason::PageGone {
                 continue;
             }
             let next = match self.nearest_open_queue(queue) {
-                Some(_) if why == PutOff::Closed => now,
+                Some(_) if why == DeferralReason::Closed => now,
                 Some(_) => continue,
                 None => match self.next_opening(queue) {
                     Some(at) => at,
                     // Sooner only after the time was set back.
-                    None if why == PutOff::Closed => now + DEFER_UNKNOWN_MS,
+                    None if why == DeferralReason::Closed => now + DEFER_UNKNOWN_MS,
                     None => continue,
                 },
             };

@@ -21,7 +21,7 @@ pub(crate) struct AgentGroup {
     /// Current capacity, which is lower during ramp-up.
     pub capacity: u32,
     pub extra: u32,
-    pub queues: Vec<Served>,
+    pub queues: Vec<QueueAssignment>,
     pub languages: Vec<(Language, Level)>,
     pub skills: Vec<(SkillId, u32)>,
 }
@@ -51,7 +51,7 @@ pub(crate) enum HoldTarget {
     /// An agent, then the agent's team.
     Agent(AgentId),
     /// A region.
-    Region(Toward),
+    Region(RegionHold),
 }
 
 /// The relaxation step, holds and overflow queues that apply to a chat group after a waiting time.
@@ -212,7 +212,7 @@ impl AgentGroup {
     }
 
     /// Returns the group's assignment to a queue, if any.
-    pub(crate) fn queue_assignment(&self, queue: &QueueId) -> Option<&Served> {
+    pub(crate) fn queue_assignment(&self, queue: &QueueId) -> Option<&QueueAssignment> {
         self.queues.iter().find(|s| s.queue == *queue)
     }
 
@@ -251,7 +251,7 @@ impl State {
         let queue = self.queues.get(&chat.queue);
         let by_region = queue.is_some_and(|q| q.steps.iter().any(|s| s.near.is_some()));
         let holds = queue.is_some_and(|q| q.hold_agent_ms > 0 || q.hold_team_ms > 0);
-        let toward = chat.toward.clone().filter(|t| t.hold_ms > 0);
+        let toward = chat.region_hold.clone().filter(|t| t.hold_ms > 0);
         let owner = chat.preferred_agent().filter(|_| holds).cloned();
         let held = match toward {
             Some(toward) => Some(HoldTarget::Region(toward)),

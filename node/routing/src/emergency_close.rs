@@ -8,7 +8,7 @@ use crate::effect::{Answer, Reject};
 use crate::ids::*;
 use crate::index::{Deadline, move_deadline};
 use crate::limits::TIME_MAX;
-use crate::state::{Key, State};
+use crate::state::{EntityKey, State};
 
 /// The target of an emergency close.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +42,7 @@ pub struct EmergencyClose {
 impl State {
     /// Returns all emergency closes.
     pub fn emergency_closes(&self) -> impl Iterator<Item = (&CloseTarget, &EmergencyClose)> {
-        self.closures.iter()
+        self.emergency_closes.iter()
     }
 
     pub(crate) fn queue_emergency_close(&self, queue: &QueueId) -> Option<&EmergencyClose> {
@@ -60,7 +60,7 @@ impl State {
     /// the order of simultaneous deadlines does not matter.
     fn active_emergency_closes(&self) -> impl Iterator<Item = (&CloseTarget, &EmergencyClose)> {
         let now = self.meta.now;
-        self.closures.iter().filter(move |(_, c)| c.until > now)
+        self.emergency_closes.iter().filter(move |(_, c)| c.until > now)
     }
 
     /// Starts an emergency close, or ends it if `until` is 0.
@@ -96,11 +96,11 @@ impl State {
                 why: why.to_owned(),
                 by: by.to_owned(),
             };
-            self.closures.insert(target.clone(), close);
+            self.emergency_closes.insert(target.clone(), close);
             let due = &mut self.index.deadlines;
             move_deadline(due, None, Some(until), || Deadline::Reopen(target.clone()));
         }
-        self.work.dirty.push(Key::Closure(target.clone()));
+        self.work.dirty.push(EntityKey::EmergencyClose(target.clone()));
         self.work.configured = true;
         self.on_emergency_close_changed(target);
         Ok(Answer::Done)
@@ -114,10 +114,10 @@ impl State {
     }
 
     pub(crate) fn remove_emergency_close(&mut self, target: &CloseTarget) {
-        if let Some(close) = self.closures.remove(target) {
+        if let Some(close) = self.emergency_closes.remove(target) {
             let (due, before) = (&mut self.index.deadlines, Some(close.until));
             move_deadline(due, before, None, || Deadline::Reopen(target.clone()));
-            self.work.dirty.push(Key::Closure(target.clone()));
+            self.work.dirty.push(EntityKey::EmergencyClose(target.clone()));
         }
     }
 

@@ -24,7 +24,7 @@ use crate::effect::Reject;
 use crate::eligibility::ChatGroup;
 use crate::ids::*;
 use crate::index::{AgentGroupId, ChatGroupRows};
-use crate::limits::LINES_WEIGHED_MAX;
+use crate::limits::ESTIMATE_GROUPS_MAX;
 use crate::matching::MatchResult;
 use crate::state::{Chat, State};
 
@@ -183,7 +183,7 @@ impl State {
         let mut sum = ahead(&rows.key.queue, alike);
         let chat_groups = slots.keys().flat_map(|agent_group| &index.agent_groups[*agent_group].chat_groups);
         let chat_groups: BTreeSet<_> = chat_groups.filter(|(chat_group, _)| Some(chat_group) != own).collect();
-        if chat_groups.len() > LINES_WEIGHED_MAX {
+        if chat_groups.len() > ESTIMATE_GROUPS_MAX {
             return None;
         }
         for (chat_group, stage) in chat_groups {

@@ -16,7 +16,7 @@ use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
 use crate::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
-use crate::state::{Key, QueueCounts, State};
+use crate::state::{EntityKey, QueueCounts, State};
 use chats::ChatRow;
 
 /// A timer of the state machine.
@@ -222,8 +222,8 @@ impl State {
             orders: self.required_orderings(),
             ..Index::default()
         };
-        self.work.benches.clear();
-        self.work.lines.clear();
+        self.work.agent_groups.clear();
+        self.work.chat_groups.clear();
         let now = self.meta.now;
         for schedule in self.schedules.values() {
             if let Some(edge) = schedule.next_change(now) {
@@ -245,7 +245,7 @@ impl State {
         for id in self.agents.keys().cloned().collect::<Vec<_>>() {
             self.assign_group(&id);
         }
-        for (what, closure) in &self.closures {
+        for (what, closure) in &self.emergency_closes {
             let deadline = (closure.until, Deadline::Reopen(what.clone()));
             self.index.deadlines.insert(deadline);
         }
@@ -313,9 +313,9 @@ impl State {
                 // Less free capacity cannot enable a new match.
                 let more = |old: &ReadyRow| new.load < old.load || new.full != old.full;
                 if row.ready.as_ref().is_none_or(more) {
-                    self.work.benches.insert(row.agent_group);
+                    self.work.agent_groups.insert(row.agent_group);
                     let held = index.held.get(id).into_iter().flatten();
-                    self.work.lines.extend(held);
+                    self.work.chat_groups.extend(held);
                 }
             }
             row.ready = ready;
@@ -355,12 +355,12 @@ impl State {
         } else {
             agent_group.at_work -= 1;
             let held = index.held.get(id).into_iter().flatten();
-            self.work.lines.extend(held);
+            self.work.chat_groups.extend(held);
             if agent_group.at_work == 0 {
                 let tiers = |(chat_group, stage): &&(ChatGroupId, usize)| {
                     index.chat_groups[*chat_group].steps[*stage].tiers.len() > 1
                 };
-                self.work.lines.extend(agent_group.chat_groups.iter().filter(tiers));
+                self.work.chat_groups.extend(agent_group.chat_groups.iter().filter(tiers));
             }
         }
         let mut left = Vec::new();
@@ -382,7 +382,7 @@ impl State {
         if !at_work {
             let transferred = self.index.transferred.iter();
             let chat_groups = transferred.filter_map(|chat| self.index.chat_group_of(chat));
-            self.work.lines.extend(chat_groups);
+            self.work.chat_groups.extend(chat_groups);
         }
     }
 
@@ -390,7 +390,7 @@ impl State {
     pub(crate) fn full_queues(&self, agent: &crate::state::AgentState) -> Vec<QueueId> {
         let bounded = agent.config.queues.iter().filter(|s| s.chats_max > 0);
         let held = |queue: &QueueId| {
-            let held = self.held(&agent.config.id);
+            let held = self.held_chats(&agent.config.id);
             held.filter(|c| c.via == *queue).count()
         };
         let full = bounded.filter(|s| held(&s.queue) >= s.chats_max as usize);
@@ -407,7 +407,7 @@ impl State {
     ) {
         if let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) {
             change(agent);
-            self.work.dirty.push(Key::Agent(id.clone()));
+            self.work.dirty.push(EntityKey::Agent(id.clone()));
             self.work.touched.push(id.clone());
             self.refresh_agent(id);
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::ids::*;
 use crate::limits::LANGUAGES_MAX;
 use crate::model::Agent;
-use crate::state::{Key, State};
+use crate::state::{EntityKey, State};
 
 /// A language tag with the locale data needed to compute distances.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -121,7 +121,7 @@ impl State {
             }
         }
         self.languages.insert(tag.clone(), resolved.clone());
-        self.work.dirty.push(Key::Language(tag.clone()));
+        self.work.dirty.push(EntityKey::Language(tag.clone()));
         let wanted = |chat_group: &crate::eligibility::ChatGroup| chat_group.languages.iter().any(|(l, _)| l == tag);
         self.index.chat_group_ids.keys().any(wanted)
             || self
@@ -139,7 +139,7 @@ impl State {
         let gone: Vec<Language> = self.languages.keys().cloned().collect();
         for tag in gone.into_iter().filter(|tag| !used.contains(tag)) {
             self.languages.remove(&tag);
-            self.work.dirty.push(Key::Language(tag));
+            self.work.dirty.push(EntityKey::Language(tag));
         }
     }
 }

@@ -1,188 +1,200 @@
-//! Every bound in one place, each with its reason. Bounds are part of the replicated behaviour: changing one is a new
-//! command version, never a setting. What goes past one is refused with the field, the bound and the way out.
+//! All limits of the core, each with its reason.
+//!
+//! Limits are replicated behaviour: changing one needs a new feature level, never a setting. A
+//! rejection names the field, the limit and the fix.
 
 use crate::ids::Millis;
 
-/// How long an answer is remembered, to recognise a repeated request: longer than any client goes on trying.
+/// Retention of cached answers. Longer than any client keeps retrying.
 pub const REQUEST_KEPT_MS: Millis = 600_000;
-/// Most answers remembered; past it the oldest go early: more than 1,600 requests a second for all of
-/// [`REQUEST_KEPT_MS`], each held in memory.
+/// Maximum cached answers; the oldest are evicted early. Bounds memory and covers 1,600 requests
+/// per second for [`REQUEST_KEPT_MS`].
 pub const REQUESTS_MAX: usize = 1_000_000;
-/// Longest request id, in bytes: a UUID with a prefix, and each is kept.
+/// Maximum request id length in bytes. Fits a UUID with a prefix; every id is cached.
 pub const REQUEST_ID_BYTES_MAX: usize = 64;
-/// Longest id of an object, in bytes: people read and type it, and every chat and event carries some.
+/// Maximum object id length in bytes. People type ids, and every chat and event stores some.
 pub const ID_BYTES_MAX: usize = 64;
-/// Longest name, visitor or actor, in bytes: an e-mail address or a key of the team's own system fits.
+/// Maximum length of a name or visitor id in bytes. Fits an e-mail address or an external key.
 pub const NAME_BYTES_MAX: usize = 128;
-/// Longest actor, in bytes: a kind before the longest name.
+/// Maximum actor length in bytes: a kind prefix plus the longest name.
 pub const ACTOR_BYTES_MAX: usize = 192;
-/// Longest topic, note or comment, in bytes: a page, since it is context for the next agent and not the talk itself;
-/// each is copied to every node and held in memory.
+/// Maximum length of a topic, note or comment in bytes. A page is enough context, and every node
+/// keeps it in memory.
 pub const TEXT_BYTES_MAX: usize = 4_096;
-/// Longest reason for declining, in bytes: a sentence, kept in the story of the chat.
+/// Maximum length of a reason in bytes: one sentence, stored in the chat's timeline.
 pub const REASON_BYTES_MAX: usize = 256;
-/// Most language tags whose meaning is kept; past it those nobody uses are forgotten: visitors may send any tag, and
-/// must not fill the memory.
+/// Maximum stored language tags; unused ones are evicted. Visitors can send any tag and must not
+/// exhaust memory.
 pub const LANGUAGES_MAX: usize = 4_096;
-/// Most beginnings of keys that come near one language, and most groups of regions: what a proposer hands over is
-/// kept for every tag.
+/// Maximum nearby key prefixes, and maximum region groups, per language. They are stored for every
+/// tag.
 pub const NEAR_MAX: usize = 64;
-/// Farthest that what is spoken may be from what is wanted: beyond, two languages have nothing in common.
+/// Maximum language distance. Languages farther apart are unrelated.
 pub const LANGUAGE_DISTANCE_MAX: u32 = 799;
-/// Farthest that another form of the same language is. Beyond begin related languages, such as Norwegian for Danish.
+/// Maximum distance between variants of one language. Related languages, such as Norwegian and
+/// Danish, are farther apart.
 pub const LANGUAGE_FORM_MAX: u32 = 90;
-/// The channel of a chat that names none.
-pub const CHANNEL_USUAL: &str = "chat";
-/// What one offer moves an agent of share 1 ahead on their share: a multiple of all usual shares, so that those
-/// divide it without rest.
+/// The default channel of a chat.
+pub const CHANNEL_DEFAULT: &str = "chat";
+/// The pass increment per offer for a share of 1. All common shares divide it exactly.
 pub const STRIDE: u64 = 720_720_000;
-/// How long a queue's service is looked back on: 30 minutes, by the minute.
+/// Length of a queue's statistics window in minutes.
 pub const SERVICE_MINUTES: i64 = 30;
 /// A visitor's full weight for a language.
 pub const LANGUAGE_WEIGHT_MAX: u32 = 1_000;
-/// Longest language tag, in bytes: what BCP 47 asks every implementation to bear.
+/// Maximum language tag length in bytes: the length that BCP 47 requires implementations to
+/// support.
 pub const LANGUAGE_BYTES_MAX: usize = 35;
 
-/// Most keys of programs: somebody makes them by mistake, and all are listed at once.
+/// Maximum API keys. Guards against accidental creation, since the list is not paginated.
 pub const API_KEYS_MAX: usize = 1_000;
-/// Longest word for a role, in bytes.
+/// Maximum role name length in bytes.
 pub const ROLE_BYTES_MAX: usize = 32;
-/// Most objects named in the record of one change of the configuration; all of them stand in its version.
+/// Maximum objects named in the audit record of a configuration change. Its version lists all of
+/// them.
 pub const AUDIT_OBJECTS_MAX: usize = 10;
-/// Longest record of what no command tells, in bytes: a sentence or two, kept for good.
+/// Maximum length of a free-form audit record in bytes. Records are kept forever.
 pub const AUDIT_BYTES_MAX: usize = 512;
 
-/// Most nodes that are drained, and as many that are invited, at a time: more than a cluster has, for all are written with every
-/// command.
+/// Maximum concurrent drains, and maximum invitations. Exceeds any cluster size; bounded because
+/// every command persists them.
 pub const NODES_MAX: usize = 64;
-/// Shortest and longest time in which a node is drained: enough to answer an offer; an hour, for by then nobody who works
-/// through it would notice.
+/// Range of the drain time. The minimum allows answering an offer; within an hour, clients move
+/// without noticing.
 pub const DRAIN_MS: (u32, u32) = (1_000, HOUR_MS);
 
-/// Most objects changed by one `Configure`: an organisation of 100,000 agents, all of it, twice; the command must still
-/// fit a message between nodes.
+/// Maximum changes in one `Configure`: twice an organisation of 100,000 agents. The command must
+/// still fit one peer message.
 pub const CHANGES_MAX: usize = 200_000;
-/// Most spans in a schedule: a year of a dozen spans a day.
+/// Maximum spans in a schedule: a year of a dozen spans a day.
 pub const SPANS_MAX: usize = 5_000;
-/// Most bytes of a schedule's source: some thousand dated entries; every node keeps it to resolve again.
+/// Maximum bytes of a schedule's source: some thousand dated entries; every node keeps it to
+/// resolve again.
 pub const SOURCE_BYTES_MAX: usize = 65_536;
-/// Most relaxation steps in a queue: far more than a wait of [`DAY_MS`] can be told apart by, yet each line keeps
-/// the agents that fit at every step.
+/// Maximum relaxation steps per queue. Ample for a wait of [`DAY_MS`]; each chat group stores
+/// eligible agents per step.
 pub const STEPS_MAX: usize = 256;
-/// Most ways one queue overflows: each is looked at again whenever its condition may have changed.
+/// Maximum overflow rules per queue. Each is rechecked whenever its condition may have changed.
 pub const OVERFLOWS_MAX: usize = 16;
-/// Most queues in reach of a chat, itself included, by whatever paths: which of them are open is one bit each of 64.
+/// Maximum queues reachable from a chat by all paths, including its own. Each takes one bit of a
+/// `u64`.
 pub const REACH_MAX: usize = 64;
-/// Most loads in the workspace: looked through for every new chat.
+/// Maximum loads in the workspace. They are scanned for every new chat.
 pub const LOADS_MAX: usize = 256;
-/// Last rank of an agent in a queue: support knows three lines, and nine is still told apart at a glance.
+/// Maximum rank of an agent in a queue. Support usually has three levels, and one digit is easy to
+/// read.
 pub const RANK_MAX: u32 = 9;
-/// Most agents offered one chat at once: each has units taken for it meanwhile, so that a broadcast to all would
-/// empty the floor.
+/// Maximum recipients of one offer. Each reserves capacity, so a broadcast would block all agents.
 pub const OFFER_TO_MAX: u32 = 16;
-/// Most reasons to decline with in one queue: more than fit a menu.
+/// Maximum reasons to decline with in one queue: more than fit a menu.
 pub const DECLINE_REASONS_MAX: usize = 32;
-/// Most offers ignored in a row that a queue may bear: each is a visitor who waited a time-out in vain.
-pub const IGNORED_MOST: u32 = 100;
-/// Largest share of an agent: [`STRIDE`] divided by it is still exact enough to tell shares apart.
+/// Upper bound for a queue's `ignored_max`. Each ignored offer delays a visitor by one timeout.
+pub const IGNORED_MAX_LIMIT: u32 = 100;
+/// Maximum share of an agent. [`STRIDE`] divided by it is still precise enough to distinguish
+/// shares.
 pub const SHARE_MAX: u32 = 1_000;
-/// The share of an agent for whom none is set.
-pub const SHARE_USUAL: u32 = 100;
-/// Most steps of a newcomer's capacity: a quarter of a year by the week.
+/// The default share of an agent.
+pub const SHARE_DEFAULT: u32 = 100;
+/// Maximum ramp-up steps: weekly steps for a quarter.
 pub const RAMPS_MAX: usize = 16;
-/// Most assists of one chat at a time: more people than that are a meeting.
+/// Maximum concurrent assists per chat. More participants are impractical.
 pub const ASSISTS_MAX: usize = 8;
-/// Shortest and longest patience of an assist: time to see an offer; a day, as long as anything waits.
+/// Range of an assist's maximum wait: from the time to see an offer to the longest queue wait.
 pub const PATIENCE_MS: (u32, u32) = (1_000, 86_400_000);
-/// How long an assist waits for somebody where whoever asks does not say.
-pub const PATIENCE_USUAL_MS: u32 = 120_000;
-/// Shortest and longest lease of a live chat: longer than a page takes to reload on a phone; shorter than an agent
-/// would sit with nobody.
+/// The default maximum wait of an assist.
+pub const PATIENCE_DEFAULT_MS: u32 = 120_000;
+/// Range of a live chat's lease. It outlasts a page reload on a phone, without keeping an agent
+/// waiting too long.
 pub const LEASE_MS: (u32, u32) = (5_000, 600_000);
-/// Farthest ahead a call back may be asked for: two weeks, as long as a chat lives.
+/// Maximum lead time of a call back: two weeks, the maximum age of a chat.
 pub const CALLBACK_MS_MAX: Millis = 1_209_600_000;
-/// Shortest and longest time within which what goes on elsewhere must be closed: a minute to 30 days, past which it
-/// is forgotten rather than worked on.
+/// Range of the time allowed for closing a tracked chat: a minute to 30 days. Older work is
+/// effectively abandoned.
 pub const TRACKED_MS: (u32, u32) = (60_000, 2_592_000_000);
 /// Longest contact or reference, in bytes: the longest e-mail address has 254.
 pub const CONTACT_BYTES_MAX: usize = 256;
-/// Most supervisors who take part in one chat: all are told to every desktop of it.
+/// Maximum supervisors per chat. The list is sent to every agent client of the chat.
 pub const WATCHERS_MAX: usize = 8;
 /// Longest id of a chat, in bytes: an assist's is its chat's with a number.
 pub const CHAT_ID_BYTES_MAX: usize = 80;
-/// Most neighbours of a region: all the others there can be.
+/// Maximum neighbours of a region: all the others there can be.
 pub const NEIGHBOURS_MAX: usize = 63;
-/// Most queues on one overflow path: a visitor whose chat went farther is with people who do not know the matter.
+/// Maximum hops on an overflow path. Agents farther away would not know the subject.
 pub const OVERFLOW_HOPS_MAX: usize = 8;
-/// Most regions: the sun order of all of them is worked out for every decision.
+/// Maximum regions. Every decision computes their sun order.
 pub const REGIONS_MAX: usize = 64;
-/// Most fallback rules in the workspace: a rule for every language with a written support desk.
+/// Maximum fallback rules in the workspace: a rule for every language with a written support desk.
 pub const FALLBACKS_MAX: usize = 256;
-/// Most languages accepted in place of another: as many as a visitor may list.
+/// Maximum languages accepted in place of another: as many as a visitor may list.
 pub const FALLBACK_ACCEPT_MAX: usize = 8;
-/// Most languages a visitor lists: browsers send fewer, and each more makes more kinds of chats.
+/// Maximum languages per chat. Browsers send fewer, and each one creates more chat groups.
 pub const CHAT_LANGUAGES_MAX: usize = 8;
-/// Most skills a chat wants: nobody has more of them at once, and each more makes more kinds of chats.
+/// Maximum skills per chat. No agent would match more, and each one creates more chat groups.
 pub const CHAT_SKILLS_MAX: usize = 16;
-/// Most languages an agent speaks: bots translate many; each is compared with each that a kind of chat wants.
+/// Maximum languages per agent. Bots translate many; each is compared with every language of a chat
+/// group.
 pub const AGENT_LANGUAGES_MAX: usize = 32;
-/// Most skills an agent has: compared with what each kind of chat wants.
+/// Maximum skills per agent. They are compared with the skills of each chat group.
 pub const AGENT_SKILLS_MAX: usize = 64;
-/// Most queues an agent serves: counted one by one when they come and go.
+/// Maximum queues per agent. Each queue's count is updated when the agent starts or stops working.
 pub const AGENT_QUEUES_MAX: usize = 64;
-/// Highest skill level: the scale people know.
+/// Maximum skill level, on the familiar scale of 1 to 10.
 pub const SKILL_LEVEL_MAX: u32 = 10;
 /// Highest priority: one digit.
 pub const PRIORITY_MAX: u32 = 9;
-/// Most capacity units one chat takes: a percent of an agent is fine enough.
+/// Maximum capacity units one chat takes: a percent of an agent is fine enough.
 pub const WEIGHT_MAX: u32 = 100;
-/// Most capacity units of an agent: ten of the heaviest chats; a bot has no need to be counted more finely.
+/// Maximum capacity units of an agent: ten of the heaviest chats; a bot has no need to be counted
+/// more finely.
 pub const CAPACITY_MAX: u32 = 1_000;
 
 /// A day, the longest duration a queue may name.
 pub const DAY_MS: u32 = 86_400_000;
-/// Shortest offer timeout: less than a person needs to see it would make everybody not responding.
+/// Minimum offer timeout. With less, agents could not react and would be marked as not responding.
 pub const OFFER_TIMEOUT_MS_MIN: u32 = 1_000;
 /// Longest offer timeout and wrap-up: an hour, past which the agent is not there.
 pub const HOUR_MS: u32 = 3_600_000;
-/// Shortest longest wait: enough for one offer to be made.
+/// Lower bound for a queue's maximum wait. Allows one offer.
 pub const WAIT_MS_MIN: u32 = 1_000;
-/// Most chats waiting in one queue: each is in the memory of every node.
+/// Maximum chats waiting in one queue: each is in the memory of every node.
 pub const WAITING_MAX: u32 = 1_000_000;
-/// Shortest and longest grace of a lost session: a page that reloads; ten minutes, long past what a visitor bears.
+/// Range of a lost session's grace: from a page reload to longer than a visitor would wait.
 pub const GRACE_MS: (u32, u32) = (1_000, 600_000);
 
-/// Offers ignored in a row before an agent counts as not responding, where the queue does not say: once is chance,
-/// twice is bad luck.
-pub const IGNORED_MAX: u32 = 3;
-/// A deadline noticed later than this was missed because nobody led; whom it concerns gets fresh time.
+/// Default number of consecutive ignored offers that marks an agent as not responding. One or two
+/// may be accidental.
+pub const IGNORED_MAX_DEFAULT: u32 = 3;
+/// A deadline that fires later than this was missed for lack of a leader. Client timeouts then
+/// restart.
 pub const OVERDUE_MS: Millis = 2_000;
-/// How long a chat of several units waits before agents keep room for it.
+/// Wait after which agents reserve capacity for a chat of several units.
 pub const HEAVY_WAITS_MS: Millis = 30_000;
 /// Latest time a leader may stamp: the end of the year 9999. Later ones count as this.
 pub const TIME_MAX: Millis = 253_402_300_799_999;
-/// How long a chat is kept from an agent who declined, ignored or handed it on, where its queue does not say.
+/// Default time for which an agent is excluded from a chat they declined, ignored or transferred.
 pub const REFUSAL_MS: u32 = 60_000;
-/// Most refusals remembered by one chat; the oldest goes first: those are looked through whenever it is offered.
+/// Maximum exclusions per chat; the oldest is dropped first. They are scanned for every offer.
 pub const REFUSALS_MAX: usize = 32;
-/// How long a chat that waited too long is put off when agents are on shift but busy; as much again each
-/// further time, up to [`DEFER_BUSY_TIMES_MAX`].
+/// Deferral time if agents are on shift but busy. Grows linearly with each deferral, up to
+/// [`DEFER_BUSY_TIMES_MAX`] times.
 pub const DEFER_BUSY_MS: Millis = 900_000;
-/// Most times [`DEFER_BUSY_MS`] for which a chat is put off: four hours, so that it is tried twice in a working day.
+/// Maximum multiple of [`DEFER_BUSY_MS`]: four hours, so that a chat is retried twice per working
+/// day.
 pub const DEFER_BUSY_TIMES_MAX: u32 = 16;
-/// How long a chat is put off when no opening is known: four hours, for a rota may be written meanwhile.
+/// Deferral time if no opening is known: four hours, since a schedule may be added meanwhile.
 pub const DEFER_UNKNOWN_MS: Millis = 14_400_000;
-/// A chat older than two weeks that waited in vain once more expires: nobody expects an answer any more.
+/// A chat older than two weeks expires instead of being deferred. The visitor no longer expects an
+/// answer.
 pub const CHAT_AGE_MS_MAX: Millis = 1_209_600_000;
-/// How long a closed chat stays in the state, to be rated and read: ten minutes, then it is history.
+/// Time for which a closed chat stays in the state to be rated and read. Afterwards only the
+/// history has it.
 pub const CLOSED_KEPT_MS: Millis = 600_000;
-/// Events remembered by one chat; past it the oldest but the first goes: a story people read, held in memory while the
-/// chat is open.
+/// Maximum timeline events per chat, to keep it readable and bound memory. The oldest except the
+/// first is dropped.
 pub const EVENTS_MAX: usize = 64;
-/// Candidates recorded with one decision: who was chosen, who was next and what kept some others; everybody can be had
-/// by living through the past again.
+/// Maximum candidates recorded with a decision. A replay can recover all of them.
 pub const CANDIDATES_MAX: usize = 16;
-/// Most other kinds of waiting chats that an expected wait takes into account. If there are more, none is given.
-pub const LINES_WEIGHED_MAX: usize = 64;
-/// Kinds of chats remembered in the indexes though nobody of the kind waits: to come back costs a look at all benches.
-pub const LINES_MAX: usize = 1_000;
+/// Maximum other chat groups that an estimated wait considers. With more, there is no estimate.
+pub const ESTIMATE_GROUPS_MAX: usize = 64;
+/// Number of chat groups up to which empty ones stay cached. Recreating one scans the agent groups.
+pub const CHAT_GROUPS_MAX: usize = 1_000;

@@ -79,13 +79,13 @@ impl State {
     /// Visits the chats of all affected groups in serving order. Each gets the best of all
     /// available agents.
     pub(crate) fn match_waiting_chats(&mut self) {
-        if self.work.benches.is_empty() && self.work.lines.is_empty() {
+        if self.work.agent_groups.is_empty() && self.work.chat_groups.is_empty() {
             return;
         }
         let sun = self.sun_order();
         loop {
-            let mut chat_groups = std::mem::take(&mut self.work.lines);
-            for agent_group in std::mem::take(&mut self.work.benches) {
+            let mut chat_groups = std::mem::take(&mut self.work.chat_groups);
+            for agent_group in std::mem::take(&mut self.work.agent_groups) {
                 if !mutants::is(Mutant::FreeUnseen) {
                     chat_groups.extend(&self.index.agent_groups[agent_group].chat_groups);
                 }

@@ -1,17 +1,17 @@
-//! What the organisation is made of: configuration objects and the chat with its phases.
+//! The domain model: configuration objects and chat phases.
 
 use crate::ids::*;
 
-/// How well someone speaks a language. Ordered: a higher value is better.
+/// Language proficiency. A higher value is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
     /// Through machine translation.
     Translated = 1,
-    /// Gets by.
+    /// Working proficiency.
     Working = 2,
-    /// At ease.
+    /// Fluent speaker.
     Fluent = 3,
-    /// Mother tongue.
+    /// Native speaker.
     Native = 4,
 }
 
@@ -20,14 +20,14 @@ pub enum Level {
 pub struct LanguageLevel {
     /// Canonical tag.
     pub language: Language,
-    /// How well.
+    /// The proficiency.
     pub level: Level,
 }
 
 /// A skill with a level 1..=10.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SkillLevel {
-    /// Which skill.
+    /// The skill.
     pub skill: SkillId,
     /// 1..=10.
     pub level: u32,
@@ -38,7 +38,7 @@ pub struct SkillLevel {
 pub struct WantedLanguage {
     /// Canonical tag.
     pub language: Language,
-    /// How much the visitor wants it, 100..=1000 in steps of 100: the `q` of Accept-Language in thousandths.
+    /// The `q` value of Accept-Language in thousandths, 100..=1000 in steps of 100.
     pub weight: u32,
 }
 
@@ -49,36 +49,36 @@ pub struct Workspace {
     pub name: String,
     /// `fallbacks[wanted]` = languages also acceptable, in order, once a relaxation step allows it.
     pub fallbacks: Vec<(Language, Vec<Language>)>,
-    /// What orders the chats that wait.
-    pub order: Order,
-    /// What a chat takes by channel and kind; one that none names takes one unit. At most `limits::LOADS_MAX`.
-    pub loads: Vec<Load>,
-    /// Who worked this long without a break is reminded to take one; 0 = nobody is; at most a day.
+    /// The serving order of waiting chats.
+    pub order: ServingOrder,
+    /// Chat weights by channel and kind; at most `limits::LOADS_MAX`. Other chats take one unit.
+    pub loads: Vec<ChannelLoad>,
+    /// Working time after which an agent is reminded to take a break; 0 = never; at most a day.
     pub break_after_ms: u32,
-    /// What counts as a break: so long on a break or signed off.
+    /// Minimum time on a break or signed off that counts as a break.
     pub break_ms: u32,
 }
 
-/// What orders the chats that wait, before their head start (see [`crate::order`]).
+/// The base order of waiting chats, before their head start (see [`crate::priority`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub enum Order {
-    /// Who came first.
+pub enum ServingOrder {
+    /// Earliest arrival first.
     #[default]
     Arrival = 1,
-    /// Whose first answer is due first: the arrival and the queue's answer target.
+    /// Earliest deadline first: the arrival plus the queue's answer target.
     Deadline = 2,
 }
 
-/// What a chat of one channel and kind takes of an agent.
+/// The capacity that a chat of one channel and kind takes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Load {
+pub struct ChannelLoad {
     /// Channel, such as `chat` or `e-mail`; a plain id.
     pub channel: String,
     /// Kind, such as `sales`; empty = every kind of the channel that no other load names.
     pub kind: String,
     /// Capacity units, 1..=100.
     pub weight: u32,
-    /// Whether it may also take the agent's extra units.
+    /// True if it may also take the agent's extra units.
     pub interrupting: bool,
 }
 
@@ -91,7 +91,7 @@ pub struct Region {
     pub zone: String,
     /// The region's working day as a schedule; gives the sun order.
     pub schedule: ScheduleId,
-    /// Regions that help out, nearest first; a step may let in the first so many.
+    /// Backup regions, nearest first. A relaxation step may allow the first few.
     pub neighbours: Vec<RegionId>,
 }
 
@@ -111,52 +111,51 @@ pub struct Schedule {
     pub id: ScheduleId,
     /// The spans.
     pub spans: Vec<Span>,
-    /// Up to when the spans are known; past it the node proposes a new resolution.
+    /// End of the resolved period. The node proposes an extension to go beyond it.
     pub horizon: Millis,
     /// Version of the zone data the spans were made with, such as `2026f`.
     pub zone_data: String,
     /// The source text the spans came from, opaque to the core, so that every node can resolve again.
     pub source: Vec<u8>,
-    /// Agents of this schedule are offered nothing new for this long before their working day ends, so that what
-    /// they hold can be finished in time; 0 = to the last moment; at most a day.
+    /// Offers stop this long before the working day ends, so that agents can finish; at most a day.
     pub last_offer_ms: u32,
-    /// Chats that an agent of this schedule still has at the end of their working day are handed over, with the agent
-    /// there until somebody takes over, and that for at most this long; 0 = they stay with the agent; at most a day.
+    /// Maximum wait for a handover of active chats at the end of the working day. The agent keeps
+    /// them meanwhile. 0 = no handover; at most a day.
     pub handover_ms: u32,
-    /// Whether a chat that nobody took over in that time goes back to the line, so that nobody is kept past the end;
-    /// otherwise it stays with the agent.
+    /// True if a chat is requeued when its handover times out. Otherwise it stays with the agent.
     pub handover_to_line: bool,
 }
 
-/// What a queue demands of an agent after a chat waited `after_ms`, and whom it prefers.
+/// A queue's requirements and preferences for agents once a chat has waited `after_ms`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RelaxationStep {
-    /// Waiting time from which the step holds; the first step has 0, then strictly rising.
+    /// Waiting time from which the step applies. 0 for the first step, then strictly increasing.
     pub after_ms: u32,
     /// The level the agent must speak one of the chat's languages at.
     pub language_level: Level,
-    /// How far what is spoken may be from what is wanted, 0 (the very same) ..= `limits::LANGUAGE_DISTANCE_MAX`.
+    /// Maximum language distance, 0 (exact) ..= `limits::LANGUAGE_DISTANCE_MAX`.
     pub language_distance_max: u32,
-    /// The visitor's second and later languages count from this weight on; above 1000 only the first counts.
+    /// Minimum weight of the visitor's second and later languages. Above 1000, only the first
+    /// counts.
     pub language_weight_min: u32,
-    /// Whether the workspace's fallbacks count, and with them all of the visitor's languages.
+    /// True to allow the workspace's fallbacks and all of the visitor's languages.
     pub fallback_languages: bool,
     /// Subtracted from every wanted skill level; a result of 0 or less drops the skill.
     pub skill_levels_off: u32,
-    /// Skills no longer wanted from here on.
+    /// Skills that this step does not require.
     pub skills_off: Vec<SkillId>,
     /// Regions whose agents may take the chat, empty = all.
     pub regions: Vec<RegionId>,
-    /// Lets in the chat's own region and this many of its neighbours; `None` = as `regions` says. A chat of no
-    /// region is let in everywhere.
+    /// Allows the chat's region and this many of its neighbours; `None` = use `regions`. A chat
+    /// without a region allows all regions.
     pub near: Option<u32>,
-    /// Agents of these regions come first, whatever the sun says; the first of them before the second.
+    /// Preferred regions, best first. Overrides the sun order.
     pub prefer_regions: Vec<RegionId>,
-    /// Agents who have these skills come first; who lacks fewer before who lacks more.
+    /// Preferred skills. Agents who lack fewer of them rank higher.
     pub prefer_skills: Vec<SkillLevel>,
-    /// Lets in agents whose rank in the queue is at most this, 1..=`limits::RANK_MAX`.
+    /// Maximum allowed rank of an agent in the queue, 1..=`limits::RANK_MAX`.
     pub rank_max: u32,
-    /// While nobody whom the step lets in is at work, the next one holds already.
+    /// True if the next step applies while no agent eligible at this step is at work.
     pub skip_if_nobody: bool,
 }
 
@@ -192,13 +191,14 @@ pub struct Queue {
     pub steps: Vec<RelaxationStep>,
     /// An offer not answered for this long goes to another agent; 1_000..=3_600_000.
     pub offer_timeout_ms: u32,
-    /// How many agents are offered a chat at once, 1..=`limits::OFFER_TO_MAX`; the first to accept has it.
+    /// Number of agents offered a chat at once, 1..=`limits::OFFER_TO_MAX`. The first to accept
+    /// gets it.
     pub offer_to: u32,
     /// The offer is accepted as soon as it is made; only with `offer_to` 1.
     pub auto_accept: bool,
-    /// Reasons an agent may decline with; empty = any words, or none.
+    /// Allowed reasons for declining; empty = any reason, or none.
     pub decline_reasons: Vec<String>,
-    /// How long a chat is kept from an agent who declined or ignored it; 0..=a day.
+    /// Time for which an agent who declined or ignored a chat is excluded from it; at most a day.
     pub refusal_ms: u32,
     /// Offers ignored in a row before the agent counts as not responding, 1..=100.
     pub ignored_max: u32,
@@ -206,29 +206,29 @@ pub struct Queue {
     pub wrap_up_ms: u32,
     /// A visitor who waited this long is given the out-of-hours answer; 1_000..=86_400_000.
     pub wait_ms_max: u32,
-    /// Most chats waiting; past it a new chat is refused; 1..=1_000_000.
+    /// Maximum waiting chats, 1..=1_000_000. Further chats are rejected.
     pub waiting_max: u32,
     /// Points of priority of every chat of the queue, 0..=9.
     pub priority: u32,
-    /// Points of priority added for a very important visitor, 0..=9.
+    /// Priority points added for a VIP visitor, 0..=9.
     pub vip_priority: u32,
     /// A point of priority is worth this many ms of waiting; 1..=86_400_000.
     pub ageing_ms: u32,
     /// Target of the first answer, for the service level.
     pub answer_target_ms: u32,
-    /// Percent of chats to be answered within the target, 1..=100; 0 = none promised.
+    /// Percentage of chats to answer within the target, 1..=100; 0 = no goal.
     pub service_level: u32,
-    /// Where its chats may also be served, and when; at most `limits::OVERFLOWS_MAX`. No cycles.
+    /// Overflow rules; at most `limits::OVERFLOWS_MAX`. They must not form a cycle.
     pub overflow: Vec<Overflow>,
-    /// Who comes first among agents who fit equally well.
+    /// The strategy for choosing among agents who fit equally well.
     pub strategy: Strategy,
     /// A returning visitor is offered to the last agent first for this long after the chat ended; 0 = off.
     pub sticky_ms: u32,
-    /// A chat waits this long for the agent it belongs to, should that agent be at work; at most an hour.
+    /// Time for which a chat is held for its preferred agent, if at work; at most an hour.
     pub hold_agent_ms: u32,
-    /// Then it waits this long for that agent's team, should anybody of it be at work; at most an hour.
+    /// Additional time for which a chat is held for that agent's team, if at work; at most an hour.
     pub hold_team_ms: u32,
-    /// No agent may go on a break who would leave fewer than this at work; 0 = everybody may.
+    /// A break is rejected if it would leave fewer agents at work; 0 = no minimum.
     pub staff_min: u32,
     /// Languages that the queue promises to serve, at most `limits::AGENT_LANGUAGES_MAX`. Reports use them, routing does
     /// not.
@@ -247,7 +247,7 @@ impl Default for Queue {
             auto_accept: false,
             decline_reasons: Vec::new(),
             refusal_ms: crate::limits::REFUSAL_MS,
-            ignored_max: crate::limits::IGNORED_MAX,
+            ignored_max: crate::limits::IGNORED_MAX_DEFAULT,
             wrap_up_ms: 0,
             wait_ms_max: 900_000,
             waiting_max: 10_000,
@@ -267,36 +267,36 @@ impl Default for Queue {
     }
 }
 
-/// Who comes first among agents who fit a chat equally well, after the sun. Ties go to the longest idle, then to
-/// the smaller id.
+/// Chooses among agents with equal fit and sun order. Ties go to the longest idle, then to the
+/// smaller id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Strategy {
-    /// Who has the smallest part of their capacity in use.
+    /// The agent with the smallest fraction of capacity in use.
     #[default]
     LeastOccupied = 1,
-    /// Who has been idle longest, however much they carry.
+    /// The agent idle longest, regardless of load.
     LongestIdle = 2,
-    /// Who was offered a chat longest ago.
+    /// The agent least recently offered a chat.
     RoundRobin = 3,
-    /// Who is farthest behind their share (stride scheduling: Waldspurger and Weihl, 1995).
+    /// The agent farthest behind their share (stride scheduling: Waldspurger and Weihl, 1995).
     Weighted = 4,
-    /// Who has the wanted skills at the highest levels, then as `LeastOccupied`.
+    /// The agent with the highest levels in the wanted skills, then as `LeastOccupied`.
     MostSkilled = 5,
 }
 
-/// Where a chat may also be served. All that is set must hold; set what should suffice by itself in an overflow of
-/// its own.
+/// A rule that lets another queue's agents serve a chat. All its conditions must hold; use separate
+/// rules for alternatives.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Overflow {
-    /// Waiting time from which it holds.
+    /// Waiting time from which the rule applies.
     pub after_ms: u32,
     /// The other queue.
     pub queue: QueueId,
-    /// Holds while this many chats or more wait in the queue that overflows; 0 = whatever their number.
+    /// Requires at least this many waiting chats in the source queue; 0 = no condition.
     pub waiting_min: u32,
-    /// Holds while nobody who serves the queue that overflows is at work.
+    /// Requires that no agent of the source queue is at work.
     pub no_agent: bool,
-    /// Holds while the service level of the queue that overflows is below this many percent; 0 = whatever it is.
+    /// Requires the source queue's service level to be below this percentage; 0 = no condition.
     pub service_level_below: u32,
 }
 
@@ -318,16 +318,17 @@ pub struct Agent {
     /// Skills, at most 64, none twice.
     pub skills: Vec<SkillLevel>,
     /// Queues served, at least one, none twice.
-    pub queues: Vec<Served>,
+    pub queues: Vec<QueueAssignment>,
     /// Capacity units, 1..=1000.
     pub capacity: u32,
     /// Units above capacity that interrupting chats alone may take, 0..=1000.
     pub extra: u32,
-    /// A newcomer's smaller capacity until each time, ordered; at most `limits::RAMPS_MAX`.
+    /// Reduced capacities for a new agent, ordered by end time; at most `limits::RAMPS_MAX`.
     pub ramp_up: Vec<Ramp>,
-    /// What part of the chats of a weighted queue they take beside others, 1..=`limits::SHARE_MAX`.
+    /// Relative share of chats in a weighted queue, 1..=`limits::SHARE_MAX`.
     pub share: u32,
-    /// Whether it is a program: asked before people, but never again for a chat that one of them handed on.
+    /// True for a bot. Bots rank before people, but are excluded once a bot has transferred or
+    /// declined the chat.
     pub bot: bool,
 }
 
@@ -346,7 +347,7 @@ impl Default for Agent {
             capacity: 1,
             extra: 0,
             ramp_up: Vec::new(),
-            share: crate::limits::SHARE_USUAL,
+            share: crate::limits::SHARE_DEFAULT,
             bot: false,
         }
     }
@@ -354,16 +355,16 @@ impl Default for Agent {
 
 /// A queue an agent serves.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Served {
-    /// Which.
+pub struct QueueAssignment {
+    /// The queue.
     pub queue: QueueId,
     /// 1 = first line; agents of a higher rank come after those of a lower one, or only from a later step on.
     pub rank: u32,
-    /// Most of its chats at a time; 0 = as many as capacity allows.
+    /// Maximum concurrent chats from this queue; 0 = limited only by capacity.
     pub chats_max: u32,
 }
 
-impl From<&str> for Served {
+impl From<&str> for QueueAssignment {
     fn from(queue: &str) -> Self {
         Self {
             queue: queue.into(),
@@ -376,13 +377,13 @@ impl From<&str> for Served {
 /// A smaller capacity until a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ramp {
-    /// Until when.
+    /// End time.
     pub until: Millis,
     /// Units, 1..=the agent's capacity.
     pub capacity: u32,
 }
 
-/// What an agent chose, or what happened to the session.
+/// An agent's status, chosen by the agent or set by session events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Presence {
     /// No session.
@@ -399,122 +400,123 @@ pub enum Presence {
     Lost,
 }
 
-/// Why a chat is closed.
+/// The reason a chat was closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Closed {
+pub enum ChatOutcome {
     /// An agent answered and ended it.
     Answered,
     /// The visitor left before an agent answered.
     Abandoned,
-    /// Waited in vain once more when it was older than `limits::CHAT_AGE_MS_MAX`.
+    /// The chat was older than `limits::CHAT_AGE_MS_MAX` when it would have been deferred.
     Expired,
 }
 
-/// What an assist is for: a second agent for a chat that has one.
+/// The purpose of an assist, a request for a second agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Takes the chat over; until then it stays with whom it has.
+    /// Takes the chat over. The current owner keeps it until then.
     Handover = 1,
     /// Advises the agent; the visitor does not notice.
     Consult = 2,
-    /// Joins the talk.
+    /// Joins the conversation.
     Join = 3,
-    /// As a handover, because the agent's working day is over.
+    /// An automatic handover at the end of the agent's working day.
     Relief = 4,
 }
 
-/// How a supervisor takes part in a chat.
+/// A supervisor's mode of participation in a chat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Watch {
-    /// Reads along, unnoticed by the visitor.
+pub enum SupervisionMode {
+    /// Reads the chat, invisibly to the visitor.
     Monitor = 1,
     /// Also speaks to the agents, unnoticed by the visitor.
     Whisper = 2,
-    /// Takes part for all to see.
+    /// Takes part, visibly to the visitor.
     Barge = 3,
 }
 
 /// A supervisor who takes part in a chat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watcher {
-    /// Who, as the caller is known; 1..=192 bytes.
+    /// The supervisor's actor name; 1..=192 bytes.
     pub who: String,
-    /// How.
-    pub how: Watch,
+    /// The mode.
+    pub mode: SupervisionMode,
 }
 
-/// Whether the visitor's page is there. It counts only for a live chat, which has a lease.
+/// The connection state of the visitor's page. Relevant only for a live chat, which has a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub enum Page {
-    /// It never was, or does not matter any more.
+pub enum PageState {
+    /// Never connected, or no longer relevant.
     #[default]
     Unknown,
-    /// It follows the chat by this node.
-    There(NodeId),
-    /// Gone; the lease ends then.
-    Gone(Millis),
+    /// Connected to this node.
+    Connected(NodeId),
+    /// Disconnected; the lease ends at this time.
+    Disconnected(Millis),
 }
 
-/// How a chat goes on elsewhere.
+/// The details of an escalation to an external channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tracking {
-    /// By what, such as `e-mail` or `phone`; a plain id.
+    /// The channel, such as `e-mail` or `phone`; a plain id.
     pub channel: String,
-    /// What it is known by there, such as a ticket number; at most 128 bytes.
+    /// External reference, such as a ticket number; at most `limits::CONTACT_BYTES_MAX` bytes.
     pub reference: String,
-    /// By when it must be closed, in ms from now; 60_000..=`limits::TRACKED_MS_MAX`.
+    /// Time allowed for closing the chat, in ms, within `limits::TRACKED_MS`.
     pub due_ms: u32,
-    /// For whoever looks at it next; empty = the last note stays.
+    /// A note for the next agent; empty keeps the previous note.
     pub note: String,
 }
 
 /// The region that a chat should go to first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Toward {
-    /// Which.
+pub struct RegionHold {
+    /// The region.
     pub region: RegionId,
-    /// For how long nobody else may take it, should anybody there be at work.
+    /// Time for which the chat is held for the region, if an agent there is at work.
     pub hold_ms: u32,
 }
 
-/// Why a chat is put off.
+/// The reason a chat is deferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PutOff {
+pub enum DeferralReason {
     /// Its queue was closed: it comes back as soon as that opens.
     Closed = 1,
-    /// It waited as long as the queue lets it. It keeps its place in line and is still offered.
-    Waited = 2,
-    /// The visitor asked to be called back then.
-    Asked = 3,
-    /// It could be served again, but the visitor's page is gone. Ends then if the page does not return.
+    /// It reached the maximum wait. It keeps its place in line and is still offered.
+    MaxWait = 2,
+    /// The visitor requested a call back at the due time.
+    CallBack = 3,
+    /// The chat could be served, but the visitor's page is disconnected. It ends at the due time
+    /// unless the page reconnects.
     PageGone = 4,
 }
 
-impl PutOff {
-    /// Every one, so that a written number can be read.
-    pub const ALL: [Self; 4] = [Self::Closed, Self::Waited, Self::Asked, Self::PageGone];
+impl DeferralReason {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 4] = [Self::Closed, Self::MaxWait, Self::CallBack, Self::PageGone];
 
-    /// For people.
-    pub(crate) fn words(self) -> &'static str {
+    /// Returns a human-readable description.
+    pub(crate) fn description(self) -> &'static str {
         match self {
             Self::Closed => "outside opening hours",
-            Self::Waited => "waited as long as the queue lets it",
-            Self::Asked => "the visitor asked for a later time",
+            Self::MaxWait => "reached the queue's maximum wait",
+            Self::CallBack => "the visitor asked for a later time",
             Self::PageGone => "the visitor's page is gone",
         }
     }
 }
 
-/// Where a chat is. Every phase but `Closed` has an owner or a deadline.
+/// The lifecycle phase of a chat. Every phase except `Closed` has an owner or a deadline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// In line since its arrival.
     Waiting,
     /// Shown to one agent, or to several at once, until `until`.
     Offered {
-        /// To whom: at least one, ordered by id.
+        /// The recipients: at least one, ordered by id.
         to: Vec<AgentId>,
-        /// When it is withdrawn.
+        /// Expiry time of the offer.
         until: Millis,
     },
     /// Owned by one agent.
@@ -522,29 +524,29 @@ pub enum Phase {
         /// The owner.
         agent: AgentId,
     },
-    /// Talk is over; the owner still holds the units until `until`.
+    /// The conversation has ended. The owner's capacity stays in use until `until`.
     WrapUp {
         /// The owner.
         agent: AgentId,
-        /// When it ends by itself.
+        /// Time at which wrap-up ends automatically.
         until: Millis,
     },
     /// The visitor was given the out-of-hours answer. The chat keeps its arrival time.
     Deferred {
-        /// When it returns to the line, or when somebody is expected to have time for it.
+        /// Time at which the chat returns to the line, or an agent is expected to be free.
         due: Millis,
-        /// Why.
-        why: PutOff,
+        /// The reason.
+        why: DeferralReason,
     },
-    /// Goes on by e-mail, phone or the like, and must be closed by `due`.
+    /// Continues on an external channel and must be closed by `due`.
     Tracked {
-        /// By what.
+        /// The external channel.
         channel: String,
-        /// What it is known by there.
+        /// The external reference.
         reference: String,
-        /// When it comes back to the line.
+        /// Time at which the chat is requeued.
         due: Millis,
     },
-    /// Over.
-    Closed(Closed),
+    /// The chat has ended.
+    Closed(ChatOutcome),
 }

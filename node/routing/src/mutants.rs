@@ -1,79 +1,81 @@
-//! Deliberate bugs, to show that the tests which promise something would notice. None of this is built unless the
-//! feature `mutants` is on, which nothing that ships turns on; then one of them may be chosen for the whole process.
+//! Mutants: deliberate bugs that prove the tests detect invariant violations.
+//!
+//! They are active only with the `mutants` feature, which release builds never enable. One mutant
+//! can be selected per process.
 
 /// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Mutant {
-    /// An offer is accepted whatever number the acceptance names.
+    /// An offer is accepted regardless of its assignment number.
     AcceptsOldOffers = 1,
-    /// A chat is accepted by whoever says so.
+    /// An agent can accept a chat that was not offered to them.
     AcceptsWithoutOffer,
     /// An older session may still act.
     SessionsUnfenced,
-    /// A resumed session keeps its number.
+    /// A resumed session keeps its epoch.
     SessionsUnnumbered,
-    /// A request that is repeated acts again.
+    /// A retried request is executed again.
     RequestsRepeat,
-    /// Answers to requests are not written down.
+    /// Cached answers are not persisted.
     AnswersForgotten,
-    /// A chat that comes back to the line counts from then on.
+    /// A requeued chat loses its arrival time.
     ArrivalLost,
-    /// A chat whose agent is gone goes with them.
+    /// A chat is dropped when its agent goes offline.
     ChatLost,
-    /// An offer stands for a day.
+    /// An offer stays open for a day.
     OffersStand,
-    /// Who has become free is not looked at.
+    /// Agents who become free are not matched.
     FreeUnseen,
-    /// One more chat than there is room for.
+    /// Agents take one unit above their capacity.
     OverCapacity,
-    /// Whoever came last is served first.
+    /// The newest chat is served first.
     NewestFirst,
     /// A chat that is over is not counted.
     Uncounted,
-    /// Time is what the leader says.
+    /// Time follows the leader's timestamp, even backwards.
     TimeRunsBack,
     /// Entries are acknowledged before they are on disk.
     AckBeforeSync,
     /// A vote is given before it is on disk.
     VoteBeforeSync,
-    /// A vote is not written down.
+    /// A vote is not persisted.
     VoteForgotten,
     /// Entries that another leader replaces stay in the log.
     ReplacedEntriesStay,
-    /// A disk that takes nothing more is taken for one that does.
+    /// A failed fsync is treated as a success.
     SyncFailureIgnored,
-    /// A read asks nobody whether it is still right.
+    /// A linearizable read skips the leadership check.
     ReadsStale,
-    /// What a node decides depends on which one it is.
+    /// A decision depends on the node that makes it.
     ReplicasDiffer,
-    /// A snapshot leaves something out.
+    /// A snapshot omits data.
     SnapshotLacks,
-    /// A node that starts again leaves something out.
+    /// A restart omits data.
     RestartLacks,
-    /// What a disk gives back is taken for what was written.
+    /// Data read from disk is not checked for corruption.
     DamageBelieved,
-    /// Of each caller only the last request is remembered.
+    /// Only the last request of each caller is deduplicated.
     LastRequestAlone,
-    /// A snapshot is in force before all of it is there.
+    /// A snapshot takes effect before it is complete.
     InstalledInPieces,
     /// Files beside the database are not synced.
     FilesUnsynced,
-    /// A node that starts again carries out entries of the log once more.
+    /// A restarted node applies log entries twice.
     AppliedTwice,
-    /// Of several kinds of chats that wait the one that is served last chooses first.
+    /// Chat groups are matched in reverse serving order.
     LaterFirst,
-    /// The end of writing up is forgotten.
+    /// The wrap-up deadline is not scheduled.
     DeadlineForgotten,
-    /// A repeated request id gets the first answer, whatever else the request says.
+    /// A reused request id gets the cached answer regardless of content.
     RepeatsUncompared,
-    /// A node takes its own clock for that of a majority.
+    /// A node trusts its own clock instead of the majority's.
     OwnClockBelieved,
     /// A chat that waited for the longest time leaves the line.
     DeferredLeavesLine,
 }
 
-/// All of them.
+/// All mutants.
 pub const ALL: [Mutant; 33] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
@@ -113,19 +115,19 @@ pub const ALL: [Mutant; 33] = [
 #[cfg(feature = "mutants")]
 static CHOSEN: std::sync::atomic::AtomicU8 = std::sync::atomic::AtomicU8::new(0);
 
-/// Whether this is the one that was chosen.
+/// Returns true if this mutant is selected.
 #[cfg(feature = "mutants")]
 pub fn is(mutant: Mutant) -> bool {
     CHOSEN.load(std::sync::atomic::Ordering::Relaxed) == mutant as u8
 }
 
-/// None is ever chosen.
+/// Returns false: mutants are disabled in this build.
 #[cfg(not(feature = "mutants"))]
 pub const fn is(_mutant: Mutant) -> bool {
     false
 }
 
-/// Chooses one, for the whole process.
+/// Selects a mutant for the whole process.
 #[cfg(feature = "mutants")]
 pub fn choose(mutant: Mutant) {
     CHOSEN.store(mutant as u8, std::sync::atomic::Ordering::Relaxed);

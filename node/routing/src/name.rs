@@ -1,21 +1,22 @@
-//! Short texts that are compared all the time: names are the keys of every index.
+//! A compact string with fast comparison, used for the keys of all indexes.
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// So many bytes lie within the name itself.
+/// Maximum length in bytes of a name stored inline.
 const SHORT_MAX: usize = 23;
 
-/// A text that never changes, ordered as texts are. A short one lies within the rows that hold it, and is compared in three
-/// steps of eight bytes; a long one is shared. Comparing was half of what a decision cost while names were compared byte by
-/// byte.
+/// An immutable string, ordered like `str`.
+///
+/// Short names are inline and compared as three 8-byte words, because comparison dominates the cost
+/// of matching. Long names are reference-counted.
 #[derive(Clone)]
-pub struct Name(Kept);
+pub struct Name(NameRepr);
 
 #[derive(Clone)]
-enum Kept {
+enum NameRepr {
     /// Bytes after the end are zero.
     Short {
         length: Length,
@@ -24,7 +25,8 @@ enum Kept {
     Long(Arc<str>),
 }
 
-/// A number up to [`SHORT_MAX`]. The compiler knows that it is no other, and tells long names, and none, by the rest.
+/// A length up to [`SHORT_MAX`]. The compiler uses the remaining values as niches for `Long` and
+/// `None`.
 #[rustfmt::skip]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Length {
@@ -37,9 +39,9 @@ const LENGTHS: [Length; SHORT_MAX + 1] = {
     [L0, L1, L2, L3, L4, L5, L6, L7, L8, L9, L10, L11, L12, L13, L14, L15, L16, L17, L18, L19, L20, L21, L22, L23]
 };
 
-/// Eight bytes from there on, as a number of the same order.
+/// Reads eight bytes at `from` as a big-endian number, which preserves their order.
 #[inline(always)]
-fn step(bytes: &[u8; SHORT_MAX], from: usize) -> u64 {
+fn read_word(bytes: &[u8; SHORT_MAX], from: usize) -> u64 {
     let eight = bytes[from..].first_chunk();
     eight.map_or(0, |eight| u64::from_be_bytes(*eight))
 }
@@ -48,12 +50,12 @@ impl Name {
     /// The text.
     pub fn as_str(&self) -> &str {
         match &self.0 {
-            // It was made of a text, so it is one.
-            Kept::Short { length, bytes } => {
+            // The bytes were copied from a `str`, so they are valid UTF-8.
+            NameRepr::Short { length, bytes } => {
                 let text = &bytes[..*length as usize];
                 std::str::from_utf8(text).unwrap_or_default()
             }
-            Kept::Long(text) => text,
+            NameRepr::Long(text) => text,
         }
     }
 }
@@ -64,9 +66,9 @@ impl From<&str> for Name {
             Some(&length) => {
                 let mut bytes = [0; SHORT_MAX];
                 bytes[..text.len()].copy_from_slice(text.as_bytes());
-                Kept::Short { length, bytes }
+                NameRepr::Short { length, bytes }
             }
-            None => Kept::Long(text.into()),
+            None => NameRepr::Long(text.into()),
         })
     }
 }
@@ -87,8 +89,8 @@ impl Ord for Name {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let (
-            Kept::Short { bytes: a, length },
-            Kept::Short {
+            NameRepr::Short { bytes: a, length },
+            NameRepr::Short {
                 bytes: b,
                 length: other,
             },
@@ -96,9 +98,9 @@ impl Ord for Name {
         else {
             return self.as_str().cmp(other.as_str());
         };
-        // The last eight begin with the end of those before them.
+        // The last word overlaps the previous one.
         for from in [0, 8, SHORT_MAX - 8] {
-            let (a, b) = (step(a, from), step(b, from));
+            let (a, b) = (read_word(a, from), read_word(b, from));
             if a != b {
                 return a.cmp(&b);
             }
@@ -156,7 +158,7 @@ mod tests {
     proptest! {
         #[test]
         fn names_are_the_texts_they_were_made_of_in_the_same_order(
-            // Few letters, so that many begin alike, with the byte that also stands after the end of short ones.
+            // A small alphabet gives common prefixes. It includes the padding byte of short names.
             a in "[\0a-bé]{0,26}", b in "[\0a-bé]{0,26}", all in ".{0,40}",
         ) {
             for text in [&a, &b, &all] {

@@ -10,7 +10,7 @@ use crate::matching::AgentRank;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::reason::Candidate;
-use crate::state::{AgentState, Chat, Key, State};
+use crate::state::{AgentState, Chat, EntityKey, State};
 
 impl State {
     /// Offers a waiting chat to agents, best first, and reserves capacity of each. The first to
@@ -78,7 +78,7 @@ impl State {
             let least = passes.map(|a| a.pass).min().unwrap_or(0);
             stats.pass = stats.pass.max(least);
             at = stats.pass;
-            self.work.dirty.push(Key::Stats(queue));
+            self.work.dirty.push(EntityKey::Stats(queue));
         }
         for id in agents {
             let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) else {
@@ -89,7 +89,7 @@ impl State {
             if weighted {
                 agent.pass = agent.pass.max(at) + STRIDE / u64::from(agent.config.share.max(1));
             }
-            self.work.dirty.push(Key::Agent(id.clone()));
+            self.work.dirty.push(EntityKey::Agent(id.clone()));
         }
     }
 
@@ -200,7 +200,7 @@ impl State {
         };
         let made = until - self.offer_timeout(&self.chats[chat]);
         let queue = self.queues.get(&self.chats[chat].queue);
-        let ignored_max = queue.map_or(IGNORED_MAX, |q| q.ignored_max);
+        let ignored_max = queue.map_or(IGNORED_MAX_DEFAULT, |q| q.ignored_max);
         self.withdraw_all(chat, EventKind::OfferTimedOut, "", true);
         for agent in to {
             self.count_ignored_offer(&agent, made, ignored_max);

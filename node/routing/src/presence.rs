@@ -148,7 +148,7 @@ impl State {
             a.overtime = false;
         });
         self.withdraw_offers(id, detail);
-        let held: Vec<ChatId> = self.held(id).map(|c| c.id.clone()).collect();
+        let held: Vec<ChatId> = self.held_chats(id).map(|c| c.id.clone()).collect();
         for chat in held {
             // Skip chats that were handed over meanwhile.
             let Some(held) = self.chats.get(&chat).filter(|c| c.holders().contains(id)) else {
@@ -215,7 +215,7 @@ impl State {
 
     pub(crate) fn withdraw_offers(&mut self, id: &AgentId, detail: &str) {
         let offers: Vec<ChatId> = self
-            .held(id)
+            .held_chats(id)
             .filter(|c| matches!(c.phase, Phase::Offered { .. }))
             .map(|c| c.id.clone())
             .collect();

@@ -28,9 +28,9 @@ impl State {
         let vip = if chat.vip { queue.vip_priority } else { 0 };
         let points = Millis::from(chat.priority + queue.priority + vip);
         let due = match self.workspace.order {
-            Order::Arrival if mutants::is(Mutant::NewestFirst) => -chat.arrived,
-            Order::Arrival => chat.arrived,
-            Order::Deadline => chat.arrived + Millis::from(queue.answer_target_ms),
+            ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -chat.arrived,
+            ServingOrder::Arrival => chat.arrived,
+            ServingOrder::Deadline => chat.arrived + Millis::from(queue.answer_target_ms),
         };
         due - points * Millis::from(queue.ageing_ms)
     }
@@ -50,8 +50,8 @@ impl State {
             .values()
             .map(|q| Millis::from(q.answer_target_ms));
         let spread = match self.workspace.order {
-            Order::Arrival => 0,
-            Order::Deadline => targets.clone().max().unwrap_or(0) - targets.min().unwrap_or(0),
+            ServingOrder::Arrival => 0,
+            ServingOrder::Deadline => targets.clone().max().unwrap_or(0) - targets.min().unwrap_or(0),
         };
         head - least + spread
     }

@@ -247,13 +247,13 @@ impl Candidate {
 impl Chat {
     /// Returns the named owner, or else the visitor's last agent.
     pub(crate) fn preferred_agent(&self) -> Option<&AgentId> {
-        self.owner.as_ref().or(self.last.as_ref())
+        self.owner.as_ref().or(self.last_agent.as_ref())
     }
 
     /// Returns the reason the chat has a preferred agent, if it has one.
     pub(crate) fn affinity(&self) -> Option<Affinity> {
         let owner = self.owner.as_ref().map(|_| Affinity::Owner);
-        owner.or(self.last.as_ref().map(|_| Affinity::Last))
+        owner.or(self.last_agent.as_ref().map(|_| Affinity::Last))
     }
 }
 

@@ -147,7 +147,7 @@ impl State {
             let waiting = self.index.chat_groups[*chat_group].waiting.iter().enumerate();
             let some = waiting.filter(|(_, set)| !set.is_empty());
             self.work
-                .lines
+                .chat_groups
                 .extend(some.map(|(stage, _)| (*chat_group, stage)));
         }
     }

@@ -7,7 +7,7 @@ use crate::ids::*;
 use crate::index::{Deadline, move_deadline};
 use crate::limits::SERVICE_MINUTES;
 use crate::model::*;
-use crate::state::{Key, State};
+use crate::state::{EntityKey, State};
 
 /// Recent statistics of a queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -145,7 +145,7 @@ impl State {
                 stats.minutes.push(last);
             }
         }
-        self.work.dirty.push(Key::Stats(queue.clone()));
+        self.work.dirty.push(EntityKey::Stats(queue.clone()));
         self.schedule_window_slide(queue);
         self.recheck_overflow(queue);
     }
@@ -171,7 +171,7 @@ impl State {
             return;
         };
         stats.minutes.retain(|m| m.minute >= from);
-        self.work.dirty.push(Key::Stats(queue.clone()));
+        self.work.dirty.push(EntityKey::Stats(queue.clone()));
         self.schedule_window_slide(queue);
         self.recheck_overflow(queue);
     }

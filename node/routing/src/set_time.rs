@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::effect::{Answer, Reject};
 use crate::ids::{Millis, ScheduleId};
 use crate::limits::TIME_MAX;
-use crate::model::{Page, Phase, PutOff};
+use crate::model::{PageState, Phase, DeferralReason};
 use crate::state::{AgentState, Chat, Meta, State};
 
 const MINUTE_MS: Millis = 60_000;
@@ -73,11 +73,11 @@ impl Phase {
             // deferred again.
             Phase::Deferred {
                 due,
-                why: PutOff::Waited,
+                why: DeferralReason::MaxWait,
             } => *due = shift_time(*due, by).min(*due),
             Phase::Deferred {
                 due,
-                why: PutOff::PageGone,
+                why: DeferralReason::PageGone,
             } => *due = shift_time(*due, by),
             // An opening time, or a time that the visitor chose.
             Phase::Deferred { .. } => {}
@@ -89,7 +89,7 @@ impl Phase {
 impl Chat {
     fn move_times(&mut self, by: Millis) {
         self.phase.move_times(by);
-        if let Page::Gone(until) = &mut self.page {
+        if let PageState::Disconnected(until) = &mut self.page {
             *until = shift_time(*until, by);
         }
         let times = [

@@ -1,4 +1,4 @@
-//! The replicated state: what must survive ([`Entity`]), and the indexes derived from it.
+//! The replicated state: durable entities ([`Entity`]) and the indexes derived from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,69 +28,69 @@ pub struct State {
     pub(crate) regions: BTreeMap<RegionId, Region>,
     pub(crate) schedules: BTreeMap<ScheduleId, Schedule>,
     pub(crate) queues: BTreeMap<QueueId, Queue>,
-    // What is large stands apart from its map: nearly half of a map's room is slack, and whatever is taken out moves its neighbours.
-    // Shared, so that what is written or told of it costs no copy.
+    // Large values live outside the map: nearly half of a B-tree is slack, and removals move
+    // neighbours. `Arc` also lets storage and subscribers use them without a copy.
     pub(crate) agents: BTreeMap<AgentId, Arc<AgentState>>,
     pub(crate) chats: BTreeMap<ChatId, Arc<Chat>>,
     pub(crate) languages: BTreeMap<Language, ResolvedLanguage>,
     pub(crate) visitors: BTreeMap<String, LastAgent>,
-    pub(crate) requests: BTreeMap<u64, Arc<Request>>,
+    pub(crate) requests: BTreeMap<u64, Arc<CachedRequest>>,
     pub(crate) stats: BTreeMap<QueueId, QueueStats>,
-    pub(crate) closures: BTreeMap<CloseTarget, EmergencyClose>,
+    pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
     pub(crate) api_keys: BTreeMap<String, ApiKey>,
     pub(crate) token_secret: Option<Secret>,
     pub(crate) index: Index,
-    pub(crate) work: Work,
-    /// A chat of whose decisions everybody is recorded, not a sample; never of a state that counts.
-    pub(crate) asked_of: Option<ChatId>,
+    pub(crate) work: PendingWork,
+    /// A chat whose decisions record all candidates rather than a sample. Set only in a replay.
+    pub(crate) traced_chat: Option<ChatId>,
 }
 
-/// What one command leaves to be told and written; emptied into the outcome.
+/// Scratch state of one command, drained into its outcome.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Work {
+pub(crate) struct PendingWork {
     pub(crate) effects: Vec<Effect>,
     /// Entities that changed, some more than once.
-    pub(crate) dirty: Vec<Key>,
+    pub(crate) dirty: Vec<EntityKey>,
     pub(crate) history: BTreeMap<ChatId, Arc<Chat>>,
     pub(crate) configured: bool,
     pub(crate) version: Option<ConfigVersion>,
     pub(crate) record: Option<AuditEntry>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
-    /// Lines and stages that a chat joined.
-    pub(crate) lines: BTreeSet<(ChatGroupId, usize)>,
-    /// Benches on which somebody became ready or gained room.
-    pub(crate) benches: BTreeSet<AgentGroupId>,
-    /// When chats of a line that cannot be served now come back, worked out once a command.
+    /// Chat groups and steps that need matching.
+    pub(crate) chat_groups: BTreeSet<(ChatGroupId, usize)>,
+    /// Agent groups in which an agent became available or gained capacity.
+    pub(crate) agent_groups: BTreeSet<AgentGroupId>,
+    /// Return times of deferred chats by chat group, cached for one command.
     pub(crate) due: BTreeMap<ChatGroupId, ReturnTime>,
 }
 
-/// Time, place in the log, and totals since the cluster began.
+/// Cluster-wide metadata: time, log position and totals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Meta {
     /// The cluster's time: that of the last command.
     pub now: Millis,
-    /// What operators' corrections of the time add to every leader's stamp, in ms; see [`crate::command::Command::SetTime`].
+    /// Offset added to every leader timestamp, in ms; see [`crate::command::Command::SetTime`].
     pub correction: Millis,
     /// Log index of the last command.
     pub index: u64,
-    /// Number the next remembered request gets.
+    /// Sequence number of the next cached request.
     pub request_next: u64,
-    /// Newest session of any agent removed since; a new agent's sessions come after it.
+    /// The highest epoch of any removed agent. A new agent's epochs start above it.
     pub epoch_floor: Epoch,
-    /// Number of the [`crate::version::Version`] of the configuration in force; 0 = never configured.
+    /// Number of the current [`crate::version::ConfigVersion`]; 0 = never configured.
     pub version: u64,
     /// The [`crate::feature_level`] of the cluster.
     pub feature_level: u32,
-    /// Where leadership is pinned to; `None` = nowhere.
+    /// The leadership pin, if any.
     pub pin: Option<LeadershipPin>,
-    /// Where the records of what operators did end.
+    /// The head of the audit chain.
     pub audit: AuditChain,
     /// Nodes that are drained.
     pub drains: BTreeMap<NodeId, NodeDrain>,
-    /// Nodes that may come in.
+    /// Nodes that may join.
     pub invited: BTreeMap<NodeId, Invitation>,
-    /// What became of all chats.
+    /// Chat counts since the cluster was created.
     pub totals: Totals,
 }
 
@@ -113,68 +113,70 @@ impl Default for Meta {
     }
 }
 
-/// What became of all chats. `accepted` = `answered + abandoned + expired +` chats not closed.
+/// Cumulative chat counts. `accepted` = `answered + abandoned + expired` + open chats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Chats taken in.
+    /// Chats started.
     pub accepted: u64,
     /// Chats closed after an agent answered.
     pub answered: u64,
     /// Chats whose visitor left before an answer.
     pub abandoned: u64,
-    /// Chats put off too often.
+    /// Chats that exceeded the maximum age.
     pub expired: u64,
-    /// Times a chat was put off.
+    /// Number of deferrals.
     pub deferrals: u64,
     /// Offers made.
     pub offers: u64,
 }
 
-/// An agent: the configuration and what the session made of it.
+/// An agent's configuration and session state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AgentState {
     /// As configured.
     pub config: Agent,
-    /// What the agent chose, or what happened to the session.
+    /// The current presence.
     pub presence: Presence,
-    /// What a resumed session comes back to.
+    /// The presence to restore when a lost session resumes.
     pub presence_before: Presence,
-    /// The session that counts; 0 = never had one.
+    /// Epoch of the current session; 0 = never had one.
     pub epoch: Epoch,
-    /// The session that was opened anew and that all since have resumed; 0 = not known.
+    /// Epoch of the last fresh session, which all later ones resumed; 0 = unknown.
     pub epoch_first: Epoch,
     /// The node holding the session; 0 = none.
     pub node: NodeId,
     /// Grace the session asked for.
     pub grace_ms: u32,
-    /// When a lost session's chats go back to the line.
+    /// Time at which a lost session's chats are requeued.
     pub grace_until: Millis,
     /// Offers ignored in a row.
     pub ignored: u32,
-    /// When the last of them was ignored. Of offers open at the same time only one counts.
+    /// Time of the last ignored offer. Concurrent offers count once.
     pub ignored_at: Millis,
-    /// Whether the agent takes chats off shift too, until they sign off or choose a presence without it.
+    /// True if the agent takes chats off shift too, until they sign off or choose a presence
+    /// without it.
     pub overtime: bool,
-    /// Since when the agent has taken, let go or declined nothing; the longest idle is preferred.
+    /// Time the agent last accepted, released or declined a chat. The longest idle agent is
+    /// preferred.
     pub idle_since: Millis,
     /// Load above capacity left over from a lowered capacity; no new chat is offered meanwhile.
     pub excess: u32,
-    /// Log index at which they were last offered a chat; who was longest ago has the next turn. 0 = never.
+    /// Log index of the agent's last offer, for round robin; 0 = none.
     pub turn: u64,
-    /// How far they have come on their share: each offer adds [`crate::limits::STRIDE`] divided by the share.
+    /// The stride-scheduling pass. Each offer adds [`crate::limits::STRIDE`] divided by the share.
     pub pass: u64,
-    /// What they have done since they were first known.
-    pub tally: Tally,
-    /// Since when they have worked without a break; 0 = they are not at work.
+    /// Counters since the agent was created.
+    pub tally: AgentCounters,
+    /// Start of the current work period without a break; 0 = not at work.
     pub working_since: Millis,
     /// When they last stopped working.
     pub stopped_at: Millis,
-    /// Whether they were reminded that a break is due.
+    /// True if they were reminded that a break is due.
     pub break_due: bool,
 }
 
 impl AgentState {
-    /// One who was never there; sessions come after `epoch`.
+    /// Creates an offline agent whose sessions start after `epoch`.
     pub(crate) fn new(config: Agent, epoch: Epoch) -> Self {
         Self {
             config,
@@ -192,7 +194,7 @@ impl AgentState {
             excess: 0,
             turn: 0,
             pass: 0,
-            tally: Tally::default(),
+            tally: AgentCounters::default(),
             working_since: 0,
             stopped_at: 0,
             break_due: false,
@@ -200,18 +202,18 @@ impl AgentState {
     }
 }
 
-/// What an agent has done since they were first known.
+/// An agent's cumulative counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct AgentCounters {
     /// Offers made to them.
     pub offers: u64,
-    /// Of those, accepted.
+    /// Offers accepted.
     pub accepted: u64,
-    /// Declined.
+    /// Offers declined.
     pub declined: u64,
-    /// Not answered in time.
+    /// Offers that timed out.
     pub ignored: u64,
-    /// Chats brought to their end.
+    /// Chats handled to completion.
     pub handled: u64,
     /// Time from their acceptance to the end of wrap-up, in ms.
     pub handle_ms: u64,
@@ -224,19 +226,19 @@ pub struct Chat {
     pub id: ChatId,
     /// The queue it waits in or was served from.
     pub queue: QueueId,
-    /// Where it is.
+    /// The lifecycle phase.
     pub phase: Phase,
     /// The visitor's languages, best first.
     pub languages: Vec<WantedLanguage>,
     /// The visitor's region, when known.
     pub region: Option<RegionId>,
-    /// Who the visitor is; may be empty.
+    /// The visitor's id; may be empty.
     pub visitor: String,
     /// Skills wanted, ordered by skill.
     pub skills: Vec<SkillLevel>,
     /// 0..=9.
     pub priority: u32,
-    /// Whether the visitor is very important.
+    /// True for a VIP visitor.
     pub vip: bool,
     /// Channel by which it came.
     pub channel: String,
@@ -244,67 +246,68 @@ pub struct Chat {
     pub kind: String,
     /// Capacity units.
     pub weight: u32,
-    /// Whether it may take an agent's extra units.
+    /// True if it may take an agent's extra units.
     pub interrupting: bool,
-    /// The agent it belongs to, as whoever started it said.
+    /// The agent named as owner when the chat started.
     pub owner: Option<AgentId>,
-    /// Who spoke with the visitor last, as far as the queue cared when it arrived.
-    pub last: Option<AgentId>,
-    /// Where it should go first.
-    pub toward: Option<Toward>,
-    /// Whether a bot handed it on, so that only people may take it.
+    /// The visitor's previous agent, if the queue was sticky at arrival.
+    pub last_agent: Option<AgentId>,
+    /// The region to try first.
+    pub region_hold: Option<RegionHold>,
+    /// True if bots are excluded because a bot transferred or declined the chat.
     pub people_only: bool,
-    /// For an assist: the chat it is for, and for what. An assist is routed as a chat is, but nobody sees it except
-    /// agents; it ends with its chat.
+    /// For an assist: the parent chat and the purpose. An assist is routed like a chat, is visible
+    /// only to agents, and ends with its parent.
     pub assist: Option<(ChatId, Purpose)>,
-    /// For an assist: how long it waits for somebody, in ms; 0 = as long as the queue lets it.
+    /// For an assist: the maximum wait in ms; 0 = the queue's maximum.
     pub patience_ms: u32,
-    /// How many assists were asked for it; numbers them.
-    pub asked: u32,
-    /// A live chat is given up when the visitor's page is away for so long, in ms; 0 = asynchronous: the visitor may
-    /// leave and come back days later.
+    /// Number of assists requested so far, used for their ids.
+    pub assist_count: u32,
+    /// A live chat ends if the visitor's page is disconnected for this many ms. 0 = asynchronous:
+    /// the visitor may return days later.
     pub lease_ms: u32,
-    /// Whether the visitor's page is there.
-    pub page: Page,
-    /// What the visitor left to be answered; empty = nothing.
+    /// The connection state of the visitor's page.
+    pub page: PageState,
+    /// The visitor's offline message; may be empty.
     pub message: String,
-    /// How to come back to the visitor, such as a phone number; empty = not told.
+    /// The visitor's contact details, such as a phone number; may be empty.
     pub contact: String,
     /// When the visitor wants to be called back; 0 = as soon as possible, or not asked for.
     pub call_back: Millis,
     /// Supervisors who take part, in the order they came.
     pub watchers: Vec<Watcher>,
-    /// Queue in reach by which its agent was found; empty until first offered.
+    /// The reachable queue through which its agent was found; empty until first offered.
     pub via: QueueId,
-    /// The wait told at its arrival, in ms; `None` = nothing was known.
+    /// The wait estimated at arrival, in ms, if any.
     pub estimate_ms: Option<u32>,
     /// First message.
     pub topic: String,
-    /// Note of the last agent who handed it on.
+    /// The note from the last transfer.
     pub note: String,
-    /// When the visitor first asked; never changes.
+    /// Arrival time; never changes.
     pub arrived: Millis,
-    /// When it joined the present line; relaxation counts from here.
+    /// Start of the current wait. Relaxation counts from here.
     pub since: Millis,
     /// Counts offers; fences late answers.
     pub assignment: u64,
-    /// Times it was put off.
+    /// Number of deferrals.
     pub deferrals: u32,
-    /// Agents it is kept from, and until when.
+    /// Excluded agents, each with the end of the exclusion.
     pub refusals: Vec<(AgentId, Millis)>,
-    /// The agent who transferred it. Until then it is kept from them while another agent at work could take it.
+    /// The agent who transferred the chat. They are excluded until this time, while another
+    /// eligible agent is at work.
     pub transferred_by: Option<(AgentId, Millis)>,
     /// When an agent first took it; 0 = not yet.
     pub answered: Millis,
-    /// Who took it last.
+    /// The agent who accepted it last.
     pub answered_by: Option<AgentId>,
     /// When it closed; 0 = open.
     pub closed: Millis,
     /// The visitor's rating, 1..=5; 0 = none.
     pub stars: u32,
-    /// The visitor's words.
+    /// The visitor's rating comment.
     pub comment: String,
-    /// What happened and why.
+    /// The timeline.
     pub events: Vec<TimelineEvent>,
     /// Log index of the last command that changed it.
     pub index: u64,
@@ -313,32 +316,32 @@ pub struct Chat {
 /// The agent a visitor spoke with last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LastAgent {
-    /// Who.
+    /// The agent.
     pub agent: AgentId,
-    /// Until when that agent is preferred.
+    /// Time until which the agent is preferred.
     pub until: Millis,
 }
 
-/// A remembered answer to a request that was carried out. Refusals changed nothing and are not remembered: a
-/// repeat is weighed anew.
+/// A successful request with its cached answer. Rejected requests change nothing and are not
+/// cached, so retries are evaluated again.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Request {
-    /// Who asked.
+pub struct CachedRequest {
+    /// The caller.
     pub actor: Name,
     /// The id the caller chose.
     pub id: Name,
-    /// Digest of the whole request: the same id with another content is refused.
+    /// Digest of the whole request, to detect reuse of the id.
     pub digest: Digest,
-    /// When.
+    /// Time of the command.
     pub at: Millis,
-    /// Log index of the command that was carried out.
+    /// Log index of the executed command.
     pub index: u64,
-    /// What was answered.
+    /// The cached answer.
     pub answer: Answer,
 }
 
-impl Request {
-    /// Refuses a request with the same id and another content: it must not learn the answer.
+impl CachedRequest {
+    /// Rejects a request that reuses the id with different content, so that the answer cannot leak.
     ///
     /// # Errors
     /// [`Reject::Conflict`].
@@ -353,9 +356,9 @@ impl Request {
     }
 }
 
-/// Names one durable part of the state.
+/// Identifies one durable entity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Key {
+pub enum EntityKey {
     /// [`Meta`].
     Meta,
     /// [`Workspace`].
@@ -372,50 +375,50 @@ pub enum Key {
     Chat(ChatId),
     /// [`LastAgent`] of a visitor.
     Visitor(String),
-    /// [`Request`] by number.
+    /// [`CachedRequest`] by number.
     Request(u64),
-    /// [`Resolved`] of a tag.
+    /// [`ResolvedLanguage`] of a tag.
     Language(Language),
     /// [`QueueStats`] of a queue.
     Stats(QueueId),
-    /// [`Closure`] of a queue or region.
-    Closure(CloseTarget),
+    /// [`EmergencyClose`] of a queue or region.
+    EmergencyClose(CloseTarget),
     /// [`ApiKey`] by name.
     ApiKey(String),
-    /// What tokens of visitors are signed with.
+    /// The signing key for visitor tokens.
     TokenSecret,
 }
 
 /// One durable part of the state. Restoring from all of them gives the same state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Entity {
-    /// See [`Key::Meta`].
+    /// See [`EntityKey::Meta`].
     Meta(Meta),
-    /// See [`Key::Workspace`].
+    /// See [`EntityKey::Workspace`].
     Workspace(Workspace),
-    /// See [`Key::Region`].
+    /// See [`EntityKey::Region`].
     Region(Region),
-    /// See [`Key::Schedule`].
+    /// See [`EntityKey::Schedule`].
     Schedule(Schedule),
-    /// See [`Key::Queue`].
+    /// See [`EntityKey::Queue`].
     Queue(Queue),
-    /// See [`Key::Agent`].
+    /// See [`EntityKey::Agent`].
     Agent(Arc<AgentState>),
-    /// See [`Key::Chat`].
+    /// See [`EntityKey::Chat`].
     Chat(Arc<Chat>),
-    /// See [`Key::Visitor`].
+    /// See [`EntityKey::Visitor`].
     Visitor(String, LastAgent),
-    /// See [`Key::Request`].
-    Request(u64, Arc<Request>),
-    /// See [`Key::Language`].
+    /// See [`EntityKey::Request`].
+    Request(u64, Arc<CachedRequest>),
+    /// See [`EntityKey::Language`].
     Language(ResolvedLanguage),
-    /// See [`Key::Stats`].
+    /// See [`EntityKey::Stats`].
     Stats(QueueId, QueueStats),
-    /// See [`Key::Closure`].
-    Closure(CloseTarget, EmergencyClose),
-    /// See [`Key::ApiKey`].
+    /// See [`EntityKey::EmergencyClose`].
+    EmergencyClose(CloseTarget, EmergencyClose),
+    /// See [`EntityKey::ApiKey`].
     ApiKey(ApiKey),
-    /// See [`Key::TokenSecret`].
+    /// See [`EntityKey::TokenSecret`].
     TokenSecret(Secret),
 }
 
@@ -435,57 +438,57 @@ impl State {
                 Entity::Visitor(visitor, last) => drop(state.visitors.insert(visitor, last)),
                 Entity::Request(number, request) => drop(state.requests.insert(number, request)),
                 Entity::Language(l) => drop(state.languages.insert(l.language.clone(), l)),
-                Entity::Closure(what, c) => drop(state.closures.insert(what, c)),
+                Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
                 Entity::Stats(queue, stats) => drop(state.stats.insert(queue, stats)),
                 Entity::ApiKey(key) => drop(state.api_keys.insert(key.id.clone(), key)),
                 Entity::TokenSecret(secret) => state.token_secret = Some(secret),
             }
         }
         state.reindex();
-        // Whatever could be matched was, before it was written.
-        state.work = Work::default();
+        // Matching was complete before the state was persisted.
+        state.work = PendingWork::default();
         state
     }
 
-    /// One entity, or `None` when it is gone and its bytes are to be deleted.
-    pub fn entity(&self, key: &Key) -> Option<Entity> {
+    /// Returns an entity, or `None` if it was removed and must be deleted from storage.
+    pub fn entity(&self, key: &EntityKey) -> Option<Entity> {
         Some(match key {
-            Key::Meta => Entity::Meta(self.meta.clone()),
-            Key::Workspace => Entity::Workspace(self.workspace.clone()),
-            Key::Region(id) => Entity::Region(self.regions.get(id)?.clone()),
-            Key::Schedule(id) => Entity::Schedule(self.schedules.get(id)?.clone()),
-            Key::Queue(id) => Entity::Queue(self.queues.get(id)?.clone()),
-            Key::Agent(id) => Entity::Agent(self.agents.get(id)?.clone()),
-            Key::Chat(id) => Entity::Chat(self.chats.get(id)?.clone()),
-            Key::Visitor(v) => Entity::Visitor(v.clone(), self.visitors.get(v)?.clone()),
-            Key::Request(n) => Entity::Request(*n, self.requests.get(n)?.clone()),
-            Key::Language(tag) => Entity::Language(self.languages.get(tag)?.clone()),
-            Key::Closure(what) => Entity::Closure(what.clone(), self.closures.get(what)?.clone()),
-            Key::Stats(id) => Entity::Stats(id.clone(), self.stats.get(id)?.clone()),
-            Key::ApiKey(id) => Entity::ApiKey(self.api_keys.get(id)?.clone()),
-            Key::TokenSecret => Entity::TokenSecret(self.token_secret?),
+            EntityKey::Meta => Entity::Meta(self.meta.clone()),
+            EntityKey::Workspace => Entity::Workspace(self.workspace.clone()),
+            EntityKey::Region(id) => Entity::Region(self.regions.get(id)?.clone()),
+            EntityKey::Schedule(id) => Entity::Schedule(self.schedules.get(id)?.clone()),
+            EntityKey::Queue(id) => Entity::Queue(self.queues.get(id)?.clone()),
+            EntityKey::Agent(id) => Entity::Agent(self.agents.get(id)?.clone()),
+            EntityKey::Chat(id) => Entity::Chat(self.chats.get(id)?.clone()),
+            EntityKey::Visitor(v) => Entity::Visitor(v.clone(), self.visitors.get(v)?.clone()),
+            EntityKey::Request(n) => Entity::Request(*n, self.requests.get(n)?.clone()),
+            EntityKey::Language(tag) => Entity::Language(self.languages.get(tag)?.clone()),
+            EntityKey::EmergencyClose(what) => Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone()),
+            EntityKey::Stats(id) => Entity::Stats(id.clone(), self.stats.get(id)?.clone()),
+            EntityKey::ApiKey(id) => Entity::ApiKey(self.api_keys.get(id)?.clone()),
+            EntityKey::TokenSecret => Entity::TokenSecret(self.token_secret?),
         })
     }
 
-    /// The keys of everything durable, in order.
-    pub fn keys(&self) -> Vec<Key> {
-        let mut keys = vec![Key::Meta, Key::Workspace];
-        keys.extend(self.regions.keys().cloned().map(Key::Region));
-        keys.extend(self.schedules.keys().cloned().map(Key::Schedule));
-        keys.extend(self.queues.keys().cloned().map(Key::Queue));
-        keys.extend(self.agents.keys().cloned().map(Key::Agent));
-        keys.extend(self.chats.keys().cloned().map(Key::Chat));
-        keys.extend(self.visitors.keys().cloned().map(Key::Visitor));
-        keys.extend(self.requests.keys().copied().map(Key::Request));
-        keys.extend(self.languages.keys().cloned().map(Key::Language));
-        keys.extend(self.stats.keys().cloned().map(Key::Stats));
-        keys.extend(self.closures.keys().cloned().map(Key::Closure));
-        keys.extend(self.api_keys.keys().cloned().map(Key::ApiKey));
-        keys.extend(self.token_secret.map(|_| Key::TokenSecret));
+    /// Returns the keys of all entities, in order.
+    pub fn keys(&self) -> Vec<EntityKey> {
+        let mut keys = vec![EntityKey::Meta, EntityKey::Workspace];
+        keys.extend(self.regions.keys().cloned().map(EntityKey::Region));
+        keys.extend(self.schedules.keys().cloned().map(EntityKey::Schedule));
+        keys.extend(self.queues.keys().cloned().map(EntityKey::Queue));
+        keys.extend(self.agents.keys().cloned().map(EntityKey::Agent));
+        keys.extend(self.chats.keys().cloned().map(EntityKey::Chat));
+        keys.extend(self.visitors.keys().cloned().map(EntityKey::Visitor));
+        keys.extend(self.requests.keys().copied().map(EntityKey::Request));
+        keys.extend(self.languages.keys().cloned().map(EntityKey::Language));
+        keys.extend(self.stats.keys().cloned().map(EntityKey::Stats));
+        keys.extend(self.emergency_closes.keys().cloned().map(EntityKey::EmergencyClose));
+        keys.extend(self.api_keys.keys().cloned().map(EntityKey::ApiKey));
+        keys.extend(self.token_secret.map(|_| EntityKey::TokenSecret));
         keys
     }
 
-    /// Time, place in the log and totals.
+    /// Returns the cluster-wide metadata.
     pub fn meta(&self) -> &Meta {
         &self.meta
     }
@@ -509,7 +512,7 @@ impl State {
     pub fn agents(&self) -> &BTreeMap<AgentId, Arc<AgentState>> {
         &self.agents
     }
-    /// What tags mean, by tag.
+    /// Returns the locale data by tag.
     pub fn languages(&self) -> &BTreeMap<Language, ResolvedLanguage> {
         &self.languages
     }
@@ -517,7 +520,7 @@ impl State {
     pub fn chats(&self) -> &BTreeMap<ChatId, Arc<Chat>> {
         &self.chats
     }
-    /// When the earliest deadline falls due; the leader proposes a `Tick` then.
+    /// Returns the earliest deadline. The leader proposes a `Tick` at that time.
     pub fn next_deadline(&self) -> Option<Millis> {
         self.index.deadlines.first().map(|(at, _)| *at)
     }
@@ -526,13 +529,13 @@ impl State {
         self.index.holdings.get(agent).map_or(0, |h| h.load)
     }
     /// Chats offered to or held by the agent.
-    pub fn held(&self, agent: &AgentId) -> impl Iterator<Item = &Chat> {
+    pub fn held_chats(&self, agent: &AgentId) -> impl Iterator<Item = &Chat> {
         let held = self.index.holdings.get(agent);
         held.into_iter()
             .flat_map(|h| &h.chats)
             .filter_map(|id| self.chat(id).ok())
     }
-    /// Whether the agent's schedule says work; an agent without one is always on shift.
+    /// Returns true if the agent is on shift or has no schedule.
     pub fn on_shift(&self, agent: &AgentState) -> bool {
         agent
             .config
@@ -540,12 +543,12 @@ impl State {
             .as_ref()
             .is_none_or(|s| self.schedule_open(s))
     }
-    /// Whether the agent works now: on shift, or off it by their own wish.
-    pub fn works(&self, agent: &AgentState) -> bool {
+    /// Returns true if the agent is on shift or working overtime.
+    pub fn is_working(&self, agent: &AgentState) -> bool {
         agent.overtime || self.on_shift(agent)
     }
-    /// Whether the agent would be offered chats now, were they available: at work, and not just before the end of
-    /// their working day.
+    /// Returns true if the agent would get offers when available. They must be on overtime, or on
+    /// shift before the offer cutoff. Their region must not be closed.
     pub fn takes_chats(&self, agent: &AgentState) -> bool {
         let schedule = agent.config.schedule.as_ref();
         let schedule = schedule.and_then(|s| self.schedules.get(s));
@@ -553,26 +556,26 @@ impl State {
         let due = agent.overtime || (self.on_shift(agent) && !last);
         due && !self.is_region_closed(&agent.config.region)
     }
-    /// Whether a schedule is inside one of its spans now.
+    /// Returns true if a schedule is inside one of its spans now.
     pub fn schedule_open(&self, schedule: &ScheduleId) -> bool {
         self.schedules
             .get(schedule)
             .is_some_and(|s| s.contains(self.meta.now))
     }
-    /// Whether the queue is inside its opening hours.
+    /// Returns true if the queue is within its opening hours and not under an emergency close.
     pub fn queue_open(&self, queue: &Queue) -> bool {
         let schedule = queue.schedule.as_ref();
         schedule.is_none_or(|s| self.schedule_open(s)) && self.queue_emergency_close(&queue.id).is_none()
     }
-    /// How many chats of the queue are in each kind of phase.
+    /// Returns the queue's chat counts by phase.
     pub fn queue_counts(&self, queue: &QueueId) -> QueueCounts {
         self.index.counts.get(queue).copied().unwrap_or_default()
     }
-    /// The arrival of the queue's chat that waits longest.
+    /// Returns the earliest arrival time among the queue's waiting chats.
     pub fn oldest_waiting(&self, queue: &QueueId) -> Option<Millis> {
         self.index.arrivals.get(queue)?.first().map(|(at, _)| *at)
     }
-    /// A waiting chat's place in its queue, from 1, by the order in which chats are served.
+    /// Returns a waiting chat's position in its queue's serving order, from 1.
     pub fn position(&self, chat: &Chat) -> Option<u32> {
         if chat.phase != Phase::Waiting {
             return None;
@@ -584,7 +587,7 @@ impl State {
     pub fn agents_ready(&self, queue: &QueueId) -> u32 {
         self.index.ready_count(queue)
     }
-    /// Agents of the queue at work, with room for a chat or without.
+    /// Counts the queue's agents at work, free or not.
     pub fn agents_at_work(&self, queue: &QueueId) -> u32 {
         self.index.queue_at_work(queue) as u32
     }
@@ -596,8 +599,8 @@ impl State {
             .filter_map(|id| self.agents.get(id).map(Arc::as_ref))
     }
 
-    /// The remembered answer to a caller's request.
-    pub fn request(&self, actor: &str, id: &str) -> Option<&Request> {
+    /// Returns a caller's cached request.
+    pub fn cached_request(&self, actor: &str, id: &str) -> Option<&CachedRequest> {
         let key = (id.into(), actor.into());
         let request = self.requests.get(self.index.requests.get(&key)?);
         request.map(Arc::as_ref)
@@ -621,14 +624,14 @@ pub struct QueueCounts {
     pub active: u32,
     /// In wrap-up.
     pub wrap_up: u32,
-    /// Put off.
+    /// Deferred.
     pub deferred: u32,
-    /// Going on elsewhere.
+    /// Tracked on an external channel.
     pub tracked: u32,
 }
 
 impl Chat {
-    /// Who it is offered to or held by.
+    /// Returns the chat's owner, or the agents it is offered to.
     pub fn holders(&self) -> &[AgentId] {
         match &self.phase {
             Phase::Offered { to, .. } => to,
@@ -638,30 +641,31 @@ impl Chat {
             }
         }
     }
-    /// Whether agents may be offered it. A chat that waited too long stays in line, unless its visitor's page is gone.
+    /// Returns true if the chat can be offered. A chat past the maximum wait stays in line unless
+    /// its page is disconnected.
     pub fn in_line(&self) -> bool {
         let waited =
-            self.deferred() == Some(PutOff::Waited) && !mutants::is(Mutant::DeferredLeavesLine);
+            self.deferred() == Some(DeferralReason::MaxWait) && !mutants::is(Mutant::DeferredLeavesLine);
         self.phase == Phase::Waiting || (waited && !self.page_gone())
     }
-    /// Why it is deferred, if it is.
-    pub fn deferred(&self) -> Option<PutOff> {
+    /// Returns the reason if the chat is deferred.
+    pub fn deferred(&self) -> Option<DeferralReason> {
         match self.phase {
             Phase::Deferred { why, .. } => Some(why),
             _ => None,
         }
     }
-    /// Whether it is live and the visitor's page does not follow it.
+    /// Returns true if the chat is live and the visitor's page is disconnected.
     pub(crate) fn page_gone(&self) -> bool {
-        self.lease_ms > 0 && !matches!(self.page, Page::There(_))
+        self.lease_ms > 0 && !matches!(self.page, PageState::Connected(_))
     }
-    /// Whether it is over.
+    /// Returns true if the chat is closed.
     pub fn is_closed(&self) -> bool {
         matches!(self.phase, Phase::Closed(_))
     }
-    /// It lives on without the visitor's page.
-    pub(crate) fn be_asynchronous(&mut self) {
+    /// Removes the lease, so that the chat outlives the visitor's page.
+    pub(crate) fn make_asynchronous(&mut self) {
         self.lease_ms = 0;
-        self.page = Page::Unknown;
+        self.page = PageState::Unknown;
     }
 }

@@ -25,7 +25,7 @@ pub enum TransferTo {
     /// Agents of the chat's queue who have these skills in addition to those already required.
     Skills(Vec<SkillLevel>),
     /// The agents of a region, exclusively for a time.
-    Region(Toward),
+    Region(RegionHold),
 }
 
 /// A validated transfer target.
@@ -80,11 +80,11 @@ impl Validate for TransferTo {
 impl TransferTo {
     /// Updates the chat's routing requirements for this target.
     pub(crate) fn apply_to(&self, chat: &mut Chat) {
-        chat.toward = None;
+        chat.region_hold = None;
         match self {
             Self::Queue(queue) => chat.queue = queue.clone(),
             Self::Agent(_) => {}
-            Self::Region(to) => chat.toward = Some(to.clone()),
+            Self::Region(to) => chat.region_hold = Some(to.clone()),
             Self::Skills(skills) => {
                 for new in skills {
                     match chat.skills.iter_mut().find(|s| s.skill == new.skill) {
@@ -197,7 +197,7 @@ impl State {
             c.note = note.to_owned();
             c.people_only |= bot;
             if take_back {
-                c.last = Some(agent.clone());
+                c.last_agent = Some(agent.clone());
             } else {
                 c.transferred_by = Some((agent.clone(), until));
             }
@@ -249,7 +249,7 @@ impl State {
         &mut self,
         id: &ChatId,
         supervisor: &str,
-        how: Option<Watch>,
+        how: Option<SupervisionMode>,
     ) -> Result<Answer, Reject> {
         let chat = self.chat(id)?;
         self.check_visitor_chat(id)?;
@@ -258,7 +258,7 @@ impl State {
                 "chat '{id}' is over; there is nothing to follow"
             )));
         }
-        let there = chat.watchers.iter().find(|w| w.who == supervisor).map(|w| w.how);
+        let there = chat.watchers.iter().find(|w| w.who == supervisor).map(|w| w.mode);
         if there == how {
             return Ok(self.chat_answer(id));
         }
@@ -271,18 +271,18 @@ impl State {
         }
         let words = match how {
             None => "stops supervising",
-            Some(Watch::Monitor) => "monitors",
-            Some(Watch::Whisper) => "whispers to the agents",
-            Some(Watch::Barge) => "joins",
+            Some(SupervisionMode::Monitor) => "monitors",
+            Some(SupervisionMode::Whisper) => "whispers to the agents",
+            Some(SupervisionMode::Barge) => "joins",
         };
         let event = self.new_event(EventKind::Supervised, None, &format!("{supervisor} {words}"));
         self.edit_chat(id, |c| {
             match (how, c.watchers.iter_mut().find(|w| w.who == supervisor)) {
                 (None, _) => c.watchers.retain(|w| w.who != supervisor),
-                (Some(how), Some(there)) => there.how = how,
+                (Some(how), Some(there)) => there.mode = how,
                 (Some(how), None) => c.watchers.push(Watcher {
                     who: supervisor.to_owned(),
-                    how,
+                    mode: how,
                 }),
             }
             c.push_event(event);

@@ -14,9 +14,9 @@ impl State {
     /// Records that the visitor's page is connected to `node`.
     pub(crate) fn visitor_seen(&mut self, id: &ChatId, node: NodeId) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
-        if !self.chat(id)?.is_closed() && self.chats[id].page != Page::There(node) {
-            self.edit_chat(id, |c| c.page = Page::There(node));
-            if self.chats[id].deferred() == Some(PutOff::PageGone) {
+        if !self.chat(id)?.is_closed() && self.chats[id].page != PageState::Connected(node) {
+            self.edit_chat(id, |c| c.page = PageState::Connected(node));
+            if self.chats[id].deferred() == Some(DeferralReason::PageGone) {
                 self.return_to_line(id);
             }
         }
@@ -26,7 +26,7 @@ impl State {
     /// Records that the visitor's page disconnected from `node`.
     pub(crate) fn visitor_gone(&mut self, id: &ChatId, node: NodeId) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
-        if self.chat(id)?.page == Page::There(node) {
+        if self.chat(id)?.page == PageState::Connected(node) {
             self.restart_lease(id);
         }
         Ok(self.chat_answer(id))
@@ -43,8 +43,8 @@ impl State {
     /// Restarts the lease after the page disconnected, or after a period without a leader.
     pub(crate) fn restart_lease(&mut self, id: &ChatId) {
         let page = match self.chats[id].lease_ms {
-            0 => Page::Unknown,
-            lease => Page::Gone(self.meta.now + Millis::from(lease)),
+            0 => PageState::Unknown,
+            lease => PageState::Disconnected(self.meta.now + Millis::from(lease)),
         };
         self.edit_chat(id, |c| c.page = page);
     }
@@ -53,7 +53,7 @@ impl State {
     pub(crate) fn expire_lease(&mut self, id: &ChatId) {
         let event = self.new_event(EventKind::VisitorGone, None, "");
         self.edit_chat(id, |c| {
-            c.page = Page::Unknown;
+            c.page = PageState::Unknown;
             c.push_event(event);
         });
         // An open chat can always be left.
@@ -97,24 +97,24 @@ impl State {
         };
         let event = self.new_event(EventKind::MessageLeft, None, &detail);
         if at != 0 {
-            self.withdraw_all(id, EventKind::OfferWithdrawn, PutOff::Asked.words(), false);
+            self.withdraw_all(id, EventKind::OfferWithdrawn, DeferralReason::CallBack.description(), false);
         }
         self.edit_chat(id, |c| {
-            c.be_asynchronous();
+            c.make_asynchronous();
             c.message = text.to_owned();
             c.contact = contact.to_owned();
             c.call_back = at;
             if at != 0 {
                 c.phase = Phase::Deferred {
                     due: at,
-                    why: PutOff::Asked,
+                    why: DeferralReason::CallBack,
                 };
             }
             c.push_event(event);
         });
         match self.chats[id].deferred() {
             // The visitor can be reached now, or no longer asks for a later time.
-            Some(PutOff::PageGone | PutOff::Asked) if at == 0 => self.return_to_line(id),
+            Some(DeferralReason::PageGone | DeferralReason::CallBack) if at == 0 => self.return_to_line(id),
             _ => {}
         }
         Ok(self.chat_answer(id))
@@ -141,7 +141,7 @@ impl State {
                 reference: track.reference.clone(),
                 due,
             };
-            c.be_asynchronous();
+            c.make_asynchronous();
             if !track.note.is_empty() {
                 c.note = track.note.clone();
             }
@@ -167,7 +167,7 @@ impl State {
         let event = self.new_event(EventKind::Ended, None, &format!("by {actor}: {outcome}"));
         self.append_chat_event(id, event);
         self.meta.totals.answered += 1;
-        self.close_chat(id, Closed::Answered);
+        self.close_chat(id, ChatOutcome::Answered);
         Ok(self.chat_answer(id))
     }
 

@@ -108,7 +108,7 @@ impl State {
         };
         let mut offered: Vec<Chat> = effects.iter().filter_map(theirs).cloned().collect();
         // Auto-accepted chats produce no offer effect.
-        let accepted = copy.held(agent).filter(|c| {
+        let accepted = copy.held_chats(agent).filter(|c| {
             let had = self
                 .chats
                 .get(&c.id)

@@ -9,7 +9,7 @@ use meridian_routing::command::*;
 use meridian_routing::ids::*;
 use meridian_routing::invariants;
 use meridian_routing::model::{Phase, Presence};
-use meridian_routing::state::{Key, State};
+use meridian_routing::state::{EntityKey, State};
 use proptest::prelude::*;
 use support::Play;
 
@@ -157,7 +157,7 @@ fn lines(state: &State, line: &str) -> Vec<String> {
 
 /// What an agent who holds something would do next, chosen by `n`.
 fn act(state: &State, agent: &str, n: u64) -> Option<String> {
-    let held: Vec<_> = state.held(&agent.into()).collect();
+    let held: Vec<_> = state.held_chats(&agent.into()).collect();
     let chat = held.get(n as usize % held.len().max(1))?;
     let id = &chat.id;
     Some(match (&chat.phase, n % 4) {
@@ -308,7 +308,7 @@ const WRONG_MS: Millis = 8 * 3_600_000;
 
 /// The agents, chats and memory of a cluster: everything but what tells of its log.
 fn kept(state: &State) -> Vec<String> {
-    let keys = state.keys().into_iter().filter(|key| *key != Key::Meta);
+    let keys = state.keys().into_iter().filter(|key| *key != EntityKey::Meta);
     keys.map(|key| format!("{:?}", state.entity(&key)))
         .collect()
 }

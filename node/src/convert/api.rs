@@ -181,10 +181,10 @@ pub fn changes(config: &api::Configuration, now: Millis) -> Result<Vec<ConfigCha
     Ok(out)
 }
 
-fn order(number: i32) -> Result<Order, Reject> {
+fn order(number: i32) -> Result<ServingOrder, Reject> {
     match api::ChatOrder::try_from(number) {
-        Ok(api::ChatOrder::Unspecified | api::ChatOrder::Arrival) => Ok(Order::Arrival),
-        Ok(api::ChatOrder::Deadline) => Ok(Order::Deadline),
+        Ok(api::ChatOrder::Unspecified | api::ChatOrder::Arrival) => Ok(ServingOrder::Arrival),
+        Ok(api::ChatOrder::Deadline) => Ok(ServingOrder::Deadline),
         Err(_) => Err(invalid(
             "workspace.order",
             format!("{number} is not known"),
@@ -193,8 +193,8 @@ fn order(number: i32) -> Result<Order, Reject> {
     }
 }
 
-fn load(l: &api::Load) -> Load {
-    Load {
+fn load(l: &api::Load) -> ChannelLoad {
+    ChannelLoad {
         channel: l.channel.clone(),
         kind: l.kind.clone(),
         weight: l.weight,
@@ -221,8 +221,8 @@ pub fn destination(to: Option<&api::Destination>) -> Result<TransferTo, Reject> 
 }
 
 /// A region to go to, held for it for a minute where nothing is said.
-pub fn to_region(to: &api::ToRegion) -> Toward {
-    Toward {
+pub fn to_region(to: &api::ToRegion) -> RegionHold {
+    RegionHold {
         region: RegionId::from(to.region_id.clone()),
         hold_ms: if to.hold_ms == 0 { 60_000 } else { to.hold_ms },
     }
@@ -249,7 +249,7 @@ pub(crate) fn show_workspace(w: &Workspace) -> api::Workspace {
         language: l.to_string(),
         accept: accept.iter().map(|a| a.to_string()).collect(),
     };
-    let load = |l: &Load| api::Load {
+    let load = |l: &ChannelLoad| api::Load {
         channel: l.channel.clone(),
         kind: l.kind.clone(),
         weight: l.weight,

@@ -45,9 +45,9 @@ pub(super) fn phase(p: &Phase) -> log::Phase {
             due: *due,
         }),
         Phase::Closed(how) => Out::Closed(match how {
-            Closed::Answered => 1,
-            Closed::Abandoned => 2,
-            Closed::Expired => 3,
+            ChatOutcome::Answered => 1,
+            ChatOutcome::Abandoned => 2,
+            ChatOutcome::Expired => 3,
         }),
     };
     log::Phase { phase: Some(out) }
@@ -77,18 +77,18 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> Read<Phase> {
         },
         In::DeferredDue(due) => Phase::Deferred {
             due,
-            why: PutOff::Waited,
+            why: DeferralReason::MaxWait,
         },
         In::Deferred(d) => {
-            let why = PutOff::ALL.into_iter().find(|why| *why as u32 == d.why);
+            let why = DeferralReason::ALL.into_iter().find(|why| *why as u32 == d.why);
             Phase::Deferred {
                 due: d.due,
                 why: some(why, "phase.why")?,
             }
         }
-        In::Closed(1) => Phase::Closed(Closed::Answered),
-        In::Closed(2) => Phase::Closed(Closed::Abandoned),
-        In::Closed(3) => Phase::Closed(Closed::Expired),
+        In::Closed(1) => Phase::Closed(ChatOutcome::Answered),
+        In::Closed(2) => Phase::Closed(ChatOutcome::Abandoned),
+        In::Closed(3) => Phase::Closed(ChatOutcome::Expired),
         In::Closed(_) => return Err(Corrupt::Missing("phase.closed")),
     })
 }
@@ -106,13 +106,13 @@ fn read_refusal(r: log::Refusal) -> (AgentId, Millis) {
 pub(super) fn chat(c: &Chat) -> log::Chat {
     let (languages, language_weights) = wanted(&c.languages);
     let (page_node, page_gone) = match c.page {
-        Page::Unknown => (None, None),
-        Page::There(node) => (Some(node), None),
-        Page::Gone(until) => (None, Some(until)),
+        PageState::Unknown => (None, None),
+        PageState::Connected(node) => (Some(node), None),
+        PageState::Disconnected(until) => (None, Some(until)),
     };
     let watcher = |w: &Watcher| log::Watcher {
         who: w.who.clone(),
-        how: w.how as u32,
+        how: w.mode as u32,
     };
     log::Chat {
         id: c.id.to_string(),
@@ -147,13 +147,13 @@ pub(super) fn chat(c: &Chat) -> log::Chat {
         via: c.via.to_string(),
         owner: c.owner.as_ref().map(|a| a.to_string()),
         estimate_ms: c.estimate_ms,
-        last: c.last.as_ref().map(|a| a.to_string()),
-        toward: c.toward.as_ref().map(toward),
+        last: c.last_agent.as_ref().map(|a| a.to_string()),
+        toward: c.region_hold.as_ref().map(toward),
         people_only: c.people_only,
         assist_of: c.assist.as_ref().map(|(of, _)| of.to_string()),
         purpose: c.assist.as_ref().map_or(0, |(_, purpose)| *purpose as u32),
         patience_ms: c.patience_ms,
-        asked: c.asked,
+        asked: c.assist_count,
         watchers: c.watchers.iter().map(watcher).collect(),
         lease_ms: c.lease_ms,
         page_node,
@@ -167,7 +167,7 @@ pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
     let watcher = |w: log::Watcher| {
         Ok(Watcher {
             who: w.who,
-            how: some(read_watch(w.how)?, "chat.watchers.how")?,
+            mode: some(read_watch(w.how)?, "chat.watchers.how")?,
         })
     };
     let assist = c.assist_of.map(ChatId::from);
@@ -199,7 +199,7 @@ pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
         index: c.index,
         vip: c.vip,
         channel: match c.channel.as_str() {
-            "" => limits::CHANNEL_USUAL.to_owned(),
+            "" => limits::CHANNEL_DEFAULT.to_owned(),
             _ => c.channel,
         },
         kind: c.kind,
@@ -207,18 +207,18 @@ pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
         via: QueueId::from(c.via),
         owner: c.owner.map(AgentId::from),
         estimate_ms: c.estimate_ms,
-        last: c.last.map(AgentId::from),
-        toward: c.toward.map(read_toward),
+        last_agent: c.last.map(AgentId::from),
+        region_hold: c.toward.map(read_toward),
         people_only: c.people_only,
         assist: assist.transpose()?,
         patience_ms: c.patience_ms,
-        asked: c.asked,
+        assist_count: c.asked,
         watchers: c.watchers.into_iter().map(watcher).collect::<Read<_>>()?,
         lease_ms: c.lease_ms,
         page: match (c.page_node, c.page_gone) {
-            (Some(node), _) => Page::There(node),
-            (None, Some(until)) => Page::Gone(until),
-            (None, None) => Page::Unknown,
+            (Some(node), _) => PageState::Connected(node),
+            (None, Some(until)) => PageState::Disconnected(until),
+            (None, None) => PageState::Unknown,
         },
         message: c.message,
         contact: c.contact,
@@ -226,14 +226,14 @@ pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
     })
 }
 
-pub(super) fn toward(t: &Toward) -> log::Toward {
+pub(super) fn toward(t: &RegionHold) -> log::Toward {
     log::Toward {
         region: t.region.to_string(),
         hold_ms: t.hold_ms,
     }
 }
-pub(super) fn read_toward(t: log::Toward) -> Toward {
-    Toward {
+pub(super) fn read_toward(t: log::Toward) -> RegionHold {
+    RegionHold {
         region: RegionId::from(t.region),
         hold_ms: t.hold_ms,
     }
@@ -245,12 +245,12 @@ pub(super) fn read_purpose(number: u32) -> Read<Purpose> {
 }
 
 /// 0 = not at all.
-pub(super) fn read_watch(number: u32) -> Read<Option<Watch>> {
+pub(super) fn read_watch(number: u32) -> Read<Option<SupervisionMode>> {
     Ok(match number {
         0 => None,
-        1 => Some(Watch::Monitor),
-        2 => Some(Watch::Whisper),
-        3 => Some(Watch::Barge),
+        1 => Some(SupervisionMode::Monitor),
+        2 => Some(SupervisionMode::Whisper),
+        3 => Some(SupervisionMode::Barge),
         _ => return Err(Corrupt::Missing("watch")),
     })
 }

@@ -8,30 +8,30 @@ use meridian_routing::audit::AuditChain;
 use meridian_routing::emergency_close::CloseTarget;
 use meridian_routing::ids::*;
 use meridian_routing::pin::LeadershipPin;
-use meridian_routing::state::{Entity, Key, LastAgent, Meta, Request, Totals};
+use meridian_routing::state::{Entity, EntityKey, LastAgent, Meta, CachedRequest, Totals};
 use prost::Message as _;
 
 use super::{Corrupt, access, chat, command, model, nodes};
 
 /// The bytes a part is kept under: a letter for its kind, then its id. Numbers are big-endian, so that the
 /// order of bytes is the order of numbers.
-pub fn key(key: &Key) -> Vec<u8> {
+pub fn key(key: &EntityKey) -> Vec<u8> {
     let (kind, id) = match key {
-        Key::Meta => (b'm', &b""[..]),
-        Key::Workspace => (b'w', &b""[..]),
-        Key::Region(id) => (b'r', id.as_str().as_bytes()),
-        Key::Schedule(id) => (b's', id.as_str().as_bytes()),
-        Key::Queue(id) => (b'q', id.as_str().as_bytes()),
-        Key::Agent(id) => (b'a', id.as_str().as_bytes()),
-        Key::Chat(id) => (b'c', id.as_str().as_bytes()),
-        Key::Visitor(visitor) => (b'v', visitor.as_bytes()),
-        Key::Language(tag) => (b'l', tag.as_str().as_bytes()),
-        Key::Stats(id) => (b't', id.as_str().as_bytes()),
-        Key::Closure(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
-        Key::Closure(CloseTarget::Region(id)) => (b'y', id.as_str().as_bytes()),
-        Key::ApiKey(id) => (b'k', id.as_bytes()),
-        Key::TokenSecret => (b'z', &b""[..]),
-        Key::Request(number) => return [&b"n"[..], &number.to_be_bytes()].concat(),
+        EntityKey::Meta => (b'm', &b""[..]),
+        EntityKey::Workspace => (b'w', &b""[..]),
+        EntityKey::Region(id) => (b'r', id.as_str().as_bytes()),
+        EntityKey::Schedule(id) => (b's', id.as_str().as_bytes()),
+        EntityKey::Queue(id) => (b'q', id.as_str().as_bytes()),
+        EntityKey::Agent(id) => (b'a', id.as_str().as_bytes()),
+        EntityKey::Chat(id) => (b'c', id.as_str().as_bytes()),
+        EntityKey::Visitor(visitor) => (b'v', visitor.as_bytes()),
+        EntityKey::Language(tag) => (b'l', tag.as_str().as_bytes()),
+        EntityKey::Stats(id) => (b't', id.as_str().as_bytes()),
+        EntityKey::EmergencyClose(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
+        EntityKey::EmergencyClose(CloseTarget::Region(id)) => (b'y', id.as_str().as_bytes()),
+        EntityKey::ApiKey(id) => (b'k', id.as_bytes()),
+        EntityKey::TokenSecret => (b'z', &b""[..]),
+        EntityKey::Request(number) => return [&b"n"[..], &number.to_be_bytes()].concat(),
     };
     [&[kind], id].concat()
 }
@@ -78,7 +78,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::Agent(a) => Out::Agent(model::agent_state(a)),
         Entity::Chat(c) => Out::Chat(Box::new(chat::chat(c))),
         Entity::Stats(queue, stats) => Out::Stats(chat::stats(queue, stats)),
-        Entity::Closure(what, c) => Out::Closure(chat::closure(what, c)),
+        Entity::EmergencyClose(what, c) => Out::Closure(chat::closure(what, c)),
         Entity::Language(r) => Out::Language(model::resolved(r)),
         Entity::ApiKey(key) => Out::ApiKey(access::api_key(key)),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
@@ -161,7 +161,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
         }
         In::Closure(c) => {
             let (what, closure) = chat::read_closure(c)?;
-            Entity::Closure(what, closure)
+            Entity::EmergencyClose(what, closure)
         }
         In::Language(r) => Entity::Language(model::read_resolved(r)),
         In::ApiKey(key) => Entity::ApiKey(access::read_api_key(key)?),
@@ -178,7 +178,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
         In::Request(r) => {
             let reply = r.reply.ok_or(Corrupt::Missing("request.reply"))?;
             let answer = command::read_reply(reply)?;
-            let request = Request {
+            let request = CachedRequest {
                 actor: r.actor.into(),
                 id: r.id.into(),
                 digest: command::read_digest(&r.digest)?,

@@ -5,7 +5,7 @@ use meridian_routing::ids::*;
 use meridian_routing::language::ResolvedLanguage;
 use meridian_routing::limits::{self, LANGUAGE_WEIGHT_MAX};
 use meridian_routing::model::*;
-use meridian_routing::state::{AgentState, Tally};
+use meridian_routing::state::{AgentState, AgentCounters};
 
 use super::Corrupt;
 
@@ -142,7 +142,7 @@ pub(super) fn workspace(w: &Workspace) -> log::Workspace {
         language: l.to_string(),
         accept: tags(accept),
     });
-    let load = |l: &Load| log::Load {
+    let load = |l: &ChannelLoad| log::Load {
         channel: l.channel.clone(),
         kind: l.kind.clone(),
         weight: l.weight,
@@ -158,7 +158,7 @@ pub(super) fn workspace(w: &Workspace) -> log::Workspace {
     }
 }
 pub(super) fn read_workspace(w: log::Workspace) -> Read<Workspace> {
-    let load = |l: log::Load| Load {
+    let load = |l: log::Load| ChannelLoad {
         channel: l.channel,
         kind: l.kind,
         weight: l.weight,
@@ -172,8 +172,8 @@ pub(super) fn read_workspace(w: log::Workspace) -> Read<Workspace> {
         name: w.name,
         fallbacks: fallbacks.collect(),
         order: match w.order {
-            0 | 1 => Order::Arrival,
-            2 => Order::Deadline,
+            0 | 1 => ServingOrder::Arrival,
+            2 => ServingOrder::Deadline,
             _ => return Err(Corrupt::Missing("workspace.order")),
         },
         loads: w.loads.into_iter().map(load).collect(),
@@ -356,7 +356,7 @@ pub(super) fn read_queue(q: log::Queue) -> Read<Queue> {
         auto_accept: q.auto_accept,
         decline_reasons: q.decline_reasons,
         refusal_ms: q.refusal_ms.unwrap_or(limits::REFUSAL_MS),
-        ignored_max: or(q.ignored_max, limits::IGNORED_MAX),
+        ignored_max: or(q.ignored_max, limits::IGNORED_MAX_DEFAULT),
         wrap_up_ms: q.wrap_up_ms,
         wait_ms_max: q.wait_ms_max,
         waiting_max: q.waiting_max,
@@ -383,8 +383,8 @@ pub(super) fn read_queue(q: log::Queue) -> Read<Queue> {
 }
 
 pub(super) fn agent(a: &Agent) -> log::Agent {
-    let plain = |s: &Served| s.rank == 1 && s.chats_max == 0;
-    let served = |s: &Served| log::Served {
+    let plain = |s: &QueueAssignment| s.rank == 1 && s.chats_max == 0;
+    let served = |s: &QueueAssignment| log::Served {
         rank: s.rank,
         chats_max: s.chats_max,
     };
@@ -428,7 +428,7 @@ pub(super) fn read_agent(a: log::Agent) -> Read<Agent> {
     let mut served = a.served.into_iter();
     let queue = |queue: String| {
         let how = served.next().unwrap_or_default();
-        Served {
+        QueueAssignment {
             queue: QueueId::from(queue),
             rank: or(how.rank, 1),
             chats_max: how.chats_max,
@@ -450,7 +450,7 @@ pub(super) fn read_agent(a: log::Agent) -> Read<Agent> {
         capacity: a.capacity,
         extra: a.extra,
         ramp_up: a.ramp_up.into_iter().map(ramp).collect(),
-        share: or(a.share, limits::SHARE_USUAL),
+        share: or(a.share, limits::SHARE_DEFAULT),
         bot: a.bot,
     })
 }
@@ -472,7 +472,7 @@ pub(super) fn agent_state(a: &AgentState) -> log::AgentState {
         overtime: a.overtime,
         turn: a.turn,
         pass: a.pass,
-        tally: (t != Tally::default()).then_some(log::Tally {
+        tally: (t != AgentCounters::default()).then_some(log::Tally {
             offers: t.offers,
             accepted: t.accepted,
             declined: t.declined,
@@ -503,7 +503,7 @@ pub(super) fn read_agent_state(a: log::AgentState) -> Read<AgentState> {
         overtime: a.overtime,
         turn: a.turn,
         pass: a.pass,
-        tally: Tally {
+        tally: AgentCounters {
             offers: t.offers,
             accepted: t.accepted,
             declined: t.declined,

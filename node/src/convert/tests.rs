@@ -139,23 +139,23 @@ fn languages_of_a_visitor_are_a_wish() {
 
 #[test]
 fn keys_are_distinct_and_numbers_keep_their_order() {
-    use meridian_routing::state::Key;
+    use meridian_routing::state::EntityKey;
     let keys = [
-        Key::Meta,
-        Key::Workspace,
-        Key::Agent("x".into()),
-        Key::Chat("x".into()),
-        Key::Visitor("x".into()),
-        Key::Queue("x".into()),
-        Key::Region("x".into()),
-        Key::Schedule("x".into()),
-        Key::Language("x".into()),
-        Key::Request(1),
-        Key::Request(256),
+        EntityKey::Meta,
+        EntityKey::Workspace,
+        EntityKey::Agent("x".into()),
+        EntityKey::Chat("x".into()),
+        EntityKey::Visitor("x".into()),
+        EntityKey::Queue("x".into()),
+        EntityKey::Region("x".into()),
+        EntityKey::Schedule("x".into()),
+        EntityKey::Language("x".into()),
+        EntityKey::Request(1),
+        EntityKey::Request(256),
     ];
     let bytes: std::collections::BTreeSet<_> = keys.iter().map(entity::key).collect();
     assert_eq!(bytes.len(), keys.len());
-    assert!(entity::key(&Key::Request(255)) < entity::key(&Key::Request(256)));
+    assert!(entity::key(&EntityKey::Request(255)) < entity::key(&EntityKey::Request(256)));
 }
 
 #[test]

@@ -43,9 +43,9 @@ pub fn phase(phase: &Phase) -> api::ChatPhase {
 
 fn close_reason(c: &Chat) -> api::CloseReason {
     match c.phase {
-        Phase::Closed(Closed::Answered) => api::CloseReason::Answered,
-        Phase::Closed(Closed::Abandoned) => api::CloseReason::Abandoned,
-        Phase::Closed(Closed::Expired) => api::CloseReason::Expired,
+        Phase::Closed(ChatOutcome::Answered) => api::CloseReason::Answered,
+        Phase::Closed(ChatOutcome::Abandoned) => api::CloseReason::Abandoned,
+        Phase::Closed(ChatOutcome::Expired) => api::CloseReason::Expired,
         _ => api::CloseReason::Unspecified,
     }
 }
@@ -104,7 +104,7 @@ pub fn chat(state: &State, c: &Chat) -> api::Chat {
         watchers: c.watchers.iter().map(watcher).collect(),
         lease_ms: c.lease_ms,
         lease_ends_ms: match c.page {
-            Page::Gone(until) if !c.is_closed() => until,
+            PageState::Disconnected(until) if !c.is_closed() => until,
             _ => 0,
         },
         message: c.message.clone(),
@@ -196,10 +196,10 @@ fn companion(assist: &Chat) -> api::Companion {
 }
 
 fn watcher(w: &Watcher) -> api::Watcher {
-    let mode = match w.how {
-        Watch::Monitor => api::WatchMode::Monitor,
-        Watch::Whisper => api::WatchMode::Whisper,
-        Watch::Barge => api::WatchMode::Barge,
+    let mode = match w.mode {
+        SupervisionMode::Monitor => api::WatchMode::Monitor,
+        SupervisionMode::Whisper => api::WatchMode::Whisper,
+        SupervisionMode::Barge => api::WatchMode::Barge,
     };
     api::Watcher {
         who: w.who.clone(),

@@ -10,7 +10,7 @@ use meridian_language::{FAR, NEAR};
 use meridian_routing::command::StampedCommand;
 use meridian_routing::explain::EventKind;
 use meridian_routing::ids::Millis;
-use meridian_routing::state::{Key, State};
+use meridian_routing::state::{EntityKey, State};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};
@@ -202,7 +202,7 @@ pub(super) fn observe_call(method: String, code: &'static str, took: Duration) {
 }
 
 /// Records the waits of the chats that this command answered for the first time.
-pub fn observe_answers(state: &State, stamped: &StampedCommand, changed: &[Key]) {
+pub fn observe_answers(state: &State, stamped: &StampedCommand, changed: &[EntityKey]) {
     let instruments = INSTRUMENTS.read();
     let Some(m) = &*instruments else { return };
     for first in first_answers(state, stamped, changed) {
@@ -232,11 +232,11 @@ struct FirstAnswer<'a> {
 fn first_answers<'a>(
     state: &'a State,
     stamped: &StampedCommand,
-    changed: &'a [Key],
+    changed: &'a [EntityKey],
 ) -> impl Iterator<Item = FirstAnswer<'a>> {
     let (index, now) = (stamped.index, state.meta().now);
     changed.iter().filter_map(move |key| {
-        let Key::Chat(id) = key else { return None };
+        let EntityKey::Chat(id) = key else { return None };
         let chat = state.chats().get(id)?;
         // Accepting an assist request does not answer a visitor.
         if chat.answered != now || chat.index != index || chat.assist.is_some() {

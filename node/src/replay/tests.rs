@@ -4,7 +4,7 @@ use std::path::Path;
 
 use meridian_routing::command::{Command, ConfigChange, NewChat};
 use meridian_routing::model::{Queue, WantedLanguage};
-use meridian_routing::state::Key;
+use meridian_routing::state::EntityKey;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
@@ -83,7 +83,7 @@ async fn detects_a_state_that_differs_from_its_replay() {
     let check = |live: &State| replay_and_compare(&past, live, REPLAY_CHECK_TIMEOUT).expect("kept");
     assert_eq!(check(&state), came(true));
     let others = state.keys().into_iter();
-    let others = others.filter(|key| *key != Key::Chat("c3".into()));
+    let others = others.filter(|key| *key != EntityKey::Chat("c3".into()));
     let lacks = State::restore(others.filter_map(|key| state.entity(&key)));
     assert_eq!(check(&lacks), came(false));
 }

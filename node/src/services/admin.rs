@@ -172,7 +172,7 @@ impl AdminService for Admins {
         let now = self.driver.now();
         let plan = {
             let state = self.driver.state();
-            if let Some(done) = state.request(&who, &id.id).filter(|_| !ask.dry_run) {
+            if let Some(done) = state.cached_request(&who, &id.id).filter(|_| !ask.dry_run) {
                 done.check_repeat(&id.digest).map_err(|r| rejected(&r))?;
                 return Ok(Response::new(ApplyResponse {
                     log_index: done.index,
@@ -204,7 +204,7 @@ impl AdminService for Admins {
             .await
             .map_err(|e| failed(&e))?;
         // The same request may have been under way twice; then only one of the two took effect.
-        let first = self.driver.state().request(&who, &id.id).map(|r| r.index);
+        let first = self.driver.state().cached_request(&who, &id.id).map(|r| r.index);
         if let Some(first) = first.filter(|first| *first != written.index) {
             return Ok(Response::new(ApplyResponse {
                 log_index: first,
@@ -411,7 +411,7 @@ impl AdminService for Admins {
         let id = request_key(&ask.request_id, &ask)?;
         let who = signed(&who, ask.actor.clone())?;
         let status = self.status().await?;
-        let again = self.driver.state().request(&who, &id.id).is_some();
+        let again = self.driver.state().cached_request(&who, &id.id).is_some();
         let command = nodes::invite(&ask, &status, again)?;
         let written = self.driver.write(id, who, origin, command).await;
         let log_index = written.map_err(|e| failed(&e))?.index;

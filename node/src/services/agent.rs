@@ -336,7 +336,7 @@ impl Session {
                 .map(|a| view::agent(&state, a));
             self.shown.state = agent.clone().map(|a| AgentState { log_index: 0, ..a });
             let owned = state
-                .held(&self.agent)
+                .held_chats(&self.agent)
                 .filter(|c| !matches!(c.phase, Phase::Offered { .. }));
             self.shown.chats = owned
                 .map(|c| (c.id.clone(), view::chat(&state, c)))
@@ -387,7 +387,7 @@ impl Session {
                         news.push(Event::State(now));
                     }
                     let (mut offers, mut chats) = (BTreeMap::new(), BTreeMap::new());
-                    for chat in state.held(&self.agent) {
+                    for chat in state.held_chats(&self.agent) {
                         if let Phase::Offered { until, .. } = chat.phase {
                             offers.insert(chat.id.clone(), chat.assignment);
                             if self.shown.offers.get(&chat.id) != Some(&chat.assignment) {

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use meridian_routing::ids::{ChatId, Millis, QueueId};
-use meridian_routing::model::{Page, Phase};
+use meridian_routing::model::{PageState, Phase};
 use meridian_routing::state::{Chat, State};
 use parking_lot::Mutex;
 
@@ -44,7 +44,7 @@ impl Place {
         let left = |chat: &Chat| {
             let deferred = matches!(chat.phase, Phase::Deferred { .. });
             deferred
-                && matches!(chat.page, Page::Gone(until) if until + PAGE_GONE_MS < state.meta().now)
+                && matches!(chat.page, PageState::Disconnected(until) if until + PAGE_GONE_MS < state.meta().now)
         };
         let chat = state.chats().get(&self.chat);
         !self.started || chat.is_some_and(|chat| waits(&chat.phase) && !left(chat))

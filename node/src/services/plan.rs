@@ -312,9 +312,9 @@ mod tests {
     fn a_remembered_request_is_found_again_and_another_under_its_id_is_refused() {
         let ask = put(world(3, LanguageLevel::Working));
         let state = in_force(&ask);
-        let done = state.request("operator:ops", "r").expect("remembered");
+        let done = state.cached_request("operator:ops", "r").expect("remembered");
         assert_eq!(done.index, 7);
-        assert!(state.request("operator:other", "r").is_none());
+        assert!(state.cached_request("operator:other", "r").is_none());
         let repeat = |ask: &ApplyRequest| done.check_repeat(&RequestKey::new("r", ask).digest);
         assert_eq!(repeat(&ask), Ok(()));
         // As many objects, and not the same.

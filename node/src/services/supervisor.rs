@@ -10,7 +10,7 @@ use meridian_routing::command::Command;
 use meridian_routing::explain::DecisionRule;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
-use meridian_routing::model::Watch;
+use meridian_routing::model::SupervisionMode;
 use meridian_routing::reason::Candidate as Weighed;
 use meridian_routing::state::State;
 use meridian_routing::what_if::WaitExplanation;
@@ -432,9 +432,9 @@ impl SupervisorService for Supervisors {
         let who = who.audit_name(ask.supervisor_id);
         let how = match WatchMode::try_from(ask.mode) {
             Ok(WatchMode::Unspecified) => None,
-            Ok(WatchMode::Monitor) => Some(Watch::Monitor),
-            Ok(WatchMode::Whisper) => Some(Watch::Whisper),
-            Ok(WatchMode::Barge) => Some(Watch::Barge),
+            Ok(WatchMode::Monitor) => Some(SupervisionMode::Monitor),
+            Ok(WatchMode::Whisper) => Some(SupervisionMode::Whisper),
+            Ok(WatchMode::Barge) => Some(SupervisionMode::Barge),
             Err(_) => {
                 let problem = "is unknown; give MONITOR, WHISPER, BARGE or none";
                 return Err(invalid("mode", problem));

@@ -113,7 +113,7 @@ impl Visitors {
         new: &NewChat,
     ) -> Result<Option<Reservation>, Status> {
         let state = self.driver.state();
-        if who.scope != Scope::Anonymous || state.request(VISITOR, &id.id).is_some() {
+        if who.scope != Scope::Anonymous || state.cached_request(VISITOR, &id.id).is_some() {
             return Ok(None);
         }
         let address = origin.source.and_then(|source| source.address);

@@ -14,7 +14,7 @@ use meridian_routing::invariants::{self, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
 use meridian_routing::nodes::Invitation;
-use meridian_routing::state::{Chat, Key, State};
+use meridian_routing::state::{Chat, EntityKey, State};
 
 use crate::objects::*;
 use crate::source::Source;
@@ -238,7 +238,7 @@ impl Play {
             let here = self.state.entity(&key).map(|part| entity::encode(&part));
             let there = self.second.disk.get(&name);
             // Not written yet: the settings of an organisation that has none, and all before the first command.
-            if there.is_none() && matches!(key, Key::Workspace | Key::Meta) {
+            if there.is_none() && matches!(key, EntityKey::Workspace | EntityKey::Meta) {
                 continue;
             }
             parts += 1;
@@ -301,7 +301,7 @@ impl Play {
             15 => source.below(8) as u64,
             _ => self.epoch(&agent),
         };
-        let held: Vec<&Chat> = self.state.held(&agent).collect();
+        let held: Vec<&Chat> = self.state.held_chats(&agent).collect();
         let known: Option<&Chat> = match held.is_empty() || source.once_in(8) {
             true => {
                 let place = source.below(self.state.chats().len().max(1));
@@ -450,9 +450,9 @@ impl Play {
                 chat,
                 mode: source.of(&[
                     None,
-                    Some(Watch::Monitor),
-                    Some(Watch::Whisper),
-                    Some(Watch::Barge),
+                    Some(SupervisionMode::Monitor),
+                    Some(SupervisionMode::Whisper),
+                    Some(SupervisionMode::Barge),
                 ]),
             },
             57 => Command::MoveChat {

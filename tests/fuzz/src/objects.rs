@@ -56,8 +56,8 @@ pub fn skill(source: &mut Source<'_>) -> SkillLevel {
     }
 }
 
-pub fn toward(source: &mut Source<'_>) -> Toward {
-    Toward {
+pub fn toward(source: &mut Source<'_>) -> RegionHold {
+    RegionHold {
         region: source.of(&REGIONS).into(),
         hold_ms: number(source, &TIMES),
     }
@@ -141,8 +141,8 @@ pub fn workspace(source: &mut Source<'_>) -> Workspace {
             let accept = s.some(2, |s| s.of(&LANGUAGES).into());
             (s.of(&LANGUAGES).into(), accept)
         }),
-        order: source.of(&[Order::Arrival, Order::Deadline]),
-        loads: source.some(3, |s| Load {
+        order: source.of(&[ServingOrder::Arrival, ServingOrder::Deadline]),
+        loads: source.some(3, |s| ChannelLoad {
             channel: s.of(&["chat", "sms"]).to_owned(),
             kind: s.of(&["", "sales"]).to_owned(),
             weight: number(s, &[1, 2, 3, 100]),
@@ -279,7 +279,7 @@ pub fn agent(source: &mut Source<'_>) -> Agent {
             .collect(),
         skills: source.some(2, skill),
         queues: source
-            .some(2, |s| Served {
+            .some(2, |s| QueueAssignment {
                 queue: s.of(&QUEUES).into(),
                 rank: number(s, &[1, 2, 9]),
                 chats_max: number(s, &[0, 0, 1]),
@@ -336,7 +336,7 @@ pub fn world() -> Vec<ConfigChange> {
         name: id.to_owned(),
         region: "eu".into(),
         languages: speaks(tags),
-        queues: queues.iter().map(|q| Served::from(*q)).collect(),
+        queues: queues.iter().map(|q| QueueAssignment::from(*q)).collect(),
         capacity,
         ..Agent::default()
     };

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_node::env::{ApplyEvent, ApplyObserver};
 use meridian_routing::invariants::{self, TransitionChecker};
-use meridian_routing::model::Page;
-use meridian_routing::state::{Chat, Key};
+use meridian_routing::model::PageState;
+use meridian_routing::state::{Chat, EntityKey};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
@@ -339,13 +339,13 @@ impl ApplyObserver for Ledger {
         let granted = moment.outcome.result.is_ok();
         // Nothing but the time is another one: what held before it holds. Looking at everything after each of a hundred
         // refusals a second kept people waiting, who then were more to look at.
-        if !granted && moment.outcome.dirty == [Key::Meta] {
+        if !granted && moment.outcome.dirty == [EntityKey::Meta] {
             return Ok(());
         }
         kept.judge.sees(command, granted, moment.state);
         // A deferred live chat waits for its visitor's page, however long that takes.
         let awaits_page = |c: &Chat| {
-            c.deferred().is_some() && c.lease_ms > 0 && !matches!(c.page, Page::There(_))
+            c.deferred().is_some() && c.lease_ms > 0 && !matches!(c.page, PageState::Connected(_))
         };
         let open = moment.state.chats().values();
         let open = open.filter(|c| !c.is_closed() && !awaits_page(c));

@@ -167,7 +167,7 @@ fn check_numbers(queue: &Queue, at: &str) -> CheckResult {
     number("offer_timeout", timeout, OFFER_TIMEOUT_MS_MIN, HOUR_MS)?;
     number("offer_to", queue.offer_to, 1, OFFER_TO_MAX)?;
     number("refusal", queue.refusal_ms, 0, DAY_MS)?;
-    number("ignored_max", queue.ignored_max, 1, IGNORED_MOST)?;
+    number("ignored_max", queue.ignored_max, 1, IGNORED_MAX_LIMIT)?;
     number("wrap_up", queue.wrap_up_ms, 0, HOUR_MS)?;
     number("wait_max", queue.wait_ms_max, WAIT_MS_MIN, DAY_MS)?;
     number("waiting_max", queue.waiting_max, 1, WAITING_MAX)?;

@@ -8,7 +8,7 @@ use crate::ids::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::service_level::MINUTE_MS;
-use crate::state::{Chat, Key, State};
+use crate::state::{Chat, EntityKey, State};
 
 /// Index data of a chat that cannot be recomputed from the chat itself.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ impl State {
             change(chat);
             chat.index = index;
             after = self.index_chat(id);
-            self.work.dirty.push(Key::Chat(id.clone()));
+            self.work.dirty.push(EntityKey::Chat(id.clone()));
         }
         // Refresh agents last, so that none appears to gain capacity in between.
         for agent in before
@@ -86,7 +86,7 @@ impl State {
         chat.push_event(event);
         chat.index = index;
         self.work.touched.extend_from_slice(chat.holders());
-        self.work.dirty.push(Key::Chat(id.clone()));
+        self.work.dirty.push(EntityKey::Chat(id.clone()));
     }
 
     /// Removes a chat's rows before it changes. Returns the agents whose load fell, for
@@ -160,7 +160,7 @@ impl State {
             }
         }
         // The visitor need not stay connected while the chat is deferred.
-        if let Page::Gone(until) = chat.page
+        if let PageState::Disconnected(until) = chat.page
             && !matches!(
                 chat.phase,
                 Phase::Deferred { .. } | Phase::WrapUp { .. } | Phase::Closed(_)
@@ -207,7 +207,7 @@ impl State {
 /// Returns the node that the page of an open chat is connected to.
 fn page_node(chat: &Chat) -> Option<NodeId> {
     match chat.page {
-        Page::There(node) if !chat.is_closed() => Some(node),
+        PageState::Connected(node) if !chat.is_closed() => Some(node),
         _ => None,
     }
 }

@@ -3,7 +3,7 @@
 use crate::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::ids::AgentId;
 use crate::index::ChatGroupId;
-use crate::model::{Page, Phase, Presence, PutOff};
+use crate::model::{PageState, Phase, Presence, DeferralReason};
 use crate::state::{Chat, State};
 
 /// Checks up to `pairs_max` pairs of a chat and an agent, without the cached eligibility. Returns
@@ -42,8 +42,8 @@ fn needs_agent(state: &State, chat: &Chat) -> bool {
     let queue = state.queues.get(&chat.queue);
     // A chat that is already due is requeued before the next command.
     due > state.meta.now
-        && why != PutOff::Asked
-        && (chat.lease_ms == 0 || matches!(chat.page, Page::There(_)))
+        && why != DeferralReason::CallBack
+        && (chat.lease_ms == 0 || matches!(chat.page, PageState::Connected(_)))
         && queue.is_some_and(|q| state.nearest_open_queue(q).is_some())
 }
 

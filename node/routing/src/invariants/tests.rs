@@ -293,12 +293,12 @@ fn a_deferred_chat_beside_a_free_agent() {
     };
     assert_violation(
         InvariantFixture::with_active_chat(),
-        deferred(PutOff::Waited),
+        deferred(DeferralReason::MaxWait),
         "5: chat 'second' waits though agent 'bela' may take it",
     );
     assert_violation(
         InvariantFixture::with_active_chat(),
-        deferred(PutOff::Closed),
+        deferred(DeferralReason::Closed),
         "5: chat 'second' is deferred in an open queue, and not in line",
     );
 }
@@ -323,7 +323,7 @@ fn detects_an_offer_out_of_order() {
     let third = |state: &mut State| {
         state.meta.index += 1;
         let event = state.new_event(EventKind::Offered, None, "");
-        chat_mut(state, "first").phase = Phase::Closed(Closed::Abandoned);
+        chat_mut(state, "first").phase = Phase::Closed(ChatOutcome::Abandoned);
         let third = chat_mut(state, "third");
         third.assignment += 1;
         third.phase = Phase::Offered {

@@ -365,9 +365,9 @@ impl Play {
             "supervise" => Command::Supervise {
                 chat: args.word(1).into(),
                 mode: match args.word(2) {
-                    "monitor" => Some(Watch::Monitor),
-                    "whisper" => Some(Watch::Whisper),
-                    "barge" => Some(Watch::Barge),
+                    "monitor" => Some(SupervisionMode::Monitor),
+                    "whisper" => Some(SupervisionMode::Whisper),
+                    "barge" => Some(SupervisionMode::Barge),
                     _ => None,
                 },
             },

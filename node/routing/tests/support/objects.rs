@@ -154,10 +154,10 @@ fn overflow(text: &&str) -> Overflow {
 }
 
 /// `chat:1`, `chat/sales:2`, `sms:1!`.
-fn load(text: &&str) -> Load {
+fn load(text: &&str) -> ChannelLoad {
     let (what, weight) = text.split_once(':').expect("load channel:weight");
     let (channel, kind) = what.split_once('/').unwrap_or((what, ""));
-    Load {
+    ChannelLoad {
         channel: channel.into(),
         kind: kind.into(),
         weight: weight.trim_end_matches('!').parse().expect("a weight"),
@@ -166,9 +166,9 @@ fn load(text: &&str) -> Load {
 }
 
 /// `q`, `q:2`, `q:1:3`: rank and most chats at a time.
-fn served(text: &str) -> Served {
+fn served(text: &str) -> QueueAssignment {
     let mut parts = text.split(':');
-    let mut served = Served::from(parts.next().expect("a queue"));
+    let mut served = QueueAssignment::from(parts.next().expect("a queue"));
     let mut number = |default| {
         parts
             .next()
@@ -195,8 +195,8 @@ pub fn workspace(args: &Args<'_>) -> Command {
         name: args.word(1).into(),
         fallbacks,
         order: match args.named.get("order") {
-            Some(&"deadline") => Order::Deadline,
-            _ => Order::Arrival,
+            Some(&"deadline") => ServingOrder::Deadline,
+            _ => ServingOrder::Arrival,
         },
         loads: args.list("loads").iter().map(load).collect(),
         break_after_ms: args.ms("break_after", 0),
@@ -339,7 +339,7 @@ pub fn to(args: &Args<'_>) -> TransferTo {
         return TransferTo::Agent(agent.into());
     }
     if let Some(region) = named("region") {
-        return TransferTo::Region(Toward {
+        return TransferTo::Region(RegionHold {
             region: region.into(),
             hold_ms: args.ms("hold", 60_000),
         });

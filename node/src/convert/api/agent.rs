@@ -34,7 +34,7 @@ pub(super) fn agent(at: &str, a: &api::Agent) -> Result<Agent, Reject> {
         extra: a.extra,
         ramp_up: a.ramp_up.iter().map(ramp).collect(),
         share: match a.share {
-            0 => limits::SHARE_USUAL,
+            0 => limits::SHARE_DEFAULT,
             given => given,
         },
         bot: a.bot,
@@ -42,8 +42,8 @@ pub(super) fn agent(at: &str, a: &api::Agent) -> Result<Agent, Reject> {
 }
 
 /// The queues with how each is served.
-fn served(at: &str, a: &api::Agent) -> Result<Vec<Served>, Reject> {
-    let mut queues: Vec<Served> = a.queues.iter().map(|q| q.as_str().into()).collect();
+fn served(at: &str, a: &api::Agent) -> Result<Vec<QueueAssignment>, Reject> {
+    let mut queues: Vec<QueueAssignment> = a.queues.iter().map(|q| q.as_str().into()).collect();
     for (i, how) in a.served.iter().enumerate() {
         let field = format!("{at}.served[{i}].queue");
         if a.served[..i].iter().any(|s| s.queue == how.queue) {
@@ -73,8 +73,8 @@ pub(crate) fn show_agent(a: &Agent) -> api::Agent {
         language: l.language.to_string(),
         level: l.level as i32,
     };
-    let told = |s: &&Served| s.rank != 1 || s.chats_max != 0;
-    let served = |s: &Served| api::ServedQueue {
+    let told = |s: &&QueueAssignment| s.rank != 1 || s.chats_max != 0;
+    let served = |s: &QueueAssignment| api::ServedQueue {
         queue: s.queue.to_string(),
         rank: s.rank,
         chats_max: s.chats_max,
