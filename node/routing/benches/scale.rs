@@ -1,6 +1,7 @@
-//! Whether a decision costs more with a hundred times the agents and chats: median time at two sizes in one
-//! run, and the ratio. O(log n) with the same kinds of people and chats means a ratio near 1.
-//! `cargo bench -p meridian-routing --bench scale`; words after `--` choose among the measures.
+//! Measures the median decision time at two sizes, a factor of 100 apart, and prints the ratio.
+//! With the same groups, O(log n) gives a ratio near 1.
+//!
+//! Run `cargo bench -p meridian-routing --bench scale`. Arguments after `--` filter the benchmarks.
 
 mod support;
 
@@ -18,7 +19,7 @@ fn chat_finds_agent(size: usize) -> f64 {
     each(SAMPLE, |n| world.chat(n, 1))
 }
 
-/// Everybody is busy, so the chat joins the line and gets an estimate.
+/// All agents are busy, so the chat waits and gets an estimate.
 fn chat_joins_line(size: usize) -> f64 {
     let mut world = World::new(size, 0);
     for n in 0..size {
@@ -41,7 +42,7 @@ fn agent_finds_chats(size: usize) -> f64 {
     each(SAMPLE, |n| world.be_available(n)) / f64::from(CAPACITY)
 }
 
-/// Two units of three are taken, so everybody stays ready and nobody can take the next.
+/// Each chat takes two of three units, so agents stay available but cannot take another.
 fn agent_finds_heavy_chats(size: usize) -> f64 {
     let mut world = World::new(size, 0);
     for n in 0..size {
@@ -53,7 +54,7 @@ fn agent_finds_heavy_chats(size: usize) -> f64 {
     each(SAMPLE, |n| world.be_available(n))
 }
 
-/// One shift begins for everybody while as many chats wait: per offer made.
+/// Measures the time per offer when all agents start their shift with as many chats waiting.
 fn shift_begins(size: usize) -> f64 {
     let mut world = World::new(size, LATER);
     for n in 0..size {
@@ -68,7 +69,7 @@ fn shift_begins(size: usize) -> f64 {
     whole / world.state.meta().totals.offers as f64
 }
 
-/// The place in line of the last in it.
+/// Measures the position lookup of the last chat in line.
 fn place_in_line(size: usize) -> f64 {
     let mut world = World::new(0, 0);
     for n in 0..size {
@@ -109,12 +110,12 @@ fn main() {
         ("the last one's place in line", place_in_line),
         ("one agent is configured", one_agent_is_configured),
     ];
-    let asked: Vec<String> = std::env::args()
+    let filters: Vec<String> = std::env::args()
         .skip(1)
         .filter(|a| !a.starts_with('-'))
         .collect();
     for (what, measure) in measures {
-        if !asked.is_empty() && !asked.iter().any(|a| what.contains(a.as_str())) {
+        if !filters.is_empty() && !filters.iter().any(|a| what.contains(a.as_str())) {
             continue;
         }
         let (a, b) = (measure(few), measure(many));

@@ -1,13 +1,17 @@
-//! Plays every `testdata/*.txt` and compares the transcript. A line that begins with `> ` is a command, the
-//! lines under it are what it answered; others are prose. `REWRITE=1 cargo test -p meridian-routing --test
-//! golden` writes the transcripts anew, to be reviewed as a diff. Invariants are checked after every line.
+//! Runs every `testdata/*.txt` script and compares the transcript.
+//!
+//! Lines that begin with `> ` are commands, indented lines are their output, and the rest is prose.
+//! Invariants are checked after every command.
+//!
+//! To regenerate the transcripts, run this and review the diff:
+//! `REWRITE=1 cargo test -p meridian-routing --test golden`
 
 #[allow(dead_code)] // each test uses its part
 mod support;
 
 use support::Play;
 
-fn play(script: &str) -> String {
+fn run_script(script: &str) -> String {
     let mut play = Play::default();
     let mut out = String::new();
     for line in script.lines() {
@@ -29,7 +33,7 @@ fn play(script: &str) -> String {
     out
 }
 
-/// The table that says which script proves which capability names scripts that are there.
+/// Every script named in the capability table of docs/policy.md exists.
 #[test]
 fn the_documented_scripts_exist() {
     let documents = include_str!("../../../docs/policy.md");
@@ -49,7 +53,7 @@ fn the_documented_scripts_exist() {
 
 #[test]
 #[allow(clippy::disallowed_methods)] // Scripts are files; the core itself reads none.
-fn scripts_play_as_written() {
+fn scripts_match_their_transcripts() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
     let mut paths: Vec<_> = std::fs::read_dir(&folder)
         .expect("testdata")
@@ -61,7 +65,7 @@ fn scripts_play_as_written() {
     let mut differ = Vec::new();
     for path in paths {
         let script = std::fs::read_to_string(&path).expect("script");
-        let played = play(&script);
+        let played = run_script(&script);
         if rewrite {
             std::fs::write(&path, played).expect("write script");
         } else if played != script {

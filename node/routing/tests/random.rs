@@ -1,5 +1,5 @@
-//! Random commands, valid and not; after each: every invariant, atomic refusals, the same bytes on a second
-//! replica, and the same future from a restored state.
+//! Property tests with random valid and invalid commands. They check the invariants, atomic
+//! rejection, and determinism across replicas and restarts.
 
 #[allow(dead_code)] // each test uses its part
 mod support;
@@ -13,7 +13,7 @@ use meridian_routing::state::{EntityKey, State};
 use proptest::prelude::*;
 use support::Play;
 
-const WORLD: &str = "\
+const CONFIG: &str = "\
 schedule day spans=0h-8h,24h-32h,48h-56h last=20m handover=10m to_line
 schedule night spans=7h-17h,31h-41h handover=5m
 schedule always spans=0s-9000h
@@ -29,30 +29,30 @@ agent a3 us langs=en:fluent queues=b,c cap=1 schedule=night share=300
 agent b1 us langs=en,es queues=a,c cap=9 bot
 agent a4 us langs=en,ca queues=a:1:1,b cap=4 skills=billing:9 ramp=1h:1,3h:2 extra=2";
 
-/// Enough kinds of agents that what is told of a decision is a sample. Made in another order than a restart
-/// finds them in.
-fn crowd() -> impl Iterator<Item = String> {
+/// Defines enough agent groups that recorded candidates are a sample. Their creation order differs
+/// from the order after a restart.
+fn extra_agents() -> impl Iterator<Item = String> {
     (0..40)
         .rev()
         .map(|n| format!("agent k{n} us langs=en queues=a cap=2 skills=k{n}:3"))
 }
 
-/// A play in which all of the world stands.
-fn world() -> Play {
+/// Returns a script runner with the full configuration applied.
+fn configured_runner() -> Play {
     let mut play = Play::default();
-    for line in WORLD.lines().map(str::to_owned).chain(crowd()) {
+    for line in CONFIG.lines().map(str::to_owned).chain(extra_agents()) {
         assert!(play.line(&line).is_empty(), "'{line}' must be accepted");
     }
     play
 }
 
 #[derive(Clone, Debug)]
-enum Step {
+enum ScriptStep {
     Line(String),
     Wait(i64),
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
     let agent = prop_oneof![
         Just("b1"),
         Just("a1"),
@@ -61,7 +61,7 @@ fn step() -> impl Strategy<Value = Step> {
         Just("a4"),
         Just("a9")
     ];
-    // Few, so that chats are met again by what is done to them.
+    // Use few ids, so that commands often hit existing chats.
     let chat = (0..40u32).prop_map(|n| format!("c{n}"));
     let langs = prop_oneof![
         Just("en"),
@@ -83,22 +83,22 @@ fn step() -> impl Strategy<Value = Step> {
             let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " owner=a1", " lease=20s"];
             let more = more[(n / 4) as usize % more.len()];
             let skill = if s < 9 { String::new() } else { format!(" skills=billing:{s}") };
-            Step::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor=v{v}{skill}{more}{}", request(id)))
+            ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor=v{v}{skill}{more}{}", request_id_arg(id)))
         }),
-        2 => (0..40u32, 1..4u64).prop_map(|(n, node)| Step::Line(format!("ready k{n} {node}"))),
-        1 => (chat.clone(), 0..6u32).prop_map(|(c, id)| Step::Line(format!("leave {c}{}", request(id)))),
-        1 => (agent.clone(), 1..5u64).prop_map(|(a, e)| Step::Line(format!("available {a} epoch={e}"))),
-        1 => agent.clone().prop_map(|a| Step::Line(format!("available {a} overtime"))),
-        1 => prop_oneof![Just("outage 1s"), Just("outage 30s"), Just("outage 2h"), Just("clock 1h")].prop_map(|l| Step::Line(l.into())),
-        1 => (0..8u32, 9..20u32).prop_map(|(from, to)| Step::Line(format!("schedule day handover={from}m spans={from}h-{to}h,{}h-{}h", from + 24, to + 24))),
-        3 => (agent.clone(), 1..4u64, 0..5u64).prop_map(|(a, n, r)| Step::Line(format!("open {a} node={n} resume={r} grace=5s"))),
-        4 => agent.clone().prop_map(|a| Step::Line(format!("available {a}"))),
-        1 => (agent.clone(), prop_oneof![Just("break"), Just("draining"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| Step::Line(format!("{p} {a}"))),
-        1 => (1..4u64).prop_map(|n| Step::Line(format!("nodelost {n}"))),
-        6 => who.prop_map(|(a, _, n)| Step::Line(format!("held {a} {n}"))),
-        1 => (chat.clone(), 0..7u32).prop_map(|(c, n)| Step::Line(format!("rate {c} {n}"))),
+        2 => (0..40u32, 1..4u64).prop_map(|(n, node)| ScriptStep::Line(format!("ready k{n} {node}"))),
+        1 => (chat.clone(), 0..6u32).prop_map(|(c, id)| ScriptStep::Line(format!("leave {c}{}", request_id_arg(id)))),
+        1 => (agent.clone(), 1..5u64).prop_map(|(a, e)| ScriptStep::Line(format!("available {a} epoch={e}"))),
+        1 => agent.clone().prop_map(|a| ScriptStep::Line(format!("available {a} overtime"))),
+        1 => prop_oneof![Just("outage 1s"), Just("outage 30s"), Just("outage 2h"), Just("clock 1h")].prop_map(|l| ScriptStep::Line(l.into())),
+        1 => (0..8u32, 9..20u32).prop_map(|(from, to)| ScriptStep::Line(format!("schedule day handover={from}m spans={from}h-{to}h,{}h-{}h", from + 24, to + 24))),
+        3 => (agent.clone(), 1..4u64, 0..5u64).prop_map(|(a, n, r)| ScriptStep::Line(format!("open {a} node={n} resume={r} grace=5s"))),
+        4 => agent.clone().prop_map(|a| ScriptStep::Line(format!("available {a}"))),
+        1 => (agent.clone(), prop_oneof![Just("break"), Just("draining"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
+        1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
+        6 => who.prop_map(|(a, _, n)| ScriptStep::Line(format!("held {a} {n}"))),
+        1 => (chat.clone(), 0..7u32).prop_map(|(c, n)| ScriptStep::Line(format!("rate {c} {n}"))),
         2 => (chat.clone(), 1..4u64, 0..7usize).prop_map(|(c, node, n)| {
-            Step::Line(match n {
+            ScriptStep::Line(match n {
                 0 => format!("message {c} contact=x"),
                 1 => format!("message {c} contact=x at={node}h"),
                 2 => format!("tracked {c}"),
@@ -108,28 +108,28 @@ fn step() -> impl Strategy<Value = Step> {
         }),
         1 => (1..12u32, 0..7usize).prop_map(|(h, n)| {
             let what = ["shut queue a", "shut queue b", "shut region eu", "unshut queue a", "unshut queue b", "unshut region eu", "shut region us"][n];
-            Step::Line(if n % 2 == 0 && !what.starts_with('u') { format!("{what} until={h}h") } else { what.to_owned() })
+            ScriptStep::Line(if n % 2 == 0 && !what.starts_with('u') { format!("{what} until={h}h") } else { what.to_owned() })
         }),
         1 => (chat.clone(), 0..6usize).prop_map(|(c, n)| {
             let what = ["monitor", "whisper", "off", "queue=b", "agent=a4", "region=eu"][n];
-            Step::Line(if n < 3 { format!("supervise {c} {what}") } else { format!("move {c} {what}") })
+            ScriptStep::Line(if n < 3 { format!("supervise {c} {what}") } else { format!("move {c} {what}") })
         }),
-        1 => (agent, 1..6u32, prop_oneof![Just("en"), Just("es,en:working"), Just("pt")]).prop_map(|(a, n, l)| Step::Line(format!("agent {a} eu langs={l} queues=a,b cap={n} schedule=day"))),
-        1 => (5..60u32, 0..20u32).prop_map(|(o, w)| Step::Line(format!("queue a offer={o}s wrap={w}s waiting={w} overflow=b@{o}s"))),
+        1 => (agent, 1..6u32, prop_oneof![Just("en"), Just("es,en:working"), Just("pt")]).prop_map(|(a, n, l)| ScriptStep::Line(format!("agent {a} eu langs={l} queues=a,b cap={n} schedule=day"))),
+        1 => (5..60u32, 0..20u32).prop_map(|(o, w)| ScriptStep::Line(format!("queue a offer={o}s wrap={w}s waiting={w} overflow=b@{o}s"))),
         1 => (1..4u32, 0..6u32, 0..5usize).prop_map(|(to, n, s)| {
             let strategy = ["longest_idle", "round_robin", "weighted", "most_skilled", "least_occupied"][s];
-            Step::Line(format!("queue a to={to} offer=15s sticky=5m hold={n}s holdteam={n}s ignored={to} refusal={n}s strategy={strategy} steps=0s/rank1/skip,{}s/near{n} overflow=b@0s/size{n},b@20s/nobody,c@30s", n + 1))
+            ScriptStep::Line(format!("queue a to={to} offer=15s sticky=5m hold={n}s holdteam={n}s ignored={to} refusal={n}s strategy={strategy} steps=0s/rank1/skip,{}s/near{n} overflow=b@0s/size{n},b@20s/nobody,c@30s", n + 1))
         }),
-        1 => (0..3u32, 1..5u32, prop_oneof![Just("red"), Just("blue")]).prop_map(|(e, n, t)| Step::Line(format!("agent a2 us langs=es,en queues=a:{n}:{e},b,c cap={n} extra={e} team={t} ramp={n}h:1"))),
-        1 => (0..60u32).prop_map(|h| Step::Line(format!("settime {h}h"))),
-        1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| Step::Line(format!("workspace acme order={o} loads=chat:1,sms:2!"))),
-        1 => prop_oneof![Just("remove agent a3"), Just("remove queue b"), Just("remove region us"), Just("queue b overflow=a@1s"), Just("queue c overflow=a@0s/nobody")].prop_map(|l| Step::Line(l.into())),
-        5 => prop_oneof![0..3_000i64, 0..90_000i64, Just(3_600_000i64), Just(7 * 3_600_000i64), Just(1i64)].prop_map(Step::Wait),
+        1 => (0..3u32, 1..5u32, prop_oneof![Just("red"), Just("blue")]).prop_map(|(e, n, t)| ScriptStep::Line(format!("agent a2 us langs=es,en queues=a:{n}:{e},b,c cap={n} extra={e} team={t} ramp={n}h:1"))),
+        1 => (0..60u32).prop_map(|h| ScriptStep::Line(format!("settime {h}h"))),
+        1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| ScriptStep::Line(format!("workspace acme order={o} loads=chat:1,sms:2!"))),
+        1 => prop_oneof![Just("remove agent a3"), Just("remove queue b"), Just("remove region us"), Just("queue b overflow=a@1s"), Just("queue c overflow=a@0s/nobody")].prop_map(|l| ScriptStep::Line(l.into())),
+        5 => prop_oneof![0..3_000i64, 0..90_000i64, Just(3_600_000i64), Just(7 * 3_600_000i64), Just(1i64)].prop_map(ScriptStep::Wait),
     ]
 }
 
-/// Few request ids, so that they are met again, mostly by others.
-fn request(n: u32) -> String {
+/// Returns an optional request id from a small set, so that ids are often reused.
+fn request_id_arg(n: u32) -> String {
     if n < 3 {
         format!(" id=r{n}")
     } else {
@@ -137,11 +137,11 @@ fn request(n: u32) -> String {
     }
 }
 
-/// Lines that stand for what an agent does next, or for several commands.
-fn lines(state: &State, line: &str) -> Vec<String> {
+/// Expands the `held` and `ready` shorthands into script lines.
+fn expand_line(state: &State, line: &str) -> Vec<String> {
     if let Some(rest) = line.strip_prefix("held ") {
         let (agent, n) = rest.split_once(' ').expect("two words");
-        return act(state, agent, n.parse().expect("number"))
+        return next_agent_action(state, agent, n.parse().expect("number"))
             .into_iter()
             .collect();
     }
@@ -155,8 +155,8 @@ fn lines(state: &State, line: &str) -> Vec<String> {
     vec![line.to_owned()]
 }
 
-/// What an agent who holds something would do next, chosen by `n`.
-fn act(state: &State, agent: &str, n: u64) -> Option<String> {
+/// Returns an action, selected by `n`, on one of the agent's chats.
+fn next_agent_action(state: &State, agent: &str, n: u64) -> Option<String> {
     let held: Vec<_> = state.held_chats(&agent.into()).collect();
     let chat = held.get(n as usize % held.len().max(1))?;
     let id = &chat.id;
@@ -184,8 +184,8 @@ fn act(state: &State, agent: &str, n: u64) -> Option<String> {
     })
 }
 
-/// 6: whoever acts for an agent by another session than the living one is refused.
-fn fenced(before: &State, line: &str, told: &[String]) -> Result<(), String> {
+/// Invariant 6: a command from a session that is not live is rejected.
+fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), String> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let acts = [
         "available",
@@ -208,14 +208,14 @@ fn fenced(before: &State, line: &str, told: &[String]) -> Result<(), String> {
         .find_map(|w| w.strip_prefix("epoch=")?.parse().ok());
     let alive = !matches!(agent.presence, Presence::Offline | Presence::Lost)
         && epoch.is_none_or(|e: Epoch| e == agent.epoch);
-    if alive || !acts.contains(&words[0]) || told.iter().any(|l| l.starts_with("  refused")) {
+    if alive || !acts.contains(&words[0]) || output.iter().any(|l| l.starts_with("  refused")) {
         return Ok(());
     }
-    Err(format!("6: a session that is over was heard: {told:?}"))
+    Err(format!("6: a command from an ended session was accepted: {output:?}"))
 }
 
-/// What a replica writes down: every entity, in order.
-fn bytes(state: &State) -> String {
+/// Formats every entity, in order.
+fn dump_entities(state: &State) -> String {
     state
         .keys()
         .iter()
@@ -223,17 +223,18 @@ fn bytes(state: &State) -> String {
         .collect()
 }
 
-fn must(check: Result<(), String>, after: &str) {
+fn assert_invariant(check: Result<(), String>, after: &str) {
     if let Err(broken) = check {
         panic!("after '{after}': invariant {broken}");
     }
 }
 
-/// How many plays: `PROPTEST_CASES`, or few enough for every run. A play is some 230 commands.
-#[allow(clippy::disallowed_methods)] // Tests may be told how long to go on; the core itself reads nothing.
+/// Returns `PROPTEST_CASES`, or a default small enough for every run. A case has about 230
+/// commands.
+#[allow(clippy::disallowed_methods)] // Tests may read the environment; the core does not.
 fn cases() -> u32 {
-    let told = std::env::var("PROPTEST_CASES").ok();
-    told.map_or(96, |cases| {
+    let value = std::env::var("PROPTEST_CASES").ok();
+    value.map_or(96, |cases| {
         cases.parse().expect("PROPTEST_CASES is a number")
     })
 }
@@ -241,16 +242,16 @@ fn cases() -> u32 {
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
     #[test]
-    fn invariants_hold_whatever_happens(steps in prop::collection::vec(step(), 1..400)) {
-        let (mut one, mut two) = (world(), world());
+    fn invariants_hold_whatever_happens(steps in prop::collection::vec(arbitrary_step(), 1..400)) {
+        let (mut one, mut two) = (configured_runner(), configured_runner());
         let mut seen = invariants::TransitionChecker::default();
         for (n, step) in steps.iter().enumerate() {
             let todo = match step {
-                Step::Wait(ms) => vec![format!("wait {ms}ms")],
-                Step::Line(line) => lines(&one.state, line),
+                ScriptStep::Wait(ms) => vec![format!("wait {ms}ms")],
+                ScriptStep::Line(line) => expand_line(&one.state, line),
             };
             for line in todo {
-                // Fire what is due, so that a refusal can be seen to change nothing.
+                // Fire due deadlines first, so that a rejected command must change nothing.
                 if !line.starts_with("outage") {
                     tick(&mut one);
                     tick(&mut two);
@@ -258,29 +259,29 @@ proptest! {
                 let before = one.state.clone();
                 let told = one.line(&line);
                 two.line(&line);
-                must(invariants::check(&one.state), &line);
-                must(seen.check_next(&one.state), &line);
-                must(fenced(&before, &line, &told), &line);
+                assert_invariant(invariants::check(&one.state), &line);
+                assert_invariant(seen.check_next(&one.state), &line);
+                assert_invariant(check_fencing(&before, &line, &told), &line);
                 if told.iter().any(|l| l.starts_with("  refused")) && before.meta().now == one.state.meta().now {
-                    must(invariants::check_unchanged_by_rejection(&before, &one.state), &line);
+                    assert_invariant(invariants::check_unchanged_by_rejection(&before, &one.state), &line);
                 }
-                prop_assert_eq!(bytes(&one.state), bytes(&two.state), "replicas differ after {}", line);
+                prop_assert_eq!(dump_entities(&one.state), dump_entities(&two.state), "replicas differ after {}", line);
             }
-            // Now and then the second replica restarts from what it wrote.
+            // Periodically restart the second replica from its entities.
             if n % 16 == 15 {
                 two.state = State::restore(two.state.keys().iter().filter_map(|k| two.state.entity(k)));
             }
         }
     }
 
-    /// A day's end: with everybody gone and time passing, every chat finds a way out of every phase.
+    /// After all agents leave, every chat eventually closes, whatever its phase.
     #[test]
-    fn every_chat_ends_or_has_a_date(steps in prop::collection::vec(step(), 1..60)) {
-        let mut play = world();
+    fn every_chat_ends_or_has_a_date(steps in prop::collection::vec(arbitrary_step(), 1..60)) {
+        let mut play = configured_runner();
         for step in &steps {
             let todo = match step {
-                Step::Wait(ms) => vec![format!("wait {ms}ms")],
-                Step::Line(line) => lines(&play.state, line),
+                ScriptStep::Wait(ms) => vec![format!("wait {ms}ms")],
+                ScriptStep::Line(line) => expand_line(&play.state, line),
             };
             for line in todo {
                 play.line(&line);
@@ -296,18 +297,18 @@ proptest! {
             tick(&mut play);
             turns += 1;
         }
-        must(invariants::check(&play.state), "everybody left");
+        assert_invariant(invariants::check(&play.state), "everybody left");
         prop_assert!(play.state.chats().is_empty(), "still here: {:?}", play.state.chats().values().next());
         let t = play.state.meta().totals;
         prop_assert_eq!(t.accepted, t.answered + t.abandoned + t.expired);
     }
 }
 
-/// How far the clock is wrong in the test below.
-const WRONG_MS: Millis = 8 * 3_600_000;
+/// The clock error in the time correction test.
+const CLOCK_ERROR_MS: Millis = 8 * 3_600_000;
 
-/// The agents, chats and memory of a cluster: everything but what tells of its log.
-fn kept(state: &State) -> Vec<String> {
+/// Formats every entity except the metadata.
+fn dump_without_meta(state: &State) -> Vec<String> {
     let keys = state.keys().into_iter().filter(|key| *key != EntityKey::Meta);
     keys.map(|key| format!("{:?}", state.entity(&key)))
         .collect()
@@ -315,16 +316,16 @@ fn kept(state: &State) -> Vec<String> {
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
-    /// Two clusters live through the same. The clock of one is 8 hours ahead until an operator sets its time. From then on
-    /// nothing tells them apart: each time that a cluster stamps has moved.
+    /// Two clusters apply the same commands, one with a clock 8 hours ahead. After the time is
+    /// corrected, their states are identical.
     #[test]
-    fn a_corrected_time_is_as_if_it_had_always_been_right(steps in prop::collection::vec(step(), 1..200), corrected in 0..200usize) {
-        // Times that people choose stay, so that there must be none that matter.
+    fn a_corrected_time_is_as_if_it_had_always_been_right(steps in prop::collection::vec(arbitrary_step(), 1..200), corrected in 0..200usize) {
+        // User-chosen times do not shift, so skip commands that depend on them.
         let chosen = |line: &str| ["schedule", "clock", "shut queue", "settime"].iter().any(|word| line.starts_with(word));
         let (mut right, mut wrong) = (Play::default(), Play::default());
         right.now = 100 * 3_600_000;
-        wrong.now = right.now + WRONG_MS;
-        for line in WORLD.lines().map(str::to_owned).chain(crowd()) {
+        wrong.now = right.now + CLOCK_ERROR_MS;
+        for line in CONFIG.lines().map(str::to_owned).chain(extra_agents()) {
             let line = match line.split_once(" spans=") {
                 Some((schedule, _)) => format!("{schedule} spans=0s-9000h"),
                 None => line,
@@ -334,9 +335,9 @@ proptest! {
         }
         for (n, step) in steps.iter().enumerate() {
             let todo = match step {
-                Step::Wait(ms) => vec![format!("wait {ms}ms")],
-                Step::Line(line) if chosen(line) => Vec::new(),
-                Step::Line(line) => lines(&right.state, line),
+                ScriptStep::Wait(ms) => vec![format!("wait {ms}ms")],
+                ScriptStep::Line(line) if chosen(line) => Vec::new(),
+                ScriptStep::Line(line) => expand_line(&right.state, line),
             };
             for line in todo {
                 right.line(&line);
@@ -348,10 +349,10 @@ proptest! {
                 wrong.apply("", Command::SetTime { to });
             }
             if n >= corrected {
-                prop_assert_eq!(kept(&right.state), kept(&wrong.state), "after {:?}", step);
+                prop_assert_eq!(dump_without_meta(&right.state), dump_without_meta(&wrong.state), "after {:?}", step);
             }
         }
-        prop_assert_eq!(kept(&right.state), kept(&wrong.state));
+        prop_assert_eq!(dump_without_meta(&right.state), dump_without_meta(&wrong.state));
     }
 }
 
@@ -370,14 +371,15 @@ fn time_never_runs_backwards() {
     assert_eq!(now, 1_000, "whatever a leader stamps");
 }
 
-/// What is told of a decision is a sample of the kinds of agents; a replica that restarted must take the same.
+/// Recorded candidates are a sample of the agent groups. A restarted replica must take the same
+/// sample.
 #[test]
-fn a_restarted_replica_tells_the_same_of_a_decision() {
-    let mut one = world();
+fn restarted_replica_records_the_same_candidates() {
+    let mut one = configured_runner();
     for line in (0..40).flat_map(|n| [format!("open k{n} node=1"), format!("available k{n}")]) {
         one.line(&line);
     }
-    // Kinds nobody is of any more are known to the one replica alone.
+    // Empty agent groups exist only on the replica that did not restart.
     for n in 0..10 {
         one.line(&format!(
             "agent k{n} us langs=en queues=a cap=2 skills=x{n}:3"
@@ -390,14 +392,15 @@ fn a_restarted_replica_tells_the_same_of_a_decision() {
         let line = format!("chat c{n} a langs=en");
         one.line(&line);
         two.line(&line);
-        assert_eq!(bytes(&one.state), bytes(&two.state), "after {line}");
+        assert_eq!(dump_entities(&one.state), dump_entities(&two.state), "after {line}");
     }
 }
 
-/// A queue set anew after an outage: what was due is fired first, and what it offers stands by the former rule.
+/// Reconfiguring a queue after an outage fires due deadlines first. Their offers use the previous
+/// timeout.
 #[test]
-fn an_offer_made_before_its_queue_was_set_stands_as_it_was_made() {
-    let (mut play, mut seen) = (world(), invariants::TransitionChecker::default());
+fn offer_keeps_its_timeout_when_the_queue_changes() {
+    let (mut play, mut seen) = (configured_runner(), invariants::TransitionChecker::default());
     for line in [
         "chat c0 a langs=en",
         "wait 1h",
@@ -407,12 +410,12 @@ fn an_offer_made_before_its_queue_was_set_stands_as_it_was_made() {
         "queue a offer=5s wrap=1s waiting=1 overflow=b@5s",
     ] {
         play.line(line);
-        must(seen.check_next(&play.state), line);
+        assert_invariant(seen.check_next(&play.state), line);
     }
 }
 
-/// Who guesses the number of an offer that is made by the deadlines the same command fires has it, as if it had come
-/// a moment later.
+/// A command may accept an offer made by the deadlines it fires, if it guesses the assignment
+/// number.
 #[test]
 fn an_offer_may_be_made_and_accepted_by_one_command() {
     let (mut play, mut seen) = (Play::default(), invariants::TransitionChecker::default());
@@ -431,13 +434,13 @@ fn an_offer_may_be_made_and_accepted_by_one_command() {
         "outage 3s",
     ] {
         play.line(line);
-        must(seen.check_next(&play.state), line);
+        assert_invariant(seen.check_next(&play.state), line);
     }
     let guess = "accept eve c2 assignment=1";
-    let told = play.line(guess);
+    let output = play.line(guess);
     assert_eq!(
-        told.first().map(String::as_str),
+        output.first().map(String::as_str),
         Some("  c2 is active with eve")
     );
-    must(seen.check_next(&play.state), guess);
+    assert_invariant(seen.check_next(&play.state), guess);
 }

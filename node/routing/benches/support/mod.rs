@@ -1,7 +1,6 @@
-//! A world of any size, and commands in it: for the core's own benchmarks, and for those of whole clusters (`tests/bench`),
-//! which tell of the core as well.
-#![allow(clippy::disallowed_types)] // A benchmark has a clock; what it measures has none.
-#![allow(dead_code)] // Each takes a part of it.
+//! A routing fixture of any size, shared by the core's benchmarks and `tests/bench`.
+#![allow(clippy::disallowed_types)] // Benchmarks need a clock; the core has none.
+#![allow(dead_code)] // Each benchmark uses a subset.
 
 use std::time::Instant;
 
@@ -14,20 +13,20 @@ use meridian_routing::state::State;
 const LANGUAGES: [&str; 8] = ["en", "es", "pt-BR", "de", "fr", "ja", "hi", "ar"];
 const REGIONS: [&str; 3] = ["ap", "eu", "us"];
 
-/// What an agent carries.
+/// The capacity of each agent.
 pub const CAPACITY: u32 = 3;
 
-/// The chat of this number; its id is as long as those that nodes give.
+/// Returns the id of chat `n`, as long as a node-generated id.
 pub fn chat_id(n: usize) -> ChatId {
     format!("{n:023}").into()
 }
 
-/// The agent of this number.
+/// Returns the id of agent `n`.
 pub fn agent_id(n: usize) -> AgentId {
     format!("a{n}").as_str().into()
 }
 
-/// Microseconds a time: the median of a sample.
+/// Returns the median duration of `sample` calls in microseconds.
 pub fn each(sample: usize, mut one: impl FnMut(usize)) -> f64 {
     let timed = |n| {
         let began = Instant::now();
@@ -41,13 +40,13 @@ pub fn each(sample: usize, mut one: impl FnMut(usize)) -> f64 {
 
 /// Three regions, one queue, and people who speak eight languages.
 pub struct World {
-    /// What the core keeps.
+    /// The routing state.
     pub state: State,
     index: u64,
 }
 
 impl World {
-    /// So many agents, whose shift begins at `shift`; none of them is there yet.
+    /// Creates `agents` offline agents whose shift begins at `shift`.
     pub fn new(agents: usize, shift: i64) -> Self {
         let mut world = Self {
             state: State::default(),
@@ -102,7 +101,7 @@ impl World {
         world
     }
 
-    /// A command as the next in the log, a millisecond after the one before.
+    /// Stamps a command as the next log entry, one millisecond after the previous one.
     pub fn stamped(&mut self, command: Command) -> StampedCommand {
         self.index += 1;
         StampedCommand {
@@ -115,13 +114,13 @@ impl World {
         }
     }
 
-    /// Carries a command out; `None` if it is refused.
+    /// Applies a command. Returns `None` if it is rejected.
     pub fn apply(&mut self, command: Command) -> Option<Answer> {
         let stamped = self.stamped(command);
         self.state.apply(&stamped).result.ok()
     }
 
-    /// The chat of this number, as it is asked for.
+    /// Returns the parameters of chat `n`.
     pub fn new_chat(n: usize, weight: u32) -> NewChat {
         NewChat {
             chat: chat_id(n),
@@ -135,13 +134,13 @@ impl World {
         }
     }
 
-    /// A visitor asks for it.
+    /// Starts chat `n`.
     pub fn chat(&mut self, n: usize, weight: u32) {
         self.apply(Command::StartChat(Self::new_chat(n, weight)))
             .expect("the chat is accepted");
     }
 
-    /// An agent's session begins, on a break.
+    /// Opens a session for agent `n`, who starts on a break.
     pub fn open(&mut self, n: usize) {
         self.apply(Command::OpenSession {
             agent: agent_id(n),
@@ -151,7 +150,7 @@ impl World {
         });
     }
 
-    /// An agent is ready for chats.
+    /// Makes agent `n` available.
     pub fn be_available(&mut self, n: usize) {
         self.apply(Command::SetPresence {
             agent: agent_id(n),
@@ -161,17 +160,17 @@ impl World {
         });
     }
 
-    /// An agent's session begins, ready for chats.
+    /// Opens a session for agent `n` and makes them available.
     pub fn come(&mut self, n: usize) {
         self.open(n);
         self.be_available(n);
     }
 
-    /// Whoever is offered this chat takes it.
+    /// Returns the command that accepts the offer of chat `n`.
     pub fn acceptance(&self, n: usize) -> Command {
         let chat = &self.state.chats()[&chat_id(n)];
         let Phase::Offered { to, .. } = &chat.phase else {
-            panic!("the chat is offered to nobody: {:?}", chat.phase);
+            panic!("the chat is not offered: {:?}", chat.phase);
         };
         Command::AcceptOffer {
             agent: to[0].clone(),
@@ -181,11 +180,11 @@ impl World {
         }
     }
 
-    /// Whoever has this chat ends it.
+    /// Returns the command by which the owner ends chat `n`.
     pub fn end(&self, n: usize) -> Command {
         let chat = &self.state.chats()[&chat_id(n)];
         let Phase::Active { agent } = &chat.phase else {
-            panic!("nobody has the chat: {:?}", chat.phase);
+            panic!("the chat is not active: {:?}", chat.phase);
         };
         Command::EndChat {
             agent: agent.clone(),

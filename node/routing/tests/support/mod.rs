@@ -1,5 +1,4 @@
-//! A small language to drive the routing core with, shared by the golden scripts and kept close to how one
-//! would tell the story aloud. See `testdata/*.txt`.
+//! A small command language that drives the routing core. See `testdata/*.txt`.
 
 mod objects;
 
@@ -16,7 +15,7 @@ use meridian_routing::state::State;
 use objects::*;
 use sha2::{Digest as _, Sha256};
 
-/// A state, its clock and its log.
+/// A script runner: a state with its clock and log.
 #[derive(Default)]
 pub struct Play {
     pub state: State,
@@ -24,21 +23,21 @@ pub struct Play {
     pub index: u64,
     epochs: BTreeMap<AgentId, Epoch>,
     log: Vec<StampedCommand>,
-    /// Every command goes through this on its way in, such as its durable form and back.
+    /// Transforms each command before it is applied, for example by an encoding round trip.
     pub codec: Option<fn(StampedCommand) -> StampedCommand>,
-    /// Sees every outcome.
+    /// Called with every outcome.
     pub observer: Option<fn(&Outcome)>,
 }
 
-/// Digest of what a caller asks for, without what a node adds to it.
+/// Returns the digest of a command without the fields that a node adds.
 fn digest(command: &Command) -> Digest {
-    let mut asked = command.clone();
-    match &mut asked {
+    let mut request = command.clone();
+    match &mut request {
         Command::StartChat(new) => new.chat = ChatId::default(),
         Command::OpenSession { node, .. } => *node = 0,
         _ => {}
     }
-    Sha256::digest(format!("{asked:?}")).into()
+    Sha256::digest(format!("{request:?}")).into()
 }
 
 /// `20s`, `5m`, `1h`, `250ms`.
@@ -84,7 +83,7 @@ impl Play {
         outcome
     }
 
-    /// When the earliest deadline falls due, by the leader's clock.
+    /// Returns the earliest deadline by the leader's clock.
     pub fn next_deadline(&self) -> Option<Millis> {
         let due = self.state.next_deadline()?;
         Some(self.state.meta().stamp_of(due))
@@ -96,22 +95,22 @@ impl Play {
         (agent, epoch)
     }
 
-    /// One line of a script; what it answered, line by line.
+    /// Runs one script line and returns its output lines.
     pub fn line(&mut self, line: &str) -> Vec<String> {
-        let args = Args::of(line);
+        let args = Args::parse(line);
         let command = match args.word(0) {
-            // As a leader does it: each deadline is noticed when it falls due.
+            // Like a leader, fire each deadline when it is due.
             "wait" => {
                 let until = self.now + millis(args.word(1));
-                let mut told = Vec::new();
+                let mut output = Vec::new();
                 while let Some(due) = self.next_deadline().filter(|due| *due <= until) {
                     self.now = self.now.max(due);
-                    told.extend(tell(&self.apply("", Command::Tick)));
+                    output.extend(format_outcome(&self.apply("", Command::Tick)));
                 }
                 self.now = until;
-                return told;
+                return output;
             }
-            // Nobody leads for a while: the next command is the first to notice.
+            // Time passes without a leader, so deadlines fire with the next command.
             "outage" => {
                 self.now += millis(args.word(1));
                 return Vec::new();
@@ -120,13 +119,13 @@ impl Play {
                 self.now = millis(args.word(1));
                 return Vec::new();
             }
-            "show" => return self.show(),
+            "show" => return self.format_state(),
             "service" => return self.service(args.word(1)),
             "why" => return self.why(args.word(1)),
             "whatif" => return self.what_if(args.word(1), args.words.contains(&"overtime")),
-            "outlook" => return self.outlook(&chat(&args)),
-            "explain" => return self.explain(args.word(1)),
-            "then" => return self.then(args.word(1), args.number("index", 0)),
+            "outlook" => return self.outlook(&parse_chat(&args)),
+            "explain" => return self.format_timeline(args.word(1)),
+            "then" => return self.replay_decision(args.word(1), args.number("index", 0)),
             "standing" => {
                 return self
                     .state
@@ -152,11 +151,11 @@ impl Play {
                         .join(" > ")
                 )];
             }
-            "workspace" => workspace(&args),
-            verb @ ("schedule" | "extend") => schedule(verb, &args),
-            "region" => region(&args),
-            "queue" => queue(&args),
-            "agent" => agent(&args),
+            "workspace" => parse_workspace(&args),
+            verb @ ("schedule" | "extend") => parse_schedule(verb, &args),
+            "region" => parse_region(&args),
+            "queue" => parse_queue(&args),
+            "agent" => parse_agent(&args),
             "remove" => {
                 let id = args.word(2);
                 let mut changes = vec![match args.word(1) {
@@ -203,7 +202,7 @@ impl Play {
                     overtime: args.words.get(2) == Some(&"overtime"),
                 }
             }
-            "chat" => chat(&args),
+            "chat" => parse_chat(&args),
             "leave" => Command::LeaveChat {
                 chat: args.word(1).into(),
             },
@@ -257,7 +256,7 @@ impl Play {
                     agent,
                     epoch,
                     chat: args.word(2).into(),
-                    to: to(&args),
+                    to: parse_target(&args),
                     note: "as told".into(),
                     take_back: args.words.contains(&"back"),
                 }
@@ -275,7 +274,7 @@ impl Play {
                         "relief" => Purpose::Relief,
                         other => panic!("ask for '{other}'?"),
                     },
-                    to: to(&args),
+                    to: parse_target(&args),
                     patience_ms: args.ms("patience", 0),
                     note: args.named.get("note").copied().unwrap_or_default().into(),
                 }
@@ -322,9 +321,9 @@ impl Play {
                     .named
                     .get("until")
                     .map_or(253_402_300_799_999, |u| millis(u));
-                shut(&args, until)
+                parse_emergency_close(&args, until)
             }
-            "unshut" => shut(&args, 0),
+            "unshut" => parse_emergency_close(&args, 0),
             "feature-level" => Command::SetFeatureLevel {
                 level: args.word(1).parse().expect("a level"),
             },
@@ -373,7 +372,7 @@ impl Play {
             },
             "move" => Command::MoveChat {
                 chat: args.word(1).into(),
-                to: to(&args),
+                to: parse_target(&args),
                 note: String::new(),
             },
             other => panic!("unknown command '{other}'"),
@@ -391,10 +390,10 @@ impl Play {
         if let (Some(agent), Ok(Answer::Session { epoch })) = (session_of, &outcome.result) {
             self.epochs.insert(agent, *epoch);
         }
-        tell(&outcome)
+        format_outcome(&outcome)
     }
 
-    fn show(&self) -> Vec<String> {
+    fn format_state(&self) -> Vec<String> {
         let mut lines = vec![format!("  t={}ms", self.now)];
         if let Some(pin) = &self.state.meta().pin {
             let (region, by, at) = (&pin.region, &pin.by, pin.at);
@@ -435,7 +434,7 @@ impl Play {
                 .position(chat)
                 .map(|p| format!(" #{p}"))
                 .unwrap_or_default();
-            lines.push(format!("  chat {id}: {}{place}", phase(&chat.phase)));
+            lines.push(format!("  chat {id}: {}{place}", format_phase(&chat.phase)));
         }
         lines
     }
@@ -486,8 +485,8 @@ impl Play {
         [now].into_iter().chain(next).collect()
     }
 
-    /// What was decided about a chat at an index, by living through the log again, with everybody who was weighed.
-    fn then(&self, chat: &str, index: u64) -> Vec<String> {
+    /// Replays the log and lists all candidates of the decisions about a chat at `index`.
+    fn replay_decision(&self, chat: &str, index: u64) -> Vec<String> {
         let chat = chat.into();
         let mut then = State::default();
         for stamped in self.log.iter().take_while(|s| s.index <= index) {
@@ -542,7 +541,7 @@ impl Play {
         )]
     }
 
-    fn explain(&self, id: &str) -> Vec<String> {
+    fn format_timeline(&self, id: &str) -> Vec<String> {
         let Some(chat) = self.state.chats().get(&id.into()) else {
             return vec![format!("  no chat '{id}'")];
         };
@@ -571,7 +570,7 @@ impl Play {
     }
 }
 
-fn phase(phase: &Phase) -> String {
+fn format_phase(phase: &Phase) -> String {
     match phase {
         Phase::Waiting => "waiting".into(),
         Phase::Offered { to, until } => {
@@ -590,7 +589,7 @@ fn phase(phase: &Phase) -> String {
     }
 }
 
-fn tell(outcome: &Outcome) -> Vec<String> {
+fn format_outcome(outcome: &Outcome) -> Vec<String> {
     let mut lines = Vec::new();
     match &outcome.result {
         Ok(Answer::Done) => {}
@@ -600,7 +599,7 @@ fn tell(outcome: &Outcome) -> Vec<String> {
             phase: p,
             ignored,
         }) => {
-            lines.push(format!("  {chat} is {}", phase(p)));
+            lines.push(format!("  {chat} is {}", format_phase(p)));
             let ignored = ignored.iter();
             lines.extend(
                 ignored.map(|i| format!("  without {} '{}': {}", i.field, i.value, i.reason)),

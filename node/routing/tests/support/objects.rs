@@ -1,4 +1,4 @@
-//! The objects of a script, from words to commands.
+//! Parses script arguments into objects and commands.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub struct Args<'a> {
 }
 
 impl<'a> Args<'a> {
-    pub fn of(text: &'a str) -> Self {
+    pub fn parse(text: &'a str) -> Self {
         let (named, words): (Vec<_>, Vec<_>) =
             text.split_whitespace().partition(|w| w.contains('='));
         Self {
@@ -46,7 +46,7 @@ impl<'a> Args<'a> {
     }
 }
 
-fn level(text: &str) -> Level {
+fn parse_level(text: &str) -> Level {
     match text {
         "native" => Level::Native,
         "fluent" => Level::Fluent,
@@ -56,8 +56,8 @@ fn level(text: &str) -> Level {
     }
 }
 
-/// What the node adds to a command: the meaning of a tag.
-fn resolved(text: &str) -> Option<ResolvedLanguage> {
+/// Resolves a tag's locale data, as a node does before proposing.
+fn resolve_language(text: &str) -> Option<ResolvedLanguage> {
     let tag = text.split_once(':').map_or(text, |(tag, _)| tag);
     let wanted = meridian_language::wanted(tag).ok()?;
     let near = wanted.near.into_iter().map(|(key, d)| (key, d.into()));
@@ -76,7 +76,7 @@ fn resolved(text: &str) -> Option<ResolvedLanguage> {
 }
 
 /// `pt-BR`, `es:800`.
-fn wanted(text: &str) -> WantedLanguage {
+fn parse_wanted_language(text: &str) -> WantedLanguage {
     let (tag, weight) = text.split_once(':').unwrap_or((text, "1000"));
     WantedLanguage {
         language: tag.into(),
@@ -97,7 +97,7 @@ fn skills(args: &Args<'_>) -> Vec<SkillLevel> {
 }
 
 /// `0s/fluent`, `30s/working/fallback/off2/less:billing/eu+us/near1/first:eu/want:billing:4/rank2/skip`.
-fn step(text: &str) -> RelaxationStep {
+fn parse_step(text: &str) -> RelaxationStep {
     let mut step = RelaxationStep::default();
     for (i, part) in text.split('/').enumerate() {
         let after = |prefix: &str| part.strip_prefix(prefix);
@@ -109,23 +109,23 @@ fn step(text: &str) -> RelaxationStep {
             "far" => step.language_distance_max = 499,
             "script" => step.language_distance_max = 799,
             "skip" => step.skip_if_nobody = true,
-            "native" | "fluent" | "working" | "translated" => step.language_level = level(part),
+            "native" | "fluent" | "working" | "translated" => step.language_level = parse_level(part),
             _ if let Some(w) = after("q").and_then(number) => step.language_weight_min = w,
             _ if let Some(off) = after("off").and_then(number) => step.skill_levels_off = off,
             _ if let Some(near) = after("near").and_then(number) => step.near = Some(near),
             _ if let Some(rank) = after("rank").and_then(number) => step.rank_max = rank,
-            _ if let Some(skills) = after("less:") => step.skills_off = plus(skills),
-            _ if let Some(regions) = after("first:") => step.prefer_regions = plus(regions),
+            _ if let Some(skills) = after("less:") => step.skills_off = split_plus(skills),
+            _ if let Some(regions) = after("first:") => step.prefer_regions = split_plus(regions),
             _ if let Some(skills) = after("want:") => {
                 step.prefer_skills = skills.split('+').map(skill).collect()
             }
-            regions => step.regions = plus(regions),
+            regions => step.regions = split_plus(regions),
         }
     }
     step
 }
 
-fn plus<T: for<'a> From<&'a str>>(text: &str) -> Vec<T> {
+fn split_plus<T: for<'a> From<&'a str>>(text: &str) -> Vec<T> {
     text.split('+').map(Into::into).collect()
 }
 
@@ -154,7 +154,7 @@ fn overflow(text: &&str) -> Overflow {
 }
 
 /// `chat:1`, `chat/sales:2`, `sms:1!`.
-fn load(text: &&str) -> ChannelLoad {
+fn parse_load(text: &&str) -> ChannelLoad {
     let (what, weight) = text.split_once(':').expect("load channel:weight");
     let (channel, kind) = what.split_once('/').unwrap_or((what, ""));
     ChannelLoad {
@@ -166,7 +166,7 @@ fn load(text: &&str) -> ChannelLoad {
 }
 
 /// `q`, `q:2`, `q:1:3`: rank and most chats at a time.
-fn served(text: &str) -> QueueAssignment {
+fn parse_queue_assignment(text: &str) -> QueueAssignment {
     let mut parts = text.split(':');
     let mut served = QueueAssignment::from(parts.next().expect("a queue"));
     let mut number = |default| {
@@ -179,7 +179,7 @@ fn served(text: &str) -> QueueAssignment {
     served
 }
 
-pub fn workspace(args: &Args<'_>) -> Command {
+pub fn parse_workspace(args: &Args<'_>) -> Command {
     let fallback = |f: &&str| {
         let (from, to) = f.split_once(':').expect("fallback from:to+to");
         (from.into(), to.split('+').map(Into::into).collect())
@@ -189,7 +189,7 @@ pub fn workspace(args: &Args<'_>) -> Command {
     let tags = fallbacks
         .iter()
         .flat_map(|(from, to)| to.iter().chain([from]));
-    let learn = tags.filter_map(|tag| resolved(tag.as_str()));
+    let learn = tags.filter_map(|tag| resolve_language(tag.as_str()));
     let mut changes: Vec<_> = learn.map(ConfigChange::LearnLanguage).collect();
     changes.push(ConfigChange::PutWorkspace(Workspace {
         name: args.word(1).into(),
@@ -198,14 +198,14 @@ pub fn workspace(args: &Args<'_>) -> Command {
             Some(&"deadline") => ServingOrder::Deadline,
             _ => ServingOrder::Arrival,
         },
-        loads: args.list("loads").iter().map(load).collect(),
+        loads: args.list("loads").iter().map(parse_load).collect(),
         break_after_ms: args.ms("break_after", 0),
         break_ms: args.ms("break", 0),
     }));
     Command::Configure(changes)
 }
 
-pub fn schedule(verb: &str, args: &Args<'_>) -> Command {
+pub fn parse_schedule(verb: &str, args: &Args<'_>) -> Command {
     let span = |s: &&str| {
         let (start, end) = s.split_once('-').expect("span from-to");
         Span {
@@ -232,7 +232,7 @@ pub fn schedule(verb: &str, args: &Args<'_>) -> Command {
     }])
 }
 
-pub fn region(args: &Args<'_>) -> Command {
+pub fn parse_region(args: &Args<'_>) -> Command {
     Command::Configure(vec![ConfigChange::PutRegion(Region {
         id: args.word(1).into(),
         zone: "Etc/UTC".into(),
@@ -241,7 +241,7 @@ pub fn region(args: &Args<'_>) -> Command {
     })])
 }
 
-pub fn queue(args: &Args<'_>) -> Command {
+pub fn parse_queue(args: &Args<'_>) -> Command {
     let steps = args.list("steps");
     let number = |name: &str, default| args.number(name, default) as u32;
     let strategy = match args.named.get("strategy").copied() {
@@ -256,9 +256,9 @@ pub fn queue(args: &Args<'_>) -> Command {
         id: args.word(1).into(),
         schedule: args.named.get("schedule").map(|s| (*s).into()),
         steps: if steps.is_empty() {
-            vec![step("0s/fluent")]
+            vec![parse_step("0s/fluent")]
         } else {
-            steps.iter().map(|s| step(s)).collect()
+            steps.iter().map(|s| parse_step(s)).collect()
         },
         offer_timeout_ms: args.ms("offer", 20_000),
         offer_to: number("to", 1),
@@ -284,12 +284,12 @@ pub fn queue(args: &Args<'_>) -> Command {
     })])
 }
 
-pub fn agent(args: &Args<'_>) -> Command {
+pub fn parse_agent(args: &Args<'_>) -> Command {
     let language = |l: &&str| {
         let (tag, how) = l.split_once(':').unwrap_or((l, "native"));
         LanguageLevel {
             language: tag.into(),
-            level: level(how),
+            level: parse_level(how),
         }
     };
     let ramp = |r: &&str| {
@@ -299,7 +299,7 @@ pub fn agent(args: &Args<'_>) -> Command {
             capacity: capacity.parse().expect("a capacity"),
         }
     };
-    let learn = args.list("langs").into_iter().filter_map(resolved);
+    let learn = args.list("langs").into_iter().filter_map(resolve_language);
     let mut changes: Vec<_> = learn.map(ConfigChange::LearnLanguage).collect();
     changes.push(ConfigChange::PutAgent(Agent {
         id: args.word(1).into(),
@@ -309,7 +309,7 @@ pub fn agent(args: &Args<'_>) -> Command {
         schedule: args.named.get("schedule").map(|s| (*s).into()),
         languages: args.list("langs").iter().map(language).collect(),
         skills: skills(args),
-        queues: args.list("queues").into_iter().map(served).collect(),
+        queues: args.list("queues").into_iter().map(parse_queue_assignment).collect(),
         capacity: args.number("cap", 1) as u32,
         extra: args.number("extra", 0) as u32,
         ramp_up: args.list("ramp").iter().map(ramp).collect(),
@@ -320,7 +320,7 @@ pub fn agent(args: &Args<'_>) -> Command {
 }
 
 /// `queue q`, `region eu`, with `until=9h why=fire`.
-pub fn shut(args: &Args<'_>, until: Millis) -> Command {
+pub fn parse_emergency_close(args: &Args<'_>, until: Millis) -> Command {
     let id = args.word(2);
     Command::EmergencyClose {
         target: match args.word(1) {
@@ -333,7 +333,7 @@ pub fn shut(args: &Args<'_>, until: Millis) -> Command {
 }
 
 /// `agent=a`, `queue=q`, `skills=billing:4`, `region=us hold=1m`.
-pub fn to(args: &Args<'_>) -> TransferTo {
+pub fn parse_target(args: &Args<'_>) -> TransferTo {
     let named = |name: &str| args.named.get(name).copied();
     if let Some(agent) = named("agent") {
         return TransferTo::Agent(agent.into());
@@ -350,7 +350,7 @@ pub fn to(args: &Args<'_>) -> TransferTo {
     }
 }
 
-pub fn chat(args: &Args<'_>) -> Command {
+pub fn parse_chat(args: &Args<'_>) -> Command {
     let named = |name: &str| args.named.get(name).copied();
     Command::StartChat(NewChat {
         chat: args.word(1).into(),
@@ -358,9 +358,9 @@ pub fn chat(args: &Args<'_>) -> Command {
         resolved: args
             .list("langs")
             .iter()
-            .filter_map(|l| resolved(l))
+            .filter_map(|l| resolve_language(l))
             .collect(),
-        languages: args.list("langs").iter().map(|l| wanted(l)).collect(),
+        languages: args.list("langs").iter().map(|l| parse_wanted_language(l)).collect(),
         region: named("region").map(Into::into),
         visitor: named("visitor").unwrap_or_default().into(),
         skills: skills(args),
