@@ -1,6 +1,6 @@
-//! Who may call what, on a real node, by keys and tokens; certificates are tried in the command line's own tests.
+//! Tests authorization by API keys and tokens on a real node. The CLI tests cover certificates.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod curl;
 mod visits;
 
@@ -32,16 +32,17 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-struct World {
+struct AuthFixture {
     node: Node,
     channel: Channel,
     _dir: tempfile::TempDir,
 }
 
-impl World {
-    /// A node that asks who calls, with a queue `q`, agents `anna` and `bruno`, and a key for every role.
+impl AuthFixture {
+    /// Starts a node that requires authentication, with queue `q`, agents `anna` and `bruno`, and a
+    /// key per role.
     async fn new(more: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let data = format!("--data={}", dir.path().join("data").display());
@@ -56,34 +57,34 @@ impl World {
         let settings = |more: &[&str]| -> NodeSettings {
             clap::Parser::parse_from(base.iter().chain(more).copied())
         };
-        // The first key can only be made where nobody is asked.
-        let open = start(&settings(&[])).await;
-        form(&open).await;
-        let world = Self {
-            channel: channel(&open),
+        // The first key can only be created while authentication is off.
+        let open = start_node(&settings(&[])).await;
+        initialize_and_configure(&open).await;
+        let fixture = Self {
+            channel: connect_to(&open),
             node: open,
             _dir: dir,
         };
         for role in AccessRole::ALL {
-            world.put_key(role.as_str(), role, "").await;
+            fixture.put_key(role.as_str(), role, "").await;
         }
-        world.put_key("of-anna", AccessRole::Agent, "anna").await;
-        let dir = world._dir;
-        world.node.stop().await;
-        let node = start(&settings(&[&["--check-access"], more].concat())).await;
+        fixture.put_key("of-anna", AccessRole::Agent, "anna").await;
+        let dir = fixture._dir;
+        fixture.node.stop().await;
+        let node = start_node(&settings(&[&["--check-access"], more].concat())).await;
         let mut ready = node.driver().readiness();
-        let joined = timeout(PATIENCE, ready.wait_for(|ready| *ready)).await;
+        let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
         joined.expect("in time").expect("a driver");
         let secret = async {
             while node.driver().state().token_secret().is_none() {
                 sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(PATIENCE, secret)
+        timeout(TIMEOUT, secret)
             .await
             .expect("tokens can be signed");
         Self {
-            channel: channel(&node),
+            channel: connect_to(&node),
             node,
             _dir: dir,
         }
@@ -111,26 +112,27 @@ impl World {
     }
 
     /// Calls a method with an empty message.
-    async fn code(&self, path: &str, token: Option<&str>) -> Code {
+    async fn call_status(&self, path: &str, token: Option<&str>) -> Code {
         let mut client = tonic::client::Grpc::new(self.channel.clone());
         client.ready().await.expect("a connection");
         let path = PathAndQuery::try_from(path).expect("a path");
         let codec = tonic_prost::ProstCodec::<(), ()>::default();
-        let asked = client.server_streaming(shows((), token), path, codec);
-        let answered = async { asked.await?.into_inner().message().await };
+        let result = client.server_streaming(with_token((), token), path, codec);
+        let answered = async { result.await?.into_inner().message().await };
         match timeout(Duration::from_secs(5), answered).await {
             Ok(Err(status)) => status.code(),
-            // Answered, or a stream that is open.
+            // The call succeeded, or its stream is still open.
             _ => Code::Ok,
         }
     }
 }
 
-async fn start(settings: &NodeSettings) -> Node {
+async fn start_node(settings: &NodeSettings) -> Node {
     let started = async {
         loop {
             match Node::start(settings, Environment::real()).await {
-                // The last connections to a node that stopped in this process let its database go a moment later.
+                // Connections to a node stopped in this process hold its database lock a little
+                // longer.
                 Err(NodeError::Raft(StartError::Storage(StorageError::Locked { .. }))) => {
                     sleep(Duration::from_millis(10)).await;
                 }
@@ -138,28 +140,28 @@ async fn start(settings: &NodeSettings) -> Node {
             }
         }
     };
-    let started = timeout(PATIENCE, started).await.expect("in time");
+    let started = timeout(TIMEOUT, started).await.expect("in time");
     started.expect("a node")
 }
 
-fn channel(node: &Node) -> Channel {
+fn connect_to(node: &Node) -> Channel {
     let at = format!("http://{}", node.listen);
     Channel::from_shared(at).expect("an address").connect_lazy()
 }
 
-async fn form(node: &Node) {
+async fn initialize_and_configure(node: &Node) {
     let member = Member {
         node_id: 1,
         region_id: "eu".into(),
         peer_address: node.peer_listen.to_string(),
         ..Default::default()
     };
-    let mut admin = AdminServiceClient::new(channel(node));
+    let mut admin = AdminServiceClient::new(connect_to(node));
     let members = vec![member];
     let formed = admin.initialize_cluster(InitializeClusterRequest { members });
     formed.await.expect("a cluster");
     let mut ready = node.driver().readiness();
-    let joined = timeout(PATIENCE, ready.wait_for(|ready| *ready)).await;
+    let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
     joined.expect("in time").expect("a driver");
     let agent = |id: &str| Agent {
         id: id.into(),
@@ -173,7 +175,7 @@ async fn form(node: &Node) {
         capacity: 1,
         ..Default::default()
     };
-    let world = Configuration {
+    let config = Configuration {
         workspace: Some(Workspace {
             name: "test".into(),
             ..Default::default()
@@ -201,14 +203,14 @@ async fn form(node: &Node) {
     };
     let apply = ApplyRequest {
         request_id: "world".into(),
-        put: Some(world),
+        put: Some(config),
         ..Default::default()
     };
-    admin.apply(apply).await.expect("a world");
+    admin.apply(apply).await.expect("a configuration");
 }
 
-/// A request with a token, or the key of a role.
-fn shows<T>(message: T, token: Option<&str>) -> Request<T> {
+/// Builds a request with a token, or with the API key of that id.
+fn with_token<T>(message: T, token: Option<&str>) -> Request<T> {
     let mut request = Request::new(message);
     if let Some(token) = token {
         let token = match token.contains('.') {
@@ -221,8 +223,8 @@ fn shows<T>(message: T, token: Option<&str>) -> Request<T> {
     request
 }
 
-/// A chat under a request id that nobody can guess, the same for each name.
-fn chat(name: &str) -> StartChatRequest {
+/// Builds a request whose unguessable id is derived from `name`.
+fn chat_request(name: &str) -> StartChatRequest {
     let random = Sha256::digest(name).to_vec();
     StartChatRequest {
         request_id: random[..16].iter().map(|b| format!("{b:02x}")).collect(),
@@ -232,13 +234,13 @@ fn chat(name: &str) -> StartChatRequest {
     }
 }
 
-fn refused<T: std::fmt::Debug>(answer: Result<T, Status>) -> Code {
-    answer.expect_err("refused").code()
+fn error_code<T: std::fmt::Debug>(answer: Result<T, Status>) -> Code {
+    answer.expect_err("rejected").code()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_method_answers_the_roles_that_it_is_for_and_nobody_else() {
-    let world = World::new(&["--calls-per-second=1000"]).await;
+async fn each_method_allows_only_its_roles() {
+    let fixture = AuthFixture::new(&["--calls-per-second=1000"]).await;
     let set = prost_types::FileDescriptorSet::decode(meridian_proto::FILE_DESCRIPTOR_SET);
     let set = set.expect("descriptors");
     let services = set.file.iter().flat_map(|file| {
@@ -246,35 +248,35 @@ async fn every_method_answers_the_roles_that_it_is_for_and_nobody_else() {
         service.map(|service| (format!("{}.{}", file.package(), service.name()), service))
     });
     let rules = AccessRules::default();
-    let mut asked = BTreeMap::new();
+    let mut counts = BTreeMap::new();
     for (name, service) in services {
         for method in &service.method {
             let path = format!("/{name}/{}", method.name());
             let Some(AccessRule::Roles(roles)) = rules.find_rule(&path) else {
-                panic!("{path} is open to anybody");
+                panic!("{path} requires no authentication");
             };
             assert_eq!(
-                world.code(&path, None).await,
+                fixture.call_status(&path, None).await,
                 Code::Unauthenticated,
                 "{path}"
             );
             for role in AccessRole::ALL {
                 let may = role == AccessRole::Operator || roles.contains(&role);
-                let code = world.code(&path, Some(role.as_str())).await;
-                let refused = matches!(code, Code::PermissionDenied | Code::Unauthenticated);
-                assert_eq!(!refused, may, "{path} by {}: {code:?}", role.as_str());
-                *asked.entry((role.as_str(), may)).or_insert(0) += 1;
+                let code = fixture.call_status(&path, Some(role.as_str())).await;
+                let rejected = matches!(code, Code::PermissionDenied | Code::Unauthenticated);
+                assert_eq!(!rejected, may, "{path} by {}: {code:?}", role.as_str());
+                *counts.entry((role.as_str(), may)).or_insert(0) += 1;
             }
         }
     }
-    // Neither everything nor nothing.
+    // Each role has both allowed and denied methods.
     for role in ["visitor", "agent", "auditor", "supervisor"] {
         assert!(
-            asked[&(role, true)] > 0 && asked[&(role, false)] > 0,
-            "{asked:?}"
+            counts[&(role, true)] > 0 && counts[&(role, false)] > 0,
+            "{counts:?}"
         );
     }
-    let health = world.code("/grpc.health.v1.Health/Check", None).await;
+    let health = fixture.call_status("/grpc.health.v1.Health/Check", None).await;
     assert_eq!(health, Code::Ok);
     for (who, may) in [
         (None, false),
@@ -282,35 +284,35 @@ async fn every_method_answers_the_roles_that_it_is_for_and_nobody_else() {
         (Some("agent"), true),
     ] {
         let path = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
-        let code = world.code(path, who).await;
-        let refused = matches!(code, Code::PermissionDenied | Code::Unauthenticated);
-        assert_eq!(!refused, may, "{who:?}: {code:?}");
+        let code = fixture.call_status(path, who).await;
+        let rejected = matches!(code, Code::PermissionDenied | Code::Unauthenticated);
+        assert_eq!(!rejected, may, "{who:?}: {code:?}");
     }
-    let nothing = world
-        .code("/livechat.v1.AdminService/Nothing", Some("operator"))
+    let nothing = fixture
+        .call_status("/livechat.v1.AdminService/Nothing", Some("operator"))
         .await;
     assert_eq!(nothing, Code::Unimplemented);
-    world.node.stop().await;
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_visitors_token_is_good_for_their_chat_alone() {
-    let world = World::new(&[]).await;
-    let mut visitor = world.visitor();
+async fn chat_token_is_valid_only_for_its_chat() {
+    let fixture = AuthFixture::new(&[]).await;
+    let mut visitor = fixture.visitor();
     let mut start = async |id: &str| {
-        // Until the node has what tokens are signed with.
+        // Retry until the node has the token signing secret.
         let token = async {
             for n in 0.. {
-                let ask = shows(chat(&format!("{id}{n}")), Some("visitor"));
-                let started = visitor.start_chat(ask).await.expect("a chat").into_inner();
+                let request = with_token(chat_request(&format!("{id}{n}")), Some("visitor"));
+                let started = visitor.start_chat(request).await.expect("a chat").into_inner();
                 if !started.token.is_empty() {
-                    return (started.chat.expect("it").chat_id, started.token);
+                    return (started.chat.expect("present").chat_id, started.token);
                 }
                 sleep(Duration::from_millis(100)).await;
             }
             unreachable!("it goes on for ever")
         };
-        timeout(PATIENCE, token).await.expect("a token")
+        timeout(TIMEOUT, token).await.expect("a token")
     };
     let (own, token) = start("a").await;
     let (other, _) = start("b").await;
@@ -318,43 +320,43 @@ async fn a_visitors_token_is_good_for_their_chat_alone() {
         request_id: "leave".into(),
         chat_id: chat_id.into(),
     };
-    let mut visitor = world.visitor();
+    let mut visitor = fixture.visitor();
     let watch = |chat_id: &str| WatchChatRequest {
         chat_id: chat_id.into(),
     };
-    let watched = visitor.watch_chat(shows(watch(&own), Some(&token))).await;
+    let watched = visitor.watch_chat(with_token(watch(&own), Some(&token))).await;
     let mut watched = watched.expect("it is theirs").into_inner();
-    let first = watched.message().await.expect("told").expect("the chat");
+    let first = watched.message().await.expect("a message").expect("the chat");
     assert_eq!(first.chat_id, own);
-    // Nor does anybody learn which chats there are.
+    // The error must not reveal which chats exist.
     for chat in [other.as_str(), "nothing"] {
-        let answer = visitor.watch_chat(shows(watch(chat), Some(&token))).await;
-        let status = answer.map(drop).expect_err("refused");
+        let answer = visitor.watch_chat(with_token(watch(chat), Some(&token))).await;
+        let status = answer.map(drop).expect_err("rejected");
         assert_eq!(status.code(), Code::PermissionDenied);
         assert_eq!(status.message(), "this is not your chat");
-        let answer = visitor.leave_chat(shows(leave(chat), Some(&token))).await;
-        assert_eq!(refused(answer), Code::PermissionDenied);
+        let answer = visitor.leave_chat(with_token(leave(chat), Some(&token))).await;
+        assert_eq!(error_code(answer), Code::PermissionDenied);
     }
-    let more = visitor.start_chat(shows(chat("c"), Some(&token))).await;
+    let more = visitor.start_chat(with_token(chat_request("c"), Some(&token))).await;
     assert_eq!(
-        refused(more),
+        error_code(more),
         Code::PermissionDenied,
-        "one chat is not another"
+        "a chat token must not start another chat"
     );
     let again = IssueTokenRequest {
         chat_id: own.clone(),
     };
-    let again = visitor.issue_token(shows(again, Some(&token))).await;
+    let again = visitor.issue_token(with_token(again, Some(&token))).await;
     let again = again.expect("a new one").into_inner().token;
     visitor
-        .leave_chat(shows(leave(&own), Some(&again)))
+        .leave_chat(with_token(leave(&own), Some(&again)))
         .await
         .expect("they leave");
 
-    // A browser's EventSource can only put it into the address, where nothing else belongs.
+    // EventSource can only send a token in the URL. Other credentials are not allowed there.
     let address = format!(
         "http://{}/livechat.v1.VisitorService/WatchChat",
-        world.node.listen
+        fixture.node.listen
     );
     let follow = async |chat: &str, token: &str| {
         let (chat, token) = (
@@ -382,23 +384,23 @@ async fn a_visitors_token_is_good_for_their_chat_alone() {
     assert_eq!(follow(&own, "mkey.visitor.secret").await.status, 400);
     assert_eq!(curl(&["-G", &address]).await.status, 401);
 
-    let mut access = AccessServiceClient::new(world.channel.clone());
+    let mut access = AccessServiceClient::new(fixture.channel.clone());
     let revoke = RevokeTokensRequest {
         request_id: "revoke".into(),
         ..Default::default()
     };
     access
-        .revoke_tokens(shows(revoke, Some("operator")))
+        .revoke_tokens(with_token(revoke, Some("operator")))
         .await
         .expect("revoked");
-    let answer = visitor.watch_chat(shows(watch(&own), Some(&again))).await;
-    assert_eq!(refused(answer.map(drop)), Code::Unauthenticated);
-    world.node.stop().await;
+    let answer = visitor.watch_chat(with_token(watch(&own), Some(&again))).await;
+    assert_eq!(error_code(answer.map(drop)), Code::Unauthenticated);
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agents_key_works_as_that_agent_alone() {
-    let world = World::new(&[]).await;
+async fn agent_key_is_valid_only_for_its_agent() {
+    let fixture = AuthFixture::new(&[]).await;
     let hello = |agent_id: &str| AgentMessage {
         request_id: "hello".into(),
         action: Some(Action::Hello(Hello {
@@ -409,13 +411,13 @@ async fn an_agents_key_works_as_that_agent_alone() {
     for (key, agent, may) in [
         ("of-anna", "anna", true),
         ("of-anna", "bruno", false),
-        // A server through which many people work.
+        // A backend that acts for many agents.
         ("agent", "bruno", true),
         ("operator", "anna", true),
     ] {
-        let mut desktop = AgentServiceClient::new(world.channel.clone());
+        let mut desktop = AgentServiceClient::new(fixture.channel.clone());
         let messages = tokio_stream::iter([hello(agent)]);
-        let opened = desktop.work(shows(messages, Some(key))).await;
+        let opened = desktop.work(with_token(messages, Some(key))).await;
         let code = opened.map_or_else(|status| status.code(), |_| Code::Ok);
         let expected = if may {
             Code::Ok
@@ -427,71 +429,71 @@ async fn an_agents_key_works_as_that_agent_alone() {
             agent_id: agent.into(),
             ..Default::default()
         };
-        let refused = desktop.act(shows(nothing, Some(key))).await;
-        let code = refused.expect_err("nothing is asked").code();
+        let rejected = desktop.act(with_token(nothing, Some(key))).await;
+        let code = rejected.expect_err("the action is missing").code();
         assert_eq!(code != Code::PermissionDenied, may, "{key} as {agent}");
     }
-    world.node.stop().await;
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_may_start_chats_where_they_are_let_in_and_nothing_else() {
-    let world = World::new(&["--public-visitors"]).await;
-    let mut visitor = world.visitor();
+async fn anonymous_visitors_can_only_start_chats() {
+    let fixture = AuthFixture::new(&["--public-visitors"]).await;
+    let mut visitor = fixture.visitor();
     let started = visitor
-        .start_chat(chat("a"))
+        .start_chat(chat_request("a"))
         .await
         .expect("a chat")
         .into_inner();
-    let chat_id = started.chat.expect("it").chat_id;
+    let chat_id = started.chat.expect("present").chat_id;
     let urgent = StartChatRequest {
         priority: 9,
-        ..chat("b")
+        ..chat_request("b")
     };
     // A channel may let a chat interrupt others.
     let by_phone = StartChatRequest {
         channel: "phone".to_owned(),
-        ..chat("b")
+        ..chat_request("b")
     };
-    for (ask, field) in [(urgent, "priority: "), (by_phone, "channel: ")] {
+    for (request, field) in [(urgent, "priority: "), (by_phone, "channel: ")] {
         let question = GetOutlookRequest {
-            chat: Some(ask.clone()),
+            chat: Some(request.clone()),
             ..Default::default()
         };
-        let started = visitor.start_chat(ask).await.map(drop);
-        let asked = visitor.get_outlook(question).await.map(drop);
-        for answer in [started, asked] {
-            let status = answer.expect_err("refused");
+        let started = visitor.start_chat(request).await.map(drop);
+        let estimated = visitor.get_outlook(question).await.map(drop);
+        for answer in [started, estimated] {
+            let status = answer.expect_err("rejected");
             assert_eq!(status.code(), Code::InvalidArgument);
             assert!(status.message().starts_with(field), "{status}");
         }
     }
     let watch = visitor.watch_chat(WatchChatRequest { chat_id }).await;
-    assert_eq!(refused(watch.map(drop)), Code::Unauthenticated);
-    world.node.stop().await;
+    assert_eq!(error_code(watch.map(drop)), Code::Unauthenticated);
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_cannot_fill_a_queue_and_keep_nobody_else_out() {
-    let world = World::new(&["--public-visitors", "--public-chats-per-minute=2"]).await;
-    let mut visitor = world.visitor();
+async fn anonymous_rate_limit_does_not_affect_api_keys() {
+    let fixture = AuthFixture::new(&["--public-visitors", "--public-chats-per-minute=2"]).await;
+    let mut visitor = fixture.visitor();
     for request in ["a", "b"] {
-        let started = visitor.start_chat(chat(request)).await;
+        let started = visitor.start_chat(chat_request(request)).await;
         started.expect("a chat");
     }
-    let elsewhere = through_proxy(chat("c"), "192.0.2.1");
+    let elsewhere = through_proxy(chat_request("c"), "192.0.2.1");
     let status = visitor.start_chat(elsewhere).await.expect_err("too many");
     assert_eq!(status.code(), Code::ResourceExhausted);
     assert!(
         status.message().contains("--public-chats-per-minute"),
         "{status}"
     );
-    let known = visitor.start_chat(shows(chat("d"), Some("visitor"))).await;
-    known.expect("the website's own server has its own pace");
-    world.node.stop().await;
+    let known = visitor.start_chat(with_token(chat_request("d"), Some("visitor"))).await;
+    known.expect("an API key has its own rate limit");
+    fixture.node.stop().await;
 }
 
-/// A request as a proxy passes it on that was asked by these, one after another.
+/// Builds a request with the given `X-Forwarded-For` header.
 fn through_proxy<T>(message: T, by: &str) -> Request<T> {
     let mut request = Request::new(message);
     let by = by.parse().expect("letters");
@@ -500,24 +502,24 @@ fn through_proxy<T>(message: T, by: &str) -> Request<T> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_behind_a_trusted_proxy_are_told_apart() {
+async fn trusted_proxy_identifies_anonymous_visitors() {
     let pace = "--public-chats-per-minute=1";
-    let world = World::new(&["--public-visitors", pace, "--trusted-proxies=127.0.0.1"]).await;
-    let mut visitor = world.visitor();
+    let fixture = AuthFixture::new(&["--public-visitors", pace, "--trusted-proxies=127.0.0.1"]).await;
+    let mut visitor = fixture.visitor();
     for (request, by) in [("a", "192.0.2.1"), ("b", "192.0.2.2, 127.0.0.1")] {
-        let started = visitor.start_chat(through_proxy(chat(request), by)).await;
+        let started = visitor.start_chat(through_proxy(chat_request(request), by)).await;
         started.expect("a chat");
     }
-    let pretends = through_proxy(chat("c"), "192.0.2.3, 192.0.2.1");
+    let pretends = through_proxy(chat_request("c"), "192.0.2.3, 192.0.2.1");
     let status = visitor.start_chat(pretends).await.expect_err("too many");
     assert_eq!(status.code(), Code::ResourceExhausted);
-    world.node.stop().await;
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_done_stands_in_the_audit_under_the_name_of_whoever_did_it() {
-    let world = World::new(&[]).await;
-    let mut access = AccessServiceClient::new(world.channel.clone());
+async fn audit_log_records_the_authenticated_actor() {
+    let fixture = AuthFixture::new(&[]).await;
+    let mut access = AccessServiceClient::new(fixture.channel.clone());
     let create = CreateApiKeyRequest {
         request_id: "create".into(),
         api_key: Some(ApiKey {
@@ -529,12 +531,12 @@ async fn what_is_done_stands_in_the_audit_under_the_name_of_whoever_did_it() {
         actor: "somebody else".into(),
     };
     let made = access
-        .create_api_key(shows(create.clone(), Some("operator")))
+        .create_api_key(with_token(create.clone(), Some("operator")))
         .await;
-    let made = made.expect("a key").into_inner().api_key.expect("it");
+    let made = made.expect("a key").into_inner().api_key.expect("present");
     assert_eq!(made.created_by, "operator:operator");
     access
-        .create_api_key(shows(create.clone(), Some("operator")))
+        .create_api_key(with_token(create.clone(), Some("operator")))
         .await
         .expect("a retry");
     let wrong = CreateApiKeyRequest {
@@ -542,16 +544,16 @@ async fn what_is_done_stands_in_the_audit_under_the_name_of_whoever_did_it() {
         secret_sha256: vec![1],
         ..create
     };
-    let status = access.create_api_key(shows(wrong, Some("operator"))).await;
+    let status = access.create_api_key(with_token(wrong, Some("operator"))).await;
     assert!(
         status
-            .expect_err("refused")
+            .expect_err("rejected")
             .message()
             .contains("32 of a SHA-256")
     );
-    let mut visitor = world.visitor();
+    let mut visitor = fixture.visitor();
     visitor
-        .start_chat(shows(chat("a"), Some("site")))
+        .start_chat(with_token(chat_request("a"), Some("site")))
         .await
         .expect("it is known");
     let delete = DeleteApiKeyRequest {
@@ -560,60 +562,60 @@ async fn what_is_done_stands_in_the_audit_under_the_name_of_whoever_did_it() {
         ..Default::default()
     };
     access
-        .delete_api_key(shows(delete, Some("operator")))
+        .delete_api_key(with_token(delete, Some("operator")))
         .await
         .expect("deleted");
-    let gone = visitor.start_chat(shows(chat("b"), Some("site"))).await;
-    assert_eq!(refused(gone), Code::Unauthenticated);
+    let gone = visitor.start_chat(with_token(chat_request("b"), Some("site"))).await;
+    assert_eq!(error_code(gone), Code::Unauthenticated);
 
     let mut from = 1;
-    let mut told = Vec::new();
+    let mut records = Vec::new();
     loop {
-        let ask = ListAuditRecordsRequest {
+        let request = ListAuditRecordsRequest {
             from_number: from,
             page_size: 2,
         };
-        let page = access.list_audit_records(shows(ask, Some("auditor"))).await;
+        let page = access.list_audit_records(with_token(request, Some("auditor"))).await;
         let page = page.expect("records").into_inner();
         let Some(last) = page.records.last() else {
             break;
         };
         from = last.number + 1;
-        told.extend(page.records);
+        records.extend(page.records);
     }
-    let told: Vec<_> = told
+    let records: Vec<_> = records
         .iter()
         .map(|r| (r.actor.as_str(), r.what.as_str()))
         .collect();
     assert_eq!(
-        told[told.len() - 2..],
+        records[records.len() - 2..],
         [
             ("operator:operator", "made API key 'site' of role visitor"),
             ("operator:operator", "deleted API key 'site'"),
         ]
     );
-    world.node.stop().await;
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_calls_too_often_is_slowed_down_and_others_are_not() {
-    let world = World::new(&["--calls-per-second=5"]).await;
+async fn rate_limit_is_per_principal() {
+    let fixture = AuthFixture::new(&["--calls-per-second=5"]).await;
     let path = "/livechat.v1.AccessService/ListApiKeys";
     let mut codes = Vec::new();
     for _ in 0..40 {
-        codes.push(world.code(path, Some("auditor")).await);
+        codes.push(fixture.call_status(path, Some("auditor")).await);
     }
     assert_eq!(codes[0], Code::Ok);
     assert!(codes.contains(&Code::ResourceExhausted), "{codes:?}");
-    assert_eq!(world.code(path, Some("operator")).await, Code::Ok);
-    world.node.stop().await;
+    assert_eq!(fixture.call_status(path, Some("operator")).await, Code::Ok);
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_comes_in_by_its_invitation_and_does_nothing_else_by_it() {
-    let world = World::new(&[]).await;
-    let driver = world.node.driver();
-    let mut admin = AdminServiceClient::new(world.channel.clone());
+async fn invitation_allows_only_joining() {
+    let fixture = AuthFixture::new(&[]).await;
+    let driver = fixture.node.driver();
+    let mut admin = AdminServiceClient::new(fixture.channel.clone());
     let invite = InviteNodeRequest {
         request_id: "invite".into(),
         node_id: 4,
@@ -622,7 +624,7 @@ async fn a_node_comes_in_by_its_invitation_and_does_nothing_else_by_it() {
         ..Default::default()
     };
     admin
-        .invite_node(shows(invite, Some("operator")))
+        .invite_node(with_token(invite, Some("operator")))
         .await
         .expect("invited");
     let join = |node_id, ahead_ms| JoinRequest {
@@ -641,21 +643,21 @@ async fn a_node_comes_in_by_its_invitation_and_does_nothing_else_by_it() {
         (5, 0, "mjoin.4.secret", Code::PermissionDenied),
         (4, 60_000, "mjoin.4.secret", Code::InvalidArgument),
     ] {
-        let asked = admin.join(shows(join(node_id, ahead_ms), Some(token)));
-        assert_eq!(refused(asked.await), code, "{node_id} by {token}");
+        let result = admin.join(with_token(join(node_id, ahead_ms), Some(token)));
+        assert_eq!(error_code(result.await), code, "{node_id} by {token}");
     }
     let token = Some("mjoin.4.secret");
     let elsewhere = JoinRequest {
         cluster_id: "other".to_owned(),
         ..join(4, 0)
     };
-    let asked = admin.join(shows(elsewhere, token));
-    assert_eq!(refused(asked.await), Code::InvalidArgument);
-    let joined = admin.join(shows(join(4, 0), token)).await;
+    let result = admin.join(with_token(elsewhere, token));
+    assert_eq!(error_code(result.await), Code::InvalidArgument);
+    let joined = admin.join(with_token(join(4, 0), token)).await;
     let members = joined.expect("it is invited").into_inner().members;
     let known = members.iter().map(|m| (m.node_id, m.voter));
     assert_eq!(known.collect::<Vec<_>>(), [(1, true), (4, false)]);
-    let status = admin.cluster_status(shows(ClusterStatusRequest {}, token));
-    assert_eq!(refused(status.await), Code::PermissionDenied);
-    world.node.stop().await;
+    let status = admin.cluster_status(with_token(ClusterStatusRequest {}, token));
+    assert_eq!(error_code(status.await), Code::PermissionDenied);
+    fixture.node.stop().await;
 }

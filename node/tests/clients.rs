@@ -1,6 +1,6 @@
-//! What docs/web.md and docs/clients show, done word for word on a real node.
+//! Runs the examples of docs/web.md and docs/clients verbatim against a real node.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ fn project(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
 }
 
-/// What deploy/clients.sh installed beside the build.
+/// Returns a path in the tools directory that deploy/clients.sh installs.
 fn tools(path: &str) -> PathBuf {
     let target = Path::new(env!("CARGO_BIN_EXE_meridian-node"))
         .ancestors()
@@ -28,7 +28,7 @@ fn tools(path: &str) -> PathBuf {
     tools.join(path)
 }
 
-/// Runs a script in a directory; what it printed.
+/// Runs a script in `dir` and returns its standard output.
 async fn shell(dir: &Path, script: &str) -> String {
     let mut shell = Command::new("bash");
     let ran = shell
@@ -36,13 +36,13 @@ async fn shell(dir: &Path, script: &str) -> String {
         .current_dir(dir);
     let ran = ran.kill_on_drop(true).output().await.expect("bash");
     let [out, err] =
-        [&ran.stdout, &ran.stderr].map(|said| String::from_utf8_lossy(said).into_owned());
+        [&ran.stdout, &ran.stderr].map(|output| String::from_utf8_lossy(output).into_owned());
     assert!(ran.status.success(), "{script}\n{out}{err}");
     out
 }
 
-/// A cluster whose agents speak what the examples speak, and are away.
-async fn nodes(dir: &Path) -> Vec<Process> {
+/// Starts a cluster with offline agents who speak the language of the examples.
+async fn start_example_cluster(dir: &Path) -> Vec<Process> {
     let nodes = start(dir).await;
     let agents = ["anna", "bruno"].map(|id| agent(id, "r1", "pt-BR", 1));
     put(&nodes, always_open(Queue::default(), agents.into())).await;
@@ -50,9 +50,9 @@ async fn nodes(dir: &Path) -> Vec<Process> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_examples_do_what_they_say() {
+async fn documented_examples_work() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = nodes(dir.path()).await;
+    let nodes = start_example_cluster(dir.path()).await;
     let address = nodes[0].listen.to_string();
     let (protos, python) = (project("proto"), tools("python/bin/python"));
     let (protos, python) = (protos.display(), python.display());
@@ -62,11 +62,11 @@ async fn the_examples_do_what_they_say() {
         "{python} -m grpc_tools.protoc -I {protos}/proto --python_out . --grpc_python_out . {protos}/proto/livechat/v1/*.proto
          PYTHONPATH=. {python} {examples}/visitor.py {address}"
     );
-    let said = shell(dir.path(), &script).await;
-    assert!(said.starts_with("CHAT_PHASE_WAITING place 1\n"), "{said}");
+    let output = shell(dir.path(), &script).await;
+    assert!(output.starts_with("CHAT_PHASE_WAITING place 1\n"), "{output}");
     assert!(
-        said.ends_with("somebody will write to ana@example.com\n"),
-        "{said}"
+        output.ends_with("somebody will write to ana@example.com\n"),
+        "{output}"
     );
 
     let examples = project("docs/clients/typescript").display().to_string();
@@ -78,18 +78,18 @@ async fn the_examples_do_what_they_say() {
          buf generate {protos} --path {protos}/proto/livechat && tsc
          node visitor.js http://{address}"
     );
-    let said = shell(dir.path(), &script).await;
-    assert!(said.starts_with("WAITING place "), "{said}");
+    let output = shell(dir.path(), &script).await;
+    assert!(output.starts_with("WAITING place "), "{output}");
     assert!(
-        said.ends_with("somebody will write to ana@example.com\n"),
-        "{said}"
+        output.ends_with("somebody will write to ana@example.com\n"),
+        "{output}"
     );
 
     let page = std::fs::read_to_string(project("docs/web.md")).expect("the page");
     let blocks = meridian_cluster::shell_blocks(&page);
     let script: String = blocks.filter(|block| block.contains("$NODE")).collect();
-    let said = shell(dir.path(), &script.replace("127.0.0.1:7001", &address)).await;
-    for told in [
+    let output = shell(dir.path(), &script.replace("127.0.0.1:7001", &address)).await;
+    for expected in [
         r#""chance":"CHANCE_"#,
         r#""phase":"CHAT_PHASE_WAITING""#,
         r#""phase":"CHAT_PHASE_CLOSED""#,
@@ -97,7 +97,7 @@ async fn the_examples_do_what_they_say() {
         r#""code":"invalid_argument""#,
         r#""presence":"PRESENCE_OFFLINE""#,
     ] {
-        assert!(said.contains(told), "{told} is not in:\n{said}");
+        assert!(output.contains(expected), "{expected} is not in:\n{output}");
     }
 
     let script = format!(

@@ -1,7 +1,7 @@
-//! Clients that ask for too much, or never finish asking: they are told so, the node holds no more than it should, and
-//! everybody else is served as before.
+//! Tests clients that send too much or never finish a request. They must get errors, memory must
+//! stay bounded, and other clients must be unaffected.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use std::net::{IpAddr, SocketAddr};
@@ -35,22 +35,22 @@ use tonic::{Code, Status, Streaming};
 use tonic_types::StatusExt as _;
 
 /// Long enough for anything on a busy machine.
-const SOON: Duration = Duration::from_secs(60);
-/// By when a node knows that somebody has vanished: a ping every 10 s and 10 s for its answer, of another node 20 s; and what a
-/// busy machine needs to tell.
-const GIVEN_UP_WITHIN: Duration = Duration::from_secs(30);
-/// What a node may grow by, in KiB, whatever one client does: what unfinished messages may hold, the buffers of their
-/// connections, and what an allocator keeps for later.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for a node to detect a dead connection, with a margin for a busy machine. Pings are sent
+/// every 10 s and time out after 10 s, or 20 s for peers.
+const DETECTION_TIME_MAX: Duration = Duration::from_secs(30);
+/// Maximum memory growth that one client may cause, in KiB. Covers partial messages, connection
+/// buffers and allocator caches.
 const GROWTH_KIB_MAX: u64 = 192 << 10;
-/// And what it may hold for each call that is open, in KiB.
+/// Maximum additional memory per open call, in KiB.
 const CALL_KIB_MAX: u64 = 16;
 
-/// Connections from an address of their own.
-async fn from(last: u8, node: &Process, connections: usize) -> Vec<Channel> {
+/// Opens connections from the source address `127.0.0.{last}`.
+async fn connect_from(last: u8, node: &Process, connections: usize) -> Vec<Channel> {
     let endpoint = Endpoint::from_shared(format!("http://{}", node.listen)).expect("an address");
     let endpoint = endpoint.local_address(Some(IpAddr::from([127, 0, 0, last])));
     let connected = join_all((0..connections).map(|_| endpoint.connect())).await;
-    connected.into_iter().map(|c| c.expect("let in")).collect()
+    connected.into_iter().map(|c| c.expect("connected")).collect()
 }
 
 async fn tcp_from(last: u8, to: SocketAddr) -> TcpStream {
@@ -60,27 +60,27 @@ async fn tcp_from(last: u8, to: SocketAddr) -> TcpStream {
     socket.connect(to).await.expect("connected")
 }
 
-async fn start_chat(way: &Channel, request_id: String) -> Result<VisitorChat, Status> {
-    let ask = StartChatRequest {
+async fn start_chat(channel: &Channel, request_id: String) -> Result<VisitorChat, Status> {
+    let request = StartChatRequest {
         visitor_id: request_id.clone(),
         request_id,
         queue_id: "support".into(),
         languages: vec!["en".into()],
         ..Default::default()
     };
-    let started = VisitorServiceClient::new(way.clone())
-        .start_chat(ask)
+    let started = VisitorServiceClient::new(channel.clone())
+        .start_chat(request)
         .await?;
     Ok(started.into_inner().chat.expect("a chat"))
 }
 
-/// Asks for what is refused only once it has been decided by a majority.
-async fn leave_nothing(way: &Channel, request_id: String) -> Status {
-    let ask = LeaveChatRequest {
+/// Sends a write that is rejected only after it commits.
+async fn leave_unknown_chat(channel: &Channel, request_id: String) -> Status {
+    let request = LeaveChatRequest {
         request_id,
         chat_id: "nothing".into(),
     };
-    let left = VisitorServiceClient::new(way.clone()).leave_chat(ask).await;
+    let left = VisitorServiceClient::new(channel.clone()).leave_chat(request).await;
     left.expect_err("there is no such chat")
 }
 
@@ -91,79 +91,81 @@ fn is_overloaded(status: &Status) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_of_writes_waits_in_its_own_line() {
+async fn write_flood_does_not_starve_other_clients() {
     const FLOOD: usize = 20_000;
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start(dir.path()).await;
     annas(&nodes).await;
     let before = nodes[0].memory_kib();
-    // More than may be in hand and wait in a burst, over so many connections that HTTP/2 itself does not call it too much.
-    let flood = from(2, &nodes[0], 20).await;
+    // Exceed the in-flight and queue limits, over enough connections to stay below HTTP/2's own
+    // limits.
+    let flood = connect_from(2, &nodes[0], 20).await;
     let (stop, stopped) = watch::channel(false);
     let (full, mut is_full) = watch::channel(false);
     let flooding = (0..FLOOD).map(|n| {
         let (way, stopped) = (flood[n % flood.len()].clone(), stopped.clone());
         let full = full.clone();
         tokio::spawn(async move {
-            let mut told = Vec::new();
-            while !*stopped.borrow() && told.len() < 1_000 {
-                let request = format!("flood-{n}-{}", told.len());
-                let answer = leave_nothing(&way, request).await;
-                let refused = is_overloaded(&answer);
-                told.push(answer);
-                if refused {
+            let mut statuses = Vec::new();
+            while !*stopped.borrow() && statuses.len() < 1_000 {
+                let request = format!("flood-{n}-{}", statuses.len());
+                let answer = leave_unknown_chat(&way, request).await;
+                let rejected = is_overloaded(&answer);
+                statuses.push(answer);
+                if rejected {
                     full.send_replace(true);
-                    // So that this machine, which plays everybody, has time for the others.
+                    // Back off, because all clients and nodes share this machine.
                     tokio::time::sleep(Duration::from_secs(4)).await;
                 }
             }
-            told
+            statuses
         })
     });
     let flooding: Vec<_> = flooding.collect();
-    // Others come while it is at its height.
-    let filled = timeout(SOON, is_full.wait_for(|full| *full)).await;
-    filled.expect("in time").expect("the lines are full");
-    let others = from(3, &nodes[0], 1).await;
+    // Other clients arrive at the peak of the flood.
+    let filled = timeout(TIMEOUT, is_full.wait_for(|full| *full)).await;
+    filled.expect("in time").expect("the write queues are full");
+    let others = connect_from(3, &nodes[0], 1).await;
     let mut longest = Duration::ZERO;
     for n in 0..20 {
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         let started = start_chat(&others[0], format!("other-{n}")).await;
-        started.expect("taken in as if nothing were");
-        longest = longest.max(asked.elapsed());
+        started.expect("the chat starts despite the flood");
+        longest = longest.max(sent_at.elapsed());
     }
-    // So is an agent, from the flood's own address: people at work go before visitors.
-    let office = from(2, &nodes[0], 1).await;
+    // An agent is served even from the flood's address, because agents have priority over visitors.
+    let office = connect_from(2, &nodes[0], 1).await;
     let desktop = Desktop::of("anna", &office[0], 0, 60_000).await;
-    let mut desktop = desktop.expect("let in as if nothing were");
+    let mut desktop = desktop.expect("the session opens despite the flood");
     desktop.be_available().await;
     desktop.accept_next().await;
     stop.send_replace(true);
-    let told = timeout(SOON, join_all(flooding)).await.expect("it ends");
-    let told: Vec<Status> = told
+    let statuses = timeout(TIMEOUT, join_all(flooding)).await.expect("it ends");
+    let statuses: Vec<Status> = statuses
         .into_iter()
         .flat_map(|t| t.expect("no panic"))
         .collect();
-    let refused = told.iter().filter(|status| is_overloaded(status)).count();
-    let decided = told.iter().filter(|s| s.code() == Code::NotFound).count();
-    let else_ = told
+    let rejected = statuses.iter().filter(|status| is_overloaded(status)).count();
+    let decided = statuses.iter().filter(|s| s.code() == Code::NotFound).count();
+    let else_ = statuses
         .iter()
         .find(|s| !is_overloaded(s) && s.code() != Code::NotFound);
-    assert_eq!(refused + decided, told.len(), "{else_:?} came of it");
-    assert!(refused > 0 && decided > 0, "{refused} and {decided}");
+    assert_eq!(rejected + decided, statuses.len(), "unexpected status: {else_:?}");
+    assert!(rejected > 0 && decided > 0, "{rejected} and {decided}");
     let grown = nodes[0].memory_kib().saturating_sub(before);
     println!(
-        "flood: {decided} decided, {refused} refused, {grown} KiB more, others waited for {longest:?} at most"
+        "flood: {decided} committed, {rejected} rejected, {grown} KiB more, other clients waited \
+         at most {longest:?}"
     );
     let max = GROWTH_KIB_MAX + FLOOD as u64 * CALL_KIB_MAX;
     assert!(grown < max, "{grown} KiB");
 }
 
-async fn watch_chat(way: &Channel, chat_id: &str) -> Result<Streaming<VisitorChat>, Status> {
+async fn watch_chat(channel: &Channel, chat_id: &str) -> Result<Streaming<VisitorChat>, Status> {
     let watch = WatchChatRequest {
         chat_id: chat_id.to_owned(),
     };
-    let mut client = VisitorServiceClient::new(way.clone());
+    let mut client = VisitorServiceClient::new(channel.clone());
     Ok(client.watch_chat(watch).await?.into_inner())
 }
 
@@ -172,36 +174,36 @@ async fn idle_streams_and_slow_readers_cost_little() {
     const STREAMS: u64 = 4_000;
     const CHANGES: usize = 6;
     let dir = tempfile::tempdir().expect("a directory");
-    // Room for the streams, and not for as many again.
+    // One address gets half the limit: enough for the streams, but not for twice as many.
     let nodes = start_with(dir.path(), &["--calls-max", "9000"]).await;
     annas(&nodes).await;
-    let others = from(3, &nodes[0], 1).await;
+    let others = connect_from(3, &nodes[0], 1).await;
     let mut ahead = Vec::new();
     for n in 0..CHANGES {
         let chat = start_chat(&others[0], format!("ahead-{n}")).await;
-        ahead.push(chat.expect("taken in").chat_id);
+        ahead.push(chat.expect("the chat starts").chat_id);
     }
-    let ways = from(2, &nodes[0], 4).await;
-    let chat = start_chat(&ways[0], "watched".into())
+    let channels = connect_from(2, &nodes[0], 4).await;
+    let chat = start_chat(&channels[0], "watched".into())
         .await
         .expect("a chat");
     let before = nodes[0].memory_kib();
     let mut idle = Vec::new();
     for n in 0..STREAMS {
-        let way = &ways[n as usize % ways.len()];
-        idle.push(watch_chat(way, &chat.chat_id).await.expect("a stream"));
+        let channel = &channels[n as usize % channels.len()];
+        idle.push(watch_chat(channel, &chat.chat_id).await.expect("a stream"));
     }
     let grown = nodes[0].memory_kib().saturating_sub(before);
     println!("{STREAMS} idle streams: {grown} KiB more");
     assert!(grown < STREAMS * CALL_KIB_MAX, "{grown} KiB");
 
-    // Nobody reads them, while its place changes; somebody else does.
+    // Change the chat's position while only one other client reads its stream.
     let mut reads = watch_chat(&others[0], &chat.chat_id)
         .await
         .expect("a stream");
     for chat_id in ahead {
-        let told = reads.message().await.expect("the stream stands");
-        let place = told.expect("where it stands").position;
+        let response = reads.message().await.expect("an open stream");
+        let place = response.expect("an update").position;
         let leave = LeaveChatRequest {
             request_id: "leave".into(),
             chat_id,
@@ -211,39 +213,39 @@ async fn idle_streams_and_slow_readers_cost_little() {
         assert!(place > 1, "others are ahead");
     }
     let grown = nodes[0].memory_kib().saturating_sub(before);
-    println!("nobody reads, {CHANGES} changes later: {grown} KiB more");
+    println!("unread streams after {CHANGES} changes: {grown} KiB more");
     let max = GROWTH_KIB_MAX + STREAMS * CALL_KIB_MAX;
     assert!(grown < max, "{grown} KiB");
     drop(idle);
-    until("the streams are given up", async || {
-        let again = (0..1_000).map(|n| watch_chat(&ways[n % ways.len()], &chat.chat_id));
+    until("the streams are released", async || {
+        let again = (0..1_000).map(|n| watch_chat(&channels[n % channels.len()], &chat.chat_id));
         join_all(again).await.iter().all(Result::is_ok)
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_message_that_is_too_large_is_refused_and_changes_nothing() {
+async fn rejects_an_oversized_message() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start(dir.path()).await;
     annas(&nodes).await;
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         request_id: "large".into(),
         queue_id: "support".into(),
         topic: "x".repeat(8 << 20),
         ..Default::default()
     };
     let mut client = VisitorServiceClient::new(nodes[0].channel.clone());
-    let refused = client.start_chat(ask).await.expect_err("too large");
-    assert_eq!(refused.code(), Code::OutOfRange, "{refused}");
-    assert!(refused.message().contains("the limit is"), "{refused}");
+    let rejected = client.start_chat(request).await.expect_err("too large");
+    assert_eq!(rejected.code(), Code::OutOfRange, "{rejected}");
+    assert!(rejected.message().contains("the limit is"), "{rejected}");
     let mut supervisor = SupervisorServiceClient::new(nodes[0].channel.clone());
     let listed = supervisor.list_chats(ListChatsRequest::default()).await;
     assert!(listed.expect("served").into_inner().chats.is_empty());
 }
 
-/// A client of HTTP/2 alone, which may do what no client of gRPC would.
-async fn raw(last: u8, to: SocketAddr) -> SendRequest<Bytes> {
+/// Connects a raw HTTP/2 client, which can violate the gRPC protocol.
+async fn connect_h2(last: u8, to: SocketAddr) -> SendRequest<Bytes> {
     let (client, connection) = h2::client::handshake(tcp_from(last, to).await)
         .await
         .expect("it speaks HTTP/2");
@@ -251,25 +253,26 @@ async fn raw(last: u8, to: SocketAddr) -> SendRequest<Bytes> {
     client
 }
 
-/// Sends a message with a topic of so many bytes, but for the last `lacks` of it, and does not end; the answer's gRPC code.
-async fn half(client: SendRequest<Bytes>, topic: usize, lacks: usize) -> i32 {
-    let ask = StartChatRequest {
+/// Sends a request with a `topic`-byte topic, minus its last `missing` bytes, and leaves the stream
+/// open. Returns the gRPC code.
+async fn send_partial_request(client: SendRequest<Bytes>, topic: usize, missing: usize) -> i32 {
+    let req = StartChatRequest {
         topic: "x".repeat(topic),
         ..Default::default()
     };
     let mut bytes = vec![0];
-    bytes.extend_from_slice(&(ask.encoded_len() as u32).to_be_bytes());
-    bytes.extend_from_slice(&ask.encode_to_vec());
-    bytes.truncate(bytes.len() - lacks);
+    bytes.extend_from_slice(&(req.encoded_len() as u32).to_be_bytes());
+    bytes.extend_from_slice(&req.encode_to_vec());
+    bytes.truncate(bytes.len() - missing);
     let request = Request::post("http://node/livechat.v1.VisitorService/StartChat")
         .header("content-type", "application/grpc")
         .header("te", "trailers")
         .body(())
         .expect("a request");
     let mut client = client.ready().await.expect("room for a stream");
-    let (response, mut stream) = client.send_request(request, false).expect("asked");
+    let (response, mut stream) = client.send_request(request, false).expect("sent");
     stream.send_data(bytes.into(), false).expect("sent");
-    let answer = timeout(SOON, response).await.expect("an answer in time");
+    let answer = timeout(TIMEOUT, response).await.expect("an answer in time");
     let answer = answer.expect("an answer");
     let code = answer.headers().get("grpc-status");
     let code = code.expect("refused before it is complete").to_str();
@@ -277,76 +280,76 @@ async fn half(client: SendRequest<Bytes>, topic: usize, lacks: usize) -> i32 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_never_finished_is_given_up_and_holds_little() {
+async fn partial_requests_time_out_with_bounded_memory() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start(dir.path()).await;
     annas(&nodes).await;
     let to = nodes[0].listen;
 
-    // Connected, and not a word.
+    // Connect and send nothing.
     let mut silent = tcp_from(2, to).await;
     let closed = tokio::spawn(async move {
-        // The node's own first words, then the end, or that it was broken off.
-        let mut said = Vec::new();
-        let end = timeout(SOON, silent.read_to_end(&mut said)).await;
+        // Expect the server's preface, then EOF or a reset.
+        let mut output = Vec::new();
+        let end = timeout(TIMEOUT, silent.read_to_end(&mut output)).await;
         drop(end.expect("closed in time"));
     });
 
     let before = nodes[0].memory_kib();
-    let one = raw(2, to).await;
+    let one = connect_h2(2, to).await;
     let mut halves = Vec::new();
     let mut clients = Vec::new();
     for _ in 0..20 {
-        let client = raw(2, to).await;
-        // 20 times 100 halves of 100 KiB: 200 MB if they were kept.
-        halves.extend((0..100).map(|_| tokio::spawn(half(client.clone(), 110_000, 10_000))));
+        let client = connect_h2(2, to).await;
+        // 2,000 partial requests of 100 KiB would use 200 MB if all were buffered.
+        halves.extend((0..100).map(|_| tokio::spawn(send_partial_request(client.clone(), 110_000, 10_000))));
         clients.push(client);
     }
-    // One that stops in the middle, and one that is whole and never ends.
-    let slow = tokio::join!(half(one.clone(), 100, 50), half(one, 100, 0));
+    // One truncated request, and one complete request whose stream never ends.
+    let slow = tokio::join!(send_partial_request(one.clone(), 100, 50), send_partial_request(one, 100, 0));
     let late = Code::DeadlineExceeded as i32;
     assert_eq!(slow, (late, late));
-    let told = join_all(halves).await;
-    let told: Vec<i32> = told.into_iter().map(|t| t.expect("no panic")).collect();
-    let refused = told
+    let codes = join_all(halves).await;
+    let codes: Vec<i32> = codes.into_iter().map(|t| t.expect("no panic")).collect();
+    let rejected = codes
         .iter()
         .filter(|code| **code == Code::ResourceExhausted as i32);
-    let refused = refused.count();
-    let slow = told
+    let rejected = rejected.count();
+    let slow = codes
         .iter()
         .filter(|code| **code == Code::DeadlineExceeded as i32);
-    assert_eq!(refused + slow.count(), told.len(), "{told:?}");
-    assert!(refused > 0, "more than the node holds at a time");
+    assert_eq!(rejected + slow.count(), codes.len(), "{codes:?}");
+    assert!(rejected > 0, "more than the node holds at a time");
     let grown = nodes[0].memory_kib().saturating_sub(before);
     println!(
-        "halves: {refused} of {} refused, {grown} KiB more",
-        told.len()
+        "partial requests: {rejected} of {} rejected, {grown} KiB more",
+        codes.len()
     );
     assert!(grown < GROWTH_KIB_MAX, "{grown} KiB");
     closed.await.expect("closed in time");
-    let others = from(3, &nodes[0], 1).await;
+    let others = connect_from(3, &nodes[0], 1).await;
     start_chat(&others[0], "other".into())
         .await
         .expect("served");
 }
 
-/// Asks for what there is not; the answer's text is left unread.
-async fn ask_nothing(client: &SendRequest<Bytes>) -> Response<RecvStream> {
+/// Requests an unknown path and leaves the response body unread.
+async fn request_unknown_path(client: &SendRequest<Bytes>) -> Response<RecvStream> {
     let request = Request::get("http://localhost/nothing").body(());
     let mut client = client.clone().ready().await.expect("room for a stream");
-    let asked = client.send_request(request.expect("a request"), true);
-    let (answer, _) = asked.expect("asked");
-    let answer = timeout(SOON, answer).await.expect("an answer in time");
+    let result = client.send_request(request.expect("a request"), true);
+    let (answer, _) = result.expect("sent");
+    let answer = timeout(TIMEOUT, answer).await.expect("an answer in time");
     answer.expect("an answer")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_that_nobody_reads_are_counted_until_they_are_given_up() {
+async fn unread_responses_count_until_dropped() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_with(dir.path(), &["--calls-max", "20"]).await;
     annas(&nodes).await;
     let before = nodes[0].memory_kib();
-    // Nothing may be sent to it but the heads of answers.
+    // With a zero window, the server can only send response headers.
     let mut greedy = h2::client::Builder::new();
     greedy.initial_window_size(0);
     let connected = greedy.handshake(tcp_from(2, nodes[0].listen).await).await;
@@ -354,24 +357,24 @@ async fn answers_that_nobody_reads_are_counted_until_they_are_given_up() {
     tokio::spawn(connection);
     let mut unread = Vec::new();
     loop {
-        let answer = ask_nothing(&client).await;
+        let answer = request_unknown_path(&client).await;
         if answer.status() == StatusCode::SERVICE_UNAVAILABLE {
             break;
         }
         unread.push(answer);
-        assert!(unread.len() < 10_000, "no end to it");
+        assert!(unread.len() < 10_000, "the limit was never reached");
     }
     assert_eq!(unread.len(), 5_010, "half of 10,000 and the calls");
     let grown = nodes[0].memory_kib().saturating_sub(before);
-    println!("{} unread answers: {grown} KiB more", unread.len());
+    println!("{} unread responses: {grown} KiB more", unread.len());
     assert!(grown < unread.len() as u64 * CALL_KIB_MAX, "{grown} KiB");
-    let others = from(3, &nodes[0], 1).await;
+    let others = connect_from(3, &nodes[0], 1).await;
     start_chat(&others[0], "other".into())
         .await
         .expect("served");
     drop(unread);
-    until("what was given up makes room", async || {
-        ask_nothing(&client).await.status() != StatusCode::SERVICE_UNAVAILABLE
+    until("dropped responses free capacity", async || {
+        request_unknown_path(&client).await.status() != StatusCode::SERVICE_UNAVAILABLE
     })
     .await;
 }
@@ -385,59 +388,59 @@ async fn one_address_gets_half_of_the_connections_and_of_the_calls() {
     let to = nodes[0].listen;
 
     let mut open = 0;
-    let mut kept = Vec::new();
+    let mut connections = Vec::new();
     for _ in 0..30 {
         let mut connection = tcp_from(2, to).await;
-        open += usize::from(is_let_in(&mut connection).await);
-        kept.push(connection);
+        open += usize::from(is_accepted(&mut connection).await);
+        connections.push(connection);
     }
     assert_eq!(open, 20, "half of forty");
 
-    let ways = from(3, &nodes[0], 1).await;
-    let chat = start_chat(&ways[0], "first".into()).await.expect("a chat");
+    let channels = connect_from(3, &nodes[0], 1).await;
+    let chat = start_chat(&channels[0], "first".into()).await.expect("a chat");
     let mut streams = Vec::new();
-    let refused = loop {
-        match watch_chat(&ways[0], &chat.chat_id).await {
+    let rejected = loop {
+        match watch_chat(&channels[0], &chat.chat_id).await {
             Ok(stream) => streams.push(stream),
-            Err(refused) => break refused,
+            Err(rejected) => break rejected,
         }
-        assert!(streams.len() < 50, "no end to it");
+        assert!(streams.len() < 50, "the limit was never reached");
     };
     assert_eq!(streams.len(), 10, "half of twenty");
-    assert!(is_overloaded(&refused), "{refused}");
-    assert!(refused.message().contains("from your address"), "{refused}");
-    let others = from(4, &nodes[0], 1).await;
+    assert!(is_overloaded(&rejected), "{rejected}");
+    assert!(rejected.message().contains("from your address"), "{rejected}");
+    let others = connect_from(4, &nodes[0], 1).await;
     start_chat(&others[0], "other".into())
         .await
         .expect("served");
     drop(streams);
-    until("what has ended makes room", async || {
-        start_chat(&ways[0], "again".into()).await.is_ok()
+    until("closed streams free capacity", async || {
+        start_chat(&channels[0], "again".into()).await.is_ok()
     })
     .await;
 }
 
-/// Whether a node speaks to whoever speaks to it; it closes the connections of those who are not let in.
-async fn is_let_in(connection: &mut TcpStream) -> bool {
-    // The first words of HTTP/2 and settings of which nothing is said: RFC 9113, section 3.4.
-    let words = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+/// True if the node responds on the connection. It closes connections that it rejects.
+async fn is_accepted(connection: &mut TcpStream) -> bool {
+    // The HTTP/2 preface and an empty SETTINGS frame: RFC 9113, section 3.4.
+    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
     let heard = async {
-        connection.write_all(words).await?;
+        connection.write_all(preface).await?;
         connection.read(&mut [0]).await
     };
-    let heard = timeout(SOON, heard).await;
-    heard.expect("words or an end").is_ok_and(|words| words > 0)
+    let heard = timeout(TIMEOUT, heard).await;
+    heard.expect("data or EOF").is_ok_and(|words| words > 0)
 }
 
-/// A way to a node on which everything may vanish: what is sent is lost, and nobody is told.
-struct Way {
+/// A link to a node that can silently stop delivering traffic.
+struct BlackholeLink {
     wan: Wan,
     id: LinkId,
     channel: Channel,
 }
 
-impl Way {
-    async fn to(target: SocketAddr) -> Self {
+impl BlackholeLink {
+    async fn connect(target: SocketAddr) -> Self {
         let id = LinkId::new("somebody", "node");
         let link = LinkSpec {
             id: id.clone(),
@@ -447,72 +450,72 @@ impl Way {
         let wan = Wan::start([link], 1).await.expect("a link");
         let address = wan.address(&id).expect("the link");
         let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("an address");
-        let channel = endpoint.connect().await.expect("let in");
+        let channel = endpoint.connect().await.expect("connected");
         Self { wan, id, channel }
     }
 
-    fn vanishes(&self) -> Instant {
+    fn blackhole(&self) -> Instant {
         self.wan.cut(&self.id, Cut::Hold).expect("the link");
         Instant::now()
     }
 }
 
-/// Whether the node lets one more connection in, from the address that all have who name none.
-async fn lets_in(node: &Process) -> bool {
-    is_let_in(&mut tcp_from(1, node.listen).await).await
+/// True if the node accepts another connection from the default loopback address.
+async fn accepts_connection(node: &Process) -> bool {
+    is_accepted(&mut tcp_from(1, node.listen).await).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_vanishes_without_a_word_is_given_up_with_all_they_held() {
+async fn dead_connections_release_their_resources() {
     let dir = tempfile::tempdir().expect("a directory");
-    // For this address two connections, this test's own and one more, and six calls.
+    // This address gets six calls and two connections, including the test's own.
     let limits = ["--connections-max", "4", "--calls-max", "12"];
     let nodes = start_with(dir.path(), &limits).await;
     annas(&nodes).await;
     let snapshots = dir.path().join("1/snapshots");
     tokio::join!(
-        client_vanishes(&nodes),
-        peer_vanishes(&nodes[0], &snapshots)
+        check_dead_client(&nodes),
+        check_dead_peer(&nodes[0], &snapshots)
     );
 }
 
-/// An agent's desktop, and whoever follows chats by the same connection.
-async fn client_vanishes(nodes: &[Process]) {
-    let way = Way::to(nodes[0].listen).await;
-    let desktop = Desktop::of("anna", &way.channel, 0, 60_000).await;
+/// Blackholes a connection that carries an agent session and chat watches.
+async fn check_dead_client(nodes: &[Process]) {
+    let link = BlackholeLink::connect(nodes[0].listen).await;
+    let desktop = Desktop::of("anna", &link.channel, 0, 60_000).await;
     let mut desktop = desktop.expect("a session");
     let chat = desktop.take_a_chat(&nodes[1]).await;
     let mut streams = Vec::new();
-    while let Ok(stream) = watch_chat(&way.channel, &chat).await {
+    while let Ok(stream) = watch_chat(&link.channel, &chat).await {
         streams.push(stream);
-        assert!(streams.len() < 50, "no end to it");
+        assert!(streams.len() < 50, "the limit was never reached");
     }
-    assert!(!lets_in(&nodes[0]).await, "all connections are taken");
+    assert!(!accepts_connection(&nodes[0]).await, "all connections are taken");
     assert!(
         watch_chat(&nodes[0].channel, &chat).await.is_err(),
-        "and all calls"
+        "all call slots are taken"
     );
 
-    let vanished = way.vanishes();
+    let vanished = link.blackhole();
     until("the session is lost", async || {
         anna(&nodes[1]).await.presence == i32::from(Presence::Lost)
     })
     .await;
-    until("the calls have made room", async || {
+    until("the calls are released", async || {
         watch_chat(&nodes[0].channel, &chat).await.is_ok()
     })
     .await;
-    until("so has the connection", async || lets_in(&nodes[0]).await).await;
+    until("the connection is released", async || accepts_connection(&nodes[0]).await).await;
     let took = vanished.elapsed();
-    println!("a client that vanished was given up after {took:?}");
-    assert!(took < GIVEN_UP_WITHIN, "{took:?}");
-    // At once, or as soon as somebody leads again should so busy a machine have kept the leader silent.
+    println!("detected a dead client after {took:?}");
+    assert!(took < DETECTION_TIME_MAX, "{took:?}");
+    // Retry, because a busy machine may have caused an election.
     let back = Desktop::open_at(&nodes[1..], desktop.epoch).await;
     assert_eq!(back.chats.len(), 1, "the chat waited");
 }
 
-/// Another node, in the middle of a snapshot.
-async fn peer_vanishes(node: &Process, snapshots: &Path) {
+/// Blackholes a peer in the middle of a snapshot transfer.
+async fn check_dead_peer(node: &Process, snapshots: &Path) {
     let unfinished = || {
         let files = std::fs::read_dir(snapshots).expect("a directory");
         let names = files.map(|file| file.expect("a file").file_name());
@@ -520,7 +523,7 @@ async fn peer_vanishes(node: &Process, snapshots: &Path) {
             .filter(|name| name.to_string_lossy().contains("incoming"))
             .count()
     };
-    let way = Way::to(node.peer_listen).await;
+    let link = BlackholeLink::connect(node.peer_listen).await;
     let start = peer::SnapshotStart {
         route: Some(peer::Route {
             group: 1,
@@ -550,15 +553,15 @@ async fn peer_vanishes(node: &Process, snapshots: &Path) {
     let mut request = tonic::Request::new(parts);
     let cluster = "meridian".parse().expect("a name");
     request.metadata_mut().insert("meridian-cluster", cluster);
-    let mut client = PeerClient::new(way.channel.clone());
+    let mut client = PeerClient::new(link.channel.clone());
     let sending = tokio::spawn(async move { client.snapshot(request).await });
-    until("the snapshot is on its way", async || unfinished() == 1).await;
+    until("the snapshot transfer starts", async || unfinished() == 1).await;
 
-    let vanished = way.vanishes();
-    until("what came of it is gone", async || unfinished() == 0).await;
+    let vanished = link.blackhole();
+    until("the partial snapshot is deleted", async || unfinished() == 0).await;
     let took = vanished.elapsed();
-    println!("a node that vanished was given up after {took:?}");
-    assert!(took < GIVEN_UP_WITHIN, "{took:?}");
-    assert!(!sending.is_finished(), "nobody told the sender");
+    println!("detected a dead peer after {took:?}");
+    assert!(took < DETECTION_TIME_MAX, "{took:?}");
+    assert!(!sending.is_finished(), "the sender must not be notified");
     sending.abort();
 }

@@ -1,6 +1,6 @@
-//! People of a company that has a sign-on of its own, on a real node that believes its tokens.
+//! Tests OIDC authentication on a real node.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use aws_lc_rs::rand::SystemRandom;
@@ -20,17 +20,17 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tonic::{Code, Request};
 
-/// A key of the sign-on, under an id.
-struct Key(&'static str, EncodingKey);
+/// A signing key of the OIDC provider, with its id.
+struct ProviderSigningKey(&'static str, EncodingKey);
 
-impl Key {
+impl ProviderSigningKey {
     fn new(id: &'static str) -> Self {
         let random = SystemRandom::new();
         let pair = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random);
         Self(id, EncodingKey::from_ec_der(pair.expect("a key").as_ref()))
     }
 
-    fn published(&self) -> JwkSet {
+    fn jwks(&self) -> JwkSet {
         let jwk = Jwk::from_encoding_key(&self.1, Algorithm::ES256);
         let mut jwk = jwk.expect("its public half");
         jwk.common.key_id = Some(self.0.to_owned());
@@ -44,8 +44,8 @@ impl Key {
     }
 }
 
-/// Serves a sign-on that has these keys; its address.
-async fn serve(keys: watch::Receiver<JwkSet>) -> String {
+/// Starts an OIDC provider that publishes `keys`, and returns its URL.
+async fn start_provider(keys: watch::Receiver<JwkSet>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("an address");
     let url = format!("http://{}", listener.local_addr().expect("its address"));
     let about = json!({"issuer": url, "jwks_uri": format!("{url}/keys")}).to_string();
@@ -63,15 +63,15 @@ async fn serve(keys: watch::Receiver<JwkSet>) -> String {
     url
 }
 
-fn shows<T>(message: T, token: &str) -> Request<T> {
+fn with_token<T>(message: T, token: &str) -> Request<T> {
     let mut request = Request::new(message);
     let value = format!("Bearer {token}").parse().expect("a header");
     request.metadata_mut().insert("authorization", value);
     request
 }
 
-/// What comes of working as Anna.
-async fn work(node: &Process, token: &str) -> Code {
+/// Opens a session as Anna and returns the status code.
+async fn try_open_session(node: &Process, token: &str) -> Code {
     let hello = AgentMessage {
         request_id: "hello".into(),
         action: Some(Action::Hello(Hello {
@@ -81,15 +81,15 @@ async fn work(node: &Process, token: &str) -> Code {
     };
     let mut desktop = AgentServiceClient::new(node.channel.clone());
     let messages = tokio_stream::iter([hello]);
-    let opened = desktop.work(shows(messages, token)).await;
+    let opened = desktop.work(with_token(messages, token)).await;
     opened.map_or_else(|status| status.code(), |_| Code::Ok)
 }
 
 #[tokio::test]
-async fn whoever_signs_on_at_their_company_works_here_without_another_credential() {
-    let (first, second) = (Key::new("first"), Key::new("second"));
-    let (publish, published) = watch::channel(first.published());
-    let url = serve(published).await;
+async fn oidc_token_is_the_only_credential_needed() {
+    let (first, second) = (ProviderSigningKey::new("first"), ProviderSigningKey::new("second"));
+    let (publish, published) = watch::channel(first.jwks());
+    let url = start_provider(published).await;
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_cluster::free_ports(2).expect("ports");
     let more = [
@@ -101,7 +101,7 @@ async fn whoever_signs_on_at_their_company_works_here_without_another_credential
         "--sign-on-role=helpers=agent,admins=operator",
     ];
     let node = node(dir.path(), 1, ports[0], ports[1], &more);
-    let says = |name: &str, group: &str| {
+    let claims_for = |name: &str, group: &str| {
         json!({
             "iss": url,
             "aud": "chat",
@@ -111,7 +111,7 @@ async fn whoever_signs_on_at_their_company_works_here_without_another_credential
         })
     };
 
-    let operator = first.sign(&says("olga", "admins"));
+    let operator = first.sign(&claims_for("olga", "admins"));
     let way = [node.channel.clone()];
     let formed = persist(&way, 0, async |way| {
         let member = Member {
@@ -121,8 +121,8 @@ async fn whoever_signs_on_at_their_company_works_here_without_another_credential
             ..Default::default()
         };
         let members = vec![member];
-        let ask = shows(InitializeClusterRequest { members }, &operator);
-        AdminServiceClient::new(way).initialize_cluster(ask).await
+        let request = with_token(InitializeClusterRequest { members }, &operator);
+        AdminServiceClient::new(way).initialize_cluster(request).await
     });
     formed.await.expect("a cluster");
     let anna = agent("anna", "r1", "en", 1);
@@ -132,40 +132,40 @@ async fn whoever_signs_on_at_their_company_works_here_without_another_credential
         ..Default::default()
     };
     let applied = persist(&way, 0, async |way| {
-        let ask = shows(apply.clone(), &operator);
-        AdminServiceClient::new(way).apply(ask).await
+        let request = with_token(apply.clone(), &operator);
+        AdminServiceClient::new(way).apply(request).await
     });
-    applied.await.expect("a world");
+    applied.await.expect("a configuration");
 
-    let anna = first.sign(&says("anna", "helpers"));
-    until("Anna works", async || work(&node, &anna).await == Code::Ok).await;
-    let but = |claim: &str, value: Value| {
-        let mut says = says("anna", "helpers");
-        says[claim] = value;
-        first.sign(&says)
+    let anna = first.sign(&claims_for("anna", "helpers"));
+    until("Anna works", async || try_open_session(&node, &anna).await == Code::Ok).await;
+    let token_with = |claim: &str, value: Value| {
+        let mut claims = claims_for("anna", "helpers");
+        claims[claim] = value;
+        first.sign(&claims)
     };
-    let forged = Key::new("first").sign(&says("anna", "helpers"));
-    let expired = but("exp", json!(get_current_timestamp() - 600));
+    let forged = ProviderSigningKey::new("first").sign(&claims_for("anna", "helpers"));
+    let expired = token_with("exp", json!(get_current_timestamp() - 600));
     for (token, code) in [
         (forged, Code::Unauthenticated),
         (expired, Code::Unauthenticated),
-        (but("aud", json!("mail")), Code::Unauthenticated),
-        (but("roles", json!("guests")), Code::PermissionDenied),
+        (token_with("aud", json!("mail")), Code::Unauthenticated),
+        (token_with("roles", json!("guests")), Code::PermissionDenied),
         (
-            but("email", json!("bruno@example.com")),
+            token_with("email", json!("bruno@example.com")),
             Code::PermissionDenied,
         ),
     ] {
-        assert_eq!(work(&node, &token).await, code, "{token}");
+        assert_eq!(try_open_session(&node, &token).await, code, "{token}");
     }
 
-    publish.send_replace(second.published());
-    let later = second.sign(&says("anna", "helpers"));
+    publish.send_replace(second.jwks());
+    let later = second.sign(&claims_for("anna", "helpers"));
     until("the new key is known", async || {
-        work(&node, &later).await == Code::Ok
+        try_open_session(&node, &later).await == Code::Ok
     })
     .await;
-    assert_eq!(work(&node, &anna).await, Code::Unauthenticated);
+    assert_eq!(try_open_session(&node, &anna).await, Code::Unauthenticated);
     let log = node.log();
     assert!(log.contains("call rejected"), "{log}");
     assert!(!log.contains("eyJ"), "there is a token in it: {log}");

@@ -1,6 +1,6 @@
-//! What browsers and curl may do, and what not, on real processes.
+//! Tests the HTTP API for browsers and curl against real processes.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 mod curl;
 
@@ -16,25 +16,25 @@ use tokio::process::{Child, ChildStdout, Command};
 const JSON: &str = "content-type: application/json";
 const PAGE: &str = "https://www.example.com";
 
-fn address(node: &Process, method: &str) -> String {
+fn method_url(node: &Process, method: &str) -> String {
     format!("http://{}/livechat.v1.{method}", node.listen)
 }
 
 async fn post(node: &Process, method: &str, message: &Value, more: &[&str]) -> Answer {
-    let (address, message) = (address(node, method), message.to_string());
+    let (address, message) = (method_url(node, method), message.to_string());
     curl(&[&["-H", JSON, "-d", &message, &address], more].concat()).await
 }
 
-fn chat(request_id: &str) -> Value {
+fn chat_json(request_id: &str) -> Value {
     json!({"requestId": request_id, "visitorId": request_id, "queueId": "support", "languages": ["en"]})
 }
 
-/// The detail of that name, as it is written for people.
+/// Returns the human-readable form of the error detail of type `name`.
 fn detail(answer: &Answer, name: &str) -> Value {
-    let told = answer.json();
-    let mut details = told["details"].as_array().expect("details").iter();
+    let body = answer.json();
+    let mut details = body["details"].as_array().expect("details").iter();
     let detail = details.find(|detail| detail["type"] == name);
-    detail.unwrap_or_else(|| panic!("no {name}: {told}"))["debug"].clone()
+    detail.unwrap_or_else(|| panic!("no {name}: {body}"))["debug"].clone()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,17 +44,17 @@ async fn curl_can_do_what_grpc_can() {
     annas(&nodes).await;
     let node = &nodes[0];
 
-    let started = post(node, "VisitorService/StartChat", &chat("a"), &[]).await;
+    let started = post(node, "VisitorService/StartChat", &chat_json("a"), &[]).await;
     assert_eq!(started.status, 200, "{started:?}");
     let chat_id = started.json()["chat"]["chatId"]
         .as_str()
         .expect("an id")
         .to_owned();
-    // The same by HTTP/2, and on a retry.
+    // A retry over HTTP/2 returns the same chat.
     let again = post(
         node,
         "VisitorService/StartChat",
-        &chat("a"),
+        &chat_json("a"),
         &["--http2-prior-knowledge"],
     )
     .await;
@@ -63,7 +63,7 @@ async fn curl_can_do_what_grpc_can() {
 
     let one = json!({"chatId": chat_id});
     let message = format!("message={one}");
-    let watched = address(node, "VisitorService/WatchChat");
+    let watched = method_url(node, "VisitorService/WatchChat");
     let watched = ["-G", "--data-urlencode", &message, &watched];
     let leave = async {
         let leave = json!({"chatId": chat_id, "requestId": "leave"});
@@ -85,7 +85,7 @@ async fn curl_can_do_what_grpc_can() {
     );
     assert_eq!(end, "event: end\ndata: {}");
 
-    // What is wrong is told with the field, whoever finds it.
+    // Errors name the field, regardless of the layer that detects them.
     for (message, field) in [
         (json!({"queue": "support"}), "message"),
         (
@@ -97,41 +97,41 @@ async fn curl_can_do_what_grpc_can() {
             "topic",
         ),
     ] {
-        let refused = post(node, "VisitorService/StartChat", &message, &[]).await;
-        assert_eq!(refused.status, 400, "{refused:?}");
+        let rejected = post(node, "VisitorService/StartChat", &message, &[]).await;
+        assert_eq!(rejected.status, 400, "{rejected:?}");
         assert_eq!(
-            detail(&refused, "google.rpc.ErrorInfo")["reason"],
+            detail(&rejected, "google.rpc.ErrorInfo")["reason"],
             "INVALID_FIELD"
         );
-        let wrong = detail(&refused, "google.rpc.BadRequest");
-        assert_eq!(wrong["fieldViolations"][0]["field"], field, "{refused:?}");
+        let wrong = detail(&rejected, "google.rpc.BadRequest");
+        assert_eq!(wrong["fieldViolations"][0]["field"], field, "{rejected:?}");
     }
-    let nobody = json!({"chatId": "nobody"});
+    let unknown = json!({"chatId": "nobody"});
     for method in ["VisitorService/WatchChat", "SupervisorService/GetChat"] {
-        let refused = post(node, method, &nobody, &[]).await;
+        let rejected = post(node, method, &unknown, &[]).await;
         assert_eq!(
-            (refused.status, refused.json()["code"].clone()),
+            (rejected.status, rejected.json()["code"].clone()),
             (404, json!("not_found"))
         );
     }
     let agent = post(node, "AgentService/Work", &json!({}), &[]).await;
     assert_eq!(agent.status, 501);
     assert!(agent.body.contains("gRPC"), "{agent:?}");
-    let got = curl(&[&address(node, "VisitorService/StartChat")]).await;
+    let got = curl(&[&method_url(node, "VisitorService/StartChat")]).await;
     assert_eq!(got.status, 501, "a link must start nothing: {got:?}");
-    let form = curl(&["-d", "a=b", &address(node, "VisitorService/StartChat")]).await;
+    let form = curl(&["-d", "a=b", &method_url(node, "VisitorService/StartChat")]).await;
     assert_eq!(form.status, 400, "nor must a form: {form:?}");
 }
 
-/// Agent `anna` at a desktop that has nothing but curl.
-struct Desk {
-    told: BufReader<ChildStdout>,
+/// A session of agent `anna` that uses only curl.
+struct CurlSession {
+    events: BufReader<ChildStdout>,
     _curl: Child,
 }
 
-impl Desk {
+impl CurlSession {
     fn open(node: &Process) -> Self {
-        let address = address(node, "AgentService/Attend");
+        let address = method_url(node, "AgentService/Attend");
         let hello = json!({"agentId": "anna"}).to_string();
         let mut curl = Command::new("curl")
             .args(["-sSN", "--max-time", "60"])
@@ -140,15 +140,15 @@ impl Desk {
             .kill_on_drop(true)
             .spawn()
             .expect("curl is installed");
-        let told = BufReader::new(curl.stdout.take().expect("what it prints"));
-        Self { told, _curl: curl }
+        let events = BufReader::new(curl.stdout.take().expect("what it prints"));
+        Self { events, _curl: curl }
     }
 
-    /// The next event of a kind; others are passed over.
-    async fn hears(&mut self, kind: &str) -> Value {
+    /// Returns the next event of a kind, skipping others.
+    async fn next_event(&mut self, kind: &str) -> Value {
         loop {
             let mut line = String::new();
-            let read = self.told.read_line(&mut line).await.expect("text");
+            let read = self.events.read_line(&mut line).await.expect("text");
             assert!(read > 0, "the stream ended without {kind}");
             if let Some(event) = line.strip_prefix("data: ") {
                 let event: Value = serde_json::from_str(event).expect("JSON");
@@ -165,38 +165,38 @@ async fn an_agent_can_work_by_curl_and_act_at_any_node() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_with(dir.path(), &[]).await;
     annas(&nodes).await;
-    let link = address(&nodes[0], "AgentService/Attend?message=%7B%7D");
+    let link = method_url(&nodes[0], "AgentService/Attend?message=%7B%7D");
     let got = curl(&[&link]).await;
     assert_eq!(got.status, 501, "a link must open no session: {got:?}");
 
-    let mut desk = Desk::open(&nodes[0]);
-    let epoch = desk.hears("welcome").await["epoch"].clone();
+    let mut desk = CurlSession::open(&nodes[0]);
+    let epoch = desk.next_event("welcome").await["epoch"].clone();
     let act = async |node: &Process, epoch: &Value, message: &Value| {
-        let ask = json!({"agentId": "anna", "epoch": epoch, "message": message});
-        post(node, "AgentService/Act", &ask, &[]).await
+        let request = json!({"agentId": "anna", "epoch": epoch, "message": message});
+        post(node, "AgentService/Act", &request, &[]).await
     };
     let ready = json!({"requestId": "1", "setPresence": {"presence": "PRESENCE_AVAILABLE"}});
     let done = act(&nodes[1], &epoch, &ready).await;
     assert_eq!(done.status, 200, "{done:?}");
-    let started = post(&nodes[0], "VisitorService/StartChat", &chat("a"), &[]).await;
+    let started = post(&nodes[0], "VisitorService/StartChat", &chat_json("a"), &[]).await;
     assert_eq!(started.status, 200, "{started:?}");
-    let offer = desk.hears("offer").await;
+    let offer = desk.next_event("offer").await;
     let chat_id = &offer["chat"]["chatId"];
     let taken = json!({"chatId": chat_id, "assignment": offer["assignment"]});
     let accept = json!({"requestId": "2", "acceptOffer": taken});
 
-    // A desktop that was forgotten does nothing any more, also where no session is needed otherwise.
+    // A stale session is fenced, even for commands that otherwise need no session.
     let close = json!({"requestId": "2", "closeTracked": {"chatId": chat_id, "outcome": "none"}});
     for message in [&accept, &close] {
-        let refused = act(&nodes[2], &json!("1"), message).await;
-        assert_eq!(refused.status, 409, "{refused:?}");
-        let why = detail(&refused, "google.rpc.ErrorInfo");
+        let rejected = act(&nodes[2], &json!("1"), message).await;
+        assert_eq!(rejected.status, 409, "{rejected:?}");
+        let why = detail(&rejected, "google.rpc.ErrorInfo");
         assert_eq!(why["reason"], "SESSION_FENCED");
     }
 
     let done = act(&nodes[2], &epoch, &accept).await;
     assert_eq!(done.json()["requestId"], "2", "{done:?}");
-    assert_eq!(desk.hears("chat").await["phase"], "CHAT_PHASE_ACTIVE");
+    assert_eq!(desk.next_event("chat").await["phase"], "CHAT_PHASE_ACTIVE");
     let end = json!({"requestId": "3", "endChat": {"chatId": chat_id}});
     let done = act(&nodes[1], &epoch, &end).await;
     assert_eq!(done.status, 200, "{done:?}");
@@ -208,21 +208,21 @@ async fn an_agent_can_work_by_curl_and_act_at_any_node() {
     let done = act(&nodes[1], &epoch, &leave).await;
     assert_eq!(done.status, 200, "{done:?}");
     let mut rest = String::new();
-    let read = desk.told.read_to_string(&mut rest).await;
+    let read = desk.events.read_to_string(&mut rest).await;
     read.expect("text");
     assert!(rest.contains("PRESENCE_OFFLINE"), "{rest}");
     assert!(rest.ends_with("event: end\ndata: {}\n\n"), "{rest}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_pages_that_were_named_may_call() {
+async fn only_allowed_origins_may_call() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_with(dir.path(), &["--web-origins", PAGE]).await;
     annas(&nodes).await;
     let node = &nodes[0];
     let method = "SupervisorService/ListQueues";
-    let asks = |origin: &str| {
-        let (origin, address) = (format!("origin: {origin}"), address(node, method));
+    let preflight = |origin: &str| {
+        let (origin, address) = (format!("origin: {origin}"), method_url(node, method));
         let wants = ["method: POST", "headers: authorization,content-type"];
         let [verb, headers] = wants.map(|wants| format!("access-control-request-{wants}"));
         async move {
@@ -232,7 +232,7 @@ async fn only_pages_that_were_named_may_call() {
             .await
         }
     };
-    let named = asks(PAGE).await;
+    let named = preflight(PAGE).await;
     let lines = [
         format!("access-control-allow-origin: {PAGE}"),
         "access-control-allow-headers: authorization,content-type".to_owned(),
@@ -241,7 +241,7 @@ async fn only_pages_that_were_named_may_call() {
         lines.iter().all(|line| named.head.contains(line)),
         "{named:?}"
     );
-    let other = asks("https://evil.example").await;
+    let other = preflight("https://evil.example").await;
     assert!(
         !other.head.contains("access-control-allow-origin"),
         "{other:?}"
@@ -256,18 +256,18 @@ async fn only_pages_that_were_named_may_call() {
         "sec-fetch-site: cross-site",
         "host: evil.example",
     ] {
-        let refused = post(node, method, &nothing, &["-H", foreign]).await;
-        assert_eq!(refused.status, 403, "{foreign}: {refused:?}");
+        let rejected = post(node, method, &nothing, &["-H", foreign]).await;
+        assert_eq!(rejected.status, 403, "{foreign}: {rejected:?}");
         assert_eq!(
-            detail(&refused, "google.rpc.ErrorInfo")["reason"],
+            detail(&rejected, "google.rpc.ErrorInfo")["reason"],
             "NOT_ALLOWED"
         );
     }
 }
 
-/// Over HTTP/2 as well as 1.1, curl reads the reason whatever it still had to send.
+/// Over HTTP/1.1 and HTTP/2, curl receives the error even if it is still sending the body.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rejected_request_gets_its_answer() {
+async fn rejected_request_gets_a_response() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_cluster::free_ports(2).expect("ports");
     let node = node(dir.path(), 1, ports[0], ports[1], &[]);
@@ -276,8 +276,8 @@ async fn a_rejected_request_gets_its_answer() {
     for round in 0..60 {
         let version = ["--http1.1", "--http2-prior-knowledge"][round % 2];
         let (start, text) = ("VisitorService/StartChat", message.to_string());
-        let address = address(&node, start);
-        // Without a type, curl sends a form.
+        let address = method_url(&node, start);
+        // Without a content type, curl sends a form.
         let form = [version, "-d", &text, &address];
         let (plain, foreign) = ([version], [version, "-H", "origin: https://a.example"]);
         let (form, unknown, foreign) = tokio::join!(
@@ -286,7 +286,7 @@ async fn a_rejected_request_gets_its_answer() {
             post(&node, start, &message, &foreign),
         );
         let statuses = [form.status, unknown.status, foreign.status];
-        // Over HTTP/2 a call without a type of the web is gRPC, whose errors have status 200.
+        // Over HTTP/2, other content types are treated as gRPC, whose errors have status 200.
         let rejected_form = [400, 200][round % 2];
         assert_eq!(statuses, [rejected_form, 501, 403], "round {round}");
     }

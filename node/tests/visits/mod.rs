@@ -1,4 +1,4 @@
-//! What visitors of whom little is known may do, and what they and their agents are told.
+//! Tests the permissions of anonymous visitors, and the data that visitors and agents receive.
 
 use meridian_node::access::tokens;
 use meridian_proto::livechat::v1::server_message::Event;
@@ -13,26 +13,26 @@ fn field(status: &Status) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeated_request_id_gives_nobody_the_chat_of_another() {
-    let world = World::new(&["--public-visitors"]).await;
-    // Without a name, and by the key of a website that names nobody.
+async fn reused_request_id_does_not_expose_a_chat() {
+    let fixture = AuthFixture::new(&["--public-visitors"]).await;
+    // Test anonymously, and with a website's key but no visitor id.
     for key in [None, Some("visitor")] {
-        let ask = |request: StartChatRequest| shows(request, key);
+        let authorize = |request: StartChatRequest| shows(request, key);
         let name = key.unwrap_or("stranger");
-        let mut visitor = world.visitor();
+        let mut visitor = fixture.visitor();
         let guessed = StartChatRequest {
             request_id: "first".into(),
             ..chat(name)
         };
-        let refused = visitor.start_chat(ask(guessed)).await;
-        let refused = refused.expect_err("others say 'first' as well");
-        assert_eq!(refused.code(), Code::InvalidArgument);
-        assert_eq!(field(&refused), "request_id");
-        assert!(refused.message().contains("crypto.randomUUID()"));
+        let rejected = visitor.start_chat(authorize(guessed)).await;
+        let rejected = rejected.expect_err("the request id is guessable");
+        assert_eq!(rejected.code(), Code::InvalidArgument);
+        assert_eq!(field(&rejected), "request_id");
+        assert!(rejected.message().contains("crypto.randomUUID()"));
 
-        let first = visitor.start_chat(ask(chat(name))).await;
+        let first = visitor.start_chat(authorize(chat(name))).await;
         let first = first.expect("a chat").into_inner();
-        let again = visitor.start_chat(ask(chat(name))).await;
+        let again = visitor.start_chat(authorize(chat(name))).await;
         assert_eq!(first.token, again.expect("a retry").into_inner().token);
         let others = [
             StartChatRequest {
@@ -45,19 +45,19 @@ async fn a_repeated_request_id_gives_nobody_the_chat_of_another() {
             },
         ];
         for other in others {
-            let refused = visitor.start_chat(ask(other)).await;
-            let refused = refused.expect_err("it is not theirs");
-            assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
-            assert!(refused.message().contains("other content"), "{refused}");
+            let rejected = visitor.start_chat(authorize(other)).await;
+            let rejected = rejected.expect_err("it is not theirs");
+            assert_eq!(rejected.code(), Code::FailedPrecondition, "{rejected}");
+            assert!(rejected.message().contains("other content"), "{rejected}");
         }
     }
-    world.node.stop().await;
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn preferences_and_questions_keep_nobody_out_and_change_nothing_else() {
-    let world = World::new(&["--public-visitors", "--public-places-max=2"]).await;
-    let mut visitor = world.visitor();
+async fn ignores_unknown_preferences_and_limits_waiting_chats() {
+    let fixture = AuthFixture::new(&["--public-visitors", "--public-places-max=2"]).await;
+    let mut visitor = fixture.visitor();
     let outdated = StartChatRequest {
         owner_agent_id: "left-last-year".into(),
         region_id: "atlantis".into(),
@@ -86,27 +86,27 @@ async fn preferences_and_questions_keep_nobody_out_and_change_nothing_else() {
         queue_id: "no-such-queue".into(),
         ..chat("wrong")
     };
-    let refused = visitor.start_chat(shows(wrong, Some("visitor"))).await;
-    assert_eq!(refused.expect_err("a mistake").code(), Code::NotFound);
+    let rejected = visitor.start_chat(shows(wrong, Some("visitor"))).await;
+    assert_eq!(rejected.expect_err("a mistake").code(), Code::NotFound);
 
-    // A question writes nothing, whatever languages it names.
-    let state = || world.node.driver().state().meta().index;
+    // A wait estimate writes nothing, even for new languages.
+    let state = || fixture.node.driver().state().meta().index;
     let before = state();
     for tag in [
         "ga", "gd", "gv", "cy", "br", "kw", "fo", "is", "mt", "rm", "se", "smj",
     ] {
-        let ask = GetOutlookRequest {
+        let request = GetOutlookRequest {
             chat: Some(StartChatRequest {
                 languages: vec![tag.into()],
                 ..chat(tag)
             }),
             ..Default::default()
         };
-        visitor.get_outlook(ask).await.expect("an outlook");
+        visitor.get_outlook(request).await.expect("an estimate");
     }
-    assert!(state() < before + 12, "each question was written");
+    assert!(state() < before + 12, "each estimate caused a write");
 
-    // One address holds two places; a retry needs none, and whoever leaves makes room.
+    // One address gets two slots. A retry needs none, and leaving frees one.
     let first = visitor.start_chat(chat("a")).await.expect("a place");
     visitor.start_chat(chat("b")).await.expect("a place");
     let full = visitor.start_chat(chat("c")).await.expect_err("no place");
@@ -116,30 +116,30 @@ async fn preferences_and_questions_keep_nobody_out_and_change_nothing_else() {
     let first = first.into_inner();
     let leave = LeaveChatRequest {
         request_id: "leave".into(),
-        chat_id: first.chat.expect("it").chat_id,
+        chat_id: first.chat.expect("present").chat_id,
     };
     let left = visitor.leave_chat(shows(leave, Some(&first.token))).await;
     left.expect("it is theirs");
     visitor.start_chat(chat("c")).await.expect("a place");
 
-    // A token is as good as its chat: of one that the cluster does not keep any more there is nothing to open.
-    let gone = tokens::issue_chat_token(&"gone".into(), &world.node.driver().state()).expect("a secret");
+    // A token is invalid once its chat has left the state.
+    let gone = tokens::issue_chat_token(&"gone".into(), &fixture.node.driver().state()).expect("a secret");
     let watch = WatchChatRequest {
         chat_id: "gone".into(),
     };
-    let refused = visitor.watch_chat(shows(watch, Some(&gone))).await;
+    let rejected = visitor.watch_chat(shows(watch, Some(&gone))).await;
     assert_eq!(
-        refused.map(drop).expect_err("it is over").code(),
+        rejected.map(drop).expect_err("it is over").code(),
         Code::Unauthenticated
     );
-    world.node.stop().await;
+    fixture.node.stop().await;
 }
 
-/// The next chat that an agent is told of, at the beginning or later.
+/// Returns the next chat sent to an agent, in the welcome or in a later event.
 async fn next_chat(desk: &mut Streaming<ServerMessage>) -> Chat {
-    let told = async {
+    let response = async {
         loop {
-            let message = desk.message().await.expect("it stands").expect("more");
+            let message = desk.message().await.expect("an open stream").expect("more");
             match message.event {
                 Some(Event::Chat(chat)) => return chat,
                 Some(Event::Welcome(welcome)) if !welcome.chats.is_empty() => {
@@ -149,13 +149,13 @@ async fn next_chat(desk: &mut Streaming<ServerMessage>) -> Chat {
             }
         }
     };
-    timeout(PATIENCE, told).await.expect("the agent is told")
+    timeout(PATIENCE, response).await.expect("the agent receives the chat")
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
-    let world = World::new(&[]).await;
-    let mut admin = AdminServiceClient::new(world.channel.clone());
+    let fixture = AuthFixture::new(&[]).await;
+    let mut admin = AdminServiceClient::new(fixture.channel.clone());
     let queue = Queue {
         id: "q".into(),
         auto_accept: true,
@@ -171,7 +171,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     };
     let applied = admin.apply(shows(apply, Some("operator"))).await;
     applied.expect("applied");
-    let mut agents = AgentServiceClient::new(world.channel.clone());
+    let mut agents = AgentServiceClient::new(fixture.channel.clone());
     let hello = |resume_epoch| Hello {
         agent_id: "anna".into(),
         resume_epoch,
@@ -179,7 +179,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     };
     let desk = agents.attend(shows(hello(0), Some("of-anna"))).await;
     let mut desk = desk.expect("a session").into_inner();
-    let welcome = desk.message().await.expect("it stands").expect("a welcome");
+    let welcome = desk.message().await.expect("an open stream").expect("a welcome");
     let Some(Event::Welcome(Welcome { epoch, .. })) = welcome.event else {
         panic!("{welcome:?}");
     };
@@ -196,23 +196,23 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     };
     let done = agents.act(shows(available, Some("of-anna"))).await;
     done.expect("available");
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         topic: "My order has not come".into(),
         ..chat("a")
     };
-    let started = world
+    let started = fixture
         .visitor()
-        .start_chat(shows(ask, Some("visitor")))
+        .start_chat(shows(request, Some("visitor")))
         .await;
     let chat_id = started
         .expect("a chat")
         .into_inner()
         .chat
-        .expect("it")
+        .expect("present")
         .chat_id;
-    let told = next_chat(&mut desk).await;
+    let response = next_chat(&mut desk).await;
     assert_eq!(
-        (told.phase(), told.topic.as_str()),
+        (response.phase(), response.topic.as_str()),
         (ChatPhase::Active, "My order has not come")
     );
     let moved = MoveChatRequest {
@@ -224,19 +224,19 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         }),
         note: "she has waited long".into(),
     };
-    let mut supervisor = SupervisorServiceClient::new(world.channel.clone());
+    let mut supervisor = SupervisorServiceClient::new(fixture.channel.clone());
     let moved = supervisor.move_chat(shows(moved, Some("supervisor"))).await;
     moved.expect("moved");
     let noted = async { while next_chat(&mut desk).await.note != "she has waited long" {} };
-    timeout(PATIENCE, noted).await.expect("the note is told");
+    timeout(PATIENCE, noted).await.expect("the agent receives the note");
 
-    // The desk is loaded anew.
+    // Simulate a page reload.
     drop(desk);
     let desk = agents.attend(shows(hello(epoch), Some("of-anna"))).await;
-    let told = next_chat(&mut desk.expect("resumed").into_inner()).await;
+    let response = next_chat(&mut desk.expect("resumed").into_inner()).await;
     assert_eq!(
-        (told.chat_id, told.topic.as_str(), told.note.as_str()),
+        (response.chat_id, response.topic.as_str(), response.note.as_str()),
         (chat_id, "My order has not come", "she has waited long")
     );
-    world.node.stop().await;
+    fixture.node.stop().await;
 }
