@@ -239,7 +239,7 @@ impl Node {
         tasks.spawn(serve_clients(
             driver.clone(),
             (
-                admin::Admins::new(driver.clone(), settings.cluster.clone(), dial),
+                admin::AdminHandler::new(driver.clone(), settings.cluster.clone(), dial),
                 visitor::Visitors::new(driver.clone(), places_max),
             ),
             (connections, response_limit),
@@ -469,7 +469,7 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 
 async fn serve_clients(
     driver: Arc<Driver>,
-    (admins, visitors): (admin::Admins, visitor::Visitors),
+    (admins, visitors): (admin::AdminHandler, visitor::Visitors),
     (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
     (web, call_limits, access): (WebLayer, CallLimitLayer, AccessLayer),
 ) {
@@ -493,7 +493,7 @@ async fn serve_clients(
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
-            AccessServiceServer::new(services::access::Accesses::new(driver.clone()))
+            AccessServiceServer::new(services::access::AccessHandler::new(driver.clone()))
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(

@@ -229,7 +229,7 @@ async fn an_invited_node_keeps_its_place_until_it_is_removed_and_takes_nothing_i
     let second = node(other_dir.path(), 4, ports[2], ports[3], &joining);
     until(
         "the second one is told why it is not taken in",
-        async || second.last_words().contains("answers at"),
+        async || second.last_words().contains("is already running at"),
     )
     .await;
     drop(second);

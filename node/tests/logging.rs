@@ -11,7 +11,7 @@ use tonic::transport::Channel;
 use tonic_types::StatusExt as _;
 
 /// What is logged whenever the level is changed, if it lets that through.
-const CHANGED: &str = "what is logged was changed";
+const CHANGED: &str = "log filter changed by an operator";
 
 async fn set(admin: &mut AdminServiceClient<Channel>, filter: &str, for_ms: u32) -> LogFilter {
     let filter = filter.to_owned();

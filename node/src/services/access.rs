@@ -1,4 +1,4 @@
-//! What operators call to say who may call, and auditors to see what was done.
+//! The access service: API keys, token revocation and the audit log.
 
 use std::sync::Arc;
 
@@ -15,30 +15,30 @@ use crate::access::AccessRole;
 use crate::convert::view;
 use crate::driver::Driver;
 
-/// Records of a page that names no size, and at most.
-const RECORDS: (u32, u32) = (100, 1_000);
+/// Default and maximum number of audit records per page.
+const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
 
-/// Serves operators and auditors.
-pub struct Accesses {
+/// Implements `AccessService` for operators and auditors.
+pub struct AccessHandler {
     driver: Arc<Driver>,
 }
 
-impl Accesses {
-    /// Serves from this node's driver.
+impl AccessHandler {
+    /// Creates the service on this node's driver.
     pub fn new(driver: Arc<Driver>) -> Self {
         Self { driver }
     }
 }
 
-/// The key as the core wants it.
-fn new_key(ask: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
-    let key = ask.api_key.clone().unwrap_or_default();
+/// Validates the requested key and converts it to the core's type.
+fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
+    let key = request.api_key.clone().unwrap_or_default();
     if AccessRole::from_name(&key.role).is_none() {
         let roles = AccessRole::ALL.map(AccessRole::as_str).join(", ");
         let problem = format!("'{}' is unknown; give one of {roles}", key.role);
         return Err(invalid("api_key.role", &problem));
     }
-    let secret = digest("secret_sha256", &ask.secret_sha256)?;
+    let secret = digest("secret_sha256", &request.secret_sha256)?;
     Ok(access::ApiKey {
         id: key.api_key_id,
         role: key.role,
@@ -54,23 +54,23 @@ fn new_key(ask: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
 }
 
 #[tonic::async_trait]
-impl AccessService for Accesses {
+impl AccessService for AccessHandler {
     async fn create_api_key(
         &self,
         request: Request<CreateApiKeyRequest>,
     ) -> Result<Response<CreateApiKeyResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        let key = new_key(&ask)?;
-        let (id, name) = (request_key(&ask.request_id, &ask)?, key.id.clone());
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        let key = new_key(&request)?;
+        let (id, name) = (request_key(&request.request_id, &request)?, key.id.clone());
         let command = Command::PutApiKey(key);
         let written = self
             .driver
-            .write(id, signed(&who, ask.actor)?, origin, command);
+            .write(id, signed(&principal, request.actor)?, origin, command);
         written.await.map_err(|e| failed(&e))?;
         let state = self.driver.state();
         Ok(Response::new(CreateApiKeyResponse {
-            // Somebody may have deleted it since.
+            // The key may have been deleted in the meantime.
             api_key: state.api_keys().get(&name).map(view::api_key),
         }))
     }
@@ -90,13 +90,13 @@ impl AccessService for Accesses {
         &self,
         request: Request<DeleteApiKeyRequest>,
     ) -> Result<Response<DeleteApiKeyResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let command = Command::RemoveApiKey { id: ask.api_key_id };
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let command = Command::RemoveApiKey { id: request.api_key_id };
         let written = self
             .driver
-            .write(id, signed(&who, ask.actor)?, origin, command);
+            .write(id, signed(&principal, request.actor)?, origin, command);
         written.await.map_err(|e| failed(&e))?;
         Ok(Response::new(DeleteApiKeyResponse {}))
     }
@@ -105,16 +105,16 @@ impl AccessService for Accesses {
         &self,
         request: Request<RevokeTokensRequest>,
     ) -> Result<Response<RevokeTokensResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
         let command = Command::SignTokens {
             secret: Secret(rand::random()),
             replace: true,
         };
         let written = self
             .driver
-            .write(id, signed(&who, ask.actor)?, origin, command);
+            .write(id, signed(&principal, request.actor)?, origin, command);
         written.await.map_err(|e| failed(&e))?;
         Ok(Response::new(RevokeTokensResponse {}))
     }
@@ -124,7 +124,7 @@ impl AccessService for Accesses {
         request: Request<ListAuditRecordsRequest>,
     ) -> Result<Response<ListAuditRecordsResponse>, Status> {
         let ask = request.into_inner();
-        let (usual, most) = RECORDS;
+        let (usual, most) = AUDIT_PAGE_SIZES;
         let size = match ask.page_size {
             0 => usual,
             size if size <= most => size,
@@ -135,7 +135,7 @@ impl AccessService for Accesses {
             }
         };
         self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
-        // Before the records: what comes later is told another time.
+        // Read the end of the chain first. Newer records are left for the next call.
         let end = self.driver.state().meta().audit;
         let records = self.driver.read_audit_records(ask.from_number, size.into()).await;
         let records = records.map_err(|e| failed(&e))?.into_iter();

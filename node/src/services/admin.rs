@@ -1,4 +1,4 @@
-//! What operators call.
+//! The admin service: configuration, membership, leadership, diagnostics and backups.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ use super::leadership;
 use super::members;
 use super::nodes;
 use super::pages::{self, Listing};
-use super::plan::Plan;
+use super::plan::ApplyPlan;
 use super::status::{Reason, conflict, failed, invalid, not_found, plain, rejected};
 use super::time;
 use super::{fresh, origin, request_key, signed, who};
@@ -36,44 +36,45 @@ use crate::logging::{self, LogError};
 use crate::replay::ReplayPoint;
 use crate::raft::{self, SnapshotError};
 
-/// Largest configuration that is sent in one message; what the server may encode, less what surrounds it.
-const WHOLE_BYTES_MAX: usize = super::ADMIN_BYTES_MAX - 1_024;
-/// Most objects told of one version of the configuration.
+/// Maximum size of an unpaginated configuration: the message limit minus the envelope.
+const UNPAGED_BYTES_MAX: usize = super::ADMIN_BYTES_MAX - 1_024;
+/// Maximum number of changes listed per configuration version.
 const VERSION_OBJECTS_MAX: u32 = 100;
-/// How long more is logged where nobody says for how long, and at most.
-const LOGS_FOR: Duration = Duration::from_secs(15 * 60);
-const LOGS_FOR_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// So much of a filter for logs is told in the audit.
+/// Default duration of a log filter override.
+const LOG_FILTER_TTL: Duration = Duration::from_secs(15 * 60);
+const LOG_FILTER_TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// Maximum length of a log filter in the audit log.
 const FILTER_CHARS_MAX: usize = 100;
-/// How long a call waits for a snapshot.
+/// Maximum time that a call waits for a snapshot.
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(60);
 
-/// Serves operators.
-pub struct Admins {
+/// Implements `AdminService` for operators.
+pub struct AdminHandler {
     driver: Arc<Driver>,
     cluster_id: String,
     dial: Arc<PeerDialer>,
-    /// The former configuration asked for last.
-    former: Mutex<Option<Arc<State>>>,
-    /// Held by whoever has the replica examined: it takes a copy of everything.
-    examining: Arc<tokio::sync::Mutex<()>>,
+    /// The most recently requested past configuration.
+    cached_configuration: Mutex<Option<Arc<State>>>,
+    /// Allows one diagnostics run at a time, because each copies the whole state.
+    diagnostics_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl Admins {
-    /// Serves from this node's driver.
+impl AdminHandler {
+    /// Creates the service on this node's driver.
     pub fn new(driver: Arc<Driver>, cluster_id: String, dial: Arc<PeerDialer>) -> Self {
         Self {
             driver,
             cluster_id,
             dial,
-            former: Mutex::new(None),
-            examining: Arc::default(),
+            cached_configuration: Mutex::new(None),
+            diagnostics_lock: Arc::default(),
         }
     }
 
-    /// The configuration as it was in a version; the last one asked for is kept, for it is read in pages.
-    async fn former(&self, version: u64) -> Result<Arc<State>, Status> {
-        let known = self.former.lock().clone();
+    /// Returns the configuration at `version`. Caches the last result, because clients read it in
+    /// pages.
+    async fn configuration_at(&self, version: u64) -> Result<Arc<State>, Status> {
+        let known = self.cached_configuration.lock().clone();
         if let Some(known) = known.filter(|known| known.meta().version == version) {
             return Ok(known);
         }
@@ -86,43 +87,45 @@ impl Admins {
             )
         })?;
         let then = Arc::new(then);
-        *self.former.lock() = Some(then.clone());
+        *self.cached_configuration.lock() = Some(then.clone());
         Ok(then)
     }
 
-    /// How the members stand, after asking the leader: they come and go by the log, too.
-    async fn status(&self) -> Result<raft::RaftStatus, Status> {
+    /// Returns the Raft status after a linearizable read, because membership changes also go
+    /// through the log.
+    async fn linearizable_status(&self) -> Result<raft::RaftStatus, Status> {
         self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         Ok(self.driver.group().map_err(|e| failed(&e))?.status())
     }
 
-    /// The same; refused for a node that is none of them.
-    async fn known(&self, id: NodeId) -> Result<raft::RaftStatus, Status> {
-        let status = self.status().await?;
+    /// Returns the current Raft status, or NOT_FOUND if `id` is not a member.
+    async fn require_member(&self, id: NodeId) -> Result<raft::RaftStatus, Status> {
+        let status = self.linearizable_status().await?;
         match status.members.contains_key(&id) {
             true => Ok(status),
             false => Err(not_found("node_id", "node", &id.to_string())),
         }
     }
 
-    /// Records what no command tells, once it is done. Nobody waits for it: a backup is taken also where nobody leads.
-    fn record(&self, who: &Principal, what: String) {
-        let Ok(who) = signed(who, String::new()) else {
+    /// Audits an action that has no command of its own. Runs in the background, because backups
+    /// must work without a leader.
+    fn record_audit(&self, principal: &Principal, what: String) {
+        let Ok(actor) = signed(principal, String::new()) else {
             return;
         };
         let driver = self.driver.clone();
         tokio::spawn(async move {
             let command = Command::Record { what };
-            let recorded = driver.write(driver.new_id().into(), who, WriteOrigin::default(), command);
+            let recorded = driver.write(driver.new_id().into(), actor, WriteOrigin::default(), command);
             if let Err(error) = recorded.await {
-                tracing::warn!(%error, "what an operator did is not in the audit");
+                tracing::warn!(%error, "failed to record an operator action in the audit log");
             }
         });
     }
 
-    async fn manage(
+    async fn change_membership(
         &self,
-        who: &Principal,
+        principal: &Principal,
         change: handed::Request,
     ) -> Result<Response<MembershipResponse>, Status> {
         let what = match &change {
@@ -132,21 +135,21 @@ impl Admins {
                     node.id, node.region, node.address
                 )
             }
-            handed::Request::Promote(id) => format!("gave node {id} a vote"),
-            handed::Request::Remove(id) => format!("took node {id} out"),
-            _ => "changed the members".to_owned(),
+            handed::Request::Promote(id) => format!("promoted node {id} to voter"),
+            handed::Request::Remove(id) => format!("removed node {id}"),
+            _ => "changed the membership".to_owned(),
         };
         self.driver.change_cluster(change).await.map_err(|e| failed(&e))?;
-        self.record(who, what);
-        let status = self.status().await?;
+        self.record_audit(principal, what);
+        let status = self.linearizable_status().await?;
         Ok(Response::new(MembershipResponse {
-            members: members::members(&self.driver, &status),
+            members: members::members_to_api(&self.driver, &status),
             log_index: status.applied,
         }))
     }
 }
 
-fn logged(now: Result<logging::LogFilter, LogError>) -> Result<Option<LogFilter>, Status> {
+fn log_filter_to_api(now: Result<logging::LogFilter, LogError>) -> Result<Option<LogFilter>, Status> {
     let now = now.map_err(|e| match e {
         LogError::Malformed(what) => invalid("filter", &what),
         LogError::NotInitialized => conflict(e.to_string()),
@@ -159,20 +162,20 @@ fn logged(now: Result<logging::LogFilter, LogError>) -> Result<Option<LogFilter>
 }
 
 #[tonic::async_trait]
-impl AdminService for Admins {
+impl AdminService for AdminHandler {
     async fn apply(
         &self,
         request: Request<ApplyRequest>,
     ) -> Result<Response<ApplyResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let who = signed(&who, ask.actor.clone())?;
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = signed(&principal, request.actor.clone())?;
         self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         let now = self.driver.now();
         let plan = {
             let state = self.driver.state();
-            if let Some(done) = state.cached_request(&who, &id.id).filter(|_| !ask.dry_run) {
+            if let Some(done) = state.cached_request(&actor, &id.id).filter(|_| !request.dry_run) {
                 done.check_repeat(&id.digest).map_err(|r| rejected(&r))?;
                 return Ok(Response::new(ApplyResponse {
                     log_index: done.index,
@@ -181,14 +184,14 @@ impl AdminService for Admins {
                     ..Default::default()
                 }));
             }
-            Plan::of(&state, &ask, now)?
+            ApplyPlan::from_request(&state, &request, now)?
         };
-        if plan.needed {
+        if plan.has_changes {
             plan.check_size()?;
         }
-        if ask.dry_run || !plan.needed {
+        if request.dry_run || !plan.has_changes {
             return Ok(Response::new(ApplyResponse {
-                changes: plan.told,
+                changes: plan.diff,
                 version: self.driver.state().meta().version,
                 ..Default::default()
             }));
@@ -197,14 +200,14 @@ impl AdminService for Admins {
             .driver
             .write(
                 id.clone(),
-                who.clone(),
+                actor.clone(),
                 origin,
                 Command::Configure(plan.changes),
             )
             .await
             .map_err(|e| failed(&e))?;
-        // The same request may have been under way twice; then only one of the two took effect.
-        let first = self.driver.state().cached_request(&who, &id.id).map(|r| r.index);
+        // The same request may have been in flight twice. Only the first takes effect.
+        let first = self.driver.state().cached_request(&actor, &id.id).map(|r| r.index);
         if let Some(first) = first.filter(|first| *first != written.index) {
             return Ok(Response::new(ApplyResponse {
                 log_index: first,
@@ -214,7 +217,7 @@ impl AdminService for Admins {
             }));
         }
         Ok(Response::new(ApplyResponse {
-            changes: plan.told,
+            changes: plan.diff,
             log_index: written.index,
             version: self.driver.state().meta().version,
             ..Default::default()
@@ -225,21 +228,21 @@ impl AdminService for Admins {
         &self,
         request: Request<CloseNowRequest>,
     ) -> Result<Response<CloseNowResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let who = signed(&who, ask.actor.clone())?;
-        let what = match ask.what {
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = signed(&principal, request.actor.clone())?;
+        let what = match request.what {
             Some(close_now_request::What::QueueId(id)) => CloseTarget::Queue(QueueId::from(id)),
             Some(close_now_request::What::RegionId(id)) => CloseTarget::Region(RegionId::from(id)),
             None => return Err(invalid("what", "is missing; name a queue or a region")),
         };
-        let until = match (ask.open, ask.until_ms) {
+        let until = match (request.open, request.until_ms) {
             (true, 0) => 0,
             (true, _) => {
                 return Err(invalid(
                     "until_ms",
-                    "cannot stand beside open; leave one out",
+                    "cannot be combined with open; omit one",
                 ));
             }
             (false, 0) => limits::TIME_MAX,
@@ -248,11 +251,11 @@ impl AdminService for Admins {
         let command = Command::EmergencyClose {
             target: what,
             until,
-            why: ask.why,
+            why: request.why,
         };
         let written = self
             .driver
-            .write(id, who, origin, command)
+            .write(id, actor, origin, command)
             .await
             .map_err(|e| failed(&e))?;
         Ok(Response::new(CloseNowResponse {
@@ -294,7 +297,7 @@ impl AdminService for Admins {
         };
         let newest = self.driver.state().meta().version;
         if ask.version.is_some_and(|version| version > newest) {
-            // Another node may have told of it already.
+            // The caller may have seen this version on a node that is further ahead.
             self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         }
         let former = {
@@ -304,14 +307,15 @@ impl AdminService for Admins {
         };
         let (configuration, next_page_token, meta) = match former {
             None => show(&self.driver.state())?,
-            Some(version) => show(&*self.former(version).await?)?,
+            Some(version) => show(&*self.configuration_at(version).await?)?,
         };
         let bytes = configuration.encoded_len();
-        if bytes > WHOLE_BYTES_MAX {
+        if bytes > UNPAGED_BYTES_MAX {
             return Err(invalid(
                 "page_size",
                 &format!(
-                    "is not given, and the whole takes {bytes} bytes, past {WHOLE_BYTES_MAX}; ask for pages of 1 to 1000"
+                    "is required: the configuration has {bytes} bytes and the limit is \
+                     {UNPAGED_BYTES_MAX}; use a page size of 1 to 1000"
                 ),
             ));
         }
@@ -328,24 +332,24 @@ impl AdminService for Admins {
         request: Request<ListConfigurationVersionsRequest>,
     ) -> Result<Response<ListConfigurationVersionsResponse>, Status> {
         let ask = request.into_inner();
-        let listing = Listing::new("versions", &[], ask.page_size, &ask.page_token)?;
+        let paginator = Listing::new("versions", &[], ask.page_size, &ask.page_token)?;
         if fresh(ask.consistency)? {
             self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
         }
         let newest = self.driver.state().meta().version;
-        let after = listing
+        let after = paginator
             .after()
             .parse()
             .unwrap_or(newest + 1)
             .min(newest + 1);
         let mut versions = Vec::new();
-        for number in (1..after).rev().take(listing.size() + 1) {
+        for number in (1..after).rev().take(paginator.size() + 1) {
             let found = self.driver.read_version(number, VERSION_OBJECTS_MAX).await;
             if let Some((version, changed)) = found.map_err(|e| failed(&e))? {
                 versions.push((number.to_string(), view::version(&version, changed)));
             }
         }
-        let (versions, next_page_token) = listing.page(versions.into_iter(), |(n, _)| n);
+        let (versions, next_page_token) = paginator.page(versions.into_iter(), |(n, _)| n);
         Ok(Response::new(ListConfigurationVersionsResponse {
             versions: versions.into_iter().map(|(_, version)| version).collect(),
             next_page_token,
@@ -379,7 +383,7 @@ impl AdminService for Admins {
             committed_index: status.committed,
             applied_index,
             snapshot_index: status.snapshot,
-            members: members::members(&self.driver, &status),
+            members: members::members_to_api(&self.driver, &status),
             state_hash,
             failover_ms_max: group.timing().failover_bound().as_millis() as u32,
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -398,34 +402,34 @@ impl AdminService for Admins {
         &self,
         request: Request<InitializeClusterRequest>,
     ) -> Result<Response<InitializeClusterResponse>, Status> {
-        let founded = members::found(&self.driver, (&self.cluster_id, &self.dial), request);
-        founded.await.map(Response::new)
+        let response = members::bootstrap_cluster(&self.driver, (&self.cluster_id, &self.dial), request);
+        response.await.map(Response::new)
     }
 
     async fn invite_node(
         &self,
         request: Request<InviteNodeRequest>,
     ) -> Result<Response<InviteNodeResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let who = signed(&who, ask.actor.clone())?;
-        let status = self.status().await?;
-        let again = self.driver.state().cached_request(&who, &id.id).is_some();
-        let command = nodes::invite(&ask, &status, again)?;
-        let written = self.driver.write(id, who, origin, command).await;
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = signed(&principal, request.actor.clone())?;
+        let status = self.linearizable_status().await?;
+        let is_retry = self.driver.state().cached_request(&actor, &id.id).is_some();
+        let command = nodes::invite_command(&request, &status, is_retry)?;
+        let written = self.driver.write(id, actor, origin, command).await;
         let log_index = written.map_err(|e| failed(&e))?.index;
         Ok(Response::new(InviteNodeResponse { log_index }))
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
-        let who = who(&request);
-        let node = nodes::joins(
+        let principal = who(&request);
+        let node = nodes::validate_join(
             &self.driver,
-            (&self.cluster_id, &self.dial, &who),
+            (&self.cluster_id, &self.dial, &principal),
             request.into_inner(),
         )?;
-        let joined = self.manage(&who, handed::Request::AddLearner(node)).await?;
+        let joined = self.change_membership(&principal, handed::Request::AddLearner(node)).await?;
         let members = joined.into_inner().members;
         Ok(Response::new(JoinResponse { members }))
     }
@@ -434,7 +438,7 @@ impl AdminService for Admins {
         &self,
         request: Request<DrainNodesRequest>,
     ) -> Result<Response<DrainNodesResponse>, Status> {
-        let drained = nodes::drain(&self.driver, request).await?;
+        let drained = nodes::handle_drain(&self.driver, request).await?;
         Ok(Response::new(drained))
     }
 
@@ -442,9 +446,9 @@ impl AdminService for Admins {
         &self,
         request: Request<AddLearnerRequest>,
     ) -> Result<Response<MembershipResponse>, Status> {
-        let who = who(&request);
+        let principal = who(&request);
         let member = request.into_inner().member.unwrap_or_default();
-        let node = members::reached(&self.dial, "member", &member)?;
+        let node = members::validate_member(&self.dial, "member", &member)?;
         let group = self.driver.group().map_err(|e| failed(&e))?;
         members::check_address_free(group, member.node_id, &node.address)?;
         let node = handed::Node {
@@ -452,45 +456,46 @@ impl AdminService for Admins {
             address: node.address,
             region: node.region,
         };
-        self.manage(&who, handed::Request::AddLearner(node)).await
+        self.change_membership(&principal, handed::Request::AddLearner(node)).await
     }
 
     async fn promote(
         &self,
         request: Request<PromoteRequest>,
     ) -> Result<Response<MembershipResponse>, Status> {
-        let who = who(&request);
+        let principal = who(&request);
         let id = request.into_inner().node_id;
-        self.known(id).await?;
-        self.manage(&who, handed::Request::Promote(id)).await
+        self.require_member(id).await?;
+        self.change_membership(&principal, handed::Request::Promote(id)).await
     }
 
     async fn remove_member(
         &self,
         request: Request<RemoveMemberRequest>,
     ) -> Result<Response<MembershipResponse>, Status> {
-        let who = who(&request);
+        let principal = who(&request);
         let id = request.into_inner().node_id;
         if id == 0 {
-            return Err(invalid("node_id", "is 0; give the number of a member"));
+            return Err(invalid("node_id", "is 0; give the id of a member"));
         }
         let status = self.driver.group().map_err(|e| failed(&e))?.status();
-        leadership::spares(self.driver.state().meta().pin.as_ref(), &status, id)?;
-        self.manage(&who, handed::Request::Remove(id)).await
+        leadership::check_removable(self.driver.state().meta().pin.as_ref(), &status, id)?;
+        self.change_membership(&principal, handed::Request::Remove(id)).await
     }
 
     async fn transfer_leader(
         &self,
         request: Request<TransferLeaderRequest>,
     ) -> Result<Response<TransferLeaderResponse>, Status> {
-        let who = who(&request);
+        let principal = who(&request);
         let to = request.into_inner().node_id;
-        let status = self.known(to).await?;
-        leadership::allows(self.driver.state().meta(), &status, to)?;
+        let status = self.require_member(to).await?;
+        leadership::check_transfer_target(self.driver.state().meta(), &status, to)?;
         let group = self.driver.group().map_err(|e| failed(&e))?;
         if group.skewed_clocks().contains(&to) {
             let problem = format!(
-                "node {to}'s clock is far off, so it would hand leadership on at once; set that right first"
+                "node {to}'s clock is far off, so it would give up leadership immediately; fix \
+                 its clock first"
             );
             return Err(invalid("node_id", &problem));
         }
@@ -499,9 +504,9 @@ impl AdminService for Admins {
             .change_cluster(handed::Request::TransferLeader(to))
             .await
             .map_err(|e| failed(&e))?;
-        self.record(&who, format!("had node {to} lead"));
+        self.record_audit(&principal, format!("transferred leadership to node {to}"));
         // The new leader's first commit ends the gap.
-        let leader = self.status().await?.leader;
+        let leader = self.linearizable_status().await?.leader;
         Ok(Response::new(TransferLeaderResponse {
             leader_id: leader.unwrap_or(0),
             gap_ms: began.elapsed().as_millis() as u32,
@@ -512,7 +517,7 @@ impl AdminService for Admins {
         &self,
         _: Request<GetLeadershipRequest>,
     ) -> Result<Response<GetLeadershipResponse>, Status> {
-        let leadership = Some(leadership::show(&self.driver).await?);
+        let leadership = Some(leadership::fetch_leadership(&self.driver).await?);
         Ok(Response::new(GetLeadershipResponse { leadership }))
     }
 
@@ -520,14 +525,14 @@ impl AdminService for Admins {
         &self,
         request: Request<PinLeaderRequest>,
     ) -> Result<Response<PinLeaderResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let who = signed(&who, ask.actor.clone())?;
-        let command = leadership::pin(&ask, &self.status().await?)?;
-        let written = self.driver.write(id, who, origin, command).await;
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = signed(&principal, request.actor.clone())?;
+        let command = leadership::pin_command(&request, &self.linearizable_status().await?)?;
+        let written = self.driver.write(id, actor, origin, command).await;
         let log_index = written.map_err(|e| failed(&e))?.index;
-        let leadership = Some(leadership::show(&self.driver).await?);
+        let leadership = Some(leadership::fetch_leadership(&self.driver).await?);
         Ok(Response::new(PinLeaderResponse {
             leadership,
             log_index,
@@ -538,14 +543,14 @@ impl AdminService for Admins {
         &self,
         request: Request<SetTimeRequest>,
     ) -> Result<Response<SetTimeResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let who = signed(&who, ask.actor.clone())?;
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = signed(&principal, request.actor.clone())?;
         let group = self.driver.group().map_err(|e| failed(&e))?;
-        let command = time::correction(&ask, group.agreed_time())?;
+        let command = time::set_time_command(&request, group.agreed_time())?;
         let before_ms = self.driver.now();
-        let written = self.driver.write(id, who, origin, command).await;
+        let written = self.driver.write(id, actor, origin, command).await;
         let log_index = written.map_err(|e| failed(&e))?.index;
         Ok(Response::new(SetTimeResponse {
             before_ms,
@@ -558,7 +563,7 @@ impl AdminService for Admins {
         &self,
         _: Request<GetLogFilterRequest>,
     ) -> Result<Response<GetLogFilterResponse>, Status> {
-        let logged = logged(logging::current_filter())?;
+        let logged = log_filter_to_api(logging::current_filter())?;
         Ok(Response::new(GetLogFilterResponse { logged }))
     }
 
@@ -566,28 +571,28 @@ impl AdminService for Admins {
         &self,
         request: Request<SetLogFilterRequest>,
     ) -> Result<Response<SetLogFilterResponse>, Status> {
-        let who = who(&request);
-        let ask = request.into_inner();
-        let lasts = match Duration::from_millis(ask.for_ms.into()) {
-            Duration::ZERO => LOGS_FOR,
-            lasts if lasts <= LOGS_FOR_MAX => lasts,
+        let principal = who(&request);
+        let request = request.into_inner();
+        let lasts = match Duration::from_millis(request.for_ms.into()) {
+            Duration::ZERO => LOG_FILTER_TTL,
+            lasts if lasts <= LOG_FILTER_TTL_MAX => lasts,
             _ => {
                 return Err(invalid(
                     "for_ms",
-                    "is more than a day; set RUST_LOG at the start instead",
+                    "is more than a day; set RUST_LOG at startup instead",
                 ));
             }
         };
-        let logged = logged(logging::extend_filter(&ask.filter, lasts))?;
+        let logged = log_filter_to_api(logging::extend_filter(&request.filter, lasts))?;
         tracing::info!(
-            filter = ask.filter,
+            filter = request.filter,
             ?lasts,
-            "what is logged was changed by an operator"
+            "log filter changed by an operator"
         );
         let node = self.driver.node_id();
-        // Longer ones are in the node's own log.
-        let filter: String = ask.filter.chars().take(FILTER_CHARS_MAX).collect();
-        self.record(&who, format!("had node {node} log '{filter}'"));
+        // The node's own log has the full filter.
+        let filter: String = request.filter.chars().take(FILTER_CHARS_MAX).collect();
+        self.record_audit(&principal, format!("set the log filter of node {node} to '{filter}'"));
         Ok(Response::new(SetLogFilterResponse { logged }))
     }
 
@@ -597,11 +602,11 @@ impl AdminService for Admins {
     ) -> Result<Response<ExamineResponse>, Status> {
         let group = self.driver.group().map_err(|e| failed(&e))?;
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
-        let turn = self.examining.clone().lock_owned().await;
+        let guard = self.diagnostics_lock.clone().lock_owned().await;
         let copy = Arc::new(self.driver.state().clone());
         let log_index = copy.meta().index;
-        let relived = self.driver.check_replay(copy.clone()).await;
-        let relived = relived.map_err(|e| e.to_string()).transpose();
+        let replayed = self.driver.check_replay(copy.clone()).await;
+        let replayed = replayed.map_err(|e| e.to_string()).transpose();
         let certificates = (
             self.dial.certificate_expires_in(),
             self.dial.public_certificate_expires_in(),
@@ -611,11 +616,11 @@ impl AdminService for Admins {
             agreed: group.agreed_time(),
             clocks: group.voter_clocks(),
         };
-        let around = NodeFacts::collect(group, certificates, relived, times);
-        // Held until it is done, whether or not anybody still waits for it.
+        let facts = NodeFacts::collect(group, certificates, replayed, times);
+        // Hold the lock until the work ends, even if the caller has disconnected.
         let findings = spawn_blocking(move || {
-            let _turn = turn;
-            diagnose(&copy, &around)
+            let _guard = guard;
+            diagnose(&copy, &facts)
         });
         let findings = findings.await;
         Ok(Response::new(ExamineResponse {
@@ -633,12 +638,12 @@ impl AdminService for Admins {
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         let node = self.driver.node_id();
-        self.record(&who(&request), format!("took a backup from node {node}"));
+        self.record_audit(&who(&request), format!("took a backup from node {node}"));
         let moment = request.into_inner().then.map(|then| match then {
             backup_request::Then::AtMs(at) => ReplayPoint::At(at),
             backup_request::Then::AtIndex(index) => ReplayPoint::Index(index),
         });
-        Ok(Response::new(backup::parts(self.driver.clone(), moment)))
+        Ok(Response::new(backup::stream_backup(self.driver.clone(), moment)))
     }
 
     async fn snapshot(
@@ -652,7 +657,7 @@ impl AdminService for Admins {
             Ok(Err(error)) => Err(failed(&WriteError::internal(error))),
             Err(_) => Err(plain(
                 Reason::InProgress,
-                "the snapshot takes longer than a minute; it goes on, and a repeat waits for it again",
+                "the snapshot is still running after a minute; retry to keep waiting",
             )),
         }
     }

@@ -1,4 +1,4 @@
-//! A backup on its way to whoever asked for it.
+//! Streams a backup to a client.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use crate::replay::ReplayPoint;
 /// Bytes in one message.
 const PART_BYTES: usize = 256 << 10;
 
-type Parts = Sender<Result<BackupResponse, Status>>;
+type BackupSender = Sender<Result<BackupResponse, Status>>;
 
-/// Writes a backup, which may take its time, and sends it, head first, as fast as it is taken.
-pub(super) fn parts(
+/// Creates a backup, which may be slow, and streams it header first at the client's pace.
+pub(super) fn stream_backup(
     driver: Arc<Driver>,
     moment: Option<ReplayPoint>,
 ) -> ReceiverStream<Result<BackupResponse, Status>> {
@@ -33,26 +33,26 @@ pub(super) fn parts(
             Err(error) => Err(past_failed(&error)),
         };
         if let Err(status) = sent {
-            // Whoever asked may be gone.
+            // The client may have disconnected.
             let _ = send.send(Err(status)).await;
         }
     });
     ReceiverStream::new(receive)
 }
 
-async fn send_all(backup: Arc<Backup>, send: &Parts) -> Result<(), String> {
+async fn send_all(backup: Arc<Backup>, send: &BackupSender) -> Result<(), String> {
     let part = |part| BackupResponse { part: Some(part) };
     let read = backup.clone();
     let crc = spawn_blocking(move || crc_of(&read)).await;
     let crc32c = crc.map_err(|e| e.to_string())??;
-    let of = backup.metadata();
+    let source = backup.metadata();
     let head = BackupHead {
-        cluster_id: of.cluster_id,
-        founded: of.founded,
-        node_id: of.node_id,
+        cluster_id: source.cluster_id,
+        founded: source.founded,
+        node_id: source.node_id,
         log_index: backup.index(),
-        at_ms: of.at_ms,
-        state_hash: of.state_hash,
+        at_ms: source.at_ms,
+        state_hash: source.state_hash,
         bytes: backup.length(),
         crc32c,
     };

@@ -1,17 +1,19 @@
-//! What a configuration would change, object by object, in the names and units of the file `meridian apply`
-//! reads. Messages are compared, never what is shown of them.
+//! Describes configuration changes per object, using the names and units of the configuration file.
+//!
+//! Compares the messages themselves, never their truncated text.
 
 use std::collections::BTreeMap;
 
 use meridian_proto::livechat::v1::*;
 
-/// Characters of a value that are shown.
-const SHOWN: usize = 200;
-/// Lines told of one object.
+/// Maximum number of characters shown per value.
+const VALUE_CHARS_MAX: usize = 200;
+/// Maximum number of lines per object.
 const LINES_MAX: usize = 200;
 
-/// The changes from one configuration to another: what is put, and the objects named in `removed` by kind.
-pub(super) fn changes(
+/// Returns the changes from applying `put` to `now` and deleting `removed`, which lists ids by
+/// kind.
+pub(super) fn diff_configuration(
     now: &Configuration,
     put: &Configuration,
     removed: &BTreeMap<&'static str, Vec<String>>,
@@ -19,42 +21,42 @@ pub(super) fn changes(
     let mut out = Vec::new();
     if let Some(new) = &put.workspace {
         let old = now.workspace.as_ref();
-        one(&mut out, "workspace", "", old, Some(new), workspace);
+        diff_object(&mut out, "workspace", "", old, Some(new), workspace_fields);
     }
-    let mut kinds = Kinds {
+    let mut kinds = DiffBuilder {
         out: &mut out,
         removed,
     };
-    kinds.kind("region", &now.regions, &put.regions, |r| &r.id, region);
-    kinds.kind(
+    kinds.diff_kind("region", &now.regions, &put.regions, |r| &r.id, region_fields);
+    kinds.diff_kind(
         "schedule",
         &now.schedules,
         &put.schedules,
         |s| &s.id,
-        schedule,
+        schedule_fields,
     );
-    kinds.kind("queue", &now.queues, &put.queues, |q| &q.id, queue);
-    kinds.kind("agent", &now.agents, &put.agents, |a| &a.id, agent);
+    kinds.diff_kind("queue", &now.queues, &put.queues, |q| &q.id, queue_fields);
+    kinds.diff_kind("agent", &now.agents, &put.agents, |a| &a.id, agent_fields);
     out
 }
 
-/// A field as the file shows it.
-enum Value {
+/// A field's value, formatted as in the configuration file.
+enum DiffValue {
     /// A single value; empty = absent.
     One(String),
-    /// A list: what tells each element apart, and the rest of it.
+    /// A list of elements, each split into its key and the rest.
     Many(Vec<(String, String)>),
 }
 
-type Fields = Vec<(&'static str, Value)>;
+type Fields = Vec<(&'static str, DiffValue)>;
 
-struct Kinds<'a> {
+struct DiffBuilder<'a> {
     out: &'a mut Vec<ObjectChange>,
     removed: &'a BTreeMap<&'static str, Vec<String>>,
 }
 
-impl Kinds<'_> {
-    fn kind<T: PartialEq>(
+impl DiffBuilder<'_> {
+    fn diff_kind<T: PartialEq>(
         &mut self,
         kind: &'static str,
         now: &[T],
@@ -65,16 +67,16 @@ impl Kinds<'_> {
         let old: BTreeMap<&String, &T> = now.iter().map(|t| (id(t), t)).collect();
         for new in put {
             let old = old.get(id(new)).copied();
-            one(self.out, kind, id(new), old, Some(new), fields);
+            diff_object(self.out, kind, id(new), old, Some(new), fields);
         }
         for gone in self.removed.get(kind).into_iter().flatten() {
             let old = old.get(gone).copied();
-            one(self.out, kind, gone, old, None, fields);
+            diff_object(self.out, kind, gone, old, None, fields);
         }
     }
 }
 
-fn one<T: PartialEq>(
+fn diff_object<T: PartialEq>(
     out: &mut Vec<ObjectChange>,
     kind: &str,
     id: &str,
@@ -87,19 +89,19 @@ fn one<T: PartialEq>(
         (None, None) => return,
         (None, Some(new)) => (
             ChangeKind::Added,
-            fields(new).iter().flat_map(whole).collect(),
+            fields(new).iter().flat_map(format_added_field).collect(),
         ),
         (Some(_), None) => (ChangeKind::Removed, Vec::new()),
         (Some(old), Some(new)) => {
             let pairs = fields(old).into_iter().zip(fields(new));
-            let lines = pairs.flat_map(|((name, a), (_, b))| differences(name, &a, &b));
+            let lines = pairs.flat_map(|((name, a), (_, b))| diff_field(name, &a, &b));
             (ChangeKind::Changed, lines.collect())
         }
     };
     if lines.len() > LINES_MAX {
         let more = lines.len() - (LINES_MAX - 1);
         lines.truncate(LINES_MAX - 1);
-        lines.push(format!("… and {more} lines more"));
+        lines.push(format!("… and {more} more lines"));
     }
     out.push(ObjectChange {
         kind: kind.to_owned(),
@@ -109,23 +111,23 @@ fn one<T: PartialEq>(
     });
 }
 
-/// A field of a new object; one left at nothing is not told.
-fn whole((name, value): &(&'static str, Value)) -> Option<String> {
+/// Formats a field of a new object. Returns `None` if it is empty or zero.
+fn format_added_field((name, value): &(&'static str, DiffValue)) -> Option<String> {
     let text = match value {
-        Value::One(text) if matches!(text.as_str(), "" | "0" | "0s") => return None,
-        Value::One(text) => text.clone(),
-        Value::Many(items) if items.is_empty() => return None,
-        Value::Many(items) => list(items),
+        DiffValue::One(text) if matches!(text.as_str(), "" | "0" | "0s") => return None,
+        DiffValue::One(text) => text.clone(),
+        DiffValue::Many(items) if items.is_empty() => return None,
+        DiffValue::Many(items) => format_list(items),
     };
-    Some(format!("{name}: {}", cut(&text, 0)))
+    Some(format!("{name}: {}", truncate_around(&text, 0)))
 }
 
-fn list(items: &[(String, String)]) -> String {
-    let items: Vec<_> = items.iter().map(|(k, v)| element(k, v)).collect();
+fn format_list(items: &[(String, String)]) -> String {
+    let items: Vec<_> = items.iter().map(|(k, v)| format_element(k, v)).collect();
     format!("[{}]", items.join(", "))
 }
 
-fn element(key: &str, rest: &str) -> String {
+fn format_element(key: &str, rest: &str) -> String {
     if rest.is_empty() {
         key.to_owned()
     } else {
@@ -133,28 +135,28 @@ fn element(key: &str, rest: &str) -> String {
     }
 }
 
-fn differences(name: &str, old: &Value, new: &Value) -> Vec<String> {
+fn diff_field(name: &str, old: &DiffValue, new: &DiffValue) -> Vec<String> {
     match (old, new) {
-        (Value::One(a), Value::One(b)) if a != b => vec![changed(name, a, b)],
-        (Value::Many(a), Value::Many(b)) if a != b => {
+        (DiffValue::One(a), DiffValue::One(b)) if a != b => vec![format_change(name, a, b)],
+        (DiffValue::Many(a), DiffValue::Many(b)) if a != b => {
             let before: BTreeMap<_, _> = a.iter().map(|(k, v)| (k, v)).collect();
             let after: BTreeMap<_, _> = b.iter().map(|(k, v)| (k, v)).collect();
             let mut lines = Vec::new();
             for (key, rest) in a.iter().filter(|(k, _)| !after.contains_key(k)) {
-                lines.push(format!("{name}: - {}", cut(&element(key, rest), 0)));
+                lines.push(format!("{name}: - {}", truncate_around(&format_element(key, rest), 0)));
             }
             for (key, rest) in b {
                 match before.get(key) {
-                    None => lines.push(format!("{name}: + {}", cut(&element(key, rest), 0))),
+                    None => lines.push(format!("{name}: + {}", truncate_around(&format_element(key, rest), 0))),
                     Some(was) if *was != rest => {
-                        lines.push(changed(&format!("{name}[{key}]"), was, rest))
+                        lines.push(format_change(&format!("{name}[{key}]"), was, rest))
                     }
                     Some(_) => {}
                 }
             }
             if lines.is_empty() {
-                // The same elements in another order, or one of them more often.
-                lines.push(changed(name, &list(a), &list(b)));
+                // Only the order or the number of duplicates differs.
+                lines.push(format_change(name, &format_list(a), &format_list(b)));
             }
             lines
         }
@@ -162,28 +164,28 @@ fn differences(name: &str, old: &Value, new: &Value) -> Vec<String> {
     }
 }
 
-fn changed(name: &str, old: &str, new: &str) -> String {
+fn format_change(name: &str, old: &str, new: &str) -> String {
     let differ = old.chars().zip(new.chars()).position(|(a, b)| a != b);
     let at = differ.unwrap_or_else(|| old.chars().count().min(new.chars().count()));
     let show = |text: &str| {
         if text.is_empty() {
             "none".to_owned()
         } else {
-            cut(text, at)
+            truncate_around(text, at)
         }
     };
     format!("{name}: {} -> {}", show(old), show(new))
 }
 
-/// A long text cut to what stands around a place in it.
-fn cut(text: &str, at: usize) -> String {
+/// Truncates a long text to the characters around position `at`.
+fn truncate_around(text: &str, at: usize) -> String {
     let count = text.chars().count();
-    if count <= SHOWN {
+    if count <= VALUE_CHARS_MAX {
         return text.to_owned();
     }
-    let from = at.saturating_sub(SHOWN / 2).min(count - SHOWN);
-    let shown: String = text.chars().skip(from).take(SHOWN).collect();
-    let (before, after) = (from > 0, from + SHOWN < count);
+    let from = at.saturating_sub(VALUE_CHARS_MAX / 2).min(count - VALUE_CHARS_MAX);
+    let shown: String = text.chars().skip(from).take(VALUE_CHARS_MAX).collect();
+    let (before, after) = (from > 0, from + VALUE_CHARS_MAX < count);
     format!(
         "{}{shown}{}",
         if before { "…" } else { "" },
@@ -191,24 +193,24 @@ fn cut(text: &str, at: usize) -> String {
     )
 }
 
-fn text(value: &str) -> Value {
-    Value::One(value.to_owned())
+fn text_value(value: &str) -> DiffValue {
+    DiffValue::One(value.to_owned())
 }
 
-fn number(value: u32) -> Value {
-    Value::One(value.to_string())
+fn number_value(value: u32) -> DiffValue {
+    DiffValue::One(value.to_string())
 }
 
-fn words(words: &[String]) -> Value {
-    Value::Many(words.iter().map(|w| (w.clone(), String::new())).collect())
+fn list_value(words: &[String]) -> DiffValue {
+    DiffValue::Many(words.iter().map(|w| (w.clone(), String::new())).collect())
 }
 
-fn duration(ms: u32) -> Value {
-    Value::One(span(ms))
+fn duration_value(ms: u32) -> DiffValue {
+    DiffValue::One(format_duration(ms))
 }
 
-/// A duration as the file has it: `2m40s`.
-fn span(ms: u32) -> String {
+/// Formats a duration as in the configuration file: `2m40s`.
+fn format_duration(ms: u32) -> String {
     if ms == 0 {
         return "0s".to_owned();
     }
@@ -222,12 +224,12 @@ fn span(ms: u32) -> String {
     text
 }
 
-fn moment(ms: i64) -> String {
-    // Out of the calendar's range only where a check was left out; then the number tells more than nothing.
+fn format_timestamp(ms: i64) -> String {
+    // Validated times are in range. Otherwise fall back to the raw number.
     jiff::Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |t| t.to_string())
 }
 
-fn level(value: i32) -> &'static str {
+fn level_name(value: i32) -> &'static str {
     match LanguageLevel::try_from(value) {
         Ok(LanguageLevel::Translated) => "translated",
         Ok(LanguageLevel::Working) => "working",
@@ -237,7 +239,7 @@ fn level(value: i32) -> &'static str {
     }
 }
 
-fn reach(value: i32) -> &'static str {
+fn reach_name(value: i32) -> &'static str {
     match LanguageReach::try_from(value) {
         Ok(LanguageReach::Exact) => "exact",
         Ok(LanguageReach::Far) => "far",
@@ -246,14 +248,14 @@ fn reach(value: i32) -> &'static str {
     }
 }
 
-fn order(value: i32) -> &'static str {
+fn order_name(value: i32) -> &'static str {
     match ChatOrder::try_from(value) {
         Ok(ChatOrder::Deadline) => "deadline",
         _ => "",
     }
 }
 
-fn strategy(value: i32) -> &'static str {
+fn strategy_name(value: i32) -> &'static str {
     match Strategy::try_from(value) {
         Ok(Strategy::LongestIdle) => "longest_idle",
         Ok(Strategy::RoundRobin) => "round_robin",
@@ -263,11 +265,11 @@ fn strategy(value: i32) -> &'static str {
     }
 }
 
-fn flag(value: bool) -> Value {
-    Value::One(if value { "true" } else { "" }.to_owned())
+fn bool_value(value: bool) -> DiffValue {
+    DiffValue::One(if value { "true" } else { "" }.to_owned())
 }
 
-fn workspace(w: &Workspace) -> Fields {
+fn workspace_fields(w: &Workspace) -> Fields {
     let fallback = |f: &LanguageFallback| (f.language.clone(), f.accept.join(", "));
     let load = |l: &Load| {
         let kind = if l.kind.is_empty() { "" } else { "/" };
@@ -276,27 +278,27 @@ fn workspace(w: &Workspace) -> Fields {
         (what, format!("{}{interrupting}", l.weight))
     };
     vec![
-        ("name", text(&w.name)),
+        ("name", text_value(&w.name)),
         (
             "fallbacks",
-            Value::Many(w.fallbacks.iter().map(fallback).collect()),
+            DiffValue::Many(w.fallbacks.iter().map(fallback).collect()),
         ),
-        ("order", Value::One(order(w.order).to_owned())),
-        ("loads", Value::Many(w.loads.iter().map(load).collect())),
-        ("break_after", duration(w.break_after_ms)),
-        ("break", duration(w.break_ms)),
+        ("order", DiffValue::One(order_name(w.order).to_owned())),
+        ("loads", DiffValue::Many(w.loads.iter().map(load).collect())),
+        ("break_after", duration_value(w.break_after_ms)),
+        ("break", duration_value(w.break_ms)),
     ]
 }
 
-fn region(r: &Region) -> Fields {
+fn region_fields(r: &Region) -> Fields {
     vec![
-        ("zone", text(&r.zone)),
-        ("schedule", text(&r.schedule)),
-        ("neighbours", Value::One(r.neighbours.join(", "))),
+        ("zone", text_value(&r.zone)),
+        ("schedule", text_value(&r.schedule)),
+        ("neighbours", DiffValue::One(r.neighbours.join(", "))),
     ]
 }
 
-fn schedule(s: &Schedule) -> Fields {
+fn schedule_fields(s: &Schedule) -> Fields {
     let shift = |w: &WeeklyShift| {
         let days = w.days.join(", ");
         let shift = format!("{{days: [{days}], from: {}, to: {}}}", w.from, w.to);
@@ -320,35 +322,35 @@ fn schedule(s: &Schedule) -> Fields {
         (span, c.reason.clone())
     };
     let given = |s: &UtcSpan| {
-        let span = format!("{{from: {}, to: {}}}", moment(s.from_ms), moment(s.to_ms));
+        let span = format!("{{from: {}, to: {}}}", format_timestamp(s.from_ms), format_timestamp(s.to_ms));
         (span, String::new())
     };
     vec![
-        ("zone", text(&s.zone)),
-        ("week", Value::Many(s.week.iter().map(shift).collect())),
-        ("holidays", words(&s.holidays)),
+        ("zone", text_value(&s.zone)),
+        ("week", DiffValue::Many(s.week.iter().map(shift).collect())),
+        ("holidays", list_value(&s.holidays)),
         (
             "exceptions",
-            Value::Many(s.exceptions.iter().map(exception).collect()),
+            DiffValue::Many(s.exceptions.iter().map(exception).collect()),
         ),
-        ("spans", Value::Many(s.spans.iter().map(given).collect())),
-        ("breaks", Value::Many(s.breaks.iter().map(shift).collect())),
+        ("spans", DiffValue::Many(s.spans.iter().map(given).collect())),
+        ("breaks", DiffValue::Many(s.breaks.iter().map(shift).collect())),
         (
             "closures",
-            Value::Many(s.closures.iter().map(closure).collect()),
+            DiffValue::Many(s.closures.iter().map(closure).collect()),
         ),
-        ("last_offer", duration(s.last_offer_ms)),
-        ("handover", duration(s.handover_ms)),
-        ("handover_to_line", flag(s.handover_to_line)),
+        ("last_offer", duration_value(s.last_offer_ms)),
+        ("handover", duration_value(s.handover_ms)),
+        ("handover_to_line", bool_value(s.handover_to_line)),
     ]
 }
 
-/// What a step asks beside the rest, as far as it does.
-fn preferences(s: &RelaxationStep) -> String {
-    let mut told = String::new();
+/// Formats the optional fields that are set on a relaxation step.
+fn format_step_options(s: &RelaxationStep) -> String {
+    let mut out = String::new();
     let mut list = |name: &str, items: &[String]| {
         if !items.is_empty() {
-            told += &format!(", {name}: [{}]", items.join(", "));
+            out += &format!(", {name}: [{}]", items.join(", "));
         }
     };
     let skill = |s: &SkillLevel| format!("{} {}", s.skill, s.level);
@@ -357,104 +359,104 @@ fn preferences(s: &RelaxationStep) -> String {
     list("prefer_regions", &s.prefer_regions);
     list("prefer_skills", &skills);
     if let Some(near) = s.near {
-        told += &format!(", near: {near}");
+        out += &format!(", near: {near}");
     }
     if !matches!(s.rank_max, 0 | 9) {
-        told += &format!(", rank_max: {}", s.rank_max);
+        out += &format!(", rank_max: {}", s.rank_max);
     }
     if s.skip_if_nobody {
-        told += ", skip_if_nobody: true";
+        out += ", skip_if_nobody: true";
     }
-    told
+    out
 }
 
-fn queue(q: &Queue) -> Fields {
+fn queue_fields(q: &Queue) -> Fields {
     let step = |(i, s): (usize, &RelaxationStep)| {
         let mut rest = format!(
             "{{after: {}, language_level: {}, language_reach: {}, language_weight: {}, fallback_languages: {}, skill_levels_off: {}, regions: [{}]",
-            span(s.after_ms),
-            level(s.language_level),
-            reach(s.language_reach),
+            format_duration(s.after_ms),
+            level_name(s.language_level),
+            reach_name(s.language_reach),
             s.language_weight,
             s.fallback_languages,
             s.skill_levels_off,
             s.regions.join(", ")
         );
-        rest += &preferences(s);
+        rest += &format_step_options(s);
         rest.push('}');
         (i.to_string(), rest)
     };
     let overflow = |o: &Overflow| {
-        let mut told = format!("{{after: {}, queue: {}", span(o.after_ms), o.queue);
+        let mut out = format!("{{after: {}, queue: {}", format_duration(o.after_ms), o.queue);
         if o.waiting_min > 0 {
-            told += &format!(", waiting_min: {}", o.waiting_min);
+            out += &format!(", waiting_min: {}", o.waiting_min);
         }
         if o.no_agent {
-            told += ", no_agent: true";
+            out += ", no_agent: true";
         }
         if o.service_level_below > 0 {
-            told += &format!(", service_level_below: {}%", o.service_level_below);
+            out += &format!(", service_level_below: {}%", o.service_level_below);
         }
-        (told + "}", String::new())
+        (out + "}", String::new())
     };
     vec![
-        ("schedule", text(&q.schedule)),
+        ("schedule", text_value(&q.schedule)),
         (
             "steps",
-            Value::Many(q.steps.iter().enumerate().map(step).collect()),
+            DiffValue::Many(q.steps.iter().enumerate().map(step).collect()),
         ),
-        ("offer_timeout", duration(q.offer_timeout_ms)),
-        ("wrap_up", duration(q.wrap_up_ms)),
-        ("wait_max", duration(q.wait_ms_max)),
-        ("waiting_max", number(q.waiting_max)),
-        ("ageing", duration(q.ageing_ms)),
-        ("answer_target", duration(q.answer_target_ms)),
+        ("offer_timeout", duration_value(q.offer_timeout_ms)),
+        ("wrap_up", duration_value(q.wrap_up_ms)),
+        ("wait_max", duration_value(q.wait_ms_max)),
+        ("waiting_max", number_value(q.waiting_max)),
+        ("ageing", duration_value(q.ageing_ms)),
+        ("answer_target", duration_value(q.answer_target_ms)),
         (
             "overflow",
-            Value::Many(q.overflow.iter().map(overflow).collect()),
+            DiffValue::Many(q.overflow.iter().map(overflow).collect()),
         ),
-        ("sticky", duration(q.sticky_ms)),
-        ("hold_agent", duration(q.hold_agent_ms)),
-        ("hold_team", duration(q.hold_team_ms)),
-        ("priority", number(q.priority)),
-        ("vip_priority", number(q.vip_priority)),
-        ("service_level", number(q.service_level)),
-        ("strategy", Value::One(strategy(q.strategy).to_owned())),
-        ("offer_to", number(q.offer_to)),
-        ("auto_accept", flag(q.auto_accept)),
-        ("decline_reasons", words(&q.decline_reasons)),
-        ("refusal", q.refusal_ms.map_or(text(""), duration)),
-        ("ignored_max", number(q.ignored_max)),
-        ("staff_min", number(q.staff_min)),
-        ("languages", words(&q.languages)),
+        ("sticky", duration_value(q.sticky_ms)),
+        ("hold_agent", duration_value(q.hold_agent_ms)),
+        ("hold_team", duration_value(q.hold_team_ms)),
+        ("priority", number_value(q.priority)),
+        ("vip_priority", number_value(q.vip_priority)),
+        ("service_level", number_value(q.service_level)),
+        ("strategy", DiffValue::One(strategy_name(q.strategy).to_owned())),
+        ("offer_to", number_value(q.offer_to)),
+        ("auto_accept", bool_value(q.auto_accept)),
+        ("decline_reasons", list_value(&q.decline_reasons)),
+        ("refusal", q.refusal_ms.map_or(text_value(""), duration_value)),
+        ("ignored_max", number_value(q.ignored_max)),
+        ("staff_min", number_value(q.staff_min)),
+        ("languages", list_value(&q.languages)),
     ]
 }
 
-fn agent(a: &Agent) -> Fields {
-    let language = |l: &SpokenLanguage| (l.language.clone(), level(l.level).to_owned());
+fn agent_fields(a: &Agent) -> Fields {
+    let language = |l: &SpokenLanguage| (l.language.clone(), level_name(l.level).to_owned());
     let skill = |s: &SkillLevel| (s.skill.clone(), s.level.to_string());
-    let ramp = |r: &RampUp| (moment(r.until_ms), r.capacity.to_string());
+    let ramp = |r: &RampUp| (format_timestamp(r.until_ms), r.capacity.to_string());
     let served = |s: &ServedQueue| {
         let how = format!("rank {}, chats_max {}", s.rank, s.chats_max);
         (s.queue.clone(), how)
     };
     vec![
-        ("name", text(&a.name)),
-        ("region", text(&a.region)),
-        ("schedule", text(&a.schedule)),
+        ("name", text_value(&a.name)),
+        ("region", text_value(&a.region)),
+        ("schedule", text_value(&a.schedule)),
         (
             "languages",
-            Value::Many(a.languages.iter().map(language).collect()),
+            DiffValue::Many(a.languages.iter().map(language).collect()),
         ),
-        ("skills", Value::Many(a.skills.iter().map(skill).collect())),
-        ("team", text(&a.team)),
-        ("extra", number(a.extra)),
-        ("ramp_up", Value::Many(a.ramp_up.iter().map(ramp).collect())),
-        ("share", number(a.share)),
-        ("bot", flag(a.bot)),
-        ("served", Value::Many(a.served.iter().map(served).collect())),
-        ("queues", words(&a.queues)),
-        ("capacity", number(a.capacity)),
+        ("skills", DiffValue::Many(a.skills.iter().map(skill).collect())),
+        ("team", text_value(&a.team)),
+        ("extra", number_value(a.extra)),
+        ("ramp_up", DiffValue::Many(a.ramp_up.iter().map(ramp).collect())),
+        ("share", number_value(a.share)),
+        ("bot", bool_value(a.bot)),
+        ("served", DiffValue::Many(a.served.iter().map(served).collect())),
+        ("queues", list_value(&a.queues)),
+        ("capacity", number_value(a.capacity)),
     ]
 }
 
@@ -462,18 +464,18 @@ fn agent(a: &Agent) -> Fields {
 mod tests {
     use super::*;
 
-    fn told(now: &Configuration, put: &Configuration, removed: &[&str]) -> Vec<String> {
+    fn diff_lines(now: &Configuration, put: &Configuration, removed: &[&str]) -> Vec<String> {
         let removed = removed.iter().map(|id| (*id).to_owned()).collect();
-        let told = changes(now, put, &BTreeMap::from([("agent", removed)]));
+        let diff = diff_configuration(now, put, &BTreeMap::from([("agent", removed)]));
         let line = |c: &ObjectChange| {
             let kind = ChangeKind::try_from(c.change).expect("a kind");
             format!("{} {} {:?}", kind.as_str_name(), c.id, c.fields)
         };
-        told.iter().map(line).collect()
+        diff.iter().map(line).collect()
     }
 
     #[test]
-    fn only_what_differs_is_told() {
+    fn reports_only_differences() {
         let agent = |id: &str, capacity| Agent {
             id: id.into(),
             name: id.into(),
@@ -489,7 +491,7 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            told(&now, &put, &["c", "unheard of"]),
+            diff_lines(&now, &put, &["c", "unheard of"]),
             [
                 r#"CHANGE_KIND_CHANGED b ["capacity: 1 -> 5"]"#,
                 r#"CHANGE_KIND_ADDED d ["name: d", "capacity: 2"]"#,
@@ -499,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_and_steps_are_told_as_the_file_has_them() {
+    fn formats_durations_and_steps_as_in_the_file() {
         let step = |after_ms, level: LanguageLevel| RelaxationStep {
             after_ms,
             language_level: level.into(),
@@ -523,7 +525,7 @@ mod tests {
         };
         let put = queue(30_500, LanguageLevel::Translated, vec![overflow]);
         assert_eq!(
-            changes(&now, &put, &BTreeMap::new())[0].fields,
+            diff_configuration(&now, &put, &BTreeMap::new())[0].fields,
             [
                 "steps[1]: {after: 1m30s, language_level: working, language_reach: near, language_weight: 0, \
                  fallback_languages: false, skill_levels_off: 0, regions: []} -> {after: 1m30s, \
@@ -536,7 +538,7 @@ mod tests {
     }
 
     #[test]
-    fn one_holiday_more_than_thirty_is_told() {
+    fn reports_one_addition_to_a_long_list() {
         let days = |count| Configuration {
             schedules: vec![Schedule {
                 id: "s".into(),
@@ -545,12 +547,12 @@ mod tests {
             }],
             ..Default::default()
         };
-        let lines = &changes(&days(30), &days(31), &BTreeMap::new())[0].fields;
+        let lines = &diff_configuration(&days(30), &days(31), &BTreeMap::new())[0].fields;
         assert_eq!(*lines, ["holidays: + 2027-01-31"]);
     }
 
     #[test]
-    fn the_last_of_five_languages_is_told() {
+    fn reports_a_change_to_the_last_language() {
         let speaks = |last: LanguageLevel| {
             let language = |(tag, level): (&str, LanguageLevel)| SpokenLanguage {
                 language: tag.into(),
@@ -572,13 +574,13 @@ mod tests {
             speaks(LanguageLevel::Native),
         );
         assert_eq!(
-            changes(&now, &put, &BTreeMap::new())[0].fields,
+            diff_configuration(&now, &put, &BTreeMap::new())[0].fields,
             ["languages[zh-Hant-TW]: working -> native"]
         );
     }
 
     #[test]
-    fn another_order_is_told_and_long_values_are_cut_around_the_difference() {
+    fn reports_reordering_and_truncates_long_values() {
         let accepts = |accept: Vec<String>| Configuration {
             workspace: Some(Workspace {
                 name: "w".into(),
@@ -594,7 +596,7 @@ mod tests {
             let many = (0..100).map(|i| format!("x-{i:03}"));
             accepts(many.chain([last.to_owned()]).collect())
         };
-        let line = changes(&long("da"), &long("sv"), &BTreeMap::new())[0].fields[0].clone();
+        let line = diff_configuration(&long("da"), &long("sv"), &BTreeMap::new())[0].fields[0].clone();
         assert!(line.starts_with("fallbacks[nb]: …"), "{line}");
         assert!(
             line.contains("x-099, da -> …") && line.ends_with("x-099, sv"),
@@ -609,12 +611,12 @@ mod tests {
             }],
             ..Default::default()
         };
-        let turned = changes(&queues(["p", "q"]), &queues(["q", "p"]), &BTreeMap::new());
+        let turned = diff_configuration(&queues(["p", "q"]), &queues(["q", "p"]), &BTreeMap::new());
         assert_eq!(turned[0].fields, ["queues: [p, q] -> [q, p]"]);
     }
 
     #[test]
-    fn a_thousand_changed_elements_are_not_a_thousand_lines() {
+    fn limits_lines_per_object() {
         let spans = |first: i64| Configuration {
             schedules: vec![Schedule {
                 id: "s".into(),
@@ -628,12 +630,12 @@ mod tests {
             }],
             ..Default::default()
         };
-        let lines = &changes(&spans(0), &spans(1), &BTreeMap::new())[0].fields;
+        let lines = &diff_configuration(&spans(0), &spans(1), &BTreeMap::new())[0].fields;
         assert_eq!(lines.len(), LINES_MAX);
         assert_eq!(
             lines[0],
             "spans: - {from: 1970-01-01T00:00:00Z, to: 1970-01-01T00:00:01Z}"
         );
-        assert_eq!(lines[LINES_MAX - 1], "… and 1801 lines more");
+        assert_eq!(lines[LINES_MAX - 1], "… and 1801 more lines");
     }
 }

@@ -1,4 +1,4 @@
-//! Who leads and where it should stand, as operators ask for it.
+//! Reports leadership, and validates requests to pin or transfer it.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +14,23 @@ use super::status::{failed, invalid};
 use crate::driver::Driver;
 use crate::raft;
 
-/// Who leads and why, as the leader says.
+/// Returns the leader and its placement statistics, as reported by the leader.
 ///
 /// # Errors
-/// The leader that is known does not answer in time.
-pub(super) async fn show(driver: &Driver) -> Result<Leadership, Status> {
+/// The known leader does not respond in time.
+pub(super) async fn fetch_leadership(driver: &Driver) -> Result<Leadership, Status> {
     let group = driver.group().map_err(|e| failed(&e))?;
-    let told = match group.status().leader {
+    let report = match group.status().leader {
         Some(_) => driver.fetch_leadership().await.map_err(|e| failed(&e))?,
         None => None,
     };
     let pin = driver.state().meta().pin.clone();
-    Ok(shown(&group.status(), pin, told))
+    Ok(leadership_to_api(&group.status(), pin, report))
 }
 
-fn shown(status: &raft::RaftStatus, pin: Option<LeadershipPin>, told: Option<peer::Leadership>) -> Leadership {
+fn leadership_to_api(status: &raft::RaftStatus, pin: Option<LeadershipPin>, report: Option<peer::Leadership>) -> Leadership {
     let leader = status.leader_node();
-    let weighed: BTreeMap<NodeId, _> = told
+    let stats: BTreeMap<NodeId, _> = report
         .iter()
         .flat_map(|t| &t.nodes)
         .map(|n| (n.node, n))
@@ -39,45 +39,45 @@ fn shown(status: &raft::RaftStatus, pin: Option<LeadershipPin>, told: Option<pee
         node_id: *id,
         region_id: m.node.region.clone(),
         voter: m.voter,
-        writes: weighed.get(id).map_or(0, |n| n.writes),
-        write_us: weighed.get(id).and_then(|n| n.write_us),
+        writes: stats.get(id).map_or(0, |n| n.writes),
+        write_us: stats.get(id).and_then(|n| n.write_us),
     };
     Leadership {
         leader_id: leader.as_ref().map_or(0, |(id, _)| *id),
         region_id: leader.map(|(_, node)| node.region).unwrap_or_default(),
         term: status.term,
-        led_ms: told.as_ref().map(|told| told.led_ms),
-        follows_sun: told.as_ref().is_some_and(|told| told.follows),
+        led_ms: report.as_ref().map(|report| report.led_ms),
+        follows_sun: report.as_ref().is_some_and(|report| report.follows),
         pin: pin.map(|pin| LeaderPin {
             region_id: pin.region.to_string(),
             by: pin.by,
             at_ms: pin.at,
         }),
-        writes: weighed.values().map(|n| n.writes).sum(),
+        writes: stats.values().map(|n| n.writes).sum(),
         members: status.members.iter().map(member).collect(),
     }
 }
 
-/// The command that a request to pin asks for, where voters stand in such regions.
+/// Builds the command for a pin or unpin request.
 ///
 /// # Errors
-/// INVALID_FIELD for a region in which no voter stands, naming those in which one does.
-pub(super) fn pin(ask: &PinLeaderRequest, status: &raft::RaftStatus) -> Result<Command, Status> {
-    let region = match (ask.unpin, ask.region_id.as_str()) {
+/// INVALID_FIELD if the region has no voter. The message lists the regions that have one.
+pub(super) fn pin_command(request: &PinLeaderRequest, status: &raft::RaftStatus) -> Result<Command, Status> {
+    let region = match (request.unpin, request.region_id.as_str()) {
         (true, "") => None,
         (true, _) => {
-            let problem = "cannot stand beside unpin; leave one out";
+            let problem = "cannot be combined with unpin; omit one";
             return Err(invalid("region_id", problem));
         }
         (false, region) => {
-            check(region, status)?;
+            check_region_has_voter(region, status)?;
             Some(RegionId::from(region))
         }
     };
     Ok(Command::PinLeader { region })
 }
 
-fn check(region: &str, status: &raft::RaftStatus) -> Result<(), Status> {
+fn check_region_has_voter(region: &str, status: &raft::RaftStatus) -> Result<(), Status> {
     let there = |m: &&raft::RaftMember| m.node.region == region;
     let members = status.members.values();
     let (nodes, voters) = (
@@ -102,25 +102,27 @@ fn check(region: &str, status: &raft::RaftStatus) -> Result<(), Status> {
         (_, 0) => invalid(
             "region_id",
             &format!(
-                "no node of the cluster stands in '{region}'; name a region with a voter: {have}"
+                "the cluster has no node in '{region}'; name a region with a voter: {have}"
             ),
         ),
         (_, n) => invalid(
             "region_id",
             &format!(
-                "no voter stands in '{region}', only {n} learner(s), and a learner cannot lead; promote one first, or name a region with a voter: {have}"
+                "region '{region}' has only {n} learner(s), which cannot lead; promote one first, \
+                 or name a region with a voter: {have}"
             ),
         ),
     })
 }
 
-/// Refuses to have a node lead that would hand over again at once, because leadership is pinned elsewhere or the node is drained.
+/// Rejects a target that is drained or outside the pinned region. It would give up leadership
+/// immediately.
 ///
 /// # Errors
 /// INVALID_FIELD with the reason.
-pub(super) fn allows(meta: &Meta, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
+pub(super) fn check_transfer_target(meta: &Meta, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
     if meta.drains.contains_key(&id) {
-        let problem = format!("node {id} is drained; `meridian cluster drain {id} --undo` first");
+        let problem = format!("node {id} is drained; run `meridian cluster drain {id} --undo` first");
         return Err(invalid("node_id", &problem));
     }
     let region = status.members.get(&id).map(|m| m.node.region.as_str());
@@ -128,7 +130,8 @@ pub(super) fn allows(meta: &Meta, status: &raft::RaftStatus, id: NodeId) -> Resu
         (Some(pin), Some(region)) if pin.region.as_str() != region => Err(invalid(
             "node_id",
             &format!(
-                "node {id} stands in '{region}', and leadership is pinned to '{}'; unpin it first, or name a voter there",
+                "node {id} is in '{region}', but leadership is pinned to '{}'; unpin it first, or \
+                 name a voter there",
                 pin.region
             ),
         )),
@@ -136,11 +139,11 @@ pub(super) fn allows(meta: &Meta, status: &raft::RaftStatus, id: NodeId) -> Resu
     }
 }
 
-/// Refuses to take out the last voter that may lead.
+/// Rejects removing the last voter of the pinned region.
 ///
 /// # Errors
-/// INVALID_FIELD with where leadership is pinned.
-pub(super) fn spares(pin: Option<&LeadershipPin>, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
+/// INVALID_FIELD, naming the pinned region.
+pub(super) fn check_removable(pin: Option<&LeadershipPin>, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
     let Some(pin) = pin else { return Ok(()) };
     let there = |m: &raft::RaftMember| m.voter && m.node.region == pin.region.as_str();
     let is_there = status.members.get(&id).is_some_and(there);
@@ -151,7 +154,8 @@ pub(super) fn spares(pin: Option<&LeadershipPin>, status: &raft::RaftStatus, id:
     Err(invalid(
         "node_id",
         &format!(
-            "leadership is pinned to '{region}', where no other voter stands than node {id}; unpin it first, or pin it elsewhere",
+            "leadership is pinned to '{region}', which has no other voter than node {id}; unpin \
+             it first, or pin it elsewhere",
             region = pin.region
         ),
     ))
@@ -163,8 +167,8 @@ mod tests {
     use crate::raft::{RaftMember, RaftNode, RaftRole};
     use meridian_routing::nodes::NodeDrain;
 
-    /// Node 1 of eu leads, node 2 of us votes, node 3 of ap does not.
-    fn status() -> raft::RaftStatus {
+    /// Returns a status with leader 1 in eu, voter 2 in us and learner 3 in ap.
+    fn three_region_status() -> raft::RaftStatus {
         let member = |region: &str, voter| RaftMember {
             node: RaftNode {
                 region: region.to_owned(),
@@ -199,52 +203,52 @@ mod tests {
         }
     }
 
-    fn asked(region_id: &str, unpin: bool) -> Result<Command, String> {
-        let ask = PinLeaderRequest {
+    fn try_pin(region_id: &str, unpin: bool) -> Result<Command, String> {
+        let request = PinLeaderRequest {
             region_id: region_id.to_owned(),
             unpin,
             ..Default::default()
         };
-        pin(&ask, &status()).map_err(|status| status.message().to_owned())
+        pin_command(&request, &three_region_status()).map_err(|status| status.message().to_owned())
     }
 
     #[test]
-    fn a_region_without_a_voter_is_refused_with_those_that_have_one() {
+    fn rejects_pinning_a_region_without_voters() {
         let us = Some(RegionId::from("us"));
-        assert_eq!(asked("us", false), Ok(Command::PinLeader { region: us }));
-        assert_eq!(asked("", true), Ok(Command::PinLeader { region: None }));
+        assert_eq!(try_pin("us", false), Ok(Command::PinLeader { region: us }));
+        assert_eq!(try_pin("", true), Ok(Command::PinLeader { region: None }));
         for (region, unpin, why) in [
             ("", false, "is empty"),
-            ("us", true, "leave one out"),
+            ("us", true, "omit one"),
             ("mars", false, "no node"),
             ("ap", false, "promote one first"),
         ] {
-            let told = asked(region, unpin).expect_err("refused");
-            assert!(told.starts_with("region_id: "), "{told}");
-            assert!(told.contains(why), "{told}");
-            assert!(unpin || told.contains("eu, us"), "{told}");
+            let message = try_pin(region, unpin).expect_err("rejected");
+            assert!(message.starts_with("region_id: "), "{message}");
+            assert!(message.contains(why), "{message}");
+            assert!(unpin || message.contains("eu, us"), "{message}");
         }
     }
 
     #[test]
-    fn nobody_is_made_leader_who_would_hand_over_again() {
+    fn transfer_and_removal_respect_pins_and_drains() {
         let mut meta = Meta::default();
-        assert!(allows(&meta, &status(), 1).is_ok());
+        assert!(check_transfer_target(&meta, &three_region_status(), 1).is_ok());
         let (by, at) = ("operator:ann".to_owned(), 0);
         meta.pin = Some(LeadershipPin {
             region: "us".into(),
             by: by.clone(),
             at,
         });
-        assert!(allows(&meta, &status(), 2).is_ok());
-        let refused = allows(&meta, &status(), 1).expect_err("refused");
-        assert!(refused.message().contains("pinned to 'us'"), "{refused:?}");
+        assert!(check_transfer_target(&meta, &three_region_status(), 2).is_ok());
+        let rejection = check_transfer_target(&meta, &three_region_status(), 1).expect_err("rejected");
+        assert!(rejection.message().contains("pinned to 'us'"), "{rejection:?}");
         let pin = meta.pin.as_ref();
-        assert!(spares(pin, &status(), 1).is_ok());
-        let refused = spares(pin, &status(), 2).expect_err("refused");
-        assert!(refused.message().contains("no other voter"), "{refused:?}");
+        assert!(check_removable(pin, &three_region_status(), 1).is_ok());
+        let rejection = check_removable(pin, &three_region_status(), 2).expect_err("rejected");
+        assert!(rejection.message().contains("no other voter"), "{rejection:?}");
         meta.drains.insert(2, NodeDrain { until: 0, by, at });
-        let refused = allows(&meta, &status(), 2).expect_err("refused");
-        assert!(refused.message().contains("is drained"), "{refused:?}");
+        let rejection = check_transfer_target(&meta, &three_region_status(), 2).expect_err("rejected");
+        assert!(rejection.message().contains("is drained"), "{rejection:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Members as operators name them and are told of them, and the founding of a cluster.
+//! Validates and lists members, and initializes a cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,40 +16,43 @@ use crate::driver::{WriteError, Driver};
 use crate::replica;
 use crate::raft::{self, RaftGroup, MemberError, RaftNode};
 
-/// Longest wait for a leader, whatever the caller says.
-const LED_WITHIN_MAX: Duration = Duration::from_secs(60);
+/// Maximum wait for a leader, regardless of the caller's deadline.
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Forms a new cluster, or finds it formed, and waits until it has a leader. Waits as long as the caller does, or for the time of
-/// a failover if the caller sets no deadline. Changes nothing until every member answers, so that a wrong address can be
-/// corrected.
+/// Initializes a cluster unless it exists already, then waits for a leader.
+///
+/// The wait is bounded by the caller's deadline, or by the failover time if there is none. Nothing
+/// changes until every member responds, so a wrong address can be corrected.
 ///
 /// # Errors
-/// INVALID_FIELD, STARTING if a member does not answer, CONFLICT if this node or another member belongs to another
-/// cluster.
-pub(super) async fn found(
+/// - INVALID_FIELD for an invalid member list.
+/// - STARTING if a member does not respond.
+/// - CONFLICT if this node or another member belongs to another cluster.
+pub(super) async fn bootstrap_cluster(
     driver: &Driver,
     (cluster_id, dial): (&str, &PeerDialer),
     request: Request<InitializeClusterRequest>,
 ) -> Result<InitializeClusterResponse, Status> {
     let group = driver.group().map_err(|e| failed(&e))?;
-    // A quarter is left for the way there and back.
-    let patience = patience(&request).map(|patience| (patience * 3 / 4).min(LED_WITHIN_MAX));
+    // Leave a quarter of the time for the round trip.
+    let patience = grpc_timeout(&request).map(|patience| (patience * 3 / 4).min(LEADER_WAIT_MAX));
     let until = Instant::now() + patience.unwrap_or(group.timing().failover_bound());
-    let voters = founders(dial, request.into_inner().members, driver.node_id())?;
-    // By what is asked for, so that asking several nodes, or again, founds one cluster and not two.
+    let voters = initial_voters(dial, request.into_inner().members, driver.node_id())?;
+    // Derive the cluster UUID from the request, so that retries on any node create the same
+    // cluster.
     let place = |(id, node): (&NodeId, &RaftNode)| {
         let place = format!("{} {}", node.address, node.region);
         (id.to_be_bytes().to_vec(), place.into_bytes())
     };
-    let mut marks: Vec<_> = voters.iter().map(place).collect();
-    marks.push((Vec::new(), cluster_id.as_bytes().to_vec()));
-    let founded = format!("{:016x}", replica::hash_records(&marks));
+    let mut entries: Vec<_> = voters.iter().map(place).collect();
+    entries.push((Vec::new(), cluster_id.as_bytes().to_vec()));
+    let cluster_uuid = format!("{:016x}", replica::hash_records(&entries));
     let mut status = group.watch_status();
     let initialized = async {
         if group.status().members.is_empty() {
             group.wait_initial_voters(&voters, until).await?;
         }
-        group.initialize(voters.clone(), &founded).await
+        group.initialize(voters.clone(), &cluster_uuid).await
     };
     match initialized.await {
         Ok(()) => {}
@@ -57,20 +60,22 @@ pub(super) async fn found(
             return Err(plain(Reason::Starting, error.to_string()));
         }
         Err(MemberError::Rejected(why)) => {
-            // Asked again after a lost answer, or another founder was asked, whose word may still be on its way.
+            // This is a retry, or another member got the request and its message may still be in
+            // flight.
             let joined = status.wait_for(|status| !status.members.is_empty());
             let known = match timeout_at(until, joined).await {
-                Ok(Ok(status)) => places(&status),
+                Ok(Ok(status)) => members_without_uuid(&status),
                 _ => BTreeMap::new(),
             };
             if known.is_empty() {
                 return Err(conflict(format!(
-                    "{why}: `meridian cluster invite` brings this node into it"
+                    "{why}; add this node with `meridian cluster invite`"
                 )));
             }
             if known != voters && group.status().last_log == 0 {
                 return Err(conflict(
-                    "this node waits for a cluster of other members that never had a leader; to form another, start it on an empty data directory",
+                    "this node was initialized with other members and never had a leader; to form \
+                     another cluster, start it on an empty data directory",
                 ));
             }
             if known != voters {
@@ -81,15 +86,16 @@ pub(super) async fn found(
         }
         Err(other) => return Err(failed(&WriteError::Internal(other.to_string()))),
     }
-    // The first entry tells who the members are, and the second is the leader's: with it here, a majority follows, and whatever
-    // this node is asked next, it knows of both.
+    // The first entry holds the membership, and the leader writes the second. Once that is applied,
+    // a majority follows and this node knows both members and leader.
     let led = status.wait_for(|status| status.applied > 0 && status.leader_node().is_some());
     let leader = match timeout_at(until, led).await {
         Ok(Ok(status)) => status.leader,
         _ => None,
     };
     if leader.is_some() {
-        // This node takes agents a moment later; whoever asks next need not be told that it does not yet.
+        // The node becomes ready shortly after. Wait, so that the caller's next request is not
+        // rejected.
         let mut ready = driver.readiness();
         let _ = timeout_at(until, ready.wait_for(|ready| *ready)).await;
     }
@@ -98,8 +104,8 @@ pub(super) async fn found(
     })
 }
 
-/// The voters of a new cluster, `this` node among them.
-fn founders(
+/// Validates the voters of a new cluster, which must include `this` node.
+fn initial_voters(
     dial: &PeerDialer,
     members: Vec<Member>,
     this: NodeId,
@@ -110,7 +116,7 @@ fn founders(
     }
     let mut voters = BTreeMap::new();
     for (i, member) in members.iter().enumerate() {
-        let node = reached(dial, &format!("members[{i}]"), member)?;
+        let node = validate_member(dial, &format!("members[{i}]"), member)?;
         if voters.insert(member.node_id, node).is_some() {
             return Err(invalid(&format!("members[{i}].node_id"), "is named twice"));
         }
@@ -122,8 +128,8 @@ fn founders(
     Ok(voters)
 }
 
-/// The members without the mark of their founding, as an operator names them.
-fn places(status: &raft::RaftStatus) -> BTreeMap<NodeId, RaftNode> {
+/// Returns the members without their cluster UUID, for comparison with a request.
+fn members_without_uuid(status: &raft::RaftStatus) -> BTreeMap<NodeId, RaftNode> {
     let place = |(id, member): (&NodeId, &raft::RaftMember)| {
         let mut node = member.node.clone();
         node.cluster_uuid.clear();
@@ -132,8 +138,8 @@ fn places(status: &raft::RaftStatus) -> BTreeMap<NodeId, RaftNode> {
     status.members.iter().map(place).collect()
 }
 
-/// How long the caller waits for an answer, where it says so: as gRPC writes it, a number and a unit.
-fn patience<T>(request: &Request<T>) -> Option<Duration> {
+/// Parses the request's `grpc-timeout` header, a number followed by a unit.
+fn grpc_timeout<T>(request: &Request<T>) -> Option<Duration> {
     let text = request.metadata().get("grpc-timeout")?.to_str().ok()?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number: u32 = number.parse().ok()?;
@@ -149,8 +155,8 @@ fn patience<T>(request: &Request<T>) -> Option<Duration> {
     Some(unit * number)
 }
 
-/// The members as a node knows them.
-pub(super) fn members(driver: &Driver, status: &raft::RaftStatus) -> Vec<Member> {
+/// Returns the members known to this node.
+pub(super) fn members_to_api(driver: &Driver, status: &raft::RaftStatus) -> Vec<Member> {
     let state = driver.state();
     let member = |(id, m): (&u64, &raft::RaftMember)| Member {
         node_id: *id,
@@ -165,8 +171,9 @@ pub(super) fn members(driver: &Driver, status: &raft::RaftStatus) -> Vec<Member>
     status.members.iter().map(member).collect()
 }
 
-/// Rejects the address of another member that answers. One that does not may have been lost with its disk, and its machine
-/// comes back under a new number.
+/// Rejects an address that another reachable member uses.
+///
+/// An unreachable member may have lost its disk, and its machine may rejoin under a new id.
 ///
 /// # Errors
 /// INVALID_FIELD.
@@ -179,33 +186,34 @@ pub(super) fn check_address_free(group: &RaftGroup, id: NodeId, address: &str) -
     match others.find(|(_, member)| member.node.address == address) {
         Some((other, _)) => Err(invalid(
             "member.peer_address",
-            &format!("is that of node {other}"),
+            &format!("is already used by node {other}"),
         )),
         None => Ok(()),
     }
 }
 
-/// A member as it is asked for, if it can be reached without others listening in.
+/// Validates a member and checks that the connection to it is safe from eavesdropping.
 ///
 /// # Errors
 /// INVALID_FIELD.
-pub(super) fn reached(dial: &PeerDialer, field: &str, member: &Member) -> Result<RaftNode, Status> {
-    let node = node(field, member)?;
+pub(super) fn validate_member(dial: &PeerDialer, field: &str, member: &Member) -> Result<RaftNode, Status> {
+    let node = parse_member(field, member)?;
     if dial.is_secure(member.node_id, &node.address) {
         return Ok(node);
     }
     Err(invalid(
         &format!("{field}.peer_address"),
-        "is on another machine, and this node has no TLS: start all nodes with --cert, --key and --ca (meridian certs makes them)",
+        "is on another machine, and this node has no TLS; start all nodes with --cert, --key and \
+         --ca (see `meridian certs`)",
     ))
 }
 
-/// A member's address as peers dial it.
-fn node(field: &str, member: &Member) -> Result<RaftNode, Status> {
+/// Parses a member's id, peer address and region.
+fn parse_member(field: &str, member: &Member) -> Result<RaftNode, Status> {
     if member.node_id == 0 {
         return Err(invalid(
             &format!("{field}.node_id"),
-            "is 0; give a number from 1, never used before in this cluster",
+            "is 0; give a positive id that this cluster has never used",
         ));
     }
     let address = parse_address(&member.peer_address)
@@ -213,7 +221,7 @@ fn node(field: &str, member: &Member) -> Result<RaftNode, Status> {
     if member.region_id.is_empty() || member.region_id.len() > 64 {
         return Err(invalid(
             &format!("{field}.region_id"),
-            "is no region; give 1 to 64 bytes",
+            "is not a valid region; give 1 to 64 bytes",
         ));
     }
     Ok(RaftNode {
@@ -228,25 +236,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_caller_says_how_long_it_waits() {
-        let said = |text: &'static str| {
+    fn parses_grpc_timeout() {
+        let parse = |text: &'static str| {
             let mut request = Request::new(());
             let text = text.parse().expect("a header");
             request.metadata_mut().insert("grpc-timeout", text);
-            patience(&request)
+            grpc_timeout(&request)
         };
-        assert_eq!(patience(&Request::new(())), None);
-        assert_eq!(said("700000u"), Some(Duration::from_millis(700)));
+        assert_eq!(grpc_timeout(&Request::new(())), None);
+        assert_eq!(parse("700000u"), Some(Duration::from_millis(700)));
         assert_eq!(
-            said("99999999H"),
+            parse("99999999H"),
             Some(Duration::from_secs(359_999_996_400))
         );
         for wrong in ["", "5", "m", "5x", "-5m"] {
-            assert_eq!(said(wrong), None, "{wrong}");
+            assert_eq!(parse(wrong), None, "{wrong}");
         }
-        // As the library that our clients use writes it.
+        // The format that tonic clients send.
         let mut request = Request::new(());
         request.set_timeout(Duration::from_secs(30));
-        assert_eq!(patience(&request), Some(Duration::from_secs(30)));
+        assert_eq!(grpc_timeout(&request), Some(Duration::from_secs(30)));
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes that are invited, come in, and are drained, as operators and the nodes themselves ask for it.
+//! Handles requests to invite, join and drain nodes.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use meridian_routing::ids::NodeId;
 use meridian_routing::nodes::Invitation as Terms;
 use tonic::{Request, Status};
 
-use super::members::{self, reached};
+use super::members::{self, validate_member};
 use super::status::{conflict, failed, invalid, not_found, rejected};
 use super::{digest, origin, request_key, signed, who};
 use crate::access::Principal;
@@ -19,38 +19,39 @@ use crate::dial::PeerDialer;
 use crate::driver::Driver;
 use crate::raft;
 
-/// Within which time nodes are drained where nobody says, in ms.
-const DRAIN_MS: u32 = 300_000;
+/// Default duration of a drain, in ms.
+const DEFAULT_DRAIN_MS: u32 = 300_000;
 
-/// The command that an invitation asks for. Whoever asks `again`, as the answer was lost, is not told that the node votes by now.
+/// Builds the command for an invitation. A retry skips the voter checks, because the node may have
+/// joined already.
 ///
 /// # Errors
-/// INVALID_FIELD for a node that votes already, or whose place nobody can take.
-pub(super) fn invite(
-    ask: &InviteNodeRequest,
+/// INVALID_FIELD if the node is already a voter, or the node it replaces is not one.
+pub(super) fn invite_command(
+    request: &InviteNodeRequest,
     status: &raft::RaftStatus,
-    again: bool,
+    is_retry: bool,
 ) -> Result<Command, Status> {
-    let node = ask.node_id;
-    if ask.undo {
-        let why = "taken back".to_owned();
+    let node = request.node_id;
+    if request.undo {
+        let why = "revoked".to_owned();
         return Ok(Command::EndInvitation { node, why });
     }
-    if status.is_voter(node) && !again {
-        let problem = format!("node {node} has a vote; give a number that was never used");
+    if status.is_voter(node) && !is_retry {
+        let problem = format!("node {node} is already a voter; give an id that was never used");
         return Err(invalid("node_id", &problem));
     }
-    let replaces = match ask.replaces_node_id {
+    let replaces = match request.replaces_node_id {
         0 => None,
-        old if again || status.is_voter(old) => Some(old),
+        old if is_retry || status.is_voter(old) => Some(old),
         old => {
-            let problem = format!("node {old} has no vote, so there is none to take over");
+            let problem = format!("node {old} is not a voter; only a voter can be replaced");
             return Err(invalid("replaces_node_id", &problem));
         }
     };
     let invitation = Terms {
-        secret: digest("secret_sha256", &ask.secret_sha256)?,
-        until: ask.until_ms,
+        secret: digest("secret_sha256", &request.secret_sha256)?,
+        until: request.until_ms,
         replaces,
         by: String::new(),
         at: 0,
@@ -58,42 +59,44 @@ pub(super) fn invite(
     Ok(Command::InviteNode { node, invitation })
 }
 
-/// The node that asks to be taken in.
+/// Validates a join request and returns the node to add.
 ///
 /// # Errors
-/// INVALID_FIELD, NOT_ALLOWED for another than was invited, CONFLICT for one that has a vote or answers elsewhere.
-pub(super) fn joins(
+/// - INVALID_FIELD for a wrong cluster, member or clock.
+/// - NOT_ALLOWED if the invitation is for another node.
+/// - CONFLICT if the node is a voter, or is reachable at another address.
+pub(super) fn validate_join(
     driver: &Driver,
-    (cluster_id, dial, who): (&str, &PeerDialer, &Principal),
-    ask: JoinRequest,
+    (cluster_id, dial, principal): (&str, &PeerDialer, &Principal),
+    request: JoinRequest,
 ) -> Result<peer::handed::Node, Status> {
-    if ask.cluster_id != cluster_id {
+    if request.cluster_id != cluster_id {
         let problem = format!(
             "is '{}', and this cluster is '{cluster_id}'; start the node with --cluster {cluster_id}",
-            ask.cluster_id
+            request.cluster_id
         );
         return Err(invalid("cluster_id", &problem));
     }
-    let member = ask.member.unwrap_or_default();
-    let node = reached(dial, "member", &member)?;
+    let member = request.member.unwrap_or_default();
+    let node = validate_member(dial, "member", &member)?;
     let id = member.node_id;
-    who.check_node(id)?;
+    principal.check_node(id)?;
     let group = driver.group().map_err(|e| failed(&e))?;
     let clocks = group.agreed_time();
     let clocks = clocks.unwrap_or(ClockReading::exact(driver.wall_clock()));
-    let off = clocks.offset_of(&ClockReading::exact(ask.clock_ms)).abs();
+    let off = clocks.offset_of(&ClockReading::exact(request.clock_ms)).abs();
     if off > CLOCK_OFFSET_MAX {
         let problem = format!(
-            "node {id}'s clock is {off} ms off the voters' clocks; set it right and have it kept by NTP"
+            "node {id}'s clock is {off} ms off the voters' clocks; synchronize it with NTP"
         );
         return Err(invalid("clock_ms", &problem));
     }
     let status = group.status();
     if status.is_voter(id) {
-        // A voter knows its cluster.
+        // A voter only asks to join if it has lost its data.
         return Err(conflict(format!(
-            "node {id} has a vote, and whoever asks has forgotten whom it voted for: start it under a number that was never used, \
-             invited by `meridian cluster invite NUMBER --replaces {id}`"
+            "node {id} is a voter but has lost its Raft state; start it with a new id, invited by \
+             `meridian cluster invite NUMBER --replaces {id}`"
         )));
     }
     if let Some(member) = status.members.get(&id)
@@ -101,7 +104,8 @@ pub(super) fn joins(
         && !group.ping_failures().contains_key(&id)
     {
         return Err(conflict(format!(
-            "node {id} answers at {} already: stop that one, or start this one under another number",
+            "node {id} is already running at {}; stop that node, or start this one with another \
+             id",
             member.node.address
         )));
     }
@@ -113,52 +117,52 @@ pub(super) fn joins(
     })
 }
 
-/// Empties nodes, has them take people in again, or tells how far it has come.
+/// Drains nodes, undoes a drain, or reports its progress.
 ///
 /// # Errors
-/// INVALID_FIELD, NOT_FOUND, LAGGING where too few voters would be left that answer, or as for a write.
-pub(super) async fn drain(
+/// INVALID_FIELD, NOT_FOUND, LAGGING if too few reachable voters would remain, or any write error.
+pub(super) async fn handle_drain(
     driver: &Driver,
     request: Request<DrainNodesRequest>,
 ) -> Result<DrainNodesResponse, Status> {
-    let (origin, who) = (origin(&request), who(&request));
-    let ask = request.into_inner();
-    let (id, who) = (
-        request_key(&ask.request_id, &ask)?,
-        signed(&who, ask.actor)?,
+    let (origin, principal) = (origin(&request), who(&request));
+    let request = request.into_inner();
+    let (id, actor) = (
+        request_key(&request.request_id, &request)?,
+        signed(&principal, request.actor)?,
     );
     driver.wait_linearizable().await.map_err(|e| failed(&e))?;
     let group = driver.group().map_err(|e| failed(&e))?;
-    let nodes = named(&group.status(), ask.what)?;
-    let within_ms = match ask.within_ms {
-        0 => DRAIN_MS,
+    let nodes = select_members(&group.status(), request.what)?;
+    let within_ms = match request.within_ms {
+        0 => DEFAULT_DRAIN_MS,
         within => within,
     };
     let command = Command::DrainNodes {
         nodes: nodes.iter().copied().collect(),
-        within_ms: (!ask.undo).then_some(within_ms),
+        within_ms: (!request.undo).then_some(within_ms),
     };
     command.validate().map_err(|reject| rejected(&reject))?;
-    if !ask.undo {
+    if !request.undo {
         let drained: BTreeSet<_> = driver.state().meta().drains.keys().copied().collect();
         let nodes = (&nodes | &drained).into_iter().collect();
         let spare = peer::handed::Request::Spare(peer::Nodes { nodes });
         driver.change_cluster(spare).await.map_err(|e| failed(&e))?;
     }
-    let log_index = match ask.dry_run {
+    let log_index = match request.dry_run {
         true => 0,
         false => {
-            let written = driver.write(id, who, origin, command).await;
+            let written = driver.write(id, actor, origin, command).await;
             written.map_err(|e| failed(&e))?.index
         }
     };
-    let mut members = members::members(driver, &group.status());
+    let mut members = members::members_to_api(driver, &group.status());
     members.retain(|member| nodes.contains(&member.node_id));
     Ok(DrainNodesResponse { members, log_index })
 }
 
-/// The members that are named.
-fn named(status: &raft::RaftStatus, what: Option<What>) -> Result<BTreeSet<NodeId>, Status> {
+/// Returns the members selected by node id or region.
+fn select_members(status: &raft::RaftStatus, what: Option<What>) -> Result<BTreeSet<NodeId>, Status> {
     let members = |is: &dyn Fn(NodeId, &raft::RaftMember) -> bool| -> BTreeSet<NodeId> {
         let known = status.members.iter().filter(|(id, m)| is(**id, m));
         known.map(|(id, _)| *id).collect()

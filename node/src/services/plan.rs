@@ -1,4 +1,4 @@
-//! What an Apply would do, worked out against the state before anything is written.
+//! Computes the effect of an `Apply` request before anything is written.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,63 +15,63 @@ use crate::convert::api;
 use crate::convert::command::{self, RequestKey};
 use crate::raft::group::COMMAND_BYTES_MAX;
 
-/// An Apply, checked.
-pub struct Plan {
+/// A validated `Apply` request.
+pub struct ApplyPlan {
     /// The changes to write: every object put, and those removed.
     pub changes: Vec<ConfigChange>,
-    /// The same, for people; what stays as it is is left out.
-    pub told: Vec<ObjectChange>,
-    /// Whether anything differs from what is in force.
-    pub needed: bool,
+    /// The changes in human-readable form, without unchanged objects.
+    pub diff: Vec<ObjectChange>,
+    /// True if anything differs from the current configuration.
+    pub has_changes: bool,
 }
 
-impl Plan {
-    /// Checks what is asked for against the state.
-    pub fn of(state: &State, ask: &ApplyRequest, now: Millis) -> Result<Self, Status> {
+impl ApplyPlan {
+    /// Validates the request against the state and computes its changes.
+    pub fn from_request(state: &State, request: &ApplyRequest, now: Millis) -> Result<Self, Status> {
         let nothing = Configuration::default();
-        let put = match &ask.put {
+        let put = match &request.put {
             Some(put) => put,
-            None if ask.prune => {
-                let problem = "removes whatever put does not hold, and put is absent; \
-                     give put, or name what to remove";
+            None if request.prune => {
+                let problem = "requires put, which lists the objects to keep; give put, or name the objects \
+                     to remove";
                 return Err(invalid("prune", problem));
             }
             None => &nothing,
         };
-        // First, so that nothing else is complained of where the configuration has changed.
-        let if_version = ask.if_version.map(ConfigChange::IfVersion);
+        // Check the version first, so that a version conflict takes precedence over other errors.
+        let if_version = request.if_version.map(ConfigChange::IfVersion);
         let mut changes: Vec<_> = if_version.into_iter().collect();
         changes.extend(api::changes(put, now).map_err(|r| rejected(&r))?);
         for change in &mut changes {
             keep_resolved(state, change);
         }
         let before = api::configuration(state);
-        let wanted = canonical(&changes);
+        let wanted = normalize_configuration(&changes);
         let mut removed = BTreeMap::new();
         for (kind, named, now, put) in [
             (
                 "agent",
-                &ask.remove_agents,
-                ids(&before.agents, |o| &o.id),
-                ids(&wanted.agents, |o| &o.id),
+                &request.remove_agents,
+                collect_ids(&before.agents, |o| &o.id),
+                collect_ids(&wanted.agents, |o| &o.id),
             ),
             (
                 "queue",
-                &ask.remove_queues,
-                ids(&before.queues, |o| &o.id),
-                ids(&wanted.queues, |o| &o.id),
+                &request.remove_queues,
+                collect_ids(&before.queues, |o| &o.id),
+                collect_ids(&wanted.queues, |o| &o.id),
             ),
             (
                 "region",
-                &ask.remove_regions,
-                ids(&before.regions, |o| &o.id),
-                ids(&wanted.regions, |o| &o.id),
+                &request.remove_regions,
+                collect_ids(&before.regions, |o| &o.id),
+                collect_ids(&wanted.regions, |o| &o.id),
             ),
             (
                 "schedule",
-                &ask.remove_schedules,
-                ids(&before.schedules, |o| &o.id),
-                ids(&wanted.schedules, |o| &o.id),
+                &request.remove_schedules,
+                collect_ids(&before.schedules, |o| &o.id),
+                collect_ids(&wanted.schedules, |o| &o.id),
             ),
         ] {
             let mut gone: BTreeSet<&String> = named.iter().collect();
@@ -79,24 +79,24 @@ impl Plan {
                 let problem = format!("'{id}' is also put; do one or the other");
                 return Err(invalid(&format!("remove_{kind}s"), &problem));
             }
-            if ask.prune {
+            if request.prune {
                 gone.extend(now.difference(&put));
             }
             let gone: Vec<String> = gone.into_iter().cloned().collect();
-            changes.extend(gone.iter().map(|id| remove(kind, id)));
+            changes.extend(gone.iter().map(|id| removal_change(kind, id)));
             removed.insert(kind, gone);
         }
         state.validate_changes(&changes).map_err(|r| rejected(&r))?;
-        let needed = changes.iter().any(|change| differs(state, change));
-        let told = diff::changes(&before, &wanted, &removed);
+        let has_changes = changes.iter().any(|change| changes_state(state, change));
+        let diff = diff::diff_configuration(&before, &wanted, &removed);
         Ok(Self {
             changes,
-            told,
-            needed,
+            diff,
+            has_changes,
         })
     }
 
-    /// Refuses what is too large for one entry of the log.
+    /// Rejects a plan that is too large for one log entry.
     pub fn check_size(&self) -> Result<(), Status> {
         let command = Command::Configure(self.changes.clone());
         let bytes =
@@ -111,14 +111,14 @@ impl Plan {
     }
 }
 
-/// Request id, actor, time and trace context around the changes, and what Raft puts around a command.
+/// Space reserved for the request id, actor, time, trace context and Raft framing.
 const ENVELOPE_BYTES: usize = 2_048;
 
-fn ids<T>(objects: &[T], id: fn(&T) -> &String) -> BTreeSet<&String> {
+fn collect_ids<T>(objects: &[T], id: fn(&T) -> &String) -> BTreeSet<&String> {
     objects.iter().map(id).collect()
 }
 
-fn remove(kind: &str, id: &str) -> ConfigChange {
+fn removal_change(kind: &str, id: &str) -> ConfigChange {
     match kind {
         "agent" => ConfigChange::RemoveAgent(id.into()),
         "queue" => ConfigChange::RemoveQueue(id.into()),
@@ -127,13 +127,15 @@ fn remove(kind: &str, id: &str) -> ConfigChange {
     }
 }
 
-/// Whether two schedules are made from the same: resolved ones then differ in horizon and zone data only.
+/// True if two schedules have the same source. They can then differ only in horizon and time zone
+/// data.
 fn same_hours(a: &model::Schedule, b: &model::Schedule) -> bool {
     let given = |s: &model::Schedule| s.horizon == Millis::MAX;
     a.source == b.source && given(a) == given(b) && (!given(a) || a.spans == b.spans)
 }
 
-/// A schedule that stays the same stays as it is resolved: this node's zone data may be the older.
+/// Keeps the existing spans of an unchanged schedule, because this node's time zone data may be
+/// older.
 fn keep_resolved(state: &State, change: &mut ConfigChange) {
     if let ConfigChange::PutSchedule(new) = change
         && let Some(present) = state.schedules().get(&new.id)
@@ -143,7 +145,7 @@ fn keep_resolved(state: &State, change: &mut ConfigChange) {
     }
 }
 
-fn differs(state: &State, change: &ConfigChange) -> bool {
+fn changes_state(state: &State, change: &ConfigChange) -> bool {
     match change {
         ConfigChange::PutWorkspace(w) => state.workspace() != w,
         ConfigChange::PutRegion(r) => state.regions().get(&r.id) != Some(r),
@@ -161,8 +163,8 @@ fn differs(state: &State, change: &ConfigChange) -> bool {
     }
 }
 
-/// What was asked for as it would be in force: tags canonical, defaults filled in.
-fn canonical(changes: &[ConfigChange]) -> Configuration {
+/// Returns the requested configuration with canonical tags and defaults filled in.
+fn normalize_configuration(changes: &[ConfigChange]) -> Configuration {
     let mut out = Configuration::default();
     for change in changes {
         match change {
@@ -185,7 +187,7 @@ mod tests {
 
     const NOW: Millis = 1_767_225_600_000;
 
-    fn world(holidays: usize, last: LanguageLevel) -> Configuration {
+    fn sample_configuration(holidays: usize, last: LanguageLevel) -> Configuration {
         let language = |(tag, level): (&str, LanguageLevel)| SpokenLanguage {
             language: tag.into(),
             level: level.into(),
@@ -233,55 +235,55 @@ mod tests {
         }
     }
 
-    fn put(config: Configuration) -> ApplyRequest {
+    fn put_request(config: Configuration) -> ApplyRequest {
         ApplyRequest {
             put: Some(config),
             ..Default::default()
         }
     }
 
-    fn plan(state: &State, ask: &ApplyRequest, now: Millis) -> Plan {
-        Plan::of(state, ask, now).unwrap_or_else(|e| panic!("{e}"))
+    fn expect_plan(state: &State, request: &ApplyRequest, now: Millis) -> ApplyPlan {
+        ApplyPlan::from_request(state, request, now).unwrap_or_else(|e| panic!("{e}"))
     }
 
-    fn in_force(ask: &ApplyRequest) -> State {
+    fn state_after(request: &ApplyRequest) -> State {
         let mut state = State::default();
         let outcome = state.apply(&StampedCommand {
             index: 7,
             at: NOW,
             request_id: "r".into(),
-            request_digest: RequestKey::new("r", ask).digest,
+            request_digest: RequestKey::new("r", request).digest,
             actor: "operator:ops".into(),
-            command: Command::Configure(plan(&state, ask, NOW).changes),
+            command: Command::Configure(expect_plan(&state, request, NOW).changes),
         });
         outcome.result.expect("applied");
         state
     }
 
     #[test]
-    fn a_change_past_what_is_shown_is_written() {
-        let state = in_force(&put(world(30, LanguageLevel::Working)));
-        for (ask, line) in [
-            (world(31, LanguageLevel::Working), "holidays: + 2027-01-31"),
+    fn detects_changes_at_the_end_of_long_values() {
+        let state = state_after(&put_request(sample_configuration(30, LanguageLevel::Working)));
+        for (request, line) in [
+            (sample_configuration(31, LanguageLevel::Working), "holidays: + 2027-01-31"),
             (
-                world(30, LanguageLevel::Native),
+                sample_configuration(30, LanguageLevel::Native),
                 "languages[zh-Hant]: working -> native",
             ),
         ] {
-            let plan = plan(&state, &put(ask), NOW);
-            assert!(plan.needed);
-            assert_eq!(plan.told.len(), 1);
-            assert_eq!(plan.told[0].fields, [line]);
+            let plan = expect_plan(&state, &put_request(request), NOW);
+            assert!(plan.has_changes);
+            assert_eq!(plan.diff.len(), 1);
+            assert_eq!(plan.diff[0].fields, [line]);
         }
     }
 
     #[test]
-    fn the_same_on_another_day_is_nothing_to_write() {
-        let ask = put(world(30, LanguageLevel::Working));
-        let state = in_force(&ask);
-        let later = plan(&state, &ask, NOW + 90 * 86_400_000);
-        assert!(!later.needed && later.told.is_empty());
-        // And the present spans stay, should it be written beside something else.
+    fn reapplying_later_changes_nothing() {
+        let request = put_request(sample_configuration(30, LanguageLevel::Working));
+        let state = state_after(&request);
+        let later = expect_plan(&state, &request, NOW + 90 * 86_400_000);
+        assert!(!later.has_changes && later.diff.is_empty());
+        // The existing spans also survive if the schedule is written along with another change.
         let kept = later.changes.iter().any(|c| {
             matches!(c, ConfigChange::PutSchedule(s) if Some(s) == state.schedules().get(&s.id))
         });
@@ -289,19 +291,19 @@ mod tests {
     }
 
     #[test]
-    fn a_prune_needs_what_is_to_stay() {
-        let state = in_force(&put(world(0, LanguageLevel::Working)));
-        let mut ask = ApplyRequest {
+    fn prune_requires_put() {
+        let state = state_after(&put_request(sample_configuration(0, LanguageLevel::Working)));
+        let mut request = ApplyRequest {
             prune: true,
             ..Default::default()
         };
-        let refused = Plan::of(&state, &ask, NOW).err().expect("refused");
-        assert!(refused.message().starts_with("prune: "), "{refused}");
-        let mut stays = world(0, LanguageLevel::Working);
+        let rejection = ApplyPlan::from_request(&state, &request, NOW).err().expect("rejected");
+        assert!(rejection.message().starts_with("prune: "), "{rejection}");
+        let mut stays = sample_configuration(0, LanguageLevel::Working);
         stays.agents.clear();
-        ask.put = Some(stays);
-        let plan = plan(&state, &ask, NOW);
-        assert_eq!(plan.told.len(), 1);
+        request.put = Some(stays);
+        let plan = expect_plan(&state, &request, NOW);
+        assert_eq!(plan.diff.len(), 1);
         assert_eq!(
             plan.changes.last(),
             Some(&ConfigChange::RemoveAgent("anna".into()))
@@ -309,21 +311,21 @@ mod tests {
     }
 
     #[test]
-    fn a_remembered_request_is_found_again_and_another_under_its_id_is_refused() {
-        let ask = put(world(3, LanguageLevel::Working));
-        let state = in_force(&ask);
+    fn detects_retries_and_rejects_reused_request_ids() {
+        let request = put_request(sample_configuration(3, LanguageLevel::Working));
+        let state = state_after(&request);
         let done = state.cached_request("operator:ops", "r").expect("remembered");
         assert_eq!(done.index, 7);
         assert!(state.cached_request("operator:other", "r").is_none());
-        let repeat = |ask: &ApplyRequest| done.check_repeat(&RequestKey::new("r", ask).digest);
-        assert_eq!(repeat(&ask), Ok(()));
-        // As many objects, and not the same.
-        let other = repeat(&put(world(4, LanguageLevel::Working)));
+        let repeat = |request: &ApplyRequest| done.check_repeat(&RequestKey::new("r", request).digest);
+        assert_eq!(repeat(&request), Ok(()));
+        // The same number of objects, with different content.
+        let other = repeat(&put_request(sample_configuration(4, LanguageLevel::Working)));
         assert!(other.is_err_and(|e| e.to_string().contains("an id of its own")));
     }
 
     #[test]
-    fn what_no_entry_of_the_log_can_hold_names_put() {
+    fn rejects_a_plan_larger_than_a_log_entry() {
         let spans = |id: String| Schedule {
             id,
             spans: (0..5_000)
@@ -334,13 +336,13 @@ mod tests {
                 .collect(),
             ..Default::default()
         };
-        let ask = put(Configuration {
+        let request = put_request(Configuration {
             schedules: (0..200).map(|i| spans(format!("s{i}"))).collect(),
             ..Default::default()
         });
-        let plan = plan(&State::default(), &ask, NOW);
-        let refused = plan.check_size().expect_err("too large");
-        assert!(refused.message().starts_with("put: "), "{refused}");
-        assert!(refused.message().contains("split"), "{refused}");
+        let plan = expect_plan(&State::default(), &request, NOW);
+        let rejection = plan.check_size().expect_err("too large");
+        assert!(rejection.message().starts_with("put: "), "{rejection}");
+        assert!(rejection.message().contains("split"), "{rejection}");
     }
 }

@@ -8,22 +8,27 @@ use tonic::Status;
 use super::status::{conflict, invalid};
 use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 
-/// The command that a correction asks for. `clocks` is the time that a majority of the voters' clocks agrees on.
+/// Builds the command that corrects the time. `clocks` is the time that a majority of voters agrees
+/// on.
 ///
 /// # Errors
-/// CONFLICT while the clocks tell no time. INVALID_FIELD for a time that they refute: the cluster would be wrong again at once.
-pub(super) fn correction(ask: &SetTimeRequest, clocks: Option<ClockReading>) -> Result<Command, Status> {
+/// - CONFLICT if the clocks are unknown, or if they disagree and no time is given.
+/// - INVALID_FIELD if the time contradicts the clocks. The cluster would immediately be wrong
+///   again.
+pub(super) fn set_time_command(request: &SetTimeRequest, clocks: Option<ClockReading>) -> Result<Command, Status> {
     let Some(clocks) = clocks else {
         return Err(conflict(
-            "the clocks of a majority of the voters are not known here: see whether the voters run, then ask again".to_owned(),
+            "this node has no clock readings from a majority of voters; check that they are \
+             running, then retry".to_owned(),
         ));
     };
-    let to = match ask.to_ms {
+    let to = match request.to_ms {
         None if clocks.is_certain() => clocks.earliest + (clocks.latest - clocks.earliest) / 2,
         None => {
             let apart = seconds(clocks.latest - clocks.earliest);
             return Err(conflict(format!(
-                "the voters' clocks are {apart} s apart and no majority agrees: have them kept by NTP, or give the right time"
+                "the voters' clocks are {apart} s apart and no majority agrees; synchronize them \
+                 with NTP, or give the correct time"
             )));
         }
         Some(to) => match clocks.offset_of(&ClockReading::exact(to)) {
@@ -31,7 +36,8 @@ pub(super) fn correction(ask: &SetTimeRequest, clocks: Option<ClockReading>) -> 
             off => {
                 let side = if off > 0 { "ahead of" } else { "behind" };
                 let problem = format!(
-                    "is {} s {side} the clocks of a majority of the voters; leave it out, or have those clocks put right first",
+                    "is {} s {side} the clocks of a majority of the voters; omit it, or fix those \
+                     clocks first",
                     seconds(off)
                 );
                 return Err(invalid("to_ms", &problem));
@@ -51,13 +57,13 @@ mod tests {
 
     const HOUR: Millis = 3_600_000;
 
-    fn asked(to_ms: Option<Millis>, clocks: Option<(Millis, Millis)>) -> Result<Millis, String> {
-        let ask = SetTimeRequest {
+    fn try_set_time(to_ms: Option<Millis>, clocks: Option<(Millis, Millis)>) -> Result<Millis, String> {
+        let request = SetTimeRequest {
             to_ms,
             ..Default::default()
         };
         let clocks = clocks.map(|(least, most)| ClockReading { earliest: least, latest: most });
-        match correction(&ask, clocks) {
+        match set_time_command(&request, clocks) {
             Ok(Command::SetTime { to }) => Ok(to),
             Ok(other) => panic!("{other:?}"),
             Err(status) => Err(status.message().to_owned()),
@@ -65,20 +71,20 @@ mod tests {
     }
 
     #[test]
-    fn the_time_is_set_to_what_a_majority_of_clocks_shows() {
-        assert_eq!(asked(None, Some((HOUR, HOUR + 200))), Ok(HOUR + 100));
-        assert_eq!(asked(Some(HOUR + 900), Some((HOUR, HOUR))), Ok(HOUR + 900));
-        let wrong = asked(Some(9 * HOUR), Some((HOUR, HOUR))).unwrap_err();
+    fn sets_time_from_the_majority_of_clocks() {
+        assert_eq!(try_set_time(None, Some((HOUR, HOUR + 200))), Ok(HOUR + 100));
+        assert_eq!(try_set_time(Some(HOUR + 900), Some((HOUR, HOUR))), Ok(HOUR + 900));
+        let wrong = try_set_time(Some(9 * HOUR), Some((HOUR, HOUR))).unwrap_err();
         assert!(wrong.contains("28800 s ahead of the clocks"), "{wrong}");
     }
 
     #[test]
-    fn clocks_that_disagree_leave_the_choice_to_the_operator() {
+    fn requires_a_time_if_clocks_disagree() {
         let apart = Some((HOUR, 9 * HOUR));
-        let why = asked(None, apart).unwrap_err();
+        let why = try_set_time(None, apart).unwrap_err();
         assert!(why.contains("28800 s apart"), "{why}");
-        assert_eq!(asked(Some(2 * HOUR), apart), Ok(2 * HOUR));
-        let unknown = asked(Some(HOUR), None).unwrap_err();
-        assert!(unknown.contains("not known here"), "{unknown}");
+        assert_eq!(try_set_time(Some(2 * HOUR), apart), Ok(2 * HOUR));
+        let unknown = try_set_time(Some(HOUR), None).unwrap_err();
+        assert!(unknown.contains("no clock readings"), "{unknown}");
     }
 }

@@ -4,7 +4,7 @@ use meridian_cli::error::CliError;
 use meridian_cli::output::encode_yaml;
 use meridian_cli::config_file::{File, World, calendar};
 use meridian_node::convert::api as convert;
-use meridian_node::services::plan::Plan;
+use meridian_node::services::plan::ApplyPlan;
 use meridian_proto::livechat::v1 as proto;
 use meridian_routing::command::{Command, ConfigChange, StampedCommand};
 use meridian_routing::effect::Reject;
@@ -108,17 +108,17 @@ fn planned(state: &State, configuration: &proto::Configuration) {
         put: Some(configuration.clone()),
         ..Default::default()
     };
-    let first = Plan::of(&State::default(), &ask, NOW).expect("it was carried out");
-    assert_eq!(first.needed, !first.told.is_empty());
-    let again = Plan::of(state, &ask, NOW).expect("it can be put again");
-    assert!(!again.needed && again.told.is_empty(), "{:?}", again.told);
+    let first = ApplyPlan::from_request(&State::default(), &ask, NOW).expect("it was carried out");
+    assert_eq!(first.has_changes, !first.diff.is_empty());
+    let again = ApplyPlan::from_request(state, &ask, NOW).expect("it can be put again");
+    assert!(!again.has_changes && again.diff.is_empty(), "{:?}", again.diff);
     let nothing = proto::ApplyRequest {
         put: Some(proto::Configuration::default()),
         prune: true,
         ..Default::default()
     };
-    if let Ok(all) = Plan::of(state, &nothing, NOW) {
-        assert_eq!(all.needed, !all.told.is_empty());
+    if let Ok(all) = ApplyPlan::from_request(state, &nothing, NOW) {
+        assert_eq!(all.has_changes, !all.diff.is_empty());
     }
 }
 
