@@ -485,7 +485,7 @@ async fn serve_clients(
             VisitorServiceServer::new(visitors).max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
-            AgentServiceServer::new(agent::Agents::new(driver.clone()))
+            AgentServiceServer::new(agent::AgentHandler::new(driver.clone()))
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(

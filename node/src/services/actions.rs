@@ -1,4 +1,4 @@
-//! What agents do, as the core wants it.
+//! Converts agent actions to routing commands.
 
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::{Presence, Purpose, transfer_chat};
@@ -10,17 +10,17 @@ use tonic::Status;
 use super::status::{invalid, rejected};
 use crate::convert::api;
 
-/// By when what goes on elsewhere is to be closed where nothing is said, in ms: a day.
-const TRACKED_MS: u32 = 86_400_000;
+/// Default time until an escalated chat is due, in ms: one day.
+const DEFAULT_ESCALATION_DUE_MS: u32 = 86_400_000;
 
-/// The command for an action under a session.
-pub(super) fn command(
+/// Returns the command for an action in the given session.
+pub(super) fn action_to_command(
     agent: AgentId,
     epoch: Epoch,
     action: Option<Action>,
 ) -> Result<Command, Status> {
     Ok(match action {
-        None => return Err(invalid("action", "is missing; name what the agent does")),
+        None => return Err(invalid("action", "is missing; set one action")),
         Some(Action::Hello(_)) => {
             return Err(invalid(
                 "hello",
@@ -104,7 +104,7 @@ pub(super) fn command(
                 _ => {
                     return Err(invalid(
                         "purpose",
-                        "cannot be asked for; give HANDOVER, CONSULT or JOIN",
+                        "is not allowed; give HANDOVER, CONSULT or JOIN",
                     ));
                 }
             },
@@ -120,7 +120,7 @@ pub(super) fn command(
                 channel: e.channel,
                 reference: e.reference,
                 due_ms: if e.due_in_ms == 0 {
-                    TRACKED_MS
+                    DEFAULT_ESCALATION_DUE_MS
                 } else {
                     e.due_in_ms
                 },

@@ -1,5 +1,7 @@
-//! What an agent's desktop calls: one stream is one session. It has two doors: `work` hears the agent by the same stream, `attend`
-//! leaves that to `act`.
+//! The agent service. Each stream is one session.
+//!
+//! A bidirectional stream carries both actions and events. With a server stream, the client sends
+//! actions as separate unary calls.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use tonic::{Request, Response, Status, Streaming};
 use tonic_types::StatusExt as _;
 use tracing::{Instrument as _, Span};
 
-use super::actions::command;
+use super::actions::action_to_command;
 use super::status::{ended, failed, invalid, rejected};
 use super::{Unboxed, actor, origin, request_key, unboxed, who};
 use crate::access::Principal;
@@ -32,108 +34,108 @@ use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::ingress::CallSource;
 use crate::telemetry;
 
-/// Grace of a session that names none, in ms.
-const GRACE_MS: u32 = 15_000;
-/// How long a stream may be silent before its hello.
-const HELLO_WITHIN: Duration = Duration::from_secs(10);
-/// Messages a slow desktop may be behind before the stream waits for it.
-const OUTBOX: usize = 64;
+/// Default grace period of a session, in ms.
+const DEFAULT_GRACE_MS: u32 = 15_000;
+/// Maximum wait for the hello on a new stream.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of messages buffered for a slow client before the stream blocks.
+const CHANNEL_CAPACITY: usize = 64;
 
-/// Serves agents.
-pub struct Agents {
+/// Implements `AgentService`.
+pub struct AgentHandler {
     driver: Arc<Driver>,
 }
 
-impl Agents {
-    /// Serves from this node's driver.
+impl AgentHandler {
+    /// Creates the service on this node's driver.
     pub fn new(driver: Arc<Driver>) -> Self {
         Self { driver }
     }
 }
 
-type Out = mpsc::Sender<Box<Result<ServerMessage, Status>>>;
-type Told = Unboxed<Result<ServerMessage, Status>>;
-type Messages = BoxStream<'static, Result<AgentMessage, Status>>;
-type Order = (RequestKey, Command);
+type ServerMessageSender = mpsc::Sender<Box<Result<ServerMessage, Status>>>;
+type ServerMessageStream = Unboxed<Result<ServerMessage, Status>>;
+type AgentMessageStream = BoxStream<'static, Result<AgentMessage, Status>>;
+type SessionCommand = (RequestKey, Command);
 
 #[tonic::async_trait]
-impl AgentService for Agents {
-    type WorkStream = Told;
-    type AttendStream = Told;
+impl AgentService for AgentHandler {
+    type WorkStream = ServerMessageStream;
+    type AttendStream = ServerMessageStream;
 
     async fn work(
         &self,
         request: Request<Streaming<AgentMessage>>,
-    ) -> Result<Response<Told>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+    ) -> Result<Response<ServerMessageStream>, Status> {
+        let (origin, principal) = (origin(&request), who(&request));
         let mut messages = request.into_inner();
-        let first = tokio::time::timeout(HELLO_WITHIN, messages.message());
+        let first = tokio::time::timeout(HELLO_TIMEOUT, messages.message());
         let first = first
             .await
-            .map_err(|_| invalid("hello", "did not come in time; send it at once"))??
+            .map_err(|_| invalid("hello", "timed out; send it as soon as the stream opens"))??
             .ok_or_else(|| invalid("hello", "the stream ended before the first message"))?;
         let id = request_key(&first.request_id, &first)?;
         let Some(Action::Hello(hello)) = first.action else {
             return Err(invalid("action", "the first message must be hello"));
         };
-        self.begin(&who, origin, id, hello, messages.boxed()).await
+        self.start_session(&principal, origin, id, hello, messages.boxed()).await
     }
 
-    async fn attend(&self, request: Request<Hello>) -> Result<Response<Told>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+    async fn attend(&self, request: Request<Hello>) -> Result<Response<ServerMessageStream>, Status> {
+        let (origin, principal) = (origin(&request), who(&request));
         let id = self.driver.new_id().into();
         let silent = stream::pending().boxed();
-        self.begin(&who, origin, id, request.into_inner(), silent)
+        self.start_session(&principal, origin, id, request.into_inner(), silent)
             .await
     }
 
     async fn act(&self, request: Request<ActRequest>) -> Result<Response<ActionReply>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
-        let ask = request.into_inner();
-        who.check_agent(&ask.agent_id)?;
-        let (agent, epoch) = (AgentId::from(ask.agent_id), ask.epoch);
-        let message = ask.message;
-        let message = message.ok_or_else(|| invalid("message", "is missing; say what is done"))?;
+        let (origin, principal) = (origin(&request), who(&request));
+        let request = request.into_inner();
+        principal.check_agent(&request.agent_id)?;
+        let (agent, epoch) = (AgentId::from(request.agent_id), request.epoch);
+        let message = request.message;
+        let message = message.ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
         let id = request_key(&message.request_id, &message)?;
-        let command = command(agent.clone(), epoch, message.action)?;
+        let command = action_to_command(agent.clone(), epoch, message.action)?;
         if matches!(command, Command::CloseTracked { .. }) {
-            // Supervisors do it as well, so it names no session that the core would check.
+            // Supervisors also use this command, so it has no session for the core to check.
             self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
             let state = self.driver.state();
             state.check_session(&agent, epoch).map_err(|r| rejected(&r))?;
         }
-        let by = session(&agent, epoch);
-        let origin = of_chat(&self.driver, &command, origin);
+        let by = session_actor(&agent, epoch);
+        let origin = with_chat_trace(&self.driver, &command, origin);
         let written = self.driver.write(id.clone(), by, origin, command);
         let written = written.await.map_err(|e| failed(&e))?;
-        Ok(Response::new(success(id.id, written.index)))
+        Ok(Response::new(success_reply(id.id, written.index)))
     }
 }
 
-impl Agents {
-    /// Begins a session that hears these messages, and answers with what it tells.
-    async fn begin(
+impl AgentHandler {
+    /// Starts a session that reads `messages`, and returns its event stream.
+    async fn start_session(
         &self,
-        who: &Principal,
+        principal: &Principal,
         origin: WriteOrigin,
         id: RequestKey,
         hello: Hello,
-        messages: Messages,
-    ) -> Result<Response<Told>, Status> {
+        messages: AgentMessageStream,
+    ) -> Result<Response<ServerMessageStream>, Status> {
         if !*self.driver.readiness().borrow() {
             return Err(failed(&WriteError::Starting));
         }
         if self.driver.drain_deadline().borrow().is_some() {
             return Err(failed(&WriteError::Drained));
         }
-        who.check_agent(&hello.agent_id)?;
-        let (out, receive) = mpsc::channel(OUTBOX);
+        principal.check_agent(&hello.agent_id)?;
+        let (out, receive) = mpsc::channel(CHANNEL_CAPACITY);
         let (opened, answer) = oneshot::channel();
-        // A task of its own: whoever hangs up while the session is being opened must not leave one without a
-        // stream behind.
-        tokio::spawn(open(
+        // Use a separate task, so that a disconnect during opening cannot leave a session without a
+        // stream.
+        tokio::spawn(run_session(
             self.driver.clone(),
-            Opening {
+            PendingSession {
                 id,
                 hello,
                 origin,
@@ -149,23 +151,24 @@ impl Agents {
     }
 }
 
-/// A session as whoever asks. Request ids count by it: a desktop may number its messages anew in each.
-fn session(agent: &AgentId, epoch: Epoch) -> String {
+/// Returns the actor of a session. Request ids are scoped to it, so each session can restart its
+/// numbering.
+fn session_actor(agent: &AgentId, epoch: Epoch) -> String {
     actor("agent", &format!("{agent}/{epoch}"))
 }
 
-/// A session to be opened, and where it is told.
-struct Opening {
+/// The request and channels of a session that is not open yet.
+struct PendingSession {
     id: RequestKey,
     hello: Hello,
     origin: WriteOrigin,
-    messages: Messages,
-    out: Out,
+    messages: AgentMessageStream,
+    out: ServerMessageSender,
     opened: oneshot::Sender<Result<(), Status>>,
 }
 
-/// Opens a session and plays it to its end.
-async fn open(driver: Arc<Driver>, opening: Opening) {
+/// Opens a session and runs it until it ends.
+async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     let Hello {
         agent_id,
         resume_epoch,
@@ -177,185 +180,187 @@ async fn open(driver: Arc<Driver>, opening: Opening) {
         agent: agent.clone(),
         node: driver.node_id(),
         resume: resume_epoch,
-        grace_ms: if grace_ms == 0 { GRACE_MS } else { grace_ms },
+        grace_ms: if grace_ms == 0 { DEFAULT_GRACE_MS } else { grace_ms },
     };
-    let who = actor("agent", agent.as_str());
+    let actor = actor("agent", agent.as_str());
     let origin = opening.origin;
     let source = origin.source;
-    let written = driver.write(opening.id, who, origin, command).await;
+    let written = driver.write(opening.id, actor, origin, command).await;
     let epoch = match written.map(|w| w.answer) {
         Ok(Answer::Session { epoch }) => epoch,
         Ok(_) => {
             let fault = Status::internal("a session was opened without an epoch");
             return drop(opening.opened.send(Err(fault)));
         }
-        // One whose outcome is open and that opens after all is found to have no stream, and lost.
+        // The write may still commit. That session has no stream, so it is later marked lost.
         Err(e) => return drop(opening.opened.send(Err(failed(&e)))),
     };
     let held = driver.sessions().register(agent.clone(), epoch);
-    // When nobody listens any more the session finds its stream closed.
+    // If the client has disconnected, the session finds its stream closed.
     let _ = opening.opened.send(Ok(()));
-    let session = Session {
+    let session = StreamSession {
         driver,
         agent,
         epoch,
         source,
         out: opening.out,
         wake,
-        shown: Shown::default(),
-        leaving: false,
-        in_hand: 0,
+        sent: SentState::default(),
+        signing_off: false,
+        in_flight: 0,
     };
     session.run(opening.messages).await;
     drop(held);
 }
 
-/// One stream.
-struct Session {
+/// The server side of an agent's stream.
+struct StreamSession {
     driver: Arc<Driver>,
     agent: AgentId,
     epoch: Epoch,
     source: Option<CallSource>,
-    out: Out,
+    out: ServerMessageSender,
     wake: ChangeSignal,
-    shown: Shown,
-    /// Whether the agent signs off: that the session is over then is no news.
-    leaving: bool,
-    /// What the agent asked for and was not answered yet.
-    in_hand: usize,
+    sent: SentState,
+    /// True if the agent is signing off, so the session's end needs no separate event.
+    signing_off: bool,
+    /// Number of actions that await a reply.
+    in_flight: usize,
 }
 
-/// What the desktop was last told.
+/// The state last sent to the client.
 #[derive(Default)]
-struct Shown {
+struct SentState {
     state: Option<AgentState>,
     offers: BTreeMap<ChatId, u64>,
     chats: BTreeMap<ChatId, Chat>,
 }
 
-/// How a session ends.
-enum End {
-    /// The stream broke: the grace begins.
+/// The reason that a session ended.
+enum StreamSessionEnd {
+    /// The stream broke, which starts the grace period.
     Lost,
     /// Signed off, fenced by a newer session, or lost already: nothing to report.
     Over,
 }
 
-impl Session {
-    async fn run(mut self, mut messages: Messages) {
-        let (done, mut replies) = mpsc::channel(OUTBOX);
-        let (orders, todo) = mpsc::channel(OUTBOX);
-        // One after the other, so that a desktop may send "accept" and "end" without waiting in between.
-        tokio::spawn(carry_out(
+impl StreamSession {
+    async fn run(mut self, mut messages: AgentMessageStream) {
+        let (done, mut replies) = mpsc::channel(CHANNEL_CAPACITY);
+        let (commands, pending) = mpsc::channel(CHANNEL_CAPACITY);
+        // Execute in order, so that a client can pipeline "accept" and "end".
+        tokio::spawn(execute_commands(
             self.driver.clone(),
-            session(&self.agent, self.epoch),
+            session_actor(&self.agent, self.epoch),
             self.source,
-            todo,
+            pending,
             done,
         ));
-        let mut end = if self.welcome().await {
+        let mut end = if self.send_welcome().await {
             None
         } else {
-            Some(End::Lost)
+            Some(StreamSessionEnd::Lost)
         };
         let mut leave = DrainTimer::new(&self.driver);
         while end.is_none() {
-            let in_hand = self.in_hand > 0 || !self.shown.offers.is_empty();
-            // The next message is taken only when there is room for its order, and replies go first: so a
-            // desktop that sends without end is slowed down, and nobody waits for one another.
+            let busy = self.in_flight > 0 || !self.sent.offers.is_empty();
+            // Read the next message only when its command can be queued, and send replies first.
+            // This applies backpressure without deadlock.
             let next = async {
-                let room = orders.reserve().await;
-                (room, messages.try_next().await)
+                let permit = commands.reserve().await;
+                (permit, messages.try_next().await)
             };
             tokio::select! {
                 biased;
-                () = self.out.closed() => end = Some(End::Lost),
-                () = self.driver.stopped() => end = self.send_away("the node stops").await,
+                () = self.out.closed() => end = Some(StreamSessionEnd::Lost),
+                () = self.driver.stopped() => end = self.redirect_client("the node is stopping").await,
                 () = self.driver.wait_not_ready() => {
-                    end = self.send_away("the node has lost the cluster").await;
+                    end = self.redirect_client("the node is isolated from the cluster").await;
                 }
                 Some(reply) = replies.recv() => end = match reply {
                     Some(reply) => {
-                        self.in_hand -= 1;
-                        self.tell(Event::Reply(*reply)).await
+                        self.in_flight -= 1;
+                        self.send_event(Event::Reply(*reply)).await
                     }
-                    None => Some(End::Over),
+                    None => Some(StreamSessionEnd::Over),
                 },
-                () = leave.wait_due(&self.driver, in_hand) => {
-                    self.send_away("the node is drained").await;
-                    // Not lost: the desktop resumes it elsewhere as if nothing had been. One that does not is found to have no
-                    // stream, see `sessions`.
-                    end = Some(End::Over);
+                () = leave.wait_due(&self.driver, busy) => {
+                    self.redirect_client("the node is drained").await;
+                    // Do not mark the session lost, so the client can resume it elsewhere without
+                    // interruption. If it does not, the check for sessions without a stream finds
+                    // it.
+                    end = Some(StreamSessionEnd::Over);
                 }
-                () = self.wake.notified() => end = self.show().await,
+                () = self.wake.notified() => end = self.send_updates().await,
                 (room, message) = next => end = match (room, message) {
-                    (Ok(room), Ok(Some(message))) => self.act(message, room).await,
-                    (Err(_), _) => Some(End::Over),
+                    (Ok(room), Ok(Some(message))) => self.enqueue_action(message, room).await,
+                    (Err(_), _) => Some(StreamSessionEnd::Over),
                     // Closed without a sign-off.
-                    (_, Ok(None)) => Some(End::Lost),
+                    (_, Ok(None)) => Some(StreamSessionEnd::Lost),
                     (_, Err(why)) => {
-                        // Broken, or what came was refused: whoever still listens is told why.
+                        // The stream broke or a message was rejected. Send the error in case the
+                        // client still reads.
                         let _ = self.out.try_send(Box::new(Err(why)));
-                        Some(End::Lost)
+                        Some(StreamSessionEnd::Lost)
                     }
                 },
             }
         }
-        if let Some(End::Lost) = end {
+        if let Some(StreamSessionEnd::Lost) = end {
             let lose = Command::LoseSession {
                 agent: self.agent.clone(),
                 epoch: self.epoch,
             };
-            // Refused when a newer session took over meanwhile, which is as it should be. Not recorded where
-            // no leader is to be had: then it is found to have no stream, see `sessions`.
+            // This is correctly rejected if a newer session has taken over. It also fails without a
+            // leader; the check for sessions without a stream then retries.
             if let Err(e) = self.driver.write_as_node(lose).await {
-                tracing::debug!(agent = %self.agent, epoch = self.epoch, error = %e, "a lost session was not recorded");
+                tracing::debug!(agent = %self.agent, epoch = self.epoch, error = %e, "failed to record a lost session");
             }
         }
     }
 
-    /// Tells the desktop to resume the session on another node.
-    async fn send_away(&mut self, why: &str) -> Option<End> {
-        let gone = ended(&format!("{why}; resume the session on another"));
+    /// Ends the stream and asks the client to resume the session on another node.
+    async fn redirect_client(&mut self, why: &str) -> Option<StreamSessionEnd> {
+        let gone = ended(&format!("{why}; resume the session on another node"));
         let _ = self.out.send(Box::new(Err(gone))).await;
-        Some(End::Lost)
+        Some(StreamSessionEnd::Lost)
     }
 
-    async fn tell(&mut self, event: Event) -> Option<End> {
+    async fn send_event(&mut self, event: Event) -> Option<StreamSessionEnd> {
         let message = ServerMessage { event: Some(event) };
         let sent = self.out.send(Box::new(Ok(message))).await;
-        sent.is_err().then_some(End::Lost)
+        sent.is_err().then_some(StreamSessionEnd::Lost)
     }
 
-    async fn welcome(&mut self) -> bool {
+    async fn send_welcome(&mut self) -> bool {
         let welcome = {
             let state = self.driver.state();
             let agent = state
                 .agents()
                 .get(&self.agent)
                 .map(|a| view::agent(&state, a));
-            self.shown.state = agent.clone().map(|a| AgentState { log_index: 0, ..a });
+            self.sent.state = agent.clone().map(|a| AgentState { log_index: 0, ..a });
             let owned = state
                 .held_chats(&self.agent)
                 .filter(|c| !matches!(c.phase, Phase::Offered { .. }));
-            self.shown.chats = owned
+            self.sent.chats = owned
                 .map(|c| (c.id.clone(), view::chat(&state, c)))
                 .collect();
             Welcome {
                 epoch: self.epoch,
                 state: agent,
-                chats: self.shown.chats.values().cloned().collect(),
+                chats: self.sent.chats.values().cloned().collect(),
             }
         };
-        self.tell(Event::Welcome(welcome)).await.is_none() && self.show().await.is_none()
+        self.send_event(Event::Welcome(welcome)).await.is_none() && self.send_updates().await.is_none()
     }
 
-    /// Tells the desktop whatever differs from what it was told.
-    async fn show(&mut self) -> Option<End> {
-        let mut news = Vec::new();
-        // Sent last: a chat that the agent handed on may be offered to them again at once.
+    /// Sends the client everything that changed since the last update.
+    async fn send_updates(&mut self) -> Option<StreamSessionEnd> {
+        let mut updates = Vec::new();
+        // Sent last, because a chat that the agent transferred may be offered back immediately.
         let mut new_offers = Vec::new();
-        // What ends the stream. Boxed, since every stream has room for it.
+        // The final message of the stream. Boxed to keep every session's future small.
         let mut last = None;
         {
             let state = self.driver.state();
@@ -367,11 +372,12 @@ impl Session {
                 }
                 Some(a) if matches!(a.presence, Chosen::Lost | Chosen::Offline) => {
                     last = match a.presence {
-                        // The reply says so.
-                        _ if self.leaving => None,
-                        // Signed off by `act`, or not resumed within its grace.
+                        // The reply already reports the sign-off.
+                        _ if self.signing_off => None,
+                        // Signed off by a unary call, or not resumed within the grace period.
                         Chosen::Offline => Some(Box::new(Ok(Event::State(view::agent(&state, a))))),
-                        // The others took this node for lost. Within its grace the session can be resumed.
+                        // The cluster declared this node lost. The session can resume within its
+                        // grace period.
                         _ => {
                             let gone = ended("the session was lost for a while; resume it");
                             Some(Box::new(Err(gone)))
@@ -381,16 +387,16 @@ impl Session {
                 Some(a) => {
                     let mut now = view::agent(&state, a);
                     now.log_index = 0;
-                    if self.shown.state.as_ref() != Some(&now) {
-                        self.shown.state = Some(now.clone());
+                    if self.sent.state.as_ref() != Some(&now) {
+                        self.sent.state = Some(now.clone());
                         now.log_index = state.meta().index;
-                        news.push(Event::State(now));
+                        updates.push(Event::State(now));
                     }
                     let (mut offers, mut chats) = (BTreeMap::new(), BTreeMap::new());
                     for chat in state.held_chats(&self.agent) {
                         if let Phase::Offered { until, .. } = chat.phase {
                             offers.insert(chat.id.clone(), chat.assignment);
-                            if self.shown.offers.get(&chat.id) != Some(&chat.assignment) {
+                            if self.sent.offers.get(&chat.id) != Some(&chat.assignment) {
                                 new_offers.push(Event::Offer(Offer {
                                     chat: Some(view::chat(&state, chat)),
                                     assignment: chat.assignment,
@@ -399,25 +405,26 @@ impl Session {
                             }
                         } else {
                             let now = view::chat(&state, chat);
-                            if self.shown.chats.get(&chat.id) != Some(&now) {
-                                news.push(Event::Chat(now.clone()));
+                            if self.sent.chats.get(&chat.id) != Some(&now) {
+                                updates.push(Event::Chat(now.clone()));
                             }
                             chats.insert(chat.id.clone(), now);
                         }
                     }
-                    for (chat, assignment) in &self.shown.offers {
+                    for (chat, assignment) in &self.sent.offers {
                         if offers.get(chat) == Some(assignment) || chats.contains_key(chat) {
                             continue;
                         }
-                        // Accepted and ended while this stream slept: the chat tells more than its offer.
+                        // The chat was accepted and ended between two updates. Send the chat, not a
+                        // withdrawal.
                         let mine = |c: &&Arc<meridian_routing::state::Chat>| {
                             c.assignment == *assignment
                                 && c.answered_by.as_ref() == Some(&self.agent)
                         };
                         if let Some(past) = state.chats().get(chat).filter(mine) {
-                            news.push(Event::Chat(view::chat(&state, past)));
+                            updates.push(Event::Chat(view::chat(&state, past)));
                         } else {
-                            news.insert(
+                            updates.insert(
                                 0,
                                 Event::OfferWithdrawn(OfferWithdrawn {
                                     chat_id: chat.to_string(),
@@ -427,32 +434,32 @@ impl Session {
                         }
                     }
                     for id in self
-                        .shown
+                        .sent
                         .chats
                         .keys()
                         .filter(|id| !chats.contains_key(*id))
                     {
                         if let Some(gone) = state.chats().get(id) {
-                            news.push(Event::Chat(view::chat(&state, gone)));
+                            updates.push(Event::Chat(view::chat(&state, gone)));
                         }
                     }
-                    (self.shown.offers, self.shown.chats) = (offers, chats);
+                    (self.sent.offers, self.sent.chats) = (offers, chats);
                 }
             }
         }
-        for event in news.into_iter().chain(new_offers) {
-            let span = self.span(&event);
-            if let Some(end) = self.tell(event).instrument(span).await {
+        for event in updates.into_iter().chain(new_offers) {
+            let span = self.offer_span(&event);
+            if let Some(end) = self.send_event(event).instrument(span).await {
                 return Some(end);
             }
         }
         let last = (*last?).map(|event| ServerMessage { event: Some(event) });
         let _ = self.out.send(Box::new(last)).await;
-        Some(End::Over)
+        Some(StreamSessionEnd::Over)
     }
 
-    /// An offer is told within the trace of its chat, where its answer goes on.
-    fn span(&self, event: &Event) -> Span {
+    /// Returns a span for an offer in its chat's trace. The agent's response continues that trace.
+    fn offer_span(&self, event: &Event) -> Span {
         let Event::Offer(Offer {
             chat: Some(chat),
             assignment,
@@ -469,33 +476,34 @@ impl Session {
         span
     }
 
-    /// Checks one message and hands it on; the reply comes when it is committed, while the stream goes on.
-    async fn act(
+    /// Validates a message and queues its command without blocking the stream. The reply follows
+    /// the commit.
+    async fn enqueue_action(
         &mut self,
         message: AgentMessage,
-        room: mpsc::Permit<'_, Box<Order>>,
-    ) -> Option<End> {
+        permit: mpsc::Permit<'_, Box<SessionCommand>>,
+    ) -> Option<StreamSessionEnd> {
         let order = request_key(&message.request_id, &message).and_then(|id| {
-            let command = command(self.agent.clone(), self.epoch, message.action)?;
+            let command = action_to_command(self.agent.clone(), self.epoch, message.action)?;
             Ok((id, command))
         });
         match order {
             Ok(order) => {
-                self.leaving |= matches!(order.1, Command::CloseSession { .. });
-                self.in_hand += 1;
-                room.send(Box::new(order));
+                self.signing_off |= matches!(order.1, Command::CloseSession { .. });
+                self.in_flight += 1;
+                permit.send(Box::new(order));
                 None
             }
             Err(status) => {
-                self.tell(Event::Reply(refusal(message.request_id, &status)))
+                self.send_event(Event::Reply(error_reply(message.request_id, &status)))
                     .await
             }
         }
     }
 }
 
-/// The answer to an offer goes on with the trace of its chat, where that is known.
-fn of_chat(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
+/// Attaches the response to an offer to the chat's trace, if that is known.
+fn with_chat_trace(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
     if let Command::AcceptOffer { chat, .. } | Command::DeclineOffer { chat, .. } = command {
         let known = driver.subscriptions().traces().get(chat);
         if !known.is_empty() {
@@ -505,40 +513,40 @@ fn of_chat(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> Write
     origin
 }
 
-/// Writes a session's commands in order and reports each; `None` after a sign-off.
-async fn carry_out(
+/// Writes a session's commands in order and sends each reply. Sends `None` after a sign-off.
+async fn execute_commands(
     driver: Arc<Driver>,
-    who: String,
+    actor: String,
     source: Option<CallSource>,
-    mut todo: mpsc::Receiver<Box<Order>>,
+    mut pending: mpsc::Receiver<Box<SessionCommand>>,
     done: mpsc::Sender<Option<Box<ActionReply>>>,
 ) {
-    while let Some(order) = todo.recv().await {
+    while let Some(order) = pending.recv().await {
         let (id, command) = *order;
         let off = matches!(command, Command::CloseSession { .. });
         let origin = WriteOrigin {
             source,
             ..WriteOrigin::default()
         };
-        let origin = of_chat(&driver, &command, origin);
-        let result = driver.write(id.clone(), who.clone(), origin, command).await;
+        let origin = with_chat_trace(&driver, &command, origin);
+        let result = driver.write(id.clone(), actor.clone(), origin, command).await;
         let over = off && result.is_ok();
         let reply = match result {
-            Ok(written) => success(id.id, written.index),
-            Err(e) => refusal(id.id, &failed(&e)),
+            Ok(written) => success_reply(id.id, written.index),
+            Err(e) => error_reply(id.id, &failed(&e)),
         };
         if done.send(Some(Box::new(reply))).await.is_err() {
             return;
         }
         if over {
-            // The session may be gone already, which comes to the same.
+            // The session may have ended already.
             let _ = done.send(None).await;
             return;
         }
     }
 }
 
-fn success(request_id: String, log_index: u64) -> ActionReply {
+fn success_reply(request_id: String, log_index: u64) -> ActionReply {
     ActionReply {
         request_id,
         log_index,
@@ -546,7 +554,7 @@ fn success(request_id: String, log_index: u64) -> ActionReply {
     }
 }
 
-fn refusal(request_id: String, status: &Status) -> ActionReply {
+fn error_reply(request_id: String, status: &Status) -> ActionReply {
     let details = status.get_error_details();
     let field = details
         .bad_request()
