@@ -1,6 +1,6 @@
-//! A node that the majority has left alone: it shows what it has and how old that may be, and refuses writes at once.
+//! Tests that an isolated node serves reads with their staleness and rejects writes quickly.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use std::time::{Duration, Instant};
@@ -12,10 +12,10 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use tonic::{Code, Response, Status};
 
-async fn chats(node: &Process) -> Response<ListChatsResponse> {
+async fn list_local_chats(node: &Process) -> Response<ListChatsResponse> {
     let mut client = SupervisorServiceClient::new(node.channel.clone());
     let listed = client.list_chats(ListChatsRequest::default()).await;
-    listed.expect("a local read needs nobody else")
+    listed.expect("a local read needs no quorum")
 }
 
 fn stale_ms(answer: &Response<ListChatsResponse>) -> Option<u64> {
@@ -24,7 +24,7 @@ fn stale_ms(answer: &Response<ListChatsResponse>) -> Option<u64> {
 }
 
 async fn start_chat(node: &Process, request_id: &str) -> Result<StartChatResponse, Status> {
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         request_id: request_id.into(),
         visitor_id: request_id.into(),
         queue_id: "support".into(),
@@ -32,19 +32,19 @@ async fn start_chat(node: &Process, request_id: &str) -> Result<StartChatRespons
         ..Default::default()
     };
     let mut client = VisitorServiceClient::new(node.channel.clone());
-    Ok(client.start_chat(ask).await?.into_inner())
+    Ok(client.start_chat(request).await?.into_inner())
 }
 
 #[tokio::test]
-async fn a_node_left_alone_tells_its_age_and_refuses_writes_soon_until_a_majority_is_back() {
+async fn isolated_node_reports_staleness_and_rejects_writes() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start(dir.path()).await;
     let anna = agent("anna", "r1", "en", 1);
     put(&nodes, always_open(Queue::default(), vec![anna])).await;
-    let way = [nodes[0].channel.clone()];
-    let first = persist(&way, 0, async |_| start_chat(&nodes[0], "first").await);
-    let first = first.await.expect("a chat is taken in");
-    assert_eq!(stale_ms(&chats(&nodes[0]).await), None);
+    let channels = [nodes[0].channel.clone()];
+    let first = persist(&channels, 0, async |_| start_chat(&nodes[0], "first").await);
+    let first = first.await.expect("the chat starts");
+    assert_eq!(stale_ms(&list_local_chats(&nodes[0]).await), None);
 
     let chat_id = first.chat.expect("a chat").chat_id;
     let mut client = VisitorServiceClient::new(nodes[0].channel.clone());
@@ -53,41 +53,42 @@ async fn a_node_left_alone_tells_its_age_and_refuses_writes_soon_until_a_majorit
 
     nodes[1].kill();
     nodes[2].kill();
-    // Whoever asks before the node knows it waits until it does, and not for the whole of an election's time.
+    // An early write waits only until the node detects its isolation, not for the full election
+    // wait.
     let began = Instant::now();
-    let refused = start_chat(&nodes[0], "meanwhile").await;
-    let refused = refused.expect_err("nobody decides");
-    assert!(refused.message().contains("no leader with a majority"));
+    let rejected = start_chat(&nodes[0], "meanwhile").await;
+    let rejected = rejected.expect_err("no quorum");
+    assert!(rejected.message().contains("no leader with a majority"));
     assert!(
         began.elapsed() < Duration::from_secs(10),
         "{:?}",
         began.elapsed()
     );
-    until("the node knows that it is alone", async || {
-        stale_ms(&chats(&nodes[0]).await).is_some()
+    until("the node detects its isolation", async || {
+        stale_ms(&list_local_chats(&nodes[0]).await).is_some()
     })
     .await;
-    let shown = chats(&nodes[0]).await;
+    let shown = list_local_chats(&nodes[0]).await;
     let age = stale_ms(&shown).expect("its age");
     assert!(age > 1_000, "longer than an election takes: {age}");
     assert_eq!(shown.into_inner().chats.len(), 1);
     let began = Instant::now();
-    let refused = start_chat(&nodes[0], "second").await;
-    let refused = refused.expect_err("nobody decides");
-    assert_eq!(refused.code(), Code::Unavailable);
-    assert!(refused.message().contains("no leader with a majority"));
-    // Seconds below the fifteen that a write waits for an election.
+    let rejected = start_chat(&nodes[0], "second").await;
+    let rejected = rejected.expect_err("no quorum");
+    assert_eq!(rejected.code(), Code::Unavailable);
+    assert!(rejected.message().contains("no leader with a majority"));
+    // Well below the 15 s that a write waits for an election.
     assert!(
         began.elapsed() < Duration::from_secs(5),
         "{:?}",
         began.elapsed()
     );
 
-    // A page that stayed here would never hear of an agent.
+    // A visitor who stayed on this node would never see an agent answer.
     let ended = loop {
         match page.message().await {
             Ok(Some(_)) => {}
-            Ok(None) => panic!("the page is not told where to go"),
+            Ok(None) => panic!("the stream ended without a redirect"),
             Err(ended) => break ended,
         }
     };
@@ -97,12 +98,12 @@ async fn a_node_left_alone_tells_its_age_and_refuses_writes_soon_until_a_majorit
     );
 
     nodes[1].restart();
-    until("a majority decides again", async || {
+    until("writes commit again", async || {
         start_chat(&nodes[0], "second").await.is_ok()
     })
     .await;
-    until("the node is alone no more", async || {
-        stale_ms(&chats(&nodes[0]).await).is_none()
+    until("the node is no longer isolated", async || {
+        stale_ms(&list_local_chats(&nodes[0]).await).is_none()
     })
     .await;
 }

@@ -1,6 +1,6 @@
-//! Backups of a running cluster, clusters made of them, and of what one node left; on real processes and disks.
+//! Tests backup, restore and recovery from one surviving node, on real processes and disks.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use std::net::SocketAddr;
@@ -18,78 +18,78 @@ use meridian_proto::livechat::v1::*;
 use tonic::Code;
 
 async fn start_chat(nodes: &[Process], request_id: &str) -> Chat {
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         request_id: request_id.into(),
         visitor_id: request_id.into(),
         queue_id: "support".into(),
         languages: vec!["en".into()],
         ..Default::default()
     };
-    let ways: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
-    let started = persist(&ways, 0, async |way| {
-        VisitorServiceClient::new(way).start_chat(ask.clone()).await
+    let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
+    let started = persist(&channels, 0, async |channel| {
+        VisitorServiceClient::new(channel).start_chat(request.clone()).await
     });
-    let chat = started.await.expect("a chat is taken in").into_inner().chat;
-    let ask = GetChatRequest {
+    let chat = started.await.expect("the chat starts").into_inner().chat;
+    let request = GetChatRequest {
         consistency: Consistency::Linearizable.into(),
         chat_id: chat.expect("the chat").chat_id,
     };
-    let shown = persist(&ways, 0, async |way| {
-        SupervisorServiceClient::new(way)
-            .get_chat(ask.clone())
+    let shown = persist(&channels, 0, async |channel| {
+        SupervisorServiceClient::new(channel)
+            .get_chat(request.clone())
             .await
     });
     let chat = shown.await.expect("it is there").into_inner().chat;
     chat.expect("the chat")
 }
 
-async fn leave(nodes: &[Process], chat_id: &str) {
-    let ask = LeaveChatRequest {
+async fn leave_chat(nodes: &[Process], chat_id: &str) {
+    let request = LeaveChatRequest {
         request_id: format!("leave {chat_id}"),
         chat_id: chat_id.to_owned(),
     };
-    let left = persist(std::slice::from_ref(&nodes[0].channel), 0, async |way| {
-        VisitorServiceClient::new(way).leave_chat(ask.clone()).await
+    let left = persist(std::slice::from_ref(&nodes[0].channel), 0, async |channel| {
+        VisitorServiceClient::new(channel).leave_chat(request.clone()).await
     });
     left.await.expect("the visitor leaves");
 }
 
-/// The phase of a chat, closed ones of long ago included; `None` = there is no such chat.
+/// Returns a chat's phase, even if it closed long ago. Returns `None` for an unknown chat.
 async fn phase(node: &Process, chat_id: &str) -> Option<ChatPhase> {
-    let ask = ExplainChatRequest {
+    let request = ExplainChatRequest {
         consistency: Consistency::Linearizable.into(),
         chat_id: chat_id.to_owned(),
         then: None,
     };
-    let told = persist(std::slice::from_ref(&node.channel), 0, async |way| {
-        let mut client = SupervisorServiceClient::new(way);
-        client.explain_chat(ask.clone()).await
+    let response = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+        let mut client = SupervisorServiceClient::new(channel);
+        client.explain_chat(request.clone()).await
     });
-    match told.await {
-        Ok(told) => Some(told.into_inner().chat.expect("the chat").phase()),
+    match response.await {
+        Ok(response) => Some(response.into_inner().chat.expect("the chat").phase()),
         Err(status) if status.code() == Code::NotFound => None,
         Err(status) => panic!("{status}"),
     }
 }
 
-/// How the cluster of a node was made of others, once there is so much of that.
-async fn foundings(node: &Process, count: usize) -> Vec<Founding> {
-    let told = async || node.status().await.map_or(vec![], |s| s.foundings);
-    until("it tells how it was made", async || {
-        told().await.len() == count
+/// Waits until a node reports `count` cluster origins, and returns them.
+async fn wait_for_origins(node: &Process, count: usize) -> Vec<Founding> {
+    let fetch = async || node.status().await.map_or(vec![], |s| s.foundings);
+    until("the node reports its cluster origins", async || {
+        fetch().await.len() == count
     })
     .await;
-    told().await
+    fetch().await
 }
 
-async fn backup(node: &Process, then: Option<Then>, file: &Path) -> BackupHead {
+async fn download_backup(node: &Process, then: Option<Then>, file: &Path) -> BackupHead {
     let mut admin = AdminServiceClient::new(node.channel.clone());
     let stream = admin.backup(BackupRequest { then }).await;
     let mut stream = stream.expect("a backup").into_inner();
     let (mut head, mut bytes) = (None, Vec::new());
     while let Some(response) = stream.message().await.expect("a part") {
         match response.part.expect("a part") {
-            Part::Head(told) => head = Some(told),
+            Part::Head(received) => head = Some(received),
             Part::Data(data) => bytes.extend(data),
         }
     }
@@ -100,18 +100,18 @@ async fn backup(node: &Process, then: Option<Then>, file: &Path) -> BackupHead {
     head
 }
 
-fn offline(arguments: &[&str]) -> Output {
+fn run_offline(arguments: &[&str]) -> Output {
     let program = env!("CARGO_BIN_EXE_meridian-node");
     let done = Command::new(program).args(arguments).output();
     done.expect("it runs")
 }
 
-fn text(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr[..]].concat()).into_owned()
 }
 
-/// Makes node `id` of a new cluster by `how`, and starts it.
-fn found(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketAddr) {
+/// Creates node `id` of a new cluster with the subcommand in `how`, and starts it.
+fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketAddr) {
     let ports = meridian_cluster::free_ports(2).expect("ports");
     let data = dir.join(id.to_string()).display().to_string();
     let (id_given, peers) = (id.to_string(), ports[1].to_string());
@@ -122,18 +122,18 @@ fn found(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketAddr) {
         ["--peer-address", &peers],
         ["--actor", "ann"],
     ];
-    let made = offline(&[how, first.as_flattened()].concat());
-    assert!(made.status.success(), "{}", text(&made));
-    assert!(text(&made).contains("of the new cluster 'meridian'"));
-    // A second time would overwrite what is there.
-    let again = offline(&[how, first.as_flattened()].concat());
+    let made = run_offline(&[how, first.as_flattened()].concat());
+    assert!(made.status.success(), "{}", output_text(&made));
+    assert!(output_text(&made).contains("of the new cluster 'meridian'"));
+    // A second run must not overwrite the data.
+    let again = run_offline(&[how, first.as_flattened()].concat());
     assert!(!again.status.success());
-    assert!(text(&again).contains("is not empty"), "{}", text(&again));
+    assert!(output_text(&again).contains("is not empty"), "{}", output_text(&again));
     (node(dir, id, ports[0], ports[1], &[]), ports[1])
 }
 
 #[tokio::test]
-async fn a_backup_is_of_now_or_of_then_and_makes_a_cluster_that_the_old_one_refuses() {
+async fn restores_current_and_past_backups_as_new_clusters() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     let nodes = start(dir).await;
@@ -141,26 +141,26 @@ async fn a_backup_is_of_now_or_of_then_and_makes_a_cluster_that_the_old_one_refu
     put(&nodes, always_open(Queue::default(), vec![anna])).await;
     let early = start_chat(&nodes, "early").await;
     let gone = start_chat(&nodes, "gone").await;
-    leave(&nodes, &gone.chat_id).await;
+    leave_chat(&nodes, &gone.chat_id).await;
     let stays = start_chat(&nodes, "stays").await;
-    // Enough for snapshots and a purged log between then and now.
+    // Write enough to cause snapshots and log purging between the two backup points.
     for n in 0..200 {
         let chat = start_chat(&nodes, &format!("visit {n}")).await;
-        leave(&nodes, &chat.chat_id).await;
+        leave_chat(&nodes, &chat.chat_id).await;
     }
-    leave(&nodes, &early.chat_id).await;
+    leave_chat(&nodes, &early.chat_id).await;
     let late = start_chat(&nodes, "late").await;
 
     let (now, then) = (dir.join("now.backup"), dir.join("then.backup"));
-    until("a follower has it all", async || {
+    until("a follower has caught up", async || {
         let status = nodes[2].status().await;
         status.is_some_and(|s| s.applied_index >= late.log_index)
     })
     .await;
-    let of_now = backup(&nodes[2], None, &now).await;
+    let of_now = download_backup(&nodes[2], None, &now).await;
     assert!(of_now.log_index >= late.log_index && of_now.node_id == 3);
     let at = Some(Then::AtIndex(stays.log_index));
-    let of_then = backup(&nodes[0], at, &then).await;
+    let of_then = download_backup(&nodes[0], at, &then).await;
     assert_eq!(of_then.log_index, stays.log_index);
     let status = nodes[2].status().await.expect("it answers");
     assert_eq!(of_now.founded, status.founded);
@@ -169,30 +169,30 @@ async fn a_backup_is_of_now_or_of_then_and_makes_a_cluster_that_the_old_one_refu
     }
 
     let path = |file: &PathBuf| file.display().to_string();
-    let whole = offline(&["verify", &path(&now)]);
+    let whole = run_offline(&["verify", &path(&now)]);
     let hash = format!("{:016x}", of_now.state_hash);
-    assert!(text(&whole).contains(&hash), "{}", text(&whole));
+    assert!(output_text(&whole).contains(&hash), "{}", output_text(&whole));
     let mut bytes = std::fs::read(&now).expect("read");
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     let bad = dir.join("bad.backup");
     std::fs::write(&bad, bytes).expect("written");
-    let refused = offline(&["verify", &path(&bad)]);
-    assert!(!refused.status.success());
-    assert!(text(&refused).contains("bad.backup"), "{}", text(&refused));
+    let rejected = run_offline(&["verify", &path(&bad)]);
+    assert!(!rejected.status.success());
+    assert!(output_text(&rejected).contains("bad.backup"), "{}", output_text(&rejected));
 
-    let (one, _) = found(dir, 11, &["restore", "--from", &path(&now)]);
+    let (one, _) = restore_and_start(dir, 11, &["restore", "--from", &path(&now)]);
     assert_eq!(phase(&one, &early.chat_id).await, Some(ChatPhase::Closed));
     assert_eq!(phase(&one, &stays.chat_id).await, Some(ChatPhase::Waiting));
     assert_eq!(phase(&one, &late.chat_id).await, Some(ChatPhase::Waiting));
-    let (two, _) = found(dir, 12, &["restore", "--from", &path(&then)]);
+    let (two, _) = restore_and_start(dir, 12, &["restore", "--from", &path(&then)]);
     assert_eq!(phase(&two, &early.chat_id).await, Some(ChatPhase::Waiting));
     assert_eq!(phase(&two, &gone.chat_id).await, Some(ChatPhase::Closed));
     assert_eq!(phase(&two, &stays.chat_id).await, Some(ChatPhase::Waiting));
     assert_eq!(phase(&two, &late.chat_id).await, None);
 
-    // Its history tells how it was made, and so does that of every cluster made of it in turn.
-    let made = &foundings(&one, 1).await[0];
+    // The history records the cluster's origin, and clusters restored from it inherit that record.
+    let made = &wait_for_origins(&one, 1).await[0];
     assert_eq!((&made.actor[..], &made.from), ("operator:ann", &path(&now)));
     assert_eq!(
         (made.log_index, made.state_hash, made.from_node_id),
@@ -202,15 +202,15 @@ async fn a_backup_is_of_now_or_of_then_and_makes_a_cluster_that_the_old_one_refu
     assert!(!made.loss_accepted && made.at_ms >= made.state_at_ms);
     assert_eq!(nodes[0].status().await.expect("it answers").foundings, []);
     let child = dir.join("child.backup");
-    let of_child = backup(&one, None, &child).await;
-    let (grandchild, _) = found(dir, 14, &["restore", "--from", &path(&child)]);
-    let line = foundings(&grandchild, 2).await;
+    let of_child = download_backup(&one, None, &child).await;
+    let (grandchild, _) = restore_and_start(dir, 14, &["restore", "--from", &path(&child)]);
+    let line = wait_for_origins(&grandchild, 2).await;
     assert_eq!(&line[0], made);
     assert_eq!(line[1].from_founded, of_child.founded);
     assert_eq!(line[0].founded, of_child.founded);
     drop(grandchild);
 
-    // It takes chats, and new members; but none of the cluster it came from.
+    // The new cluster accepts chats and new members, but no member of the original cluster.
     let next = start_chat(std::slice::from_ref(&one), "next").await;
     assert_eq!(next.position, 3);
     let ports = meridian_cluster::free_ports(2).expect("ports");
@@ -222,11 +222,11 @@ async fn a_backup_is_of_now_or_of_then_and_makes_a_cluster_that_the_old_one_refu
             peer_address: address.to_string(),
             ..Default::default()
         };
-        let ask = AddLearnerRequest {
+        let request = AddLearnerRequest {
             member: Some(member),
         };
         let mut admin = AdminServiceClient::new(one.channel.clone());
-        admin.add_learner(ask).await.expect("it is added");
+        admin.add_learner(request).await.expect("it is added");
     };
     add(13, ports[1]).await;
     let before = nodes[1].status().await.expect("it answers");
@@ -238,7 +238,7 @@ async fn a_backup_is_of_now_or_of_then_and_makes_a_cluster_that_the_old_one_refu
         admin.promote(PromoteRequest { node_id: 13 }).await.is_ok()
     })
     .await;
-    until("the old node has refused", async || {
+    until("the old node rejects the new cluster", async || {
         let log = std::fs::read_to_string(dir.join("11.log")).unwrap_or_default();
         log.contains("belongs to another cluster of that name")
     })
@@ -250,7 +250,7 @@ async fn a_backup_is_of_now_or_of_then_and_makes_a_cluster_that_the_old_one_refu
         after.founded
     );
     assert_eq!(
-        &foundings(&three, 1).await[0],
+        &wait_for_origins(&three, 1).await[0],
         made,
         "a new member knows too"
     );
@@ -262,7 +262,7 @@ async fn a_backup_is_of_now_or_of_then_and_makes_a_cluster_that_the_old_one_refu
 }
 
 #[tokio::test]
-async fn what_one_node_left_makes_a_cluster_when_the_majority_is_lost_for_good() {
+async fn recovers_from_one_node_after_losing_the_majority() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     let mut nodes = start(dir).await;
@@ -272,8 +272,8 @@ async fn what_one_node_left_makes_a_cluster_when_the_majority_is_lost_for_good()
     for n in 0..40 {
         chats.push(start_chat(&nodes, &format!("visit {n}")).await.chat_id);
     }
-    leave(&nodes, &chats[0]).await;
-    until("the one that is left has it all", async || {
+    leave_chat(&nodes, &chats[0]).await;
+    until("the survivor has caught up", async || {
         let ahead = nodes[0].status().await.map(|s| s.applied_index);
         let last = nodes[2].status().await.map(|s| s.last_log_index);
         ahead.is_some() && ahead <= last
@@ -286,24 +286,24 @@ async fn what_one_node_left_makes_a_cluster_when_the_majority_is_lost_for_good()
     let data = dir.join("21").display().to_string();
     let first = ["--data", &data, "--node-id", "21", "--region", "r1"];
     let rest = ["--peer-address", "127.0.0.1:1"];
-    let unsure = offline(&[&recover[..], &first, &rest].concat());
+    let unsure = run_offline(&[&recover[..], &first, &rest].concat());
     assert!(!unsure.status.success());
-    assert!(text(&unsure).contains("--accept-loss"), "{}", text(&unsure));
+    assert!(output_text(&unsure).contains("--accept-loss"), "{}", output_text(&unsure));
     assert!(!dir.join("21").exists());
 
-    let (one, _) = found(dir, 21, &[&recover[..], &["--accept-loss"]].concat());
+    let (one, _) = restore_and_start(dir, 21, &[&recover[..], &["--accept-loss"]].concat());
     for chat in &chats[1..] {
         assert_eq!(phase(&one, chat).await, Some(ChatPhase::Waiting));
     }
     assert_eq!(phase(&one, &chats[0]).await, Some(ChatPhase::Closed));
-    let made = &foundings(&one, 1).await[0];
+    let made = &wait_for_origins(&one, 1).await[0];
     assert_eq!((&made.from, made.from_node_id), (&left, 3));
     assert!(made.loss_accepted);
     let next = start_chat(std::slice::from_ref(&one), "next").await;
     assert_eq!(next.position, 40);
-    // What it was made of is as it was.
+    // Recovery leaves the source data intact.
     nodes[2].restart();
-    until("the survivor starts still", async || {
+    until("the survivor still starts", async || {
         nodes[2].status().await.is_some()
     })
     .await;

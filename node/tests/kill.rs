@@ -1,8 +1,12 @@
-//! Three real node processes under load, any one of them killed with SIGKILL at a random moment, twenty times.
-//! Every node checks every invariant after every command. At the end nothing acknowledged is lost, nothing
-//! was done that nobody asked for, no chat had two owners, and all replicas have the same state.
+//! Kills a random node of three with SIGKILL, twenty times under load.
+//!
+//! Every node checks all invariants after each command. At the end:
+//! - no acknowledged write is lost
+//! - no unrequested chat exists
+//! - no chat had two owners
+//! - all replicas have the same state
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +35,7 @@ const AGENTS: u64 = 12;
 const CAPACITY: u32 = 3;
 const VISITORS: u64 = 8;
 
-fn world() -> Configuration {
+fn kill_test_config() -> Configuration {
     let agents = (0..AGENTS).map(|n| {
         let language = if n.is_multiple_of(2) { "en" } else { "pt" };
         world::agent(
@@ -48,51 +52,51 @@ fn world() -> Configuration {
     world::always_open(queue, agents.collect())
 }
 
-/// One thing a client was told is done.
+/// An action that was acknowledged to a client.
 #[derive(Clone, Debug)]
-struct Told {
-    /// As the chat's story names it.
+struct AckedAction {
+    /// The event name in the chat's timeline.
     what: &'static str,
-    /// By whom; empty for a visitor.
+    /// The acting agent; empty for a visitor.
     agent: String,
-    /// At this log index at the latest: a repeat is told a later one.
+    /// Upper bound of the log index. A retry returns a later index than the original.
     by_index: u64,
 }
 
 /// Everything that was acknowledged, by chat.
 #[derive(Default)]
-struct Acknowledged(Mutex<BTreeMap<String, Vec<Told>>>);
+struct AckedActions(Mutex<BTreeMap<String, Vec<AckedAction>>>);
 
-impl Acknowledged {
-    fn started(&self, chat: &str) {
+impl AckedActions {
+    fn record_start(&self, chat: &str) {
         self.0.lock().entry(chat.to_owned()).or_default();
     }
-    fn told(&self, chat: &str, what: &'static str, agent: &str, by_index: u64) {
+    fn record_action(&self, chat: &str, what: &'static str, agent: &str, by_index: u64) {
         self.0
             .lock()
             .entry(chat.to_owned())
             .or_default()
-            .push(Told {
+            .push(AckedAction {
                 what,
                 agent: agent.to_owned(),
                 by_index,
             });
     }
-    fn chats(&self) -> usize {
+    fn chat_count(&self) -> usize {
         self.0.lock().len()
     }
-    fn count(&self, what: &str) -> usize {
+    fn action_count(&self, what: &str) -> usize {
         let all = self.0.lock();
         all.values().flatten().filter(|t| t.what == what).count()
     }
 }
 
 /// Starts chats one after the other; every third visitor leaves at once, every fourth rates the chat.
-async fn visitor(
+async fn run_visitor(
     number: u64,
     nodes: Vec<Channel>,
     stop: Arc<AtomicBool>,
-    acked: Arc<Acknowledged>,
+    acked: Arc<AckedActions>,
 ) {
     for n in 0.. {
         if stop.load(Ordering::Relaxed) {
@@ -103,7 +107,7 @@ async fn visitor(
         } else {
             "pt"
         };
-        let ask = StartChatRequest {
+        let request = StartChatRequest {
             request_id: format!("v{number}-{n}"),
             visitor_id: format!("v{number}-{n}"),
             queue_id: "support".into(),
@@ -111,26 +115,26 @@ async fn visitor(
             ..Default::default()
         };
         let from = ((number + n) % 3) as usize;
-        let chat = persist(&nodes, from, async |way| {
-            VisitorServiceClient::new(way).start_chat(ask.clone()).await
+        let chat = persist(&nodes, from, async |channel| {
+            VisitorServiceClient::new(channel).start_chat(request.clone()).await
         })
         .await;
-        let chat = chat.expect("a chat is taken in").into_inner();
-        let id = chat.chat.expect("and named").chat_id;
-        acked.started(&id);
+        let chat = chat.expect("the chat starts").into_inner();
+        let id = chat.chat.expect("the chat").chat_id;
+        acked.record_start(&id);
         if n % 3 == 2 {
             let leave = LeaveChatRequest {
                 request_id: "leave".into(),
                 chat_id: id.clone(),
             };
-            let left = persist(&nodes, from, async |way| {
-                VisitorServiceClient::new(way)
+            let left = persist(&nodes, from, async |channel| {
+                VisitorServiceClient::new(channel)
                     .leave_chat(leave.clone())
                     .await
             })
             .await;
             left.expect("leaving an accepted chat");
-            acked.told(&id, "left", "", u64::MAX);
+            acked.record_action(&id, "left", "", u64::MAX);
         } else if n % 4 == 0 {
             rate(&nodes, from, &id, &acked).await;
         }
@@ -139,7 +143,7 @@ async fn visitor(
 }
 
 /// Rates a chat if it has been answered and ended by now.
-async fn rate(nodes: &[Channel], from: usize, id: &str, acked: &Acknowledged) {
+async fn rate(nodes: &[Channel], from: usize, id: &str, acked: &AckedActions) {
     sleep(Duration::from_millis(300)).await;
     let rate = RateChatRequest {
         request_id: "rate".into(),
@@ -147,39 +151,39 @@ async fn rate(nodes: &[Channel], from: usize, id: &str, acked: &Acknowledged) {
         stars: 4,
         comment: "thanks".into(),
     };
-    let rated = persist(nodes, from, async |way| {
-        VisitorServiceClient::new(way).rate_chat(rate.clone()).await
+    let rated = persist(nodes, from, async |channel| {
+        VisitorServiceClient::new(channel).rate_chat(rate.clone()).await
     })
     .await;
     if rated.is_ok() {
-        acked.told(id, "rated", "", u64::MAX);
+        acked.record_action(id, "rated", "", u64::MAX);
     }
 }
 
-/// Takes every offer and ends every chat at once, over whichever node answers.
-async fn agent(number: u64, nodes: Vec<Channel>, stop: Arc<AtomicBool>, acked: Arc<Acknowledged>) {
+/// Accepts every offer and ends every chat immediately, on any available node.
+async fn run_agent(number: u64, nodes: Vec<Channel>, stop: Arc<AtomicBool>, acked: Arc<AckedActions>) {
     let mut epoch = 0;
-    for (turn, way) in nodes.iter().cycle().skip(number as usize % 3).enumerate() {
+    for (turn, channel) in nodes.iter().cycle().skip(number as usize % 3).enumerate() {
         if stop.load(Ordering::Relaxed) {
             return;
         }
-        work(number, turn, way, &mut epoch, &stop, &acked).await;
+        run_agent_session(number, turn, channel, &mut epoch, &stop, &acked).await;
         sleep(Duration::from_millis(50)).await;
     }
 }
 
-async fn work(
+async fn run_agent_session(
     number: u64,
     turn: usize,
     way: &Channel,
     epoch: &mut u64,
     stop: &AtomicBool,
-    acked: &Acknowledged,
+    acked: &AckedActions,
 ) -> Option<()> {
     let name = format!("a{number}");
     let (send, receive) = mpsc::channel(64);
-    // What each message that awaits its reply would do to which chat.
-    let mut asked: BTreeMap<String, (&'static str, String)> = BTreeMap::new();
+    // The action and chat of each message, by request id.
+    let mut pending: BTreeMap<String, (&'static str, String)> = BTreeMap::new();
     let mut sent = 0;
     let mut message = |what: &'static str, chat: &str, action| {
         sent += 1;
@@ -188,7 +192,7 @@ async fn work(
         } else {
             sent.to_string()
         };
-        asked.insert(request_id.clone(), (what, chat.to_owned()));
+        pending.insert(request_id.clone(), (what, chat.to_owned()));
         AgentMessage {
             request_id,
             action: Some(action),
@@ -226,7 +230,7 @@ async fn work(
                 };
                 let mut next = vec![message("present", "", Action::SetPresence(ready))];
                 for chat in welcome.chats {
-                    next.push(end(&mut message, chat.chat_id));
+                    next.push(end_chat_message(&mut message, chat.chat_id));
                 }
                 next
             }
@@ -241,7 +245,7 @@ async fn work(
             Event::Chat(chat)
                 if chat.phase == i32::from(ChatPhase::Active) && chat.agent_id == name =>
             {
-                vec![end(&mut message, chat.chat_id)]
+                vec![end_chat_message(&mut message, chat.chat_id)]
             }
             Event::State(state) => {
                 assert!(
@@ -266,14 +270,14 @@ async fn work(
         }
     }
     for reply in replies.into_iter().filter(|r| r.code == 0) {
-        if let Some((what @ ("accepted" | "ended"), chat)) = asked.get(&reply.request_id) {
-            acked.told(chat, what, &name, reply.log_index);
+        if let Some((what @ ("accepted" | "ended"), chat)) = pending.get(&reply.request_id) {
+            acked.record_action(chat, what, &name, reply.log_index);
         }
     }
     None
 }
 
-fn end(
+fn end_chat_message(
     message: &mut impl FnMut(&'static str, &str, Action) -> AgentMessage,
     chat_id: String,
 ) -> AgentMessage {
@@ -300,25 +304,25 @@ async fn kill_twenty_times() {
     let channels: Vec<Channel> = nodes.iter().map(|n| n.channel.clone()).collect();
     let apply = ApplyRequest {
         request_id: "world".into(),
-        put: Some(world()),
+        put: Some(kill_test_config()),
         ..Default::default()
     };
-    persist(&channels, 0, async |way| {
-        AdminServiceClient::new(way).apply(apply.clone()).await
+    persist(&channels, 0, async |channel| {
+        AdminServiceClient::new(channel).apply(apply.clone()).await
     })
     .await
-    .expect("the world is applied");
+    .expect("the configuration is applied");
 
     let (stop, acked) = (
         Arc::new(AtomicBool::new(false)),
-        Arc::new(Acknowledged::default()),
+        Arc::new(AckedActions::default()),
     );
     let (mut visitors, mut agents) = (JoinSet::new(), JoinSet::new());
     for number in 0..AGENTS {
-        agents.spawn_local(agent(number, channels.clone(), stop.clone(), acked.clone()));
+        agents.spawn_local(run_agent(number, channels.clone(), stop.clone(), acked.clone()));
     }
     for number in 0..VISITORS {
-        visitors.spawn_local(visitor(
+        visitors.spawn_local(run_visitor(
             number,
             channels.clone(),
             stop.clone(),
@@ -329,16 +333,16 @@ async fn kill_twenty_times() {
     for kill in 0..KILLS {
         sleep(Duration::from_millis(200 + random.next() % 800)).await;
         let victim = (random.next() % 3) as usize;
-        let before = acked.chats();
+        let before = acked.chat_count();
         nodes[victim].kill();
-        // The two that are left go on alone.
+        // The remaining two nodes keep committing.
         until(
             &format!("commits after kill {kill} of node {}", nodes[victim].id),
-            async || acked.chats() > before + 3,
+            async || acked.chat_count() > before + 3,
         )
         .await;
         nodes[victim].restart();
-        // Back to carry load before the next kill, or a majority might be catching up.
+        // Let the node catch up before the next kill, or a majority could be lagging.
         until(
             &format!("node {} is back after kill {kill}", nodes[victim].id),
             async || {
@@ -366,39 +370,40 @@ async fn kill_twenty_times() {
     }
     eprintln!(
         "acknowledged: {} chats, {} accepted, {} ended, {} left, {} rated",
-        acked.chats(),
-        acked.count("accepted"),
-        acked.count("ended"),
-        acked.count("left"),
-        acked.count("rated")
+        acked.chat_count(),
+        acked.action_count("accepted"),
+        acked.action_count("ended"),
+        acked.action_count("left"),
+        acked.action_count("rated")
     );
     for what in ["accepted", "ended", "left", "rated"] {
-        assert!(acked.count(what) > 10, "there was load: {what}");
+        assert!(acked.action_count(what) > 10, "there was load: {what}");
     }
     for node in &nodes {
-        nothing_lost(node, &acked).await;
+        assert_nothing_lost(node, &acked).await;
     }
-    same_state(&nodes).await;
+    assert_replicas_converge(&nodes).await;
     for node in &mut nodes {
         node.assert_alive();
     }
 }
 
-/// Everything acknowledged stands in the stories this node tells, and no chat is there that nobody asked for.
-async fn nothing_lost(node: &Process, acked: &Acknowledged) {
-    let way = std::slice::from_ref(&node.channel);
+/// Asserts that this node's timelines contain every acknowledged action, and that no unrequested
+/// chat exists.
+async fn assert_nothing_lost(node: &Process, acked: &AckedActions) {
+    let channels = std::slice::from_ref(&node.channel);
     let mut known = BTreeSet::new();
     let mut page_token = String::new();
     loop {
-        let ask = ListChatsRequest {
+        let request = ListChatsRequest {
             consistency: Consistency::Linearizable.into(),
             page_size: 1_000,
             page_token,
             ..Default::default()
         };
-        let page = persist(way, 0, async |way| {
-            SupervisorServiceClient::new(way)
-                .list_chats(ask.clone())
+        let page = persist(channels, 0, async |channel| {
+            SupervisorServiceClient::new(channel)
+                .list_chats(request.clone())
                 .await
         })
         .await
@@ -412,40 +417,40 @@ async fn nothing_lost(node: &Process, acked: &Acknowledged) {
     }
     let all = acked.0.lock().clone();
     for id in &known {
-        assert!(all.contains_key(id), "chat {id} was asked for by nobody");
+        assert!(all.contains_key(id), "chat {id} was never requested");
     }
-    for (id, told) in &all {
-        let ask = ExplainChatRequest {
+    for (id, actions) in &all {
+        let request = ExplainChatRequest {
             consistency: Consistency::Local.into(),
             chat_id: id.clone(),
             then: None,
         };
-        let story = persist(way, 0, async |way| {
-            SupervisorServiceClient::new(way)
-                .explain_chat(ask.clone())
+        let timeline = persist(channels, 0, async |channel| {
+            SupervisorServiceClient::new(channel)
+                .explain_chat(request.clone())
                 .await
         })
         .await;
-        let story = story.unwrap_or_else(|e| panic!("node {} lost chat {id}: {e}", node.id));
-        let events = story.into_inner().events;
-        assert!(events.len() < 64, "the story of {id} is whole");
-        one_owner_at_a_time(id, &events);
-        for told in told {
-            let stands = events.iter().any(|e| match told.what {
-                // Leaving ends a talk, abandons a chat, or comes after its end.
+        let timeline = timeline.unwrap_or_else(|e| panic!("node {} lost chat {id}: {e}", node.id));
+        let events = timeline.into_inner().events;
+        assert!(events.len() < 64, "the timeline of {id} may be truncated");
+        assert_single_owner(id, &events);
+        for action in actions {
+            let recorded = events.iter().any(|e| match action.what {
+                // Leaving ends an active chat, abandons a waiting one, or follows the end.
                 "left" => ["abandoned", "ended"].contains(&e.what.as_str()),
-                what => e.what == what && e.agent_id == told.agent && e.log_index <= told.by_index,
+                what => e.what == what && e.agent_id == action.agent && e.log_index <= action.by_index,
             });
             assert!(
-                stands,
-                "node {} forgot of chat {id} that {told:?}: {events:?}",
+                recorded,
+                "node {} lost {action:?} of chat {id}: {events:?}",
                 node.id
             );
         }
     }
 }
 
-async fn same_state(nodes: &[Process]) {
+async fn assert_replicas_converge(nodes: &[Process]) {
     until("all replicas at one index with one state", async || {
         let mut seen = BTreeMap::new();
         for node in nodes {
@@ -466,7 +471,7 @@ async fn same_state(nodes: &[Process]) {
     .await;
 }
 
-fn one_owner_at_a_time(id: &str, events: &[ChatEvent]) {
+fn assert_single_owner(id: &str, events: &[ChatEvent]) {
     let mut owner: Option<&str> = None;
     for event in events {
         match event.what.as_str() {

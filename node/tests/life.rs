@@ -1,7 +1,6 @@
-//! Nodes come and go on a live cluster of real ones: a new one takes the place of one that is lost, and another is drained before it
-//! stops, while an agent who works through it loses nothing.
+//! Tests replacing, draining and upgrading nodes of a live cluster without losing an agent's chats.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use std::time::Duration;
@@ -20,9 +19,9 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-/// An invitation in place of another node, by a secret that nobody checks where nobody is asked who they are.
-async fn invite(ways: &[Channel], node_id: u64, replaces_node_id: u64) {
-    let ask = InviteNodeRequest {
+/// Invites a node to replace another. The secret is not checked, because authentication is off.
+async fn invite(channels: &[Channel], node_id: u64, replaces_node_id: u64) {
+    let request = InviteNodeRequest {
         request_id: format!("invite-{node_id}"),
         actor: "ann".into(),
         node_id,
@@ -31,13 +30,13 @@ async fn invite(ways: &[Channel], node_id: u64, replaces_node_id: u64) {
         secret_sha256: vec![7; 32],
         undo: false,
     };
-    let invited = persist(ways, 0, async |way| {
-        AdminServiceClient::new(way).invite_node(ask.clone()).await
+    let invited = persist(channels, 0, async |channel| {
+        AdminServiceClient::new(channel).invite_node(request.clone()).await
     });
     invited.await.expect("it is invited");
 }
 
-fn drain(node_id: u64) -> DrainNodesRequest {
+fn drain_request(node_id: u64) -> DrainNodesRequest {
     DrainNodesRequest {
         request_id: format!("drain-{node_id}"),
         actor: "ann".into(),
@@ -47,40 +46,40 @@ fn drain(node_id: u64) -> DrainNodesRequest {
     }
 }
 
-async fn drained(ways: &[Channel], ask: DrainNodesRequest) -> Result<Member, Status> {
-    let answer = persist(ways, 0, async |way| {
-        AdminServiceClient::new(way).drain_nodes(ask.clone()).await
+async fn send_drain(channels: &[Channel], request: DrainNodesRequest) -> Result<Member, Status> {
+    let answer = persist(channels, 0, async |channel| {
+        AdminServiceClient::new(channel).drain_nodes(request.clone()).await
     });
     let mut members = answer.await?.into_inner().members;
     assert_eq!(members.len(), 1);
     Ok(members.remove(0))
 }
 
-fn looks(node_id: u64) -> DrainNodesRequest {
+fn drain_dry_run(node_id: u64) -> DrainNodesRequest {
     let dry_run = true;
     DrainNodesRequest {
         dry_run,
-        ..drain(node_id)
+        ..drain_request(node_id)
     }
 }
 
-/// Who votes, as a node knows.
-async fn voters(node: &Process) -> Vec<u64> {
+/// Returns the voters known to a node.
+async fn voter_ids(node: &Process) -> Vec<u64> {
     let members = node.status().await.map(|status| status.members);
     let voters = members.unwrap_or_default().into_iter().filter(|m| m.voter);
     voters.map(|m| m.node_id).collect()
 }
 
-/// Why a node takes no agent.
-async fn refusal(node: &Process, epoch: u64) -> String {
-    let refused = Desktop::open(node, epoch).await.err();
-    let refused = refused.expect("nobody is taken in");
-    assert_eq!(refused.code(), Code::Unavailable, "{refused:?}");
-    refused.message().to_owned()
+/// Returns the error with which a node rejects an agent.
+async fn expect_session_error(node: &Process, epoch: u64) -> String {
+    let rejected = Desktop::open(node, epoch).await.err();
+    let rejected = rejected.expect("the session is rejected");
+    assert_eq!(rejected.code(), Code::Unavailable, "{rejected:?}");
+    rejected.message().to_owned()
 }
 
-/// Arguments by which node 4 asks to come in.
-fn joining(nodes: &[Process]) -> [String; 2] {
+/// Returns the arguments with which node 4 joins.
+fn join_arguments(nodes: &[Process]) -> [String; 2] {
     [
         format!("--join={},{}", nodes[0].listen, nodes[1].listen),
         "--join-token=mjoin.4.secret".to_owned(),
@@ -88,31 +87,31 @@ fn joining(nodes: &[Process]) -> [String; 2] {
 }
 
 #[tokio::test]
-async fn a_node_is_replaced_and_another_is_emptied_while_a_chat_goes_on() {
+async fn chats_survive_node_replacement_and_drain() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start(dir.path()).await;
     annas(&nodes).await;
 
-    // One is lost for good, and a new one takes its place without anybody's help.
+    // One node is lost permanently, and an invited node replaces it automatically.
     nodes[2].kill();
-    let ways = [nodes[0].channel.clone(), nodes[1].channel.clone()];
-    invite(&ways, 4, 3).await;
-    let joining = joining(&nodes);
+    let channels = [nodes[0].channel.clone(), nodes[1].channel.clone()];
+    invite(&channels, 4, 3).await;
+    let joining = join_arguments(&nodes);
     let joining: Vec<&str> = joining.iter().map(String::as_str).collect();
-    // The same machine with a new disk: the lost node's addresses are free.
+    // Reuse the addresses of the lost node, as its machine would with a new disk.
     let (listen, peer_listen) = (nodes[2].listen, nodes[2].peer_listen);
     let mut new = node(dir.path(), 4, listen, peer_listen, &joining);
     until("the new node votes in place of the lost one", async || {
-        voters(&nodes[0]).await == [1, 2, 4]
+        voter_ids(&nodes[0]).await == [1, 2, 4]
     })
     .await;
-    until("nobody is awaited any more", async || {
+    until("no invitation is pending", async || {
         let status = nodes[0].status().await;
         status.is_some_and(|status| status.invited.is_empty())
     })
     .await;
-    // As if the answer had been lost: it is the same invitation, and no other.
-    invite(&ways, 4, 3).await;
+    // A retry after a lost response creates no second invitation.
+    invite(&channels, 4, 3).await;
     let status = nodes[0].status().await.expect("it answers");
     assert!(status.invited.is_empty(), "{status:?}");
 
@@ -126,16 +125,16 @@ async fn a_node_is_replaced_and_another_is_emptied_while_a_chat_goes_on() {
     });
     let offer = offer.await.expect("an offer");
     let second = offer.chat.expect("of a chat").chat_id;
-    let marked = drained(&ways, drain(1)).await.expect("a majority is left");
+    let marked = send_drain(&channels, drain_request(1)).await.expect("a majority is left");
     assert_eq!(marked.drain.expect("it is").by, "operator:ann");
     until("the node knows", async || {
         let status = nodes[0].status().await;
         status.is_some_and(|status| status.not_ready.contains("--undo"))
     })
     .await;
-    let told = refusal(&nodes[0], desktop.epoch).await;
-    assert!(told.contains("this node is drained; use another node"), "{told}");
-    // Their turn to go comes within two seconds; but they get to answer first.
+    let message = expect_session_error(&nodes[0], desktop.epoch).await;
+    assert!(message.contains("this node is drained; use another node"), "{message}");
+    // The session is due to move within two seconds, but the agent may answer the offer first.
     let goes = timeout(Duration::from_secs(3), desktop.next(|_| None::<()>));
     assert!(goes.await.is_err(), "an offer is open");
     desktop
@@ -158,20 +157,20 @@ async fn a_node_is_replaced_and_another_is_emptied_while_a_chat_goes_on() {
     assert_eq!(chats, both);
     assert_eq!(anna(&nodes[1]).await.presence(), Presence::Available);
     until(
-        "nobody works through it, and it does not lead",
+        "the node has no agents and is not the leader",
         async || {
-            let told = drained(&ways, looks(1)).await;
-            told.is_ok_and(|node| node.agents == 0 && !node.leader)
+            let response = send_drain(&channels, drain_dry_run(1)).await;
+            response.is_ok_and(|node| node.agents == 0 && !node.leader)
         },
     )
     .await;
 
-    // No majority would be left without a second one.
-    let too_many = drained(&ways, drain(2)).await.expect_err("refused");
+    // Draining a second node would leave no majority.
+    let too_many = send_drain(&channels, drain_request(2)).await.expect_err("rejected");
     assert_eq!(too_many.code(), Code::FailedPrecondition, "{too_many:?}");
     let retry = too_many.get_details_retry_info();
     assert!(retry.is_none(), "time does not help: {too_many:?}");
-    // It stays emptied when it starts again, until somebody undoes it.
+    // The drain persists across restarts until it is undone.
     nodes[0].kill();
     nodes[0].restart();
     until("it is back, and knows", async || {
@@ -179,44 +178,44 @@ async fn a_node_is_replaced_and_another_is_emptied_while_a_chat_goes_on() {
         status.is_some_and(|status| status.not_ready.contains("--undo"))
     })
     .await;
-    refusal(&nodes[0], moved.epoch).await;
+    expect_session_error(&nodes[0], moved.epoch).await;
     let undo = DrainNodesRequest {
         request_id: "undo".into(),
         undo: true,
-        ..drain(1)
+        ..drain_request(1)
     };
-    drained(&ways, undo).await.expect("undone");
-    until("it takes people in again", async || {
+    send_drain(&channels, undo).await.expect("undone");
+    until("the node accepts agents again", async || {
         Desktop::open(&nodes[0], moved.epoch).await.is_ok()
     })
     .await;
 
-    // With another one lost, none can be spared, and none taken out.
+    // With one node down, no other can be drained or removed.
     new.kill();
-    until("its silence is noticed", async || {
-        drained(&ways, looks(2)).await.is_err()
+    until("the node is detected as down", async || {
+        send_drain(&channels, drain_dry_run(2)).await.is_err()
     })
     .await;
-    let remove = persist(&ways, 0, async |way| {
-        let ask = RemoveMemberRequest { node_id: 2 };
-        AdminServiceClient::new(way).remove_member(ask).await
+    let remove = persist(&channels, 0, async |channel| {
+        let request = RemoveMemberRequest { node_id: 2 };
+        AdminServiceClient::new(channel).remove_member(request).await
     });
-    let refused = remove.await.map(drop).expect_err("refused");
-    assert_eq!(refused.code(), Code::FailedPrecondition, "{refused:?}");
-    assert!(refused.message().contains("a majority needs"), "{refused:?}");
+    let rejected = remove.await.map(drop).expect_err("rejected");
+    assert_eq!(rejected.code(), Code::FailedPrecondition, "{rejected:?}");
+    assert!(rejected.message().contains("a majority needs"), "{rejected:?}");
     nodes[..2].iter_mut().for_each(Process::assert_alive);
 }
 
 #[tokio::test]
-async fn an_invited_node_keeps_its_place_until_it_is_removed_and_takes_nothing_in_then() {
+async fn invited_node_keeps_its_id_until_removed() {
     let (dir, other_dir) = (tempfile::tempdir(), tempfile::tempdir());
     let (dir, other_dir) = (dir.expect("a directory"), other_dir.expect("a directory"));
     let nodes = start(dir.path()).await;
     annas(&nodes).await;
-    let ways: Vec<Channel> = nodes.iter().map(|node| node.channel.clone()).collect();
-    invite(&ways, 4, 0).await;
+    let channels: Vec<Channel> = nodes.iter().map(|node| node.channel.clone()).collect();
+    invite(&channels, 4, 0).await;
     let ports = meridian_cluster::free_ports(4).expect("ports");
-    let joining = joining(&nodes);
+    let joining = join_arguments(&nodes);
     let joining: Vec<&str> = joining.iter().map(String::as_str).collect();
     let invited = node(dir.path(), 4, ports[0], ports[1], &joining);
     until("the invited node is ready", async || {
@@ -225,10 +224,10 @@ async fn an_invited_node_keeps_its_place_until_it_is_removed_and_takes_nothing_i
     })
     .await;
 
-    // Another machine with the same invitation does not push it out.
+    // Another machine with the same invitation cannot displace it.
     let second = node(other_dir.path(), 4, ports[2], ports[3], &joining);
     until(
-        "the second one is told why it is not taken in",
+        "the second node logs why it cannot join",
         async || second.last_words().contains("is already running at"),
     )
     .await;
@@ -238,47 +237,47 @@ async fn an_invited_node_keeps_its_place_until_it_is_removed_and_takes_nothing_i
     let address = member.map(|m| m.peer_address.clone());
     assert_eq!(address, Some(ports[1].to_string()));
 
-    // A voter is not moved to where it does not answer.
-    let moved = persist(&ways, 0, async |way| {
+    // A voter's address cannot change to one where it is unreachable.
+    let moved = persist(&channels, 0, async |channel| {
         let member = Some(Member {
             node_id: 2,
             region_id: "r2".into(),
             peer_address: ports[3].to_string(),
             ..Default::default()
         });
-        AdminServiceClient::new(way)
+        AdminServiceClient::new(channel)
             .add_learner(AddLearnerRequest { member })
             .await
     });
-    let refused = moved.await.map(drop).expect_err("refused");
+    let rejected = moved.await.map(drop).expect_err("rejected");
     assert!(
-        refused.message().contains("does not answer at"),
-        "{refused:?}"
+        rejected.message().contains("does not answer at"),
+        "{rejected:?}"
     );
 
-    let removed = persist(&ways, 0, async |way| {
-        let ask = RemoveMemberRequest { node_id: 4 };
-        AdminServiceClient::new(way).remove_member(ask).await
+    let removed = persist(&channels, 0, async |channel| {
+        let request = RemoveMemberRequest { node_id: 4 };
+        AdminServiceClient::new(channel).remove_member(request).await
     });
     removed.await.expect("it is removed");
-    until("the removed node takes nobody in", async || {
+    until("the removed node is not ready", async || {
         let status = invited.status().await;
         status.is_some_and(|status| !status.not_ready.is_empty())
     })
     .await;
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         request_id: "late".into(),
         visitor_id: "late".into(),
         queue_id: "support".into(),
         ..Default::default()
     };
     let mut visitor = VisitorServiceClient::new(invited.channel.clone());
-    let refused = visitor.start_chat(ask).await.expect_err("refused");
-    assert_eq!(refused.code(), Code::Unavailable, "{refused:?}");
+    let rejected = visitor.start_chat(request).await.expect_err("rejected");
+    assert_eq!(rejected.code(), Code::Unavailable, "{rejected:?}");
 }
 
-/// An argument by which a node claims to support a feature level.
-fn supports(level: u32) -> String {
+/// Returns the argument that sets a node's supported feature level.
+fn feature_level_argument(level: u32) -> String {
     format!("--supported-feature-level={level}")
 }
 
@@ -288,8 +287,8 @@ async fn the_feature_level_rises_once_every_node_supports_it() {
     let now = meridian_routing::feature_level::SUPPORTED;
     let next = now + 1;
     let version = |id| if id == 3 { now } else { next };
-    let mut nodes = start_each(dir.path(), |id| vec![supports(version(id))]).await;
-    // Longer than the leader takes to look again; there is no event for what does not happen.
+    let mut nodes = start_each(dir.path(), |id| vec![feature_level_argument(version(id))]).await;
+    // Wait longer than the leader's check interval. There is no event to wait for.
     sleep(Duration::from_secs(4)).await;
     for node in &nodes {
         let status = node.status().await.expect("it answers");
@@ -299,10 +298,10 @@ async fn the_feature_level_rises_once_every_node_supports_it() {
 
     let old = nodes[2].arguments.clone();
     nodes[2].kill();
-    nodes[2].arguments.push(supports(next));
+    nodes[2].arguments.push(feature_level_argument(next));
     nodes[2]
         .arguments
-        .retain(|argument| *argument != supports(now));
+        .retain(|argument| *argument != feature_level_argument(now));
     nodes[2].restart();
     for node in &nodes {
         until("the level rises", async || {
@@ -312,7 +311,7 @@ async fn the_feature_level_rises_once_every_node_supports_it() {
         .await;
     }
 
-    // The old version refuses the data from then on.
+    // From now on, the old version rejects the data.
     nodes[2].kill();
     nodes[2].arguments = old;
     nodes[2].restart();

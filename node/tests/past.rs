@@ -1,6 +1,7 @@
-//! What was decided long ago, explained as of then, on real processes: across snapshots, a purged log and restarts.
+//! Tests replay of past routing decisions on real processes, across snapshots, log purging and
+//! restarts.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use cluster::desktop::{Desktop, start_chat};
@@ -14,36 +15,36 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use tonic::{Code, Status};
 
-/// How many agents serve the queue; more than a decision records.
+/// Number of agents in the queue; more than a decision records.
 const AGENTS: usize = 40;
 
-async fn explain(
+async fn explain_at(
     node: &Process,
     chat_id: &str,
     then: Option<Then>,
 ) -> Result<ExplainChatResponse, Status> {
-    let ask = ExplainChatRequest {
+    let request = ExplainChatRequest {
         consistency: Consistency::Linearizable.into(),
         chat_id: chat_id.into(),
         then,
     };
-    let told = persist(std::slice::from_ref(&node.channel), 0, async |way| {
-        let mut client = SupervisorServiceClient::new(way);
-        client.explain_chat(ask.clone()).await
+    let response = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+        let mut client = SupervisorServiceClient::new(channel);
+        client.explain_chat(request.clone()).await
     });
-    Ok(told.await?.into_inner())
+    Ok(response.await?.into_inner())
 }
 
-/// So many chats that come and go, so that snapshots are taken and the log is purged.
-async fn traffic(node: &Process, chats: usize) {
+/// Starts and leaves many chats, to cause snapshots and log purging.
+async fn generate_traffic(node: &Process, chats: usize) {
     let visits = futures::stream::iter(0..chats).map(|n| async move {
         let chat_id = start_chat(node, &format!("visit {n}")).await.chat_id;
         let leave = LeaveChatRequest {
             request_id: format!("leave {n}"),
             chat_id,
         };
-        let left = persist(std::slice::from_ref(&node.channel), 0, async |way| {
-            VisitorServiceClient::new(way)
+        let left = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+            VisitorServiceClient::new(channel)
                 .leave_chat(leave.clone())
                 .await
         });
@@ -53,7 +54,7 @@ async fn traffic(node: &Process, chats: usize) {
 }
 
 #[tokio::test]
-async fn a_decision_is_explained_as_of_then_with_everybody_who_was_weighed() {
+async fn replay_explains_a_past_decision_with_all_candidates() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start(dir.path()).await;
     let mut agents = vec![agent("anna", "r1", "en", 2)];
@@ -66,13 +67,13 @@ async fn a_decision_is_explained_as_of_then_with_everybody_who_was_weighed() {
     let mut anna = Desktop::open_at(&nodes, 0).await;
     anna.be_available().await;
     assert_eq!(anna.accept_next().await, early);
-    let now = explain(&nodes[0], &early, None).await.expect("a story");
+    let now = explain_at(&nodes[0], &early, None).await.expect("a timeline");
     let offered = now.events.iter().find(|e| e.what == "offered");
     let offered = offered.expect("it was offered").clone();
     assert!(offered.candidates.len() < AGENTS, "a sample is recorded");
     drop(anna);
 
-    traffic(&nodes[1], 700).await;
+    generate_traffic(&nodes[1], 700).await;
     for node in &nodes {
         until("two snapshots are taken", async || {
             let status = node.status().await;
@@ -81,62 +82,62 @@ async fn a_decision_is_explained_as_of_then_with_everybody_who_was_weighed() {
         .await;
     }
 
-    // From the newest snapshot on the commands lead to the state there is, and broke nothing on the way.
+    // Replay from the newest snapshot reproduces the current state and violates no invariant.
     for node in &nodes {
         let mut admin = AdminServiceClient::new(node.channel.clone());
         let examined = admin.examine(ExamineRequest {}).await;
-        let findings = examined.expect("looked over").into_inner().findings;
-        let told = |f: &&Finding| f.severity() == Severity::Critical || f.what.contains("commands");
-        assert_eq!(findings.iter().find(told), None);
+        let findings = examined.expect("diagnostics").into_inner().findings;
+        let is_problem = |f: &&Finding| f.severity() == Severity::Critical || f.what.contains("commands");
+        assert_eq!(findings.iter().find(is_problem), None);
     }
 
-    // Before the offer it waited, and nobody was there.
-    let mut stories = Vec::new();
+    // Before the offer, the chat was waiting and no agent was available.
+    let mut explanations = Vec::new();
     for node in &nodes {
         let then = Some(Then::AtIndex(offered.log_index - 1));
-        let told = explain(node, &early, then).await.expect("kept");
-        let chat = told.chat.as_ref().expect("the chat");
+        let response = explain_at(node, &early, then).await.expect("retained");
+        let chat = response.chat.as_ref().expect("the chat");
         assert_eq!(chat.phase(), ChatPhase::Waiting, "as it was then");
-        assert_eq!(told.candidates.len(), AGENTS);
-        let refused = |rule: &str| told.candidates.iter().filter(|c| c.rule == rule).count();
-        assert_eq!((refused("presence"), refused("language")), (20, 20));
-        assert!(told.waits.is_some() && told.events.len() == 1);
-        stories.push(told);
+        assert_eq!(response.candidates.len(), AGENTS);
+        let rejected = |rule: &str| response.candidates.iter().filter(|c| c.rule == rule).count();
+        assert_eq!((rejected("presence"), rejected("language")), (20, 20));
+        assert!(response.waits.is_some() && response.events.len() == 1);
+        explanations.push(response);
     }
-    assert!(stories.windows(2).all(|pair| pair[0] == pair[1]));
+    assert!(explanations.windows(2).all(|pair| pair[0] == pair[1]));
 
-    // When it was offered everybody was weighed.
+    // The replayed offer lists every agent as a candidate.
     let index = Some(Then::AtIndex(offered.log_index));
-    let told = explain(&nodes[2], &early, index).await.expect("kept");
+    let response = explain_at(&nodes[2], &early, index).await.expect("retained");
     assert_eq!(
-        told.chat.as_ref().expect("the chat").phase(),
+        response.chat.as_ref().expect("the chat").phase(),
         ChatPhase::Offered
     );
-    let weighed = &told.events.last().expect("the offer").candidates;
-    assert_eq!(weighed.len(), AGENTS);
-    assert!(told.events.last().expect("the offer").complete);
-    assert_eq!(weighed[0], offered.candidates[0], "chosen, and why");
-    assert_eq!(told.log_index, offered.log_index);
+    let candidates = &response.events.last().expect("the offer").candidates;
+    assert_eq!(candidates.len(), AGENTS);
+    assert!(response.events.last().expect("the offer").complete);
+    assert_eq!(candidates[0], offered.candidates[0], "chosen, and why");
+    assert_eq!(response.log_index, offered.log_index);
 
-    // By the time of day; before it came there was nothing.
+    // Query by time. A time before the chat's arrival is rejected.
     let at = Some(Then::AtMs(offered.at_ms));
-    let by_time = explain(&nodes[0], &early, at).await.expect("kept");
+    let by_time = explain_at(&nodes[0], &early, at).await.expect("retained");
     assert!(by_time.log_index >= offered.log_index && by_time.at_ms <= offered.at_ms);
     let arrived = now.chat.as_ref().expect("the chat").arrived_ms;
-    let before = explain(&nodes[0], &early, Some(Then::AtMs(arrived - 1))).await;
+    let before = explain_at(&nodes[0], &early, Some(Then::AtMs(arrived - 1))).await;
     let before = before.expect_err("it had not arrived");
     assert_eq!(before.code(), Code::InvalidArgument, "{before}");
 
-    // A node that comes back knows it still; one that is told to keep nothing says so.
+    // Replay works after a restart, and returns an error if retention is off.
     nodes[2].kill();
     nodes[2].restart();
-    let again = explain(&nodes[2], &early, index).await.expect("kept");
-    assert_eq!(again, told);
+    let again = explain_at(&nodes[2], &early, index).await.expect("retained");
+    assert_eq!(again, response);
     nodes[2].kill();
     nodes[2].arguments.extend(["--past-mib".into(), "0".into()]);
     nodes[2].restart();
-    let gone = explain(&nodes[2], &early, index).await;
+    let gone = explain_at(&nodes[2], &early, index).await;
     let gone = gone.expect_err("nothing is kept");
     assert_eq!(gone.code(), Code::FailedPrecondition, "{gone}");
-    assert!(explain(&nodes[0], &early, index).await.is_ok());
+    assert!(explain_at(&nodes[0], &early, index).await.is_ok());
 }

@@ -1,7 +1,7 @@
-//! What becomes of agents' sessions when their node freezes, loses the cluster, or stops in order; on real
-//! processes.
+//! Tests agent sessions on real processes whose node freezes, is isolated, or shuts down
+//! gracefully.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
 use std::time::Duration;
@@ -19,7 +19,7 @@ use tonic::Code;
 use tonic_types::StatusExt as _;
 
 #[tokio::test]
-async fn a_frozen_nodes_agents_resume_elsewhere_with_their_chats_and_it_knows_when_it_wakes() {
+async fn sessions_of_a_frozen_node_resume_elsewhere() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start(dir.path()).await;
     annas(&nodes).await;
@@ -43,12 +43,12 @@ async fn a_frozen_nodes_agents_resume_elsewhere_with_their_chats_and_it_knows_wh
     );
 
     nodes[frozen].signal("CONT");
-    // It learns of its loss first, or of the newer session: either way the old stream takes nothing more.
-    let told = there.next(|event| match event {
+    // The node first sees either its loss or the newer session. Both end the old stream.
+    let response = there.next(|event| match event {
         Event::Fenced(fenced) => Some(fenced.epoch),
         _ => None,
     });
-    match told.await {
+    match response.await {
         Ok(epoch) => assert_eq!(epoch, here.epoch),
         Err(ended) => assert_eq!(ended.code(), Code::Unavailable, "{ended}"),
     }
@@ -56,7 +56,7 @@ async fn a_frozen_nodes_agents_resume_elsewhere_with_their_chats_and_it_knows_wh
 }
 
 #[tokio::test]
-async fn of_a_lost_region_those_who_come_back_keep_their_chats_and_the_others_chats_keep_their_place()
+async fn region_loss_keeps_resumed_chats_and_requeues_the_rest()
  {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start(dir.path()).await;
@@ -67,14 +67,14 @@ async fn of_a_lost_region_those_who_come_back_keep_their_chats_and_the_others_ch
     let agents = [("anna", 2), ("bela", 2), ("carl", 1)];
     let agents = agents.map(|(id, capacity)| agent(id, "r1", "en", capacity));
     put(&nodes, always_open(queue, agents.into())).await;
-    // The region that leads is lost, so all of them fail over at once.
+    // Lose the leader's region, so that the leader and the agents fail over together.
     let lost = leader(&nodes).await;
     let (here, there) = ((lost + 1) % 3, (lost + 2) % 3);
 
-    // Each has a chat, and an offer that stands open; then others come, for whom nobody is free.
-    let way = nodes[lost].channel.clone();
+    // Each agent has a chat and an open offer. Later chats find no free agent.
+    let channel = nodes[lost].channel.clone();
     let mut anna_was = Desktop::open(&nodes[lost], 0).await.expect("a session");
-    let mut bela_was = Desktop::of("bela", &way, 0, 2_000)
+    let mut bela_was = Desktop::of("bela", &channel, 0, 2_000)
         .await
         .expect("a session");
     let mut chats = Vec::new();
@@ -101,7 +101,8 @@ async fn of_a_lost_region_those_who_come_back_keep_their_chats_and_the_others_ch
         known(&nodes[here], "anna").await.presence == i32::from(Presence::Lost)
     })
     .await;
-    // Anna comes back in time: hers is hers, and the first in line is again the one she was offered.
+    // Anna resumes in time and keeps her chat. The chat she was offered is first in the queue
+    // again.
     let mut anna_is = Desktop::open(&nodes[here], anna_was.epoch)
         .await
         .expect("resumed");
@@ -110,58 +111,58 @@ async fn of_a_lost_region_those_who_come_back_keep_their_chats_and_the_others_ch
     assert_eq!(held, [&chats[0].chat_id]);
     assert_eq!(anna_is.accept_next().await, chats[1].chat_id);
     // Bela does not.
-    until("bela is given up", async || {
+    until("bela's grace period expires", async || {
         known(&nodes[here], "bela").await.presence == i32::from(Presence::Offline)
     })
     .await;
     assert_eq!(line(&nodes[here]).await, [2, 3, 4, 5].map(place));
-    let way = nodes[there].channel.clone();
-    let mut carl = Desktop::of("carl", &way, 0, 20_000)
+    let channel = nodes[there].channel.clone();
+    let mut carl = Desktop::of("carl", &channel, 0, 20_000)
         .await
         .expect("a session");
     carl.be_available().await;
     assert_eq!(carl.accept_next().await, chats[2].chat_id);
 
-    // The region comes back and says that its sessions are over, and bela's desktop names the one of then.
+    // The node restarts and reports its sessions lost. Bela tries to resume the old session.
     nodes[lost].restart();
-    let way = nodes[lost].channel.clone();
+    let channel = nodes[lost].channel.clone();
     let again = Mutex::new(None);
-    until("the region takes agents again", async || {
-        let open = Desktop::of("bela", &way, bela_was.epoch, 20_000).await;
+    until("the region accepts agents again", async || {
+        let open = Desktop::of("bela", &channel, bela_was.epoch, 20_000).await;
         open.is_ok_and(|open| again.lock().replace(open).is_none())
     })
     .await;
     let mut bela_is = again.into_inner().expect("a session");
     assert!(
         bela_is.chats.is_empty(),
-        "the chat is somebody else's by now"
+        "the chat has been reassigned"
     );
-    bela_is.act(end(&chats[2])).await;
-    assert_ne!(bela_is.reply().await.code, 0, "and not for bela to end");
+    bela_is.act(end_chat_action(&chats[2])).await;
+    assert_ne!(bela_is.reply().await.code, 0, "bela must not end the chat");
     assert_eq!(line(&nodes[here]).await, [3, 4, 5].map(place));
     let (anna_now, carl_now) = (anna(&nodes[here]).await, known(&nodes[here], "carl").await);
     assert_eq!((anna_now.load, carl_now.load), (2, 1));
     for (desktop, chat) in [(&mut anna_is, &chats[0]), (&mut carl, &chats[2])] {
-        desktop.act(end(chat)).await;
+        desktop.act(end_chat_action(chat)).await;
         assert_eq!(desktop.reply().await.code, 0, "the session goes on");
     }
 }
 
-fn end(chat: &VisitorChat) -> Action {
+fn end_chat_action(chat: &VisitorChat) -> Action {
     Action::EndChat(EndChat {
         chat_id: chat.chat_id.clone(),
     })
 }
 
 #[tokio::test]
-async fn a_node_without_the_cluster_sends_its_agents_away_and_takes_them_back_after() {
+async fn isolated_node_disconnects_agents_until_it_rejoins() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start(dir.path()).await;
     annas(&nodes).await;
     let alone = (leader(&nodes).await + 1) % 3;
     let mut desktop = Desktop::open(&nodes[alone], 0).await.expect("a session");
     let chat = desktop.take_a_chat(&nodes[alone]).await;
-    // The majority will take the page for gone, so it must come back by another node.
+    // The majority will consider the visitor gone, so the visitor must reconnect to another node.
     let live = StartChatRequest {
         request_id: "live".into(),
         visitor_id: "live".into(),
@@ -180,31 +181,31 @@ async fn a_node_without_the_cluster_sends_its_agents_away_and_takes_them_back_af
     for other in [(alone + 1) % 3, (alone + 2) % 3] {
         nodes[other].kill();
     }
-    let told = desktop.next(|_| None::<()>).await.expect_err("sent away");
-    assert_eq!(told.code(), Code::Unavailable, "{told}");
-    let details = told.get_error_details();
+    let response = desktop.next(|_| None::<()>).await.expect_err("redirected");
+    assert_eq!(response.code(), Code::Unavailable, "{response}");
+    let details = response.get_error_details();
     assert_eq!(
         details.error_info().map(|i| i.reason.as_str()),
         Some("STREAM_ENDED")
     );
-    assert!(details.retry_info().is_some(), "and told when to try again");
-    let refused = Desktop::open(&nodes[alone], desktop.epoch).await;
-    assert!(refused.is_err(), "nobody is let in meanwhile");
-    let told = async {
+    assert!(details.retry_info().is_some(), "the error has a retry delay");
+    let rejected = Desktop::open(&nodes[alone], desktop.epoch).await;
+    assert!(rejected.is_err(), "an isolated node rejects sessions");
+    let response = async {
         loop {
-            if let Err(told) = page.message().await {
-                return told;
+            if let Err(response) = page.message().await {
+                return response;
             }
         }
     };
-    let told = timeout(Duration::from_secs(30), told).await;
+    let response = timeout(Duration::from_secs(30), response).await;
     assert_eq!(
-        told.expect("the page is sent away").code(),
+        response.expect("the page is sent away").code(),
         Code::Unavailable
     );
-    let refused = visitor.watch_chat(watch).await;
+    let rejected = visitor.watch_chat(watch).await;
     assert_eq!(
-        refused.map(drop).expect_err("not here").code(),
+        rejected.map(drop).expect_err("not here").code(),
         Code::Unavailable
     );
 
@@ -221,7 +222,7 @@ async fn a_node_without_the_cluster_sends_its_agents_away_and_takes_them_back_af
 }
 
 #[tokio::test]
-async fn a_node_that_stops_in_order_hands_on_its_agents_and_its_office() {
+async fn graceful_shutdown_moves_agents_and_leadership() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start(dir.path()).await;
     annas(&nodes).await;
@@ -230,25 +231,25 @@ async fn a_node_that_stops_in_order_hands_on_its_agents_and_its_office() {
     let chat = desktop.take_a_chat(&nodes[stops]).await;
 
     nodes[stops].signal("TERM");
-    let told = desktop.next(|_| None::<()>).await.expect_err("sent away");
-    assert_eq!(told.code(), Code::Unavailable, "{told}");
+    let response = desktop.next(|_| None::<()>).await.expect_err("redirected");
+    assert_eq!(response.code(), Code::Unavailable, "{response}");
     let other = (stops + 1) % 3;
     let mut here = Desktop::open_at(&nodes[other..=other], desktop.epoch).await;
     assert_eq!(here.chats.len(), 1, "the chat stays with its agent");
     here.act(Action::EndChat(EndChat { chat_id: chat })).await;
     assert_eq!(here.reply().await.code, 0);
-    assert!(nodes[stops].exit().await.success(), "it ends in order");
+    assert!(nodes[stops].exit().await.success(), "the node exits cleanly");
     let now = nodes[other].status().await.expect("a status").leader_id;
     assert_ne!(now, nodes[stops].id, "another leads");
 }
 
 #[tokio::test]
-async fn a_desktop_that_hangs_up_during_its_hello_leaves_no_session_behind() {
+async fn disconnect_during_hello_leaks_no_session() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start(dir.path()).await;
     annas(&nodes).await;
     for _ in 0..20 {
-        // Given up at some moment between the first byte and the welcome.
+        // Cancel at some point between the first byte and the welcome.
         let opening = Desktop::open(&nodes[0], 0);
         let _ = timeout(Duration::from_millis(1), opening).await;
     }
