@@ -549,7 +549,7 @@ async fn audit_log_records_the_authenticated_actor() {
         status
             .expect_err("rejected")
             .message()
-            .contains("32 of a SHA-256")
+            .contains("32-byte SHA-256")
     );
     let mut visitor = fixture.visitor();
     visitor

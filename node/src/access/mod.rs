@@ -35,7 +35,7 @@ use crate::driver::Driver;
 use crate::ingress::CallSource;
 use crate::metrics;
 use crate::tls::LogThrottle;
-use crate::services::{not_allowed, not_known, not_yet, overloaded, starting};
+use crate::services::{permission_denied, unauthenticated, starting_with_message, overloaded, starting};
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
 const GATEWAY_RATE_FACTOR: u32 = 100;
@@ -146,7 +146,7 @@ impl Principal {
     /// NOT_ALLOWED.
     pub fn check_agent(&self, id: &str) -> Result<(), Status> {
         match &self.scope {
-            Scope::One(name) if self.role != AccessRole::Operator && name != id => Err(not_allowed(
+            Scope::One(name) if self.role != AccessRole::Operator && name != id => Err(permission_denied(
                 format!("you are '{name}', and cannot work as another agent"),
             )),
             _ => Ok(()),
@@ -160,7 +160,7 @@ impl Principal {
     pub fn check_node(&self, id: NodeId) -> Result<(), Status> {
         match &self.scope {
             Scope::One(name) if self.role == AccessRole::Node && *name != id.to_string() => Err(
-                not_allowed(format!("the invitation is for node {name}, not node {id}")),
+                permission_denied(format!("the invitation is for node {name}, not node {id}")),
             ),
             _ => Ok(()),
         }
@@ -300,7 +300,7 @@ impl AccessControl {
             self.log_rejection(format!("{role} '{name}' may not call {path}"));
             return Err(match anonymous {
                 true => missing_credentials(),
-                false => not_allowed(format!("role {role} does not allow this")),
+                false => permission_denied(format!("role {role} does not allow this")),
             });
         }
         if !anonymous {
@@ -318,7 +318,7 @@ impl AccessControl {
             // Schemes are case-insensitive (RFC 9110).
             let token = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
             let Some((_, token)) = token else {
-                return Err(not_known("authorization must be `Bearer TOKEN`"));
+                return Err(unauthenticated("authorization must be `Bearer TOKEN`"));
             };
             let token = token.trim();
             if let Some(oidc) = &self.oidc
@@ -335,7 +335,7 @@ impl AccessControl {
                 }
                 metrics::observe_rejection("call", "unknown");
                 self.log_rejection("invalid, deleted or expired token".to_owned());
-                not_known("the token is not valid or has expired: get a new one")
+                unauthenticated("the token is not valid or has expired: get a new one")
             });
         }
         let identity = request.extensions().get::<Arc<Identity>>();
@@ -357,11 +357,11 @@ impl AccessControl {
     fn reject_oidc_token(&self, error: &OidcError) -> Status {
         let message = error.to_string();
         let (reason, status) = match error {
-            OidcError::KeysUnavailable => return not_yet(message),
+            OidcError::KeysUnavailable => return starting_with_message(message),
             OidcError::NoRole { .. } | OidcError::TooManyGroups { .. } => {
-                ("role", not_allowed(message.clone()))
+                ("role", permission_denied(message.clone()))
             }
-            _ => ("unknown", not_known(message.clone())),
+            _ => ("unknown", unauthenticated(message.clone())),
         };
         metrics::observe_rejection("call", reason);
         self.log_rejection(message);
@@ -395,7 +395,7 @@ impl AccessControl {
 }
 
 fn missing_credentials() -> Status {
-    not_known(
+    unauthenticated(
         "authentication required: use a client certificate (meridian certs client), or send \
          `authorization: Bearer` with an API key (meridian keys create)",
     )

@@ -9,8 +9,8 @@ use meridian_routing::command::Command;
 use meridian_routing::limits::TIME_MAX;
 use tonic::{Request, Response, Status};
 
-use super::status::{failed, invalid};
-use super::{digest, origin, request_key, signed, who};
+use super::status::{driver_status, invalid};
+use super::{parse_digest, origin_of, request_key, audit_actor, principal_of};
 use crate::access::AccessRole;
 use crate::convert::view;
 use crate::driver::Driver;
@@ -38,7 +38,7 @@ fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
         let problem = format!("'{}' is unknown; give one of {roles}", key.role);
         return Err(invalid("api_key.role", &problem));
     }
-    let secret = digest("secret_sha256", &request.secret_sha256)?;
+    let secret = parse_digest("secret_sha256", &request.secret_sha256)?;
     Ok(access::ApiKey {
         id: key.api_key_id,
         role: key.role,
@@ -59,15 +59,15 @@ impl AccessService for AccessHandler {
         &self,
         request: Request<CreateApiKeyRequest>,
     ) -> Result<Response<CreateApiKeyResponse>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let key = new_key(&request)?;
         let (id, name) = (request_key(&request.request_id, &request)?, key.id.clone());
         let command = Command::PutApiKey(key);
         let written = self
             .driver
-            .write(id, signed(&principal, request.actor)?, origin, command);
-        written.await.map_err(|e| failed(&e))?;
+            .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        written.await.map_err(|e| driver_status(&e))?;
         let state = self.driver.state();
         Ok(Response::new(CreateApiKeyResponse {
             // The key may have been deleted in the meantime.
@@ -79,7 +79,7 @@ impl AccessService for AccessHandler {
         &self,
         _: Request<ListApiKeysRequest>,
     ) -> Result<Response<ListApiKeysResponse>, Status> {
-        self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+        self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         let state = self.driver.state();
         Ok(Response::new(ListApiKeysResponse {
             api_keys: state.api_keys().values().map(view::api_key).collect(),
@@ -90,14 +90,14 @@ impl AccessService for AccessHandler {
         &self,
         request: Request<DeleteApiKeyRequest>,
     ) -> Result<Response<DeleteApiKeyResponse>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let command = Command::RemoveApiKey { id: request.api_key_id };
         let written = self
             .driver
-            .write(id, signed(&principal, request.actor)?, origin, command);
-        written.await.map_err(|e| failed(&e))?;
+            .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        written.await.map_err(|e| driver_status(&e))?;
         Ok(Response::new(DeleteApiKeyResponse {}))
     }
 
@@ -105,7 +105,7 @@ impl AccessService for AccessHandler {
         &self,
         request: Request<RevokeTokensRequest>,
     ) -> Result<Response<RevokeTokensResponse>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let command = Command::SignTokens {
@@ -114,8 +114,8 @@ impl AccessService for AccessHandler {
         };
         let written = self
             .driver
-            .write(id, signed(&principal, request.actor)?, origin, command);
-        written.await.map_err(|e| failed(&e))?;
+            .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        written.await.map_err(|e| driver_status(&e))?;
         Ok(Response::new(RevokeTokensResponse {}))
     }
 
@@ -134,11 +134,11 @@ impl AccessService for AccessHandler {
                 return Err(invalid("page_size", &problem));
             }
         };
-        self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+        self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         // Read the end of the chain first. Newer records are left for the next call.
         let end = self.driver.state().meta().audit;
         let records = self.driver.read_audit_records(ask.from_number, size.into()).await;
-        let records = records.map_err(|e| failed(&e))?.into_iter();
+        let records = records.map_err(|e| driver_status(&e))?.into_iter();
         Ok(Response::new(ListAuditRecordsResponse {
             records: records
                 .filter(|record| record.number <= end.records)

@@ -7,7 +7,7 @@ use meridian_routing::ids::*;
 use meridian_routing::model::{Presence as Chosen, Purpose as What, Tracking};
 use tonic::Status;
 
-use super::status::{invalid, rejected};
+use super::status::{invalid, reject_status};
 use crate::convert::api;
 
 /// Default time until an escalated chat is due, in ms: one day.
@@ -108,7 +108,7 @@ pub(super) fn action_to_command(
                     ));
                 }
             },
-            to: api::destination(a.to.as_ref()).map_err(|r| rejected(&r))?,
+            to: api::destination(a.to.as_ref()).map_err(|r| reject_status(&r))?,
             patience_ms: a.patience_ms,
             note: a.note,
         },

@@ -20,11 +20,11 @@ use super::backup;
 use super::leadership;
 use super::members;
 use super::nodes;
-use super::pages::{self, Listing};
+use super::pagination::{self, Paginator};
 use super::plan::ApplyPlan;
-use super::status::{Reason, conflict, failed, invalid, not_found, plain, rejected};
+use super::status::{StatusReason, conflict, driver_status, invalid, not_found, status_with_reason, reject_status};
 use super::time;
-use super::{fresh, origin, request_key, signed, who};
+use super::{is_linearizable, origin_of, request_key, audit_actor, principal_of};
 use crate::access::Principal;
 use crate::blocking::{spawn_blocking, block_in_place};
 use crate::convert::{api, view};
@@ -79,7 +79,7 @@ impl AdminHandler {
             return Ok(known);
         }
         let then = self.driver.configuration_at(version).await;
-        let then = then.map_err(|e| failed(&e))?.ok_or_else(|| {
+        let then = then.map_err(|e| driver_status(&e))?.ok_or_else(|| {
             not_found(
                 "version",
                 "version of the configuration",
@@ -94,8 +94,8 @@ impl AdminHandler {
     /// Returns the Raft status after a linearizable read, because membership changes also go
     /// through the log.
     async fn linearizable_status(&self) -> Result<raft::RaftStatus, Status> {
-        self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
-        Ok(self.driver.group().map_err(|e| failed(&e))?.status())
+        self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+        Ok(self.driver.group().map_err(|e| driver_status(&e))?.status())
     }
 
     /// Returns the current Raft status, or NOT_FOUND if `id` is not a member.
@@ -110,7 +110,7 @@ impl AdminHandler {
     /// Audits an action that has no command of its own. Runs in the background, because backups
     /// must work without a leader.
     fn record_audit(&self, principal: &Principal, what: String) {
-        let Ok(actor) = signed(principal, String::new()) else {
+        let Ok(actor) = audit_actor(principal, String::new()) else {
             return;
         };
         let driver = self.driver.clone();
@@ -139,7 +139,7 @@ impl AdminHandler {
             handed::Request::Remove(id) => format!("removed node {id}"),
             _ => "changed the membership".to_owned(),
         };
-        self.driver.change_cluster(change).await.map_err(|e| failed(&e))?;
+        self.driver.change_cluster(change).await.map_err(|e| driver_status(&e))?;
         self.record_audit(principal, what);
         let status = self.linearizable_status().await?;
         Ok(Response::new(MembershipResponse {
@@ -167,16 +167,16 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<ApplyRequest>,
     ) -> Result<Response<ApplyResponse>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
-        let actor = signed(&principal, request.actor.clone())?;
-        self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
+        self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         let now = self.driver.now();
         let plan = {
             let state = self.driver.state();
             if let Some(done) = state.cached_request(&actor, &id.id).filter(|_| !request.dry_run) {
-                done.check_repeat(&id.digest).map_err(|r| rejected(&r))?;
+                done.check_repeat(&id.digest).map_err(|r| reject_status(&r))?;
                 return Ok(Response::new(ApplyResponse {
                     log_index: done.index,
                     already_applied: true,
@@ -205,7 +205,7 @@ impl AdminService for AdminHandler {
                 Command::Configure(plan.changes),
             )
             .await
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| driver_status(&e))?;
         // The same request may have been in flight twice. Only the first takes effect.
         let first = self.driver.state().cached_request(&actor, &id.id).map(|r| r.index);
         if let Some(first) = first.filter(|first| *first != written.index) {
@@ -228,10 +228,10 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<CloseNowRequest>,
     ) -> Result<Response<CloseNowResponse>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
-        let actor = signed(&principal, request.actor.clone())?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
         let what = match request.what {
             Some(close_now_request::What::QueueId(id)) => CloseTarget::Queue(QueueId::from(id)),
             Some(close_now_request::What::RegionId(id)) => CloseTarget::Region(RegionId::from(id)),
@@ -257,7 +257,7 @@ impl AdminService for AdminHandler {
             .driver
             .write(id, actor, origin, command)
             .await
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| driver_status(&e))?;
         Ok(Response::new(CloseNowResponse {
             closed: view::closed(&self.driver.state()),
             log_index: written.index,
@@ -268,8 +268,8 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<ListClosedRequest>,
     ) -> Result<Response<ListClosedResponse>, Status> {
-        if fresh(request.into_inner().consistency)? {
-            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+        if is_linearizable(request.into_inner().consistency)? {
+            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         let state = self.driver.state();
         Ok(Response::new(ListClosedResponse {
@@ -283,22 +283,22 @@ impl AdminService for AdminHandler {
         request: Request<GetConfigurationRequest>,
     ) -> Result<Response<GetConfigurationResponse>, Status> {
         let ask = request.into_inner();
-        if fresh(ask.consistency)? {
-            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+        if is_linearizable(ask.consistency)? {
+            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         let whole = ask.page_size == 0 && ask.page_token.is_empty();
         let show = |state: &State| {
             let (configuration, next) = if whole {
                 (api::configuration(state), String::new())
             } else {
-                pages::configuration(state, ask.page_size, &ask.page_token)?
+                pagination::configuration_page(state, ask.page_size, &ask.page_token)?
             };
             Ok::<_, Status>((configuration, next, state.meta().clone()))
         };
         let newest = self.driver.state().meta().version;
         if ask.version.is_some_and(|version| version > newest) {
             // The caller may have seen this version on a node that is further ahead.
-            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         let former = {
             let state = self.driver.state();
@@ -332,9 +332,9 @@ impl AdminService for AdminHandler {
         request: Request<ListConfigurationVersionsRequest>,
     ) -> Result<Response<ListConfigurationVersionsResponse>, Status> {
         let ask = request.into_inner();
-        let paginator = Listing::new("versions", &[], ask.page_size, &ask.page_token)?;
-        if fresh(ask.consistency)? {
-            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+        let paginator = Paginator::new("versions", &[], ask.page_size, &ask.page_token)?;
+        if is_linearizable(ask.consistency)? {
+            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         let newest = self.driver.state().meta().version;
         let after = paginator
@@ -345,11 +345,11 @@ impl AdminService for AdminHandler {
         let mut versions = Vec::new();
         for number in (1..after).rev().take(paginator.size() + 1) {
             let found = self.driver.read_version(number, VERSION_OBJECTS_MAX).await;
-            if let Some((version, changed)) = found.map_err(|e| failed(&e))? {
+            if let Some((version, changed)) = found.map_err(|e| driver_status(&e))? {
                 versions.push((number.to_string(), view::version(&version, changed)));
             }
         }
-        let (versions, next_page_token) = paginator.page(versions.into_iter(), |(n, _)| n);
+        let (versions, next_page_token) = paginator.take_page(versions.into_iter(), |(n, _)| n);
         Ok(Response::new(ListConfigurationVersionsResponse {
             versions: versions.into_iter().map(|(_, version)| version).collect(),
             next_page_token,
@@ -360,7 +360,7 @@ impl AdminService for AdminHandler {
         &self,
         _: Request<ClusterStatusRequest>,
     ) -> Result<Response<ClusterStatusResponse>, Status> {
-        let group = self.driver.group().map_err(|e| failed(&e))?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
         let status = group.status();
         let (applied_index, state_hash) = block_in_place(|| group.state_hash());
         let mut waits = membership::promotion_blockers(&self.driver, group, &status);
@@ -372,7 +372,7 @@ impl AdminService for AdminHandler {
             });
             (state.meta().feature_level, invited.collect())
         };
-        let foundings = self.driver.read_cluster_origins().await.map_err(|e| failed(&e))?;
+        let foundings = self.driver.read_cluster_origins().await.map_err(|e| driver_status(&e))?;
         Ok(Response::new(ClusterStatusResponse {
             cluster_id: self.cluster_id.clone(),
             group_id: 1,
@@ -410,20 +410,20 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<InviteNodeRequest>,
     ) -> Result<Response<InviteNodeResponse>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
-        let actor = signed(&principal, request.actor.clone())?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
         let status = self.linearizable_status().await?;
         let is_retry = self.driver.state().cached_request(&actor, &id.id).is_some();
         let command = nodes::invite_command(&request, &status, is_retry)?;
         let written = self.driver.write(id, actor, origin, command).await;
-        let log_index = written.map_err(|e| failed(&e))?.index;
+        let log_index = written.map_err(|e| driver_status(&e))?.index;
         Ok(Response::new(InviteNodeResponse { log_index }))
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
-        let principal = who(&request);
+        let principal = principal_of(&request);
         let node = nodes::validate_join(
             &self.driver,
             (&self.cluster_id, &self.dial, &principal),
@@ -446,10 +446,10 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<AddLearnerRequest>,
     ) -> Result<Response<MembershipResponse>, Status> {
-        let principal = who(&request);
+        let principal = principal_of(&request);
         let member = request.into_inner().member.unwrap_or_default();
         let node = members::validate_member(&self.dial, "member", &member)?;
-        let group = self.driver.group().map_err(|e| failed(&e))?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
         members::check_address_free(group, member.node_id, &node.address)?;
         let node = handed::Node {
             id: member.node_id,
@@ -463,7 +463,7 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<PromoteRequest>,
     ) -> Result<Response<MembershipResponse>, Status> {
-        let principal = who(&request);
+        let principal = principal_of(&request);
         let id = request.into_inner().node_id;
         self.require_member(id).await?;
         self.change_membership(&principal, handed::Request::Promote(id)).await
@@ -473,12 +473,12 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<RemoveMemberRequest>,
     ) -> Result<Response<MembershipResponse>, Status> {
-        let principal = who(&request);
+        let principal = principal_of(&request);
         let id = request.into_inner().node_id;
         if id == 0 {
             return Err(invalid("node_id", "is 0; give the id of a member"));
         }
-        let status = self.driver.group().map_err(|e| failed(&e))?.status();
+        let status = self.driver.group().map_err(|e| driver_status(&e))?.status();
         leadership::check_removable(self.driver.state().meta().pin.as_ref(), &status, id)?;
         self.change_membership(&principal, handed::Request::Remove(id)).await
     }
@@ -487,11 +487,11 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<TransferLeaderRequest>,
     ) -> Result<Response<TransferLeaderResponse>, Status> {
-        let principal = who(&request);
+        let principal = principal_of(&request);
         let to = request.into_inner().node_id;
         let status = self.require_member(to).await?;
         leadership::check_transfer_target(self.driver.state().meta(), &status, to)?;
-        let group = self.driver.group().map_err(|e| failed(&e))?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
         if group.skewed_clocks().contains(&to) {
             let problem = format!(
                 "node {to}'s clock is far off, so it would give up leadership immediately; fix \
@@ -503,7 +503,7 @@ impl AdminService for AdminHandler {
         self.driver
             .change_cluster(handed::Request::TransferLeader(to))
             .await
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| driver_status(&e))?;
         self.record_audit(&principal, format!("transferred leadership to node {to}"));
         // The new leader's first commit ends the gap.
         let leader = self.linearizable_status().await?.leader;
@@ -525,13 +525,13 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<PinLeaderRequest>,
     ) -> Result<Response<PinLeaderResponse>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
-        let actor = signed(&principal, request.actor.clone())?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
         let command = leadership::pin_command(&request, &self.linearizable_status().await?)?;
         let written = self.driver.write(id, actor, origin, command).await;
-        let log_index = written.map_err(|e| failed(&e))?.index;
+        let log_index = written.map_err(|e| driver_status(&e))?.index;
         let leadership = Some(leadership::fetch_leadership(&self.driver).await?);
         Ok(Response::new(PinLeaderResponse {
             leadership,
@@ -543,15 +543,15 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<SetTimeRequest>,
     ) -> Result<Response<SetTimeResponse>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
-        let actor = signed(&principal, request.actor.clone())?;
-        let group = self.driver.group().map_err(|e| failed(&e))?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
         let command = time::set_time_command(&request, group.agreed_time())?;
         let before_ms = self.driver.now();
         let written = self.driver.write(id, actor, origin, command).await;
-        let log_index = written.map_err(|e| failed(&e))?.index;
+        let log_index = written.map_err(|e| driver_status(&e))?.index;
         Ok(Response::new(SetTimeResponse {
             before_ms,
             now_ms: self.driver.now(),
@@ -571,7 +571,7 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<SetLogFilterRequest>,
     ) -> Result<Response<SetLogFilterResponse>, Status> {
-        let principal = who(&request);
+        let principal = principal_of(&request);
         let request = request.into_inner();
         let lasts = match Duration::from_millis(request.for_ms.into()) {
             Duration::ZERO => LOG_FILTER_TTL,
@@ -600,7 +600,7 @@ impl AdminService for AdminHandler {
         &self,
         _: Request<ExamineRequest>,
     ) -> Result<Response<ExamineResponse>, Status> {
-        let group = self.driver.group().map_err(|e| failed(&e))?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let guard = self.diagnostics_lock.clone().lock_owned().await;
         let copy = Arc::new(self.driver.state().clone());
@@ -626,7 +626,7 @@ impl AdminService for AdminHandler {
         Ok(Response::new(ExamineResponse {
             log_index,
             now_ms,
-            findings: findings.map_err(|e| plain(Reason::Internal, e.to_string()))?,
+            findings: findings.map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?,
             took_ms: began.elapsed().as_millis() as u32,
         }))
     }
@@ -638,7 +638,7 @@ impl AdminService for AdminHandler {
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         let node = self.driver.node_id();
-        self.record_audit(&who(&request), format!("took a backup from node {node}"));
+        self.record_audit(&principal_of(&request), format!("took a backup from node {node}"));
         let moment = request.into_inner().then.map(|then| match then {
             backup_request::Then::AtMs(at) => ReplayPoint::At(at),
             backup_request::Then::AtIndex(index) => ReplayPoint::Index(index),
@@ -650,13 +650,13 @@ impl AdminService for AdminHandler {
         &self,
         _: Request<SnapshotRequest>,
     ) -> Result<Response<SnapshotResponse>, Status> {
-        let group = self.driver.group().map_err(|e| failed(&e))?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
         match timeout(SNAPSHOT_WAIT, group.take_snapshot()).await {
             Ok(Ok(log_index)) => Ok(Response::new(SnapshotResponse { log_index })),
-            Ok(Err(SnapshotError::Stopped(_))) => Err(failed(&WriteError::Stopping)),
-            Ok(Err(error)) => Err(failed(&WriteError::internal(error))),
-            Err(_) => Err(plain(
-                Reason::InProgress,
+            Ok(Err(SnapshotError::Stopped(_))) => Err(driver_status(&WriteError::Stopping)),
+            Ok(Err(error)) => Err(driver_status(&WriteError::internal(error))),
+            Err(_) => Err(status_with_reason(
+                StatusReason::InProgress,
                 "the snapshot is still running after a minute; retry to keep waiting",
             )),
         }

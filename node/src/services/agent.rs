@@ -23,8 +23,8 @@ use tonic_types::StatusExt as _;
 use tracing::{Instrument as _, Span};
 
 use super::actions::action_to_command;
-use super::status::{ended, failed, invalid, rejected};
-use super::{Unboxed, actor, origin, request_key, unboxed, who};
+use super::status::{stream_ended, driver_status, invalid, reject_status};
+use super::{UnboxingStream, format_actor, origin_of, request_key, unbox_stream, principal_of};
 use crate::access::Principal;
 use crate::convert::command::RequestKey;
 use crate::convert::view;
@@ -54,7 +54,7 @@ impl AgentHandler {
 }
 
 type ServerMessageSender = mpsc::Sender<Box<Result<ServerMessage, Status>>>;
-type ServerMessageStream = Unboxed<Result<ServerMessage, Status>>;
+type ServerMessageStream = UnboxingStream<Result<ServerMessage, Status>>;
 type AgentMessageStream = BoxStream<'static, Result<AgentMessage, Status>>;
 type SessionCommand = (RequestKey, Command);
 
@@ -67,7 +67,7 @@ impl AgentService for AgentHandler {
         &self,
         request: Request<Streaming<AgentMessage>>,
     ) -> Result<Response<ServerMessageStream>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let mut messages = request.into_inner();
         let first = tokio::time::timeout(HELLO_TIMEOUT, messages.message());
         let first = first
@@ -82,7 +82,7 @@ impl AgentService for AgentHandler {
     }
 
     async fn attend(&self, request: Request<Hello>) -> Result<Response<ServerMessageStream>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let id = self.driver.new_id().into();
         let silent = stream::pending().boxed();
         self.start_session(&principal, origin, id, request.into_inner(), silent)
@@ -90,7 +90,7 @@ impl AgentService for AgentHandler {
     }
 
     async fn act(&self, request: Request<ActRequest>) -> Result<Response<ActionReply>, Status> {
-        let (origin, principal) = (origin(&request), who(&request));
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         principal.check_agent(&request.agent_id)?;
         let (agent, epoch) = (AgentId::from(request.agent_id), request.epoch);
@@ -100,14 +100,14 @@ impl AgentService for AgentHandler {
         let command = action_to_command(agent.clone(), epoch, message.action)?;
         if matches!(command, Command::CloseTracked { .. }) {
             // Supervisors also use this command, so it has no session for the core to check.
-            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
             let state = self.driver.state();
-            state.check_session(&agent, epoch).map_err(|r| rejected(&r))?;
+            state.check_session(&agent, epoch).map_err(|r| reject_status(&r))?;
         }
         let by = session_actor(&agent, epoch);
         let origin = with_chat_trace(&self.driver, &command, origin);
         let written = self.driver.write(id.clone(), by, origin, command);
-        let written = written.await.map_err(|e| failed(&e))?;
+        let written = written.await.map_err(|e| driver_status(&e))?;
         Ok(Response::new(success_reply(id.id, written.index)))
     }
 }
@@ -123,10 +123,10 @@ impl AgentHandler {
         messages: AgentMessageStream,
     ) -> Result<Response<ServerMessageStream>, Status> {
         if !*self.driver.readiness().borrow() {
-            return Err(failed(&WriteError::Starting));
+            return Err(driver_status(&WriteError::Starting));
         }
         if self.driver.drain_deadline().borrow().is_some() {
-            return Err(failed(&WriteError::Drained));
+            return Err(driver_status(&WriteError::Drained));
         }
         principal.check_agent(&hello.agent_id)?;
         let (out, receive) = mpsc::channel(CHANNEL_CAPACITY);
@@ -147,14 +147,14 @@ impl AgentHandler {
         answer
             .await
             .map_err(|_| Status::internal("the session's task ended early"))??;
-        Ok(Response::new(unboxed(receive)))
+        Ok(Response::new(unbox_stream(receive)))
     }
 }
 
 /// Returns the actor of a session. Request ids are scoped to it, so each session can restart its
 /// numbering.
 fn session_actor(agent: &AgentId, epoch: Epoch) -> String {
-    actor("agent", &format!("{agent}/{epoch}"))
+    format_actor("agent", &format!("{agent}/{epoch}"))
 }
 
 /// The request and channels of a session that is not open yet.
@@ -182,7 +182,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         resume: resume_epoch,
         grace_ms: if grace_ms == 0 { DEFAULT_GRACE_MS } else { grace_ms },
     };
-    let actor = actor("agent", agent.as_str());
+    let actor = format_actor("agent", agent.as_str());
     let origin = opening.origin;
     let source = origin.source;
     let written = driver.write(opening.id, actor, origin, command).await;
@@ -193,7 +193,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
             return drop(opening.opened.send(Err(fault)));
         }
         // The write may still commit. That session has no stream, so it is later marked lost.
-        Err(e) => return drop(opening.opened.send(Err(failed(&e)))),
+        Err(e) => return drop(opening.opened.send(Err(driver_status(&e)))),
     };
     let held = driver.sessions().register(agent.clone(), epoch);
     // If the client has disconnected, the session finds its stream closed.
@@ -321,7 +321,7 @@ impl StreamSession {
 
     /// Ends the stream and asks the client to resume the session on another node.
     async fn redirect_client(&mut self, why: &str) -> Option<StreamSessionEnd> {
-        let gone = ended(&format!("{why}; resume the session on another node"));
+        let gone = stream_ended(&format!("{why}; resume the session on another node"));
         let _ = self.out.send(Box::new(Err(gone))).await;
         Some(StreamSessionEnd::Lost)
     }
@@ -379,7 +379,7 @@ impl StreamSession {
                         // The cluster declared this node lost. The session can resume within its
                         // grace period.
                         _ => {
-                            let gone = ended("the session was lost for a while; resume it");
+                            let gone = stream_ended("the session was lost for a while; resume it");
                             Some(Box::new(Err(gone)))
                         }
                     };
@@ -533,7 +533,7 @@ async fn execute_commands(
         let over = off && result.is_ok();
         let reply = match result {
             Ok(written) => success_reply(id.id, written.index),
-            Err(e) => error_reply(id.id, &failed(&e)),
+            Err(e) => error_reply(id.id, &driver_status(&e)),
         };
         if done.send(Some(Box::new(reply))).await.is_err() {
             return;

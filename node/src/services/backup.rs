@@ -7,7 +7,7 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::status::{Reason, past_failed, plain};
+use super::status::{StatusReason, replay_status, status_with_reason};
 use crate::blocking::spawn_blocking;
 use crate::backup::Backup;
 use crate::driver::Driver;
@@ -28,9 +28,9 @@ pub(super) fn stream_backup(
         let sent = match driver.create_backup(moment).await {
             Ok(backup) => {
                 let sent = send_all(Arc::new(backup), &send).await;
-                sent.map_err(|error| plain(Reason::Internal, error))
+                sent.map_err(|error| status_with_reason(StatusReason::Internal, error))
             }
-            Err(error) => Err(past_failed(&error)),
+            Err(error) => Err(replay_status(&error)),
         };
         if let Err(status) = sent {
             // The client may have disconnected.

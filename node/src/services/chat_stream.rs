@@ -10,8 +10,8 @@ use meridian_routing::state::{Chat, State};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::status::{ended, failed, not_found, rejected};
-use super::{Unboxed, unboxed};
+use super::status::{stream_ended, driver_status, not_found, reject_status};
+use super::{UnboxingStream, unbox_stream};
 use crate::drain::DrainTimer;
 use crate::driver::{WriteError, Driver};
 use crate::visitor_presence::VisitorPresence;
@@ -53,7 +53,7 @@ async fn look_back<T>(driver: &Driver, id: &ChatId, show: Show<T>) -> Result<Loo
     if let Some(now) = look(driver, id, show) {
         return Ok(now);
     }
-    let past = driver.read_closed_chat(id).await.map_err(|e| failed(&e))?;
+    let past = driver.read_closed_chat(id).await.map_err(|e| driver_status(&e))?;
     let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
     Ok(Look::new(&driver.state(), &past, show))
 }
@@ -76,26 +76,26 @@ pub(super) async fn watch<T>(
     pages: Option<&Arc<VisitorPresence>>,
     id: ChatId,
     show: Show<T>,
-) -> Result<Unboxed<Result<T, Status>>, Status>
+) -> Result<UnboxingStream<Result<T, Status>>, Status>
 where
     T: Clone + PartialEq + Send + 'static,
 {
     // An id is kept for as long as somebody watches, so its length is checked as in every call that names one.
     let named = Command::LeaveChat { chat: id.clone() };
-    named.validate().map_err(|r| rejected(&r))?;
+    named.validate().map_err(|r| reject_status(&r))?;
     if driver.drain_deadline().borrow().is_some() {
-        return Err(failed(&WriteError::Drained));
+        return Err(driver_status(&WriteError::Drained));
     }
     // Registered before the first look, so that no change falls between.
     let wake = driver.subscriptions().subscribe_chat(id.clone());
     if !driver.state().chats().contains_key(&id) {
         // This replica may lag behind the one that took the chat.
-        driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+        driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
     }
     let first = look_back(driver, &id, show).await?;
     let is_visitor = pages.is_some();
     if is_visitor && !first.closed && !*driver.readiness().borrow() {
-        return Err(failed(&WriteError::Starting));
+        return Err(driver_status(&WriteError::Starting));
     }
     let pages = pages.filter(|_| first.live);
     let page = pages.map(|pages| pages.register_page(driver, id.clone()));
@@ -135,12 +135,12 @@ where
             }
         }
     });
-    Ok(unboxed(receive))
+    Ok(unbox_stream(receive))
 }
 
 /// Tells a client to watch its chat on another node.
 async fn send_away<T>(client: &mpsc::Sender<Box<Result<T, Status>>>, why: &str) {
-    let gone = ended(&format!("{why}; watch the chat on another"));
+    let gone = stream_ended(&format!("{why}; watch the chat on another"));
     // Nobody may listen any more.
     let _ = client.send(Box::new(Err(gone))).await;
 }

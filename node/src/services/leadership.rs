@@ -10,7 +10,7 @@ use meridian_routing::pin::LeadershipPin;
 use meridian_routing::state::Meta;
 use tonic::Status;
 
-use super::status::{failed, invalid};
+use super::status::{driver_status, invalid};
 use crate::driver::Driver;
 use crate::raft;
 
@@ -19,9 +19,9 @@ use crate::raft;
 /// # Errors
 /// The known leader does not respond in time.
 pub(super) async fn fetch_leadership(driver: &Driver) -> Result<Leadership, Status> {
-    let group = driver.group().map_err(|e| failed(&e))?;
+    let group = driver.group().map_err(|e| driver_status(&e))?;
     let report = match group.status().leader {
-        Some(_) => driver.fetch_leadership().await.map_err(|e| failed(&e))?,
+        Some(_) => driver.fetch_leadership().await.map_err(|e| driver_status(&e))?,
         None => None,
     };
     let pin = driver.state().meta().pin.clone();

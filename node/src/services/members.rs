@@ -9,7 +9,7 @@ use meridian_tls::address::parse_address;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status};
 
-use super::status::{Reason, conflict, failed, invalid, plain};
+use super::status::{StatusReason, conflict, driver_status, invalid, status_with_reason};
 use crate::convert::view;
 use crate::dial::PeerDialer;
 use crate::driver::{WriteError, Driver};
@@ -33,7 +33,7 @@ pub(super) async fn bootstrap_cluster(
     (cluster_id, dial): (&str, &PeerDialer),
     request: Request<InitializeClusterRequest>,
 ) -> Result<InitializeClusterResponse, Status> {
-    let group = driver.group().map_err(|e| failed(&e))?;
+    let group = driver.group().map_err(|e| driver_status(&e))?;
     // Leave a quarter of the time for the round trip.
     let patience = grpc_timeout(&request).map(|patience| (patience * 3 / 4).min(LEADER_WAIT_MAX));
     let until = Instant::now() + patience.unwrap_or(group.timing().failover_bound());
@@ -57,7 +57,7 @@ pub(super) async fn bootstrap_cluster(
     match initialized.await {
         Ok(()) => {}
         Err(error @ MemberError::InitialVoterUnreachable(_)) => {
-            return Err(plain(Reason::Starting, error.to_string()));
+            return Err(status_with_reason(StatusReason::Starting, error.to_string()));
         }
         Err(MemberError::Rejected(why)) => {
             // This is a retry, or another member got the request and its message may still be in
@@ -84,7 +84,7 @@ pub(super) async fn bootstrap_cluster(
                 ));
             }
         }
-        Err(other) => return Err(failed(&WriteError::Internal(other.to_string()))),
+        Err(other) => return Err(driver_status(&WriteError::Internal(other.to_string()))),
     }
     // The first entry holds the membership, and the leader writes the second. Once that is applied,
     // a majority follows and this node knows both members and leader.

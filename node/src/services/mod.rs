@@ -1,4 +1,4 @@
-//! The gRPC services, a file each. They know the driver and the state, and nothing of storage.
+//! The gRPC services, one per file. They use the driver and the state, never storage.
 
 pub mod access;
 mod actions;
@@ -10,8 +10,8 @@ mod diff;
 mod leadership;
 mod members;
 mod nodes;
-pub mod pages;
-mod place_limit;
+pub mod pagination;
+mod waiting_limit;
 pub mod plan;
 mod status;
 pub mod supervisor;
@@ -37,21 +37,23 @@ use crate::driver::{WriteError, WriteOrigin};
 use crate::ingress::CallSource;
 use crate::telemetry;
 
-/// Largest message of anybody else: texts and lists are far below it. What is too large is refused before it is read.
+/// Maximum size of a non-admin message, far above the limits on texts and lists. Larger messages
+/// are rejected unread.
 pub const MESSAGE_BYTES_MAX: usize = 128 << 10;
-/// Largest message of an operator, either way: a configuration of a whole organisation.
+/// Maximum size of an admin request or response. It fits the configuration of a whole organisation.
 pub const ADMIN_BYTES_MAX: usize = 32 << 20;
 
-/// What a stream is sent through a channel. A channel sets room aside for 32 messages at once and mostly holds none, so what
-/// goes through those that many clients have is boxed.
-type Unboxed<T> = futures::stream::Map<ReceiverStream<Box<T>>, fn(Box<T>) -> T>;
+/// A stream of messages that pass through a channel in boxes.
+///
+/// A channel allocates 32 slots at once and is usually empty, so boxing saves memory per client.
+type UnboxingStream<T> = futures::stream::Map<ReceiverStream<Box<T>>, fn(Box<T>) -> T>;
 
-fn unboxed<T: 'static>(receive: mpsc::Receiver<Box<T>>) -> Unboxed<T> {
+fn unbox_stream<T: 'static>(receive: mpsc::Receiver<Box<T>>) -> UnboxingStream<T> {
     let open: fn(Box<T>) -> T = |boxed| *boxed;
     ReceiverStream::new(receive).map(open)
 }
 
-/// Checks a caller's request id, and notes with it what the request says.
+/// Validates a request id and pairs it with a digest of the request.
 fn request_key(id: &str, request: &impl Message) -> Result<RequestKey, Status> {
     if (1..=REQUEST_ID_BYTES_MAX).contains(&id.len()) {
         return Ok(RequestKey::new(id, request));
@@ -65,8 +67,8 @@ fn request_key(id: &str, request: &impl Message) -> Result<RequestKey, Status> {
     ))
 }
 
-/// Who asks, for the audit: a kind and a name. Request ids count per actor.
-fn actor(kind: &str, name: &str) -> String {
+/// Formats an actor for the audit log as `kind:name`. Request ids are scoped to the actor.
+fn format_actor(kind: &str, name: &str) -> String {
     if name.is_empty() {
         kind.to_owned()
     } else {
@@ -74,36 +76,37 @@ fn actor(kind: &str, name: &str) -> String {
     }
 }
 
-/// The digest of a secret, as it is given.
-fn digest(field: &str, given: &[u8]) -> Result<Digest, Status> {
+/// Parses the SHA-256 digest of a secret.
+fn parse_digest(field: &str, given: &[u8]) -> Result<Digest, Status> {
     given.try_into().map_err(|_| {
         let bytes = given.len();
-        let problem = format!("has {bytes} bytes; give the 32 of a SHA-256 of the secret");
+        let problem = format!("has {bytes} bytes; give the 32-byte SHA-256 digest of the secret");
         status::invalid(field, &problem)
     })
 }
 
-/// Who calls, as far as that was asked.
-fn who<T>(request: &Request<T>) -> Arc<Principal> {
+/// Returns the caller's principal, or the default if the request was not authenticated.
+fn principal_of<T>(request: &Request<T>) -> Arc<Principal> {
     request.extensions().get().cloned().unwrap_or_default()
 }
 
-/// Longest name of an operator: what the audit keeps, less the role before it.
-const SIGNED_BYTES_MAX: usize = NAME_BYTES_MAX - "operator:".len();
+/// Maximum length of an operator's name: the audit log's limit minus the role prefix.
+const ACTOR_NAME_BYTES_MAX: usize = NAME_BYTES_MAX - "operator:".len();
 
-/// Who asks, for the audit, where they call themselves `given`.
-fn signed(who: &Principal, given: String) -> Result<String, Status> {
-    let name = who.audit_name(given);
-    if name.len() > SIGNED_BYTES_MAX {
-        let problem = format!("has {} bytes; give at most {SIGNED_BYTES_MAX}", name.len());
+/// Returns the actor for the audit log. `given` is the name that the caller supplied.
+fn audit_actor(principal: &Principal, given: String) -> Result<String, Status> {
+    let name = principal.audit_name(given);
+    if name.len() > ACTOR_NAME_BYTES_MAX {
+        let problem = format!("has {} bytes; give at most {ACTOR_NAME_BYTES_MAX}", name.len());
         return Err(status::invalid("actor", &problem));
     }
-    Ok(actor(who.role.as_str(), &name))
+    Ok(format_actor(principal.role.as_str(), &name))
 }
 
-/// Where a call comes from, and the W3C trace context its write goes on with: that of this call's span where it is
-/// recorded, else the caller's own, empty when there is none.
-fn origin<T>(request: &Request<T>) -> WriteOrigin {
+/// Returns a request's source and the W3C trace context for its write.
+///
+/// Uses the current span if it is recorded, otherwise the caller's context, which may be empty.
+fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
     let here = telemetry::traceparent(&tracing::Span::current());
     let traceparent = if here.is_empty() {
         telemetry::extract_context(|name| request.metadata().get(name)?.to_str().ok())
@@ -112,40 +115,40 @@ fn origin<T>(request: &Request<T>) -> WriteOrigin {
     };
     let source = request.extensions().get::<CallSource>().copied();
     WriteOrigin {
-        // Whoever comes another way than through a connection shares one line.
+        // Requests without a connection share one write queue.
         source: Some(source.unwrap_or_default()),
         visitor: false,
         traceparent,
     }
 }
 
-/// A refusal because a node has too much in hand.
+/// Returns the error for an overloaded node.
 pub(crate) fn overloaded(message: impl Into<String>) -> Status {
-    status::plain(status::Reason::Overloaded, message)
+    status::status_with_reason(status::StatusReason::Overloaded, message)
 }
 
-/// A refusal because this node has yet to catch up.
+/// Returns the error for a node that is still catching up.
 pub(crate) fn starting() -> Status {
-    status::failed(&WriteError::Starting)
+    status::driver_status(&WriteError::Starting)
 }
 
-/// A refusal because this node has yet to learn what it needs for this.
-pub(crate) fn not_yet(message: impl Into<String>) -> Status {
-    status::plain(status::Reason::Starting, message)
+/// Returns a STARTING error for a request that needs data this node lacks so far.
+pub(crate) fn starting_with_message(message: impl Into<String>) -> Status {
+    status::status_with_reason(status::StatusReason::Starting, message)
 }
 
-/// A refusal because nobody knows who calls.
-pub(crate) fn not_known(message: impl Into<String>) -> Status {
-    status::plain(status::Reason::NotKnown, message)
+/// Returns the error for an unauthenticated caller.
+pub(crate) fn unauthenticated(message: impl Into<String>) -> Status {
+    status::status_with_reason(status::StatusReason::Unauthenticated, message)
 }
 
-/// A refusal because whoever calls may not.
-pub(crate) fn not_allowed(message: impl Into<String>) -> Status {
-    status::plain(status::Reason::NotAllowed, message)
+/// Returns the error for a caller that lacks permission.
+pub(crate) fn permission_denied(message: impl Into<String>) -> Status {
+    status::status_with_reason(status::StatusReason::PermissionDenied, message)
 }
 
-/// Whether an answer must hold every write answered before the call.
-fn fresh(consistency: i32) -> Result<bool, Status> {
+/// True if the read must reflect every write acknowledged before the call.
+fn is_linearizable(consistency: i32) -> Result<bool, Status> {
     match Consistency::try_from(consistency) {
         Ok(Consistency::Linearizable) => Ok(true),
         Ok(Consistency::Local | Consistency::Unspecified) => Ok(false),

@@ -11,8 +11,8 @@ use meridian_routing::nodes::Invitation as Terms;
 use tonic::{Request, Status};
 
 use super::members::{self, validate_member};
-use super::status::{conflict, failed, invalid, not_found, rejected};
-use super::{digest, origin, request_key, signed, who};
+use super::status::{conflict, driver_status, invalid, not_found, reject_status};
+use super::{parse_digest, origin_of, request_key, audit_actor, principal_of};
 use crate::access::Principal;
 use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use crate::dial::PeerDialer;
@@ -50,7 +50,7 @@ pub(super) fn invite_command(
         }
     };
     let invitation = Terms {
-        secret: digest("secret_sha256", &request.secret_sha256)?,
+        secret: parse_digest("secret_sha256", &request.secret_sha256)?,
         until: request.until_ms,
         replaces,
         by: String::new(),
@@ -81,7 +81,7 @@ pub(super) fn validate_join(
     let node = validate_member(dial, "member", &member)?;
     let id = member.node_id;
     principal.check_node(id)?;
-    let group = driver.group().map_err(|e| failed(&e))?;
+    let group = driver.group().map_err(|e| driver_status(&e))?;
     let clocks = group.agreed_time();
     let clocks = clocks.unwrap_or(ClockReading::exact(driver.wall_clock()));
     let off = clocks.offset_of(&ClockReading::exact(request.clock_ms)).abs();
@@ -125,14 +125,14 @@ pub(super) async fn handle_drain(
     driver: &Driver,
     request: Request<DrainNodesRequest>,
 ) -> Result<DrainNodesResponse, Status> {
-    let (origin, principal) = (origin(&request), who(&request));
+    let (origin, principal) = (origin_of(&request), principal_of(&request));
     let request = request.into_inner();
     let (id, actor) = (
         request_key(&request.request_id, &request)?,
-        signed(&principal, request.actor)?,
+        audit_actor(&principal, request.actor)?,
     );
-    driver.wait_linearizable().await.map_err(|e| failed(&e))?;
-    let group = driver.group().map_err(|e| failed(&e))?;
+    driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+    let group = driver.group().map_err(|e| driver_status(&e))?;
     let nodes = select_members(&group.status(), request.what)?;
     let within_ms = match request.within_ms {
         0 => DEFAULT_DRAIN_MS,
@@ -142,18 +142,18 @@ pub(super) async fn handle_drain(
         nodes: nodes.iter().copied().collect(),
         within_ms: (!request.undo).then_some(within_ms),
     };
-    command.validate().map_err(|reject| rejected(&reject))?;
+    command.validate().map_err(|reject| reject_status(&reject))?;
     if !request.undo {
         let drained: BTreeSet<_> = driver.state().meta().drains.keys().copied().collect();
         let nodes = (&nodes | &drained).into_iter().collect();
         let spare = peer::handed::Request::Spare(peer::Nodes { nodes });
-        driver.change_cluster(spare).await.map_err(|e| failed(&e))?;
+        driver.change_cluster(spare).await.map_err(|e| driver_status(&e))?;
     }
     let log_index = match request.dry_run {
         true => 0,
         false => {
             let written = driver.write(id, actor, origin, command).await;
-            written.map_err(|e| failed(&e))?.index
+            written.map_err(|e| driver_status(&e))?.index
         }
     };
     let mut members = members::members_to_api(driver, &group.status());

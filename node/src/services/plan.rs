@@ -10,7 +10,7 @@ use meridian_routing::state::State;
 use tonic::Status;
 
 use super::diff;
-use super::status::{invalid, rejected};
+use super::status::{invalid, reject_status};
 use crate::convert::api;
 use crate::convert::command::{self, RequestKey};
 use crate::raft::group::COMMAND_BYTES_MAX;
@@ -41,7 +41,7 @@ impl ApplyPlan {
         // Check the version first, so that a version conflict takes precedence over other errors.
         let if_version = request.if_version.map(ConfigChange::IfVersion);
         let mut changes: Vec<_> = if_version.into_iter().collect();
-        changes.extend(api::changes(put, now).map_err(|r| rejected(&r))?);
+        changes.extend(api::changes(put, now).map_err(|r| reject_status(&r))?);
         for change in &mut changes {
             keep_resolved(state, change);
         }
@@ -86,7 +86,7 @@ impl ApplyPlan {
             changes.extend(gone.iter().map(|id| removal_change(kind, id)));
             removed.insert(kind, gone);
         }
-        state.validate_changes(&changes).map_err(|r| rejected(&r))?;
+        state.validate_changes(&changes).map_err(|r| reject_status(&r))?;
         let has_changes = changes.iter().any(|change| changes_state(state, change));
         let diff = diff::diff_configuration(&before, &wanted, &removed);
         Ok(Self {

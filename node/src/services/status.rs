@@ -1,5 +1,7 @@
-//! Refusals and failures as gRPC statuses with google.rpc details: the field, a reason to match on, and
-//! when to try again. The reasons are told to callers at the head of `supervisor.proto`.
+//! Converts errors to gRPC statuses with `google.rpc` details: the field, a stable reason and a
+//! retry delay.
+//!
+//! The reasons are documented at the top of `supervisor.proto`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,46 +15,46 @@ use crate::raft::ReplayError;
 
 const DOMAIN: &str = "meridian";
 
-/// Why, for programs: the reason in google.rpc.ErrorInfo.
+/// The machine-readable reason in `google.rpc.ErrorInfo`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reason {
+pub(crate) enum StatusReason {
     /// A field must be corrected.
     InvalidField,
     /// No such object.
     Unknown,
     /// The session is over.
     SessionFenced,
-    /// The object does not allow it now.
+    /// The object's current state does not allow the operation.
     Conflict,
     /// A member is too far behind.
     Lagging,
-    /// The node keeps nothing of that moment.
-    NotKept,
+    /// The node retains no data for the requested time.
+    NotRetained,
     /// A limit is reached.
     Limit,
-    /// The node has too much in hand.
+    /// The node has too many requests in flight.
     Overloaded,
     /// No leader was reached in time.
     NoLeader,
     /// The node is starting or joining.
     Starting,
-    /// The node stops.
+    /// The node is stopping.
     Stopping,
     /// The replica did not catch up in time.
     ReplicaLags,
-    /// The node cannot go on with the stream.
+    /// The node cannot continue the stream.
     StreamEnded,
-    /// It goes on, longer than the call waits.
+    /// The call timed out, but the operation continues.
     InProgress,
     /// A fault of the node.
     Internal,
-    /// Nobody knows who calls.
-    NotKnown,
-    /// Whoever calls may not.
-    NotAllowed,
+    /// The caller is not authenticated.
+    Unauthenticated,
+    /// The caller lacks permission.
+    PermissionDenied,
 }
 
-impl Reason {
+impl StatusReason {
     fn name(self) -> &'static str {
         match self {
             Self::InvalidField => "INVALID_FIELD",
@@ -60,7 +62,7 @@ impl Reason {
             Self::SessionFenced => "SESSION_FENCED",
             Self::Conflict => "CONFLICT",
             Self::Lagging => "LAGGING",
-            Self::NotKept => "NOT_KEPT",
+            Self::NotRetained => "NOT_KEPT",
             Self::Limit => "LIMIT",
             Self::Overloaded => "OVERLOADED",
             Self::NoLeader => "NO_LEADER",
@@ -70,8 +72,8 @@ impl Reason {
             Self::StreamEnded => "STREAM_ENDED",
             Self::InProgress => "IN_PROGRESS",
             Self::Internal => "INTERNAL",
-            Self::NotKnown => "NOT_KNOWN",
-            Self::NotAllowed => "NOT_ALLOWED",
+            Self::Unauthenticated => "NOT_KNOWN",
+            Self::PermissionDenied => "NOT_ALLOWED",
         }
     }
 
@@ -80,7 +82,7 @@ impl Reason {
             Self::InvalidField => Code::InvalidArgument,
             Self::Unknown => Code::NotFound,
             Self::SessionFenced => Code::Aborted,
-            Self::Conflict | Self::Lagging | Self::NotKept => Code::FailedPrecondition,
+            Self::Conflict | Self::Lagging | Self::NotRetained => Code::FailedPrecondition,
             Self::Limit | Self::Overloaded => Code::ResourceExhausted,
             Self::NoLeader
             | Self::Starting
@@ -89,13 +91,13 @@ impl Reason {
             | Self::StreamEnded => Code::Unavailable,
             Self::InProgress => Code::DeadlineExceeded,
             Self::Internal => Code::Internal,
-            Self::NotKnown => Code::Unauthenticated,
-            Self::NotAllowed => Code::PermissionDenied,
+            Self::Unauthenticated => Code::Unauthenticated,
+            Self::PermissionDenied => Code::PermissionDenied,
         }
     }
 
-    /// When another try here may succeed, where only time is needed.
-    fn retry(self) -> Option<Duration> {
+    /// Returns the delay before a retry on this node, if the error is transient.
+    fn retry_delay(self) -> Option<Duration> {
         let ms = match self {
             Self::StreamEnded => 100,
             Self::Overloaded => 200,
@@ -108,64 +110,64 @@ impl Reason {
     }
 }
 
-fn with(reason: Reason, message: impl Into<String>, add: impl FnOnce(&mut ErrorDetails)) -> Status {
+fn status_with_details(reason: StatusReason, message: impl Into<String>, add: impl FnOnce(&mut ErrorDetails)) -> Status {
     let mut details = ErrorDetails::new();
     details.set_error_info(reason.name(), DOMAIN, HashMap::new());
-    if let Some(after) = reason.retry() {
+    if let Some(after) = reason.retry_delay() {
         details.set_retry_info(Some(after));
     }
     add(&mut details);
     Status::with_error_details(reason.code(), message, details)
 }
 
-/// A failure that needs no more than its reason.
-pub(crate) fn plain(reason: Reason, message: impl Into<String>) -> Status {
-    with(reason, message, |_| {})
+/// Returns a status with only the reason's standard details.
+pub(crate) fn status_with_reason(reason: StatusReason, message: impl Into<String>) -> Status {
+    status_with_details(reason, message, |_| {})
 }
 
-/// A former moment that cannot be told of.
-pub(crate) fn past_failed(error: &ReplayError) -> Status {
+/// Converts a replay error.
+pub(crate) fn replay_status(error: &ReplayError) -> Status {
     let reason = match error {
-        ReplayError::NotRetained(_) => Reason::NotKept,
-        ReplayError::NoState => Reason::Starting,
-        ReplayError::Storage(_) | ReplayError::Failed(_) => Reason::Internal,
+        ReplayError::NotRetained(_) => StatusReason::NotRetained,
+        ReplayError::NoState => StatusReason::Starting,
+        ReplayError::Storage(_) | ReplayError::Failed(_) => StatusReason::Internal,
     };
-    plain(reason, error.to_string())
+    status_with_reason(reason, error.to_string())
 }
 
-/// A field the caller must correct.
+/// Returns the error for an invalid field.
 pub(crate) fn invalid(field: &str, problem: &str) -> Status {
     let message = format!("{field}: {problem}");
-    with(Reason::InvalidField, message, |d| {
+    status_with_details(StatusReason::InvalidField, message, |d| {
         d.add_bad_request_violation(field, problem);
     })
 }
 
-/// A refusal of the routing core.
-pub(crate) fn rejected(reject: &Reject) -> Status {
+/// Converts a rejection by the routing core.
+pub(crate) fn reject_status(reject: &Reject) -> Status {
     let message = reject.to_string();
     match reject {
         Reject::Invalid {
             field,
             problem,
             fix,
-        } => with(Reason::InvalidField, message, |d| {
+        } => status_with_details(StatusReason::InvalidField, message, |d| {
             d.add_bad_request_violation(field, format!("{problem}; {fix}"));
         }),
-        Reject::Unknown { field, kind, id } => with(Reason::Unknown, message, |d| {
+        Reject::Unknown { field, kind, id } => status_with_details(StatusReason::Unknown, message, |d| {
             d.add_bad_request_violation(field, format!("no {kind} named '{id}'"));
             d.set_resource_info(*kind, id, "", "");
         }),
-        Reject::Fenced { current, .. } => with(Reason::SessionFenced, message, |d| {
+        Reject::Fenced { current, .. } => status_with_details(StatusReason::SessionFenced, message, |d| {
             let epoch = HashMap::from([("epoch".to_owned(), current.to_string())]);
-            d.set_error_info(Reason::SessionFenced.name(), DOMAIN, epoch);
+            d.set_error_info(StatusReason::SessionFenced.name(), DOMAIN, epoch);
         }),
         Reject::Conflict(text) => conflict(text),
         Reject::Full {
             field,
             limit,
             retry_ms,
-        } => with(Reason::Limit, message, |d| {
+        } => status_with_details(StatusReason::Limit, message, |d| {
             d.add_quota_failure_violation(field, format!("limit of {limit} reached"));
             if *retry_ms > 0 {
                 d.set_retry_info(Some(Duration::from_millis((*retry_ms).into())));
@@ -174,40 +176,40 @@ pub(crate) fn rejected(reject: &Reject) -> Status {
     }
 }
 
-/// Why a write or a fresh read came to nothing.
-pub(crate) fn failed(error: &WriteError) -> Status {
+/// Converts the error of a write or a linearizable read.
+pub(crate) fn driver_status(error: &WriteError) -> Status {
     let reason = match error {
-        WriteError::Rejected(reject) => return rejected(reject),
-        WriteError::Busy => Reason::Overloaded,
-        WriteError::NoLeader(_) => Reason::NoLeader,
-        WriteError::Starting => Reason::Starting,
-        WriteError::Stopping | WriteError::Drained => Reason::Stopping,
-        WriteError::Lagging => Reason::ReplicaLags,
-        WriteError::NotYet(_) => Reason::Lagging,
+        WriteError::Rejected(reject) => return reject_status(reject),
+        WriteError::Busy => StatusReason::Overloaded,
+        WriteError::NoLeader(_) => StatusReason::NoLeader,
+        WriteError::Starting => StatusReason::Starting,
+        WriteError::Stopping | WriteError::Drained => StatusReason::Stopping,
+        WriteError::Lagging => StatusReason::ReplicaLags,
+        WriteError::NotYet(_) => StatusReason::Lagging,
         WriteError::ChangeRejected(why) => return conflict(why),
-        WriteError::Internal(_) => Reason::Internal,
+        WriteError::Internal(_) => StatusReason::Internal,
     };
-    plain(reason, error.to_string())
+    status_with_reason(reason, error.to_string())
 }
 
-/// A stream that ends though its caller wanted more; opened again on another node it goes on.
-pub(crate) fn ended(why: &str) -> Status {
-    plain(Reason::StreamEnded, why)
+/// Returns the error that ends a stream early. The client can reopen it on another node.
+pub(crate) fn stream_ended(why: &str) -> Status {
+    status_with_reason(StatusReason::StreamEnded, why)
 }
 
-/// A conflict with what is. The object is the first that the message names.
+/// Returns a CONFLICT error. Its resource is the first object named in the message.
 pub(crate) fn conflict(message: impl Into<String>) -> Status {
     let message = message.into();
-    let object = named(&message);
-    with(Reason::Conflict, message, |d| {
+    let object = find_resource(&message);
+    status_with_details(StatusReason::Conflict, message, |d| {
         if let Some((kind, id)) = object {
             d.set_resource_info(kind, id, "", "");
         }
     })
 }
 
-/// The first object in a message of the core, which names them as `chat 'c1'`.
-fn named(message: &str) -> Option<(&'static str, String)> {
+/// Finds the first object in a message from the core, which formats objects as `chat 'c1'`.
+fn find_resource(message: &str) -> Option<(&'static str, String)> {
     let found = ["chat", "agent", "queue", "region", "schedule"]
         .into_iter()
         .filter_map(|kind| {
@@ -219,9 +221,9 @@ fn named(message: &str) -> Option<(&'static str, String)> {
     found.min().map(|(_, kind, id)| (kind, id))
 }
 
-/// Something that does not exist.
+/// Returns the error for an object that does not exist.
 pub(crate) fn not_found(field: &str, kind: &'static str, id: &str) -> Status {
-    rejected(&Reject::Unknown {
+    reject_status(&Reject::Unknown {
         field: field.to_owned(),
         kind,
         id: id.to_owned(),
@@ -238,37 +240,37 @@ mod tests {
     }
 
     #[test]
-    fn who_is_unavailable_is_told_apart() {
-        let told = [
+    fn unavailable_errors_have_distinct_reasons() {
+        let reasons = [
             WriteError::NoLeader("no leader is known".into()),
             WriteError::Starting,
             WriteError::Stopping,
             WriteError::Lagging,
         ]
         .map(|error| {
-            let status = failed(&error);
+            let status = driver_status(&error);
             assert_eq!(status.code(), Code::Unavailable);
-            // One that stops is not worth another try; another node is.
+            // Clients should try another node instead of one that is stopping.
             let again = status.get_error_details().retry_info().is_some();
             assert_eq!(again, error != WriteError::Stopping);
             reason(&status)
         });
-        assert_eq!(told, ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGS"]);
+        assert_eq!(reasons, ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGS"]);
     }
 
     #[test]
-    fn a_member_that_lags_is_worth_another_try_and_one_that_does_not_fit_is_not() {
-        let status = failed(&WriteError::NotYet("node 3 lags behind".into()));
+    fn lagging_is_retryable_and_conflict_is_not() {
+        let status = driver_status(&WriteError::NotYet("node 3 lags behind".into()));
         assert_eq!(reason(&status), "LAGGING");
         assert!(status.get_error_details().retry_info().is_some());
-        let status = failed(&WriteError::ChangeRejected("node 3 is the only voter".into()));
+        let status = driver_status(&WriteError::ChangeRejected("node 3 is the only voter".into()));
         assert_eq!(reason(&status), "CONFLICT");
         assert!(status.get_error_details().retry_info().is_none());
     }
 
     #[test]
-    fn a_fenced_session_tells_the_newest_and_a_conflict_its_object() {
-        let fenced = rejected(&Reject::Fenced {
+    fn details_include_epoch_and_resource() {
+        let fenced = reject_status(&Reject::Fenced {
             agent: "anna".into(),
             given: 3,
             current: 7,
@@ -277,7 +279,7 @@ mod tests {
         assert_eq!(details.error_info().expect("info").metadata["epoch"], "7");
         let text =
             "offer 1 of chat 'c3' is no longer open to agent 'anna'; wait for the next offer";
-        let details = rejected(&Reject::Conflict(text.into())).get_error_details();
+        let details = reject_status(&Reject::Conflict(text.into())).get_error_details();
         let object = details.resource_info().expect("an object");
         assert_eq!(
             (object.resource_type.as_str(), object.resource_name.as_str()),
@@ -300,30 +302,30 @@ mod tests {
             })
             .collect();
         for reason in [
-            Reason::InvalidField,
-            Reason::Unknown,
-            Reason::SessionFenced,
-            Reason::Conflict,
-            Reason::Lagging,
-            Reason::Limit,
-            Reason::Overloaded,
-            Reason::NoLeader,
-            Reason::Starting,
-            Reason::Stopping,
-            Reason::ReplicaLags,
-            Reason::StreamEnded,
-            Reason::InProgress,
-            Reason::Internal,
-            Reason::NotKnown,
-            Reason::NotAllowed,
+            StatusReason::InvalidField,
+            StatusReason::Unknown,
+            StatusReason::SessionFenced,
+            StatusReason::Conflict,
+            StatusReason::Lagging,
+            StatusReason::Limit,
+            StatusReason::Overloaded,
+            StatusReason::NoLeader,
+            StatusReason::Starting,
+            StatusReason::Stopping,
+            StatusReason::ReplicaLags,
+            StatusReason::StreamEnded,
+            StatusReason::InProgress,
+            StatusReason::Internal,
+            StatusReason::Unauthenticated,
+            StatusReason::PermissionDenied,
         ] {
             let code = format!("{:?}", reason.code());
             let line = documented
                 .iter()
                 .find(|l| l.first() == Some(&reason.name()));
-            let told = line.and_then(|l| l.get(1)).copied().unwrap_or_default();
+            let documented_code = line.and_then(|l| l.get(1)).copied().unwrap_or_default();
             assert_eq!(
-                told.replace('_', "").to_lowercase(),
+                documented_code.replace('_', "").to_lowercase(),
                 code.to_lowercase(),
                 "{reason:?}"
             );

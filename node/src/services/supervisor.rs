@@ -18,9 +18,9 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::pages::Listing;
-use super::status::{ended, failed, invalid, not_found, past_failed, rejected};
-use super::{Unboxed, actor, chat_stream, fresh, origin, request_key, who};
+use super::pagination::Paginator;
+use super::status::{stream_ended, driver_status, invalid, not_found, replay_status, reject_status};
+use super::{UnboxingStream, format_actor, chat_stream, is_linearizable, origin_of, request_key, principal_of};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
 use crate::driver::{Driver, WriteOrigin};
@@ -91,8 +91,8 @@ impl Supervisors {
     }
 
     async fn at(&self, consistency: i32) -> Result<(), Status> {
-        if fresh(consistency)? {
-            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+        if is_linearizable(consistency)? {
+            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         Ok(())
     }
@@ -110,9 +110,9 @@ impl Supervisors {
             let problem = format!("has {} bytes; give 1 to {WHO_BYTES_MAX}", who.len());
             return Err(invalid("supervisor_id", &problem));
         }
-        let who = actor("supervisor", who);
+        let who = format_actor("supervisor", who);
         let written = self.driver.write(id, who, origin, command).await;
-        written.map_err(|e| failed(&e))?;
+        written.map_err(|e| driver_status(&e))?;
         chat_stream::chat(&self.driver, &chat, view::chat).await
     }
 
@@ -126,7 +126,7 @@ impl Supervisors {
     }
 
     async fn past(&self, id: &ChatId) -> Result<meridian_routing::state::Chat, Status> {
-        let past = self.driver.read_closed_chat(id).await.map_err(|e| failed(&e))?;
+        let past = self.driver.read_closed_chat(id).await.map_err(|e| driver_status(&e))?;
         past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
     }
 
@@ -163,7 +163,7 @@ impl Supervisors {
                     changed = next => if changed.is_err() { return },
                     () = send.closed() => return,
                     () = driver.stopped() => {
-                        let _ = send.send(Err(ended("the node stops; watch on another"))).await;
+                        let _ = send.send(Err(stream_ended("the node stops; watch on another"))).await;
                         return;
                     }
                 }
@@ -265,17 +265,17 @@ impl SupervisorService for Supervisors {
             ));
         }
         let filter = [ask.region_id.as_str(), &ask.presence.to_string()];
-        let listing = Listing::new("agents", &filter, ask.page_size, &ask.page_token)?;
+        let listing = Paginator::new("agents", &filter, ask.page_size, &ask.page_token)?;
         self.at(ask.consistency).await?;
         let state = self.driver.state();
         known_region(&state, &ask.region_id)?;
         let items = state
             .agents()
-            .range(listing.from::<AgentId>())
+            .range(listing.remaining_range::<AgentId>())
             .map(|(_, a)| a)
             .filter(|a| ask.region_id.is_empty() || a.config.region.as_str() == ask.region_id)
             .filter(|a| ask.presence == 0 || i32::from(view::presence(a.presence)) == ask.presence);
-        let (agents, next_page_token) = listing.page(items, |a| a.config.id.as_str());
+        let (agents, next_page_token) = listing.take_page(items, |a| a.config.id.as_str());
         Ok(Response::new(ListAgentsResponse {
             agents: agents.into_iter().map(|a| view::agent(&state, a)).collect(),
             next_page_token,
@@ -303,12 +303,12 @@ impl SupervisorService for Supervisors {
         request: Request<ListQueuesRequest>,
     ) -> Result<Response<ListQueuesResponse>, Status> {
         let ask = request.into_inner();
-        let listing = Listing::new("queues", &[], ask.page_size, &ask.page_token)?;
+        let listing = Paginator::new("queues", &[], ask.page_size, &ask.page_token)?;
         self.at(ask.consistency).await?;
         let now = self.driver.now();
         let state = self.driver.state();
-        let items = state.queues().range(listing.from::<QueueId>());
-        let (queues, next_page_token) = listing.page(items.map(|(_, q)| q), |q| q.id.as_str());
+        let items = state.queues().range(listing.remaining_range::<QueueId>());
+        let (queues, next_page_token) = listing.take_page(items.map(|(_, q)| q), |q| q.id.as_str());
         Ok(Response::new(ListQueuesResponse {
             queues: queues
                 .into_iter()
@@ -331,7 +331,7 @@ impl SupervisorService for Supervisors {
             ));
         }
         let filter = [ask.queue_id.as_str(), &ask.agent_id, &ask.phase.to_string()];
-        let listing = Listing::new("chats", &filter, ask.page_size, &ask.page_token)?;
+        let listing = Paginator::new("chats", &filter, ask.page_size, &ask.page_token)?;
         self.at(ask.consistency).await?;
         let state = self.driver.state();
         known_queue(&state, &ask.queue_id)?;
@@ -340,14 +340,14 @@ impl SupervisorService for Supervisors {
         })?;
         let items = state
             .chats()
-            .range(listing.from::<ChatId>())
+            .range(listing.remaining_range::<ChatId>())
             .map(|(_, c)| c)
             .filter(|c| ask.queue_id.is_empty() || c.queue.as_str() == ask.queue_id)
             .filter(|c| {
                 ask.agent_id.is_empty() || c.holders().iter().any(|a| a.as_str() == ask.agent_id)
             })
             .filter(|c| ask.phase == 0 || i32::from(view::phase(&c.phase)) == ask.phase);
-        let (chats, next_page_token) = listing.page(items, |c| c.id.as_str());
+        let (chats, next_page_token) = listing.take_page(items, |c| c.id.as_str());
         Ok(Response::new(ListChatsResponse {
             chats: chats.into_iter().map(|c| view::chat(&state, c)).collect(),
             next_page_token,
@@ -370,7 +370,7 @@ impl SupervisorService for Supervisors {
         }))
     }
 
-    type WatchChatStream = Unboxed<Result<Chat, Status>>;
+    type WatchChatStream = UnboxingStream<Result<Chat, Status>>;
 
     async fn watch_chat(
         &self,
@@ -411,7 +411,7 @@ impl SupervisorService for Supervisors {
             }
             Ok(explained)
         });
-        let explained = explained.await.map_err(|e| past_failed(&e))?;
+        let explained = explained.await.map_err(|e| replay_status(&e))?;
         explained.map(Response::new).map_err(|arrived: i64| {
             let field = match moment {
                 ReplayPoint::At(_) => "at_ms",
@@ -426,7 +426,7 @@ impl SupervisorService for Supervisors {
         &self,
         request: Request<SuperviseChatRequest>,
     ) -> Result<Response<SuperviseChatResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+        let (origin, who) = (origin_of(&request), principal_of(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
         let who = who.audit_name(ask.supervisor_id);
@@ -453,14 +453,14 @@ impl SupervisorService for Supervisors {
         &self,
         request: Request<MoveChatRequest>,
     ) -> Result<Response<MoveChatResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+        let (origin, who) = (origin_of(&request), principal_of(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
         let who = who.audit_name(ask.supervisor_id);
         let chat = ChatId::from(ask.chat_id);
         let command = Command::MoveChat {
             chat: chat.clone(),
-            to: api::destination(ask.to.as_ref()).map_err(|r| rejected(&r))?,
+            to: api::destination(ask.to.as_ref()).map_err(|r| reject_status(&r))?,
             note: ask.note,
         };
         let chat = self.act(id, &who, origin, chat, command).await?;
@@ -471,7 +471,7 @@ impl SupervisorService for Supervisors {
         &self,
         request: Request<CloseTrackedRequest>,
     ) -> Result<Response<CloseTrackedResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+        let (origin, who) = (origin_of(&request), principal_of(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
         let who = who.audit_name(ask.supervisor_id);
@@ -508,7 +508,7 @@ impl SupervisorService for Supervisors {
             })
         });
         let told = told.await.map_err(|e| Status::internal(e.to_string()))?;
-        Ok(Response::new(told.map_err(|r| rejected(&r))?))
+        Ok(Response::new(told.map_err(|r| reject_status(&r))?))
     }
 
     type WatchAgentsStream = ReceiverStream<Result<AgentState, Status>>;

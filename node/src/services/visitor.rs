@@ -12,9 +12,9 @@ use meridian_routing::limits::CHAT_LANGUAGES_MAX;
 use meridian_routing::estimated_wait::Availability as Found;
 use tonic::{Request, Response, Status};
 
-use super::place_limit::{PlaceLimit, Reservation};
-use super::status::{conflict, failed, invalid, rejected};
-use super::{Unboxed, actor, chat_stream, not_allowed, not_known, overloaded, request_key, who};
+use super::waiting_limit::{PlaceLimit, Reservation};
+use super::status::{conflict, driver_status, invalid, reject_status};
+use super::{UnboxingStream, format_actor, chat_stream, permission_denied, unauthenticated, overloaded, request_key, principal_of};
 use crate::access::{Scope, AccessRole, Principal, tokens};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
@@ -32,7 +32,7 @@ const VISITOR: &str = "visitor";
 fn origin<T>(request: &Request<T>) -> WriteOrigin {
     WriteOrigin {
         visitor: true,
-        ..super::origin(request)
+        ..super::origin_of(request)
     }
 }
 
@@ -41,7 +41,7 @@ fn asked_by(who: &Principal, mut ask: StartChatRequest) -> Result<StartChatReque
     match &who.scope {
         Scope::One(name) if who.role == AccessRole::Visitor => ask.visitor_id.clone_from(name),
         Scope::Chat(_) => {
-            return Err(not_allowed(
+            return Err(permission_denied(
                 "the token is for one chat, and starts no other",
             ));
         }
@@ -156,7 +156,7 @@ impl Visitors {
             chat: ChatId::from(self.driver.new_id()),
             queue: QueueId::from(ask.queue_id),
             languages: api::wanted(&ask.languages, &ask.accept_language)
-                .map_err(|r| rejected(&r))?,
+                .map_err(|r| reject_status(&r))?,
             resolved: Vec::new(),
             region: (!ask.region_id.is_empty()).then_some(RegionId::from(ask.region_id)),
             visitor: ask.visitor_id,
@@ -182,7 +182,7 @@ impl Visitors {
             Scope::Chat(_) => {
                 let kept = self.visitor_of(id).await?.is_some();
                 return kept.then_some(()).ok_or_else(|| {
-                    not_known("the chat of this token was closed more than ten minutes ago")
+                    unauthenticated("the chat of this token was closed more than ten minutes ago")
                 });
             }
             Scope::One(visitor) if who.role == AccessRole::Visitor => {
@@ -192,14 +192,14 @@ impl Visitors {
             Scope::Anonymous => false,
         };
         may.then_some(())
-            .ok_or_else(|| not_allowed("this is not your chat"))
+            .ok_or_else(|| permission_denied("this is not your chat"))
     }
 
     /// The visitor of a chat that is open, or was closed within the last ten minutes.
     async fn visitor_of(&self, id: &ChatId) -> Result<Option<String>, Status> {
         if !self.driver.state().chats().contains_key(id) {
             // This replica may lag behind the one that took the chat.
-            self.driver.wait_linearizable().await.map_err(|e| failed(&e))?;
+            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         let state = self.driver.state();
         Ok(state.chats().get(id).map(|c| c.visitor.clone()))
@@ -216,7 +216,7 @@ impl VisitorService for Visitors {
         &self,
         request: Request<GetOutlookRequest>,
     ) -> Result<Response<GetOutlookResponse>, Status> {
-        let who = who(&request);
+        let who = principal_of(&request);
         if let Scope::Chat(chat) = &who.scope {
             self.may(&who, chat).await?;
         }
@@ -229,12 +229,12 @@ impl VisitorService for Visitors {
         }
         let (new, unreadable) = self.new_chat(asked)?;
         let command = Command::StartChat(new);
-        command.validate().map_err(|r| rejected(&r))?;
+        command.validate().map_err(|r| reject_status(&r))?;
         let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command) else {
             return Err(Status::internal("a question changed under way"));
         };
         let state = self.driver.state();
-        let outlook = state.estimate_new_chat(&new).map_err(|r| rejected(&r))?;
+        let outlook = state.estimate_new_chat(&new).map_err(|r| reject_status(&r))?;
         let local = outlook.opens.and_then(|at| {
             let at = jiff::Timestamp::from_millisecond(at).ok()?;
             Some(
@@ -264,7 +264,7 @@ impl VisitorService for Visitors {
         &self,
         request: Request<LeaveMessageRequest>,
     ) -> Result<Response<LeaveMessageResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+        let (origin, who) = (origin(&request), principal_of(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
         let chat = ChatId::from(ask.chat_id);
@@ -276,9 +276,9 @@ impl VisitorService for Visitors {
             at: ask.call_back_at_ms,
         };
         self.driver
-            .write(id, actor("chat", chat.as_str()), origin, command)
+            .write(id, format_actor("chat", chat.as_str()), origin, command)
             .await
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| driver_status(&e))?;
         Ok(Response::new(LeaveMessageResponse {
             chat: Some(self.chat(&chat).await?),
         }))
@@ -288,7 +288,7 @@ impl VisitorService for Visitors {
         &self,
         request: Request<StartChatRequest>,
     ) -> Result<Response<StartChatResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+        let (origin, who) = (origin(&request), principal_of(&request));
         let ask = asked_by(&who, request.into_inner())?;
         let id = request_key(&ask.request_id, &ask)?;
         if ask.visitor_id.is_empty() {
@@ -300,12 +300,12 @@ impl VisitorService for Visitors {
             .driver
             .write(
                 id,
-                actor(VISITOR, &new.visitor),
+                format_actor(VISITOR, &new.visitor),
                 origin,
                 Command::StartChat(new),
             )
             .await
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| driver_status(&e))?;
         let Answer::Chat { chat, ignored, .. } = written.answer else {
             return Err(Status::internal("a chat was started but not named"));
         };
@@ -325,13 +325,13 @@ impl VisitorService for Visitors {
         }))
     }
 
-    type WatchChatStream = Unboxed<Result<VisitorChat, Status>>;
+    type WatchChatStream = UnboxingStream<Result<VisitorChat, Status>>;
 
     async fn watch_chat(
         &self,
         request: Request<WatchChatRequest>,
     ) -> Result<Response<Self::WatchChatStream>, Status> {
-        let who = who(&request);
+        let who = principal_of(&request);
         let id = ChatId::from(request.into_inner().chat_id);
         self.may(&who, &id).await?;
         let pages = Some(&self.pages);
@@ -343,7 +343,7 @@ impl VisitorService for Visitors {
         &self,
         request: Request<LeaveChatRequest>,
     ) -> Result<Response<LeaveChatResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+        let (origin, who) = (origin(&request), principal_of(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
         let chat = ChatId::from(ask.chat_id);
@@ -351,12 +351,12 @@ impl VisitorService for Visitors {
         self.driver
             .write(
                 id,
-                actor("chat", chat.as_str()),
+                format_actor("chat", chat.as_str()),
                 origin,
                 Command::LeaveChat { chat: chat.clone() },
             )
             .await
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| driver_status(&e))?;
         Ok(Response::new(LeaveChatResponse {
             chat: Some(self.chat(&chat).await?),
         }))
@@ -366,12 +366,12 @@ impl VisitorService for Visitors {
         &self,
         request: Request<RateChatRequest>,
     ) -> Result<Response<RateChatResponse>, Status> {
-        let (origin, who) = (origin(&request), who(&request));
+        let (origin, who) = (origin(&request), principal_of(&request));
         let ask = request.into_inner();
         let id = request_key(&ask.request_id, &ask)?;
         let chat = ChatId::from(ask.chat_id);
         self.may(&who, &chat).await?;
-        let who = actor("chat", chat.as_str());
+        let who = format_actor("chat", chat.as_str());
         let command = Command::RateChat {
             chat: chat.clone(),
             stars: ask.stars,
@@ -380,7 +380,7 @@ impl VisitorService for Visitors {
         self.driver
             .write(id, who, origin, command)
             .await
-            .map_err(|e| failed(&e))?;
+            .map_err(|e| driver_status(&e))?;
         Ok(Response::new(RateChatResponse {
             chat: Some(self.chat(&chat).await?),
         }))
@@ -390,7 +390,7 @@ impl VisitorService for Visitors {
         &self,
         request: Request<IssueTokenRequest>,
     ) -> Result<Response<IssueTokenResponse>, Status> {
-        let who = who(&request);
+        let who = principal_of(&request);
         let chat = ChatId::from(request.into_inner().chat_id);
         self.may(&who, &chat).await?;
         self.chat(&chat).await?;
@@ -400,7 +400,7 @@ impl VisitorService for Visitors {
             ));
         }
         let issued = tokens::issue_chat_token(&chat, &self.driver.state());
-        let token = issued.ok_or_else(|| failed(&WriteError::Starting))?;
+        let token = issued.ok_or_else(|| driver_status(&WriteError::Starting))?;
         Ok(Response::new(IssueTokenResponse { token }))
     }
 }

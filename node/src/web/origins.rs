@@ -15,7 +15,7 @@ use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 use super::settings::ANY;
 use crate::env::Network;
 use crate::metrics;
-use crate::services::not_allowed;
+use crate::services::permission_denied;
 
 /// Response headers that pages may read: the gRPC-web status, the retry delay and the staleness.
 const EXPOSED_HEADERS: [HeaderName; 5] = [
@@ -100,7 +100,7 @@ const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 fn reject_origin(why: impl Into<String>) -> Status {
     metrics::observe_rejection("call", "origin");
-    not_allowed(why)
+    permission_denied(why)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use futures::FutureExt as _;
 use http_body::{Body as _, Frame};
 use meridian_node::ingress::calls::CallLimitLayer;
-use meridian_node::services::pages::{self, Listing};
+use meridian_node::services::pagination::{self, Paginator};
 use meridian_node::telemetry;
 use meridian_node::web::settings::WebSettings;
 use meridian_node::web::{WebLayer, transcode_request};
@@ -54,9 +54,9 @@ pub fn tokens(data: &[u8]) {
 
     let (mut told, mut token, mut last) = (Vec::new(), String::new(), String::new());
     loop {
-        let listing = Listing::new(call, &filter, size, &token).expect("a token of its own");
-        let rest = ids.range(listing.from::<String>());
-        let (page, next) = listing.page(rest, |id| id.as_str());
+        let listing = Paginator::new(call, &filter, size, &token).expect("a token of its own");
+        let rest = ids.range(listing.remaining_range::<String>());
+        let (page, next) = listing.take_page(rest, |id| id.as_str());
         assert!(page.len() <= size as usize);
         told.extend(page);
         if next.is_empty() {
@@ -70,14 +70,14 @@ pub fn tokens(data: &[u8]) {
     let at = source.below(last.len() + 1);
     let changed = [last.get(..at).unwrap_or(&last), &foreign].concat();
     for token in [&foreign, &changed] {
-        match Listing::new(call, &filter, size, token) {
+        match Paginator::new(call, &filter, size, token) {
             Ok(listing) => assert!(token.ends_with(listing.after())),
             Err(status) => refused("page_token: ", &status),
         }
     }
     if !last.is_empty() {
         let other = [&filter[..], &["more"]].concat();
-        let elsewhere = Listing::new(call, &other, size, &last).err();
+        let elsewhere = Paginator::new(call, &other, size, &last).err();
         refused("page_token: ", &elsewhere.expect("it has another filter"));
     }
     STATE.with(|state| configuration(state, size, &foreign));
@@ -102,11 +102,11 @@ thread_local! {
 
 /// The configuration from a place that somebody made up: it has an end, and tells nothing twice.
 fn configuration(state: &State, size: u32, place: &str) {
-    let first = pages::configuration(state, 1, "").expect("the first page");
+    let first = pagination::configuration_page(state, 1, "").expect("the first page");
     let head = first.1.strip_suffix("workspace ").expect("after that");
     let (mut token, mut told) = (format!("{head}{place}"), BTreeSet::new());
     for _ in 0..=5 {
-        let (page, next) = match pages::configuration(state, size, &token) {
+        let (page, next) = match pagination::configuration_page(state, size, &token) {
             Ok(page) => page,
             Err(status) => return refused("page_token: ", &status),
         };

@@ -1,5 +1,7 @@
-//! Lists in pages. A token is opaque to callers: a version, a mark of the call and its filter, and the last
-//! object told, so that it cannot be used where it does not fit.
+//! Pagination of lists.
+//!
+//! A page token is opaque to callers. It holds a version, a hash of the call and filter, and the
+//! last id returned. The hash prevents its use with another query.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,56 +15,56 @@ use super::status::invalid;
 use crate::convert::api;
 
 const VERSION: &str = "1";
-/// Objects of a page that names no size.
-const SIZE: usize = 100;
+/// Default number of objects per page.
+const DEFAULT_SIZE: usize = 100;
 const SIZE_MAX: u32 = 1_000;
-/// A page of configuration is not made longer than this, unless a single object is: clients refuse messages
-/// past 4 MiB unless told otherwise.
+/// Maximum size of a configuration page, unless a single object is larger. By default, clients
+/// reject messages over 4 MiB.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// One call with its filter: what a token is good for.
-pub struct Listing {
-    mark: u64,
+/// Pagination state for one call and filter.
+pub struct Paginator {
+    query_hash: u64,
     size: usize,
     after: String,
 }
 
-impl Listing {
-    /// Checks size and token of a call.
+impl Paginator {
+    /// Validates the page size and token of a call.
     pub fn new(call: &str, filter: &[&str], size: u32, token: &str) -> Result<Self, Status> {
         if size > SIZE_MAX {
-            let problem = format!("{size} is out of bounds; give 1 to {SIZE_MAX}, or 0 for {SIZE}");
+            let problem = format!("{size} is out of bounds; give 1 to {SIZE_MAX}, or 0 for {DEFAULT_SIZE}");
             return Err(invalid("page_size", &problem));
         }
-        let mark = mark(call, filter);
+        let query_hash = hash_query(call, filter);
         let after = match token {
             "" => String::new(),
             token => token
-                .strip_prefix(&head(mark))
+                .strip_prefix(&token_prefix(query_hash))
                 .filter(|last| !last.is_empty())
                 .ok_or_else(|| {
-                    let problem = "is not from an answer to this call with this filter; \
-                         give the last answer's next_page_token, or none to begin anew";
+                    let problem = "does not match this call and filter; use next_page_token from the last \
+                         response, or omit it to start over";
                     invalid("page_token", problem)
                 })?
                 .to_owned(),
         };
-        let size = if size == 0 { SIZE } else { size as usize };
-        Ok(Self { mark, size, after })
+        let size = if size == 0 { DEFAULT_SIZE } else { size as usize };
+        Ok(Self { query_hash, size, after })
     }
 
-    /// Most objects of a page.
+    /// Returns the maximum number of objects per page.
     pub fn size(&self) -> usize {
         self.size
     }
 
-    /// The last object of the page before; empty = from the start.
+    /// Returns the last id of the previous page; empty for the first page.
     pub fn after(&self) -> &str {
         &self.after
     }
 
-    /// Where to go on.
-    pub fn from<K: for<'a> From<&'a str>>(&self) -> (Bound<K>, Bound<K>) {
+    /// Returns the range of keys after the previous page.
+    pub fn remaining_range<K: for<'a> From<&'a str>>(&self) -> (Bound<K>, Bound<K>) {
         let from = if self.after.is_empty() {
             Bound::Unbounded
         } else {
@@ -71,8 +73,8 @@ impl Listing {
         (from, Bound::Unbounded)
     }
 
-    /// Cuts a page of ordered items, and makes the token of the next.
-    pub fn page<T>(
+    /// Takes one page from sorted items. Returns it with the token for the next page.
+    pub fn take_page<T>(
         &self,
         items: impl Iterator<Item = T>,
         id: impl Fn(&T) -> &str,
@@ -87,16 +89,16 @@ impl Listing {
     }
 
     fn token(&self, last: &str) -> String {
-        format!("{}{last}", head(self.mark))
+        format!("{}{last}", token_prefix(self.query_hash))
     }
 }
 
-fn head(mark: u64) -> String {
-    format!("{VERSION}{mark:016x}")
+fn token_prefix(query_hash: u64) -> String {
+    format!("{VERSION}{query_hash:016x}")
 }
 
-/// FNV-1a over the words, each with its length.
-fn mark(call: &str, filter: &[&str]) -> u64 {
+/// Hashes the call and filter with FNV-1a, prefixing each string with its length.
+fn hash_query(call: &str, filter: &[&str]) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     for word in [call].iter().chain(filter) {
         let length = (word.len() as u64).to_be_bytes();
@@ -110,44 +112,44 @@ fn mark(call: &str, filter: &[&str]) -> u64 {
 /// Kinds in the order in which they are paged.
 const KINDS: [&str; 5] = ["workspace", "region", "schedule", "queue", "agent"];
 
-/// A page of the configuration, and the token of the next.
-pub fn configuration(
+/// Returns one page of the configuration and the token for the next page.
+pub fn configuration_page(
     state: &State,
     size: u32,
     token: &str,
 ) -> Result<(Configuration, String), Status> {
-    let listing = Listing::new("configuration", &[], size, token)?;
-    let (kind, id) = listing.after.split_once(' ').unwrap_or_default();
-    let mut room = Room {
+    let paginator = Paginator::new("configuration", &[], size, token)?;
+    let (kind, id) = paginator.after.split_once(' ').unwrap_or_default();
+    let mut budget = PageBudget {
         kind: KINDS.iter().position(|k| *k == kind),
         id: id.to_owned(),
-        objects: listing.size,
+        objects: paginator.size,
         bytes: PAGE_BYTES,
         last: String::new(),
         full: false,
     };
     let workspace = Some(state.workspace())
-        .filter(|w| !w.name.is_empty() && room.kind.is_none())
+        .filter(|w| !w.name.is_empty() && budget.kind.is_none())
         .map(api::show_workspace)
-        .filter(|w| room.take(0, "", w));
+        .filter(|w| budget.try_add(0, "", w));
     let page = Configuration {
         workspace,
-        regions: room.fill(1, state.regions(), api::show_region, |r| &r.id),
-        schedules: room.fill(2, state.schedules(), api::show_schedule, |s| &s.id),
-        queues: room.fill(3, state.queues(), api::show_queue, |q| &q.id),
-        agents: room.fill(4, state.agents(), |a| api::show_agent(&a.config), |a| &a.id),
+        regions: budget.fill(1, state.regions(), api::show_region, |r| &r.id),
+        schedules: budget.fill(2, state.schedules(), api::show_schedule, |s| &s.id),
+        queues: budget.fill(3, state.queues(), api::show_queue, |q| &q.id),
+        agents: budget.fill(4, state.agents(), |a| api::show_agent(&a.config), |a| &a.id),
     };
-    let next = if room.full {
-        listing.token(&room.last)
+    let next = if budget.full {
+        paginator.token(&budget.last)
     } else {
         String::new()
     };
     Ok((page, next))
 }
 
-/// What a page still has room for.
-struct Room {
-    /// Kind and id of the last object of the page before; none for the first page.
+/// The remaining capacity of a page.
+struct PageBudget {
+    /// Kind of the previous page's last object, which `id` names; `None` for the first page.
     kind: Option<usize>,
     id: String,
     objects: usize,
@@ -156,9 +158,9 @@ struct Room {
     full: bool,
 }
 
-impl Room {
-    /// Whether one more object finds room; the first always does.
-    fn take(&mut self, kind: usize, id: &str, object: &impl Message) -> bool {
+impl PageBudget {
+    /// Counts an object if it fits, and returns true if so. The first object always fits.
+    fn try_add(&mut self, kind: usize, id: &str, object: &impl Message) -> bool {
         let bytes = object.encoded_len();
         if self.objects == 0 || (bytes > self.bytes && !self.last.is_empty()) {
             self.full = true;
@@ -191,7 +193,7 @@ impl Room {
         }
         let rest = all.range((from, Bound::Unbounded));
         rest.map(|(_, v)| show(v))
-            .take_while(|object| self.take(kind, id(object), object))
+            .take_while(|object| self.try_add(kind, id(object), object))
             .collect()
     }
 }
@@ -204,12 +206,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_good_for_its_call_and_filter_only() {
-        let first = Listing::new("agents", &["eu", "2"], 2, "").expect("the first page");
-        let (page, token) = first.page(["a", "b", "c"].into_iter(), |id| id);
+    fn token_is_valid_only_for_its_query() {
+        let first = Paginator::new("agents", &["eu", "2"], 2, "").expect("the first page");
+        let (page, token) = first.take_page(["a", "b", "c"].into_iter(), |id| id);
         assert_eq!(page, ["a", "b"]);
-        let next = Listing::new("agents", &["eu", "2"], 2, &token).expect("the next page");
-        let (rest, end) = next.page(["c"].into_iter(), |id| id);
+        let next = Paginator::new("agents", &["eu", "2"], 2, &token).expect("the next page");
+        let (rest, end) = next.take_page(["c"].into_iter(), |id| id);
         assert_eq!(
             (next.after.as_str(), rest, end.as_str()),
             ("b", vec!["c"], "")
@@ -221,18 +223,18 @@ mod tests {
             ("agents", ["eu", "2"], "b"),
             ("agents", ["eu", "2"], &token[..17]),
         ] {
-            let refused = Listing::new(call, &filter, 2, token)
+            let rejection = Paginator::new(call, &filter, 2, token)
                 .err()
-                .expect("refused");
-            assert!(refused.message().starts_with("page_token: "), "{refused}");
+                .expect("rejected");
+            assert!(rejection.message().starts_with("page_token: "), "{rejection}");
         }
-        let refused = Listing::new("agents", &[], 1_001, "")
+        let rejection = Paginator::new("agents", &[], 1_001, "")
             .err()
-            .expect("refused");
-        assert!(refused.message().starts_with("page_size: "), "{refused}");
+            .expect("rejected");
+        assert!(rejection.message().starts_with("page_size: "), "{rejection}");
     }
 
-    fn state() -> State {
+    fn state_with_large_schedules() -> State {
         let schedule = |id: &str, days: usize| {
             let source = meridian_proto::livechat::v1::Schedule {
                 id: id.into(),
@@ -272,13 +274,13 @@ mod tests {
     }
 
     #[test]
-    fn every_object_is_on_one_page_and_large_ones_make_short_pages() {
-        let state = state();
+    fn pages_cover_all_objects_within_size_limit() {
+        let state = state_with_large_schedules();
         let whole = api::configuration(&state);
         for size in [1, 2, 3, 1_000] {
             let (mut joined, mut token, mut pages) = (Configuration::default(), String::new(), 0);
             loop {
-                let (page, next) = configuration(&state, size, &token).expect("a page");
+                let (page, next) = configuration_page(&state, size, &token).expect("a page");
                 joined.workspace = joined.workspace.or(page.workspace);
                 joined.regions.extend(page.regions);
                 joined.schedules.extend(page.schedules);
