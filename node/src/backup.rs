@@ -129,8 +129,8 @@ fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         }
         (b'v' | b'w', rest) => (number(rest)? <= then.meta().version).then(|| value.to_vec()),
         (b'a', rest) => (number(rest)? <= then.meta().audit.records).then(|| value.to_vec()),
-        (&history::FOUNDINGS, _) => {
-            let origin = history::decode_founding(value).ok()?;
+        (&history::CLUSTER_ORIGIN_PREFIX, _) => {
+            let origin = history::decode_cluster_origin(value).ok()?;
             (origin.log_index <= then.meta().index).then(|| value.to_vec())
         }
         _ => None,
@@ -174,7 +174,7 @@ impl VerifiedBackup {
     pub fn open(path: &Path) -> Result<Self, RestoreError> {
         let mut origin_count = 0;
         let count = &mut |key: &[u8]| {
-            origin_count += u64::from(key.first() == Some(&history::FOUNDINGS));
+            origin_count += u64::from(key.first() == Some(&history::CLUSTER_ORIGIN_PREFIX));
         };
         let (file, _) = backup::verify_backup(path, validate_and_hash, count)?;
         Ok(Self { file, origin_count })
@@ -207,7 +207,7 @@ impl VerifiedBackup {
             of: self.header().backup.clone(),
             log_index: last_applied_index(self.header()),
         };
-        let record = history::encode_founding(self.origin_count + 1, &origin);
+        let record = history::encode_cluster_origin(self.origin_count + 1, &origin);
         backup::restore_backup(storage, &self.file, data, first, &record)
     }
 }

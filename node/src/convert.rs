@@ -1,5 +1,6 @@
-//! The only place where messages and the routing core's types meet: durable bytes in [`command`] and
-//! [`entity`], the public API in [`api`].
+//! Converts between protobuf messages and the routing core's types; no other module does.
+//!
+//! [`command`] and [`entity`] handle the storage format, and [`api`] handles the public API.
 
 mod access;
 pub mod api;
@@ -9,29 +10,29 @@ pub mod entity;
 pub mod history;
 mod model;
 mod nodes;
-mod story;
+mod timeline;
 pub mod view;
 
-/// Bytes that are not what they should be.
+/// An error decoding a stored or replicated message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Corrupt {
-    /// They do not decode.
+pub enum CodecError {
+    /// The bytes are not valid protobuf.
     #[error("{what} does not decode: {why}")]
     Decode {
-        /// Which message.
+        /// The kind of message.
         what: &'static str,
-        /// The decoder's words.
+        /// The decoder's error.
         why: String,
     },
-    /// A part that is always written is missing, or holds a number this version does not know.
+    /// A required field is missing, or has a value unknown to this version.
     #[error("{0} is missing or unknown; it may have been written by a newer version")]
     Missing(&'static str),
     /// Written by a newer version.
     #[error("format {found} is newer than {known}; run the version that wrote it, or a later one")]
     Newer {
-        /// What the bytes say.
+        /// The format version of the message.
         found: u32,
-        /// The newest this program reads.
+        /// The newest supported format version.
         known: u32,
     },
 }

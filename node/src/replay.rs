@@ -99,9 +99,9 @@ impl Driver {
         let read = self.group()?.with_history(|get| {
             let mut origins = Vec::new();
             for number in 1.. {
-                let found = get(&history::founding_key(number)).map_err(WriteError::internal)?;
+                let found = get(&history::cluster_origin_key(number)).map_err(WriteError::internal)?;
                 let Some(bytes) = found else { break };
-                let origin = history::decode_founding(&bytes);
+                let origin = history::decode_cluster_origin(&bytes);
                 origins.push(origin.map_err(WriteError::internal)?);
             }
             Ok(origins)

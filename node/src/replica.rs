@@ -113,7 +113,7 @@ impl RoutingStateMachine {
         for (key, hashed) in &mut changed {
             if !std::mem::replace(hashed, true) {
                 let value = state.entity(key).map(|e| entity::encode(&e));
-                self.put_hash(&entity::key(key), value.as_deref());
+                self.put_hash(&entity::encode_key(key), value.as_deref());
             }
         }
         self.changed = changed;
@@ -164,7 +164,7 @@ impl RoutingStateMachine {
 /// Encodes the state as key-value records. Lazy, because all records together need as much memory
 /// as the state.
 pub fn encode_records(state: &State) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    let part = move |key| Some((entity::key(&key), entity::encode(&state.entity(&key)?)));
+    let part = move |key| Some((entity::encode_key(&key), entity::encode(&state.entity(&key)?)));
     state.keys().into_iter().filter_map(part)
 }
 
@@ -268,7 +268,7 @@ impl StateMachine for RoutingStateMachine {
         let state = shared.read();
         let changed = std::mem::take(&mut self.changed).into_iter();
         let writes = changed.map(|(key, hashed)| {
-            let encoded_key = entity::key(&key);
+            let encoded_key = entity::encode_key(&key);
             let value = state.entity(&key).map(|e| entity::encode(&e));
             if !hashed {
                 self.put_hash(&encoded_key, value.as_deref());

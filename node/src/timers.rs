@@ -273,7 +273,7 @@ fn extend_schedule(present: &Schedule, now: Millis) -> Result<ConfigChange, Reje
         let fix = "apply the schedule again";
         api::invalid("source", format!("does not decode: {e}"), fix)
     })?;
-    let mut resolved = api::schedule(present.id.as_str(), &source, now)?;
+    let mut resolved = api::resolve_schedule(present.id.as_str(), &source, now)?;
     // Keep the original bytes: the core compares them, and another version may encode differently.
     resolved.source = present.source.clone();
     Ok(ConfigChange::ExtendSchedule(resolved))
@@ -321,7 +321,7 @@ mod tests {
                 .collect(),
             ..Default::default()
         };
-        api::schedule("s", &source, now).expect("resolved")
+        api::resolve_schedule("s", &source, now).expect("resolved")
     }
 
     #[test]

@@ -1,17 +1,17 @@
-//! Keys of programs, and digests.
+//! Converts API keys and digests to and from the storage format.
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::access::{ApiKey, Digest};
 
-use super::Corrupt;
-use super::model::Read;
+use super::CodecError;
+use super::model::CodecResult;
 
-/// A digest or a secret as it was written: all of it, or it is none.
-pub(super) fn digest(bytes: &[u8], what: &'static str) -> Read<Digest> {
-    bytes.try_into().map_err(|_| Corrupt::Missing(what))
+/// Reads a digest or secret. Fails if the length is wrong.
+pub(super) fn read_exact_digest(bytes: &[u8], what: &'static str) -> CodecResult<Digest> {
+    bytes.try_into().map_err(|_| CodecError::Missing(what))
 }
 
-pub(super) fn api_key(key: &ApiKey) -> log::ApiKey {
+pub(super) fn write_api_key(key: &ApiKey) -> log::ApiKey {
     log::ApiKey {
         id: key.id.clone(),
         role: key.role.clone(),
@@ -23,9 +23,9 @@ pub(super) fn api_key(key: &ApiKey) -> log::ApiKey {
     }
 }
 
-pub(super) fn read_api_key(key: log::ApiKey) -> Read<ApiKey> {
+pub(super) fn read_api_key(key: log::ApiKey) -> CodecResult<ApiKey> {
     Ok(ApiKey {
-        secret: digest(&key.secret, "api_key.secret")?,
+        secret: read_exact_digest(&key.secret, "api_key.secret")?,
         id: key.id,
         role: key.role,
         acts_for: key.acts_for,

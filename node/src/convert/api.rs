@@ -1,4 +1,4 @@
-//! Configuration of the public API, checked and resolved into the routing core's.
+//! Validates configuration from the public API and converts it to and from the core's types.
 
 mod agent;
 mod queue;
@@ -11,18 +11,18 @@ use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::*;
 
-pub(crate) use agent::show_agent;
-pub(crate) use queue::show_queue;
-pub use schedule::schedule;
-pub(crate) use schedule::show_schedule;
+pub(crate) use agent::agent_to_api;
+pub(crate) use queue::queue_to_api;
+pub use schedule::resolve_schedule;
+pub(crate) use schedule::schedule_to_api;
 
 use crate::calendar;
 use meridian_language::LanguageError;
 use meridian_routing::language::UNDETERMINED;
 
-/// How many days ahead schedules are resolved.
+/// Number of days for which schedules are resolved.
 pub const HORIZON_DAYS: u32 = 366;
-/// Resolved again once the horizon is nearer than this many days.
+/// A schedule is resolved again when fewer days than this remain before its horizon.
 pub const HORIZON_DAYS_LEFT: u32 = 350;
 
 pub(crate) fn invalid(field: &str, problem: impl Into<String>, fix: impl Into<String>) -> Reject {
@@ -33,8 +33,8 @@ pub(crate) fn invalid(field: &str, problem: impl Into<String>, fix: impl Into<St
     }
 }
 
-/// A language tag in canonical form, or a refusal that names the field.
-pub fn tag(field: &str, text: &str) -> Result<Language, Reject> {
+/// Returns a language tag in canonical form, or an error that names the field.
+pub fn parse_tag(field: &str, text: &str) -> Result<Language, Reject> {
     if text.len() > limits::LANGUAGE_BYTES_MAX {
         return Err(invalid(
             field,
@@ -42,11 +42,11 @@ pub fn tag(field: &str, text: &str) -> Result<Language, Reject> {
             format!("give 2 to {}", limits::LANGUAGE_BYTES_MAX),
         ));
     }
-    let tag = meridian_language::canonical(text).map_err(|e| refused_tag(field, &e))?;
+    let tag = meridian_language::canonical(text).map_err(|e| tag_error(field, &e))?;
     Ok(Language::from(tag))
 }
 
-fn refused_tag(field: &str, error: &LanguageError) -> Reject {
+fn tag_error(field: &str, error: &LanguageError) -> Reject {
     let text = error.to_string();
     let (problem, fix) = text
         .split_once("; ")
@@ -54,17 +54,17 @@ fn refused_tag(field: &str, error: &LanguageError) -> Reject {
     invalid(field, problem, fix)
 }
 
-/// Tags in canonical form, in order.
-pub fn tags(field: &str, texts: &[String]) -> Result<Vec<Language>, Reject> {
+/// Returns language tags in canonical form, keeping their order.
+pub fn parse_tags(field: &str, texts: &[String]) -> Result<Vec<Language>, Reject> {
     texts
         .iter()
         .enumerate()
-        .map(|(i, text)| tag(&format!("{field}[{i}]"), text))
+        .map(|(i, text)| parse_tag(&format!("{field}[{i}]"), text))
         .collect()
 }
 
-/// Skills as the core wants them.
-pub fn skills(skills: &[api::SkillLevel]) -> Vec<SkillLevel> {
+/// Converts skills to the core's type.
+pub fn skills_from_api(skills: &[api::SkillLevel]) -> Vec<SkillLevel> {
     skills
         .iter()
         .map(|s| SkillLevel {
@@ -74,7 +74,7 @@ pub fn skills(skills: &[api::SkillLevel]) -> Vec<SkillLevel> {
         .collect()
 }
 
-fn level(field: &str, level: i32) -> Result<Level, Reject> {
+fn level_from_api(field: &str, level: i32) -> Result<Level, Reject> {
     Ok(match api::LanguageLevel::try_from(level) {
         Ok(api::LanguageLevel::Translated) => Level::Translated,
         Ok(api::LanguageLevel::Working) => Level::Working,
@@ -83,21 +83,22 @@ fn level(field: &str, level: i32) -> Result<Level, Reject> {
         _ => {
             return Err(invalid(
                 field,
-                "is not given",
+                "is missing",
                 "give translated, working, fluent or native",
             ));
         }
     })
 }
 
-/// Reads a visitor's languages: a list, best first, or a weighted one in the form of Accept-Language; never both.
-/// Entries that cannot be read are skipped. An Accept-Language without any readable one asks for any language.
+/// Parses a visitor's languages from either an ordered list or an Accept-Language value.
+///
+/// Skips invalid entries. An Accept-Language value without a valid entry matches any language.
 ///
 /// # Errors
-/// If both forms are given, or no entry of `languages` can be read.
-pub fn wanted(languages: &[String], accept_language: &str) -> Result<Vec<WantedLanguage>, Reject> {
+/// Both forms are given, or no entry of `languages` is valid.
+pub fn parse_visitor_languages(languages: &[String], accept_language: &str) -> Result<Vec<WantedLanguage>, Reject> {
     if !(accept_language.is_empty() || languages.is_empty()) {
-        let problem = "is given beside languages";
+        let problem = "cannot be combined with languages";
         return Err(invalid("accept_language", problem, "give one of the two"));
     }
     let mut list = match accept_language {
@@ -105,13 +106,13 @@ pub fn wanted(languages: &[String], accept_language: &str) -> Result<Vec<WantedL
         weighted => meridian_language::visitor_languages(weighted),
     };
     if list.is_empty() {
-        // Names the first entry that is wrong.
-        tags("languages", languages)?;
+        // Report the first invalid entry.
+        parse_tags("languages", languages)?;
         if !accept_language.is_empty() {
             list.push((UNDETERMINED.to_owned(), 1_000));
         }
     }
-    // In tenths, so that visitors who differ by a hair wait in one line.
+    // Round up to tenths, so that visitors with nearly equal weights share a chat group.
     let tenths = |weight: u16| u32::from(weight).div_ceil(100) * 100;
     Ok(list
         .into_iter()
@@ -122,43 +123,43 @@ pub fn wanted(languages: &[String], accept_language: &str) -> Result<Vec<WantedL
         .collect())
 }
 
-fn maybe<T>(text: &str, id: fn(String) -> T) -> Option<T> {
+fn optional_id<T>(text: &str, id: fn(String) -> T) -> Option<T> {
     (!text.is_empty()).then(|| id(text.to_owned()))
 }
 
-/// Every object of a configuration as changes, in its order; schedules resolved from `now` on.
+/// Converts each object of a configuration to a change, in order. Resolves schedules as of `now`.
 ///
 /// # Errors
-/// The first field at fault, named as in the configuration.
-pub fn changes(config: &api::Configuration, now: Millis) -> Result<Vec<ConfigChange>, Reject> {
+/// Reports the first invalid field by its path in the configuration.
+pub fn changes_from_api(config: &api::Configuration, now: Millis) -> Result<Vec<ConfigChange>, Reject> {
     let mut out = Vec::new();
     if let Some(w) = &config.workspace {
         let mut fallbacks = Vec::new();
         for (i, f) in w.fallbacks.iter().enumerate() {
             let at = format!("workspace.fallbacks[{i}]");
             fallbacks.push((
-                tag(&format!("{at}.language"), &f.language)?,
-                tags(&format!("{at}.accept"), &f.accept)?,
+                parse_tag(&format!("{at}.language"), &f.language)?,
+                parse_tags(&format!("{at}.accept"), &f.accept)?,
             ));
         }
         out.push(ConfigChange::PutWorkspace(Workspace {
             name: w.name.clone(),
             fallbacks,
-            order: order(w.order)?,
-            loads: w.loads.iter().map(load).collect(),
+            order: order_from_api(w.order)?,
+            loads: w.loads.iter().map(load_from_api).collect(),
             break_after_ms: w.break_after_ms,
             break_ms: w.break_ms,
         }));
     }
     for (i, s) in config.schedules.iter().enumerate() {
-        out.push(ConfigChange::PutSchedule(schedule(
+        out.push(ConfigChange::PutSchedule(resolve_schedule(
             &format!("schedules[{i}]"),
             s,
             now,
         )?));
     }
     for (i, r) in config.regions.iter().enumerate() {
-        calendar::zone(&r.zone).map_err(|e| schedule::refused(&format!("regions[{i}]"), &e))?;
+        calendar::zone(&r.zone).map_err(|e| schedule::calendar_error(&format!("regions[{i}]"), &e))?;
         out.push(ConfigChange::PutRegion(Region {
             id: RegionId::from(r.id.clone()),
             zone: r.zone.clone(),
@@ -167,13 +168,13 @@ pub fn changes(config: &api::Configuration, now: Millis) -> Result<Vec<ConfigCha
         }));
     }
     for (i, q) in config.queues.iter().enumerate() {
-        out.push(ConfigChange::PutQueue(queue::queue(
+        out.push(ConfigChange::PutQueue(queue::queue_from_api(
             &format!("queues[{i}]"),
             q,
         )?));
     }
     for (i, a) in config.agents.iter().enumerate() {
-        out.push(ConfigChange::PutAgent(agent::agent(
+        out.push(ConfigChange::PutAgent(agent::agent_from_api(
             &format!("agents[{i}]"),
             a,
         )?));
@@ -181,7 +182,7 @@ pub fn changes(config: &api::Configuration, now: Millis) -> Result<Vec<ConfigCha
     Ok(out)
 }
 
-fn order(number: i32) -> Result<ServingOrder, Reject> {
+fn order_from_api(number: i32) -> Result<ServingOrder, Reject> {
     match api::ChatOrder::try_from(number) {
         Ok(api::ChatOrder::Unspecified | api::ChatOrder::Arrival) => Ok(ServingOrder::Arrival),
         Ok(api::ChatOrder::Deadline) => Ok(ServingOrder::Deadline),
@@ -193,7 +194,7 @@ fn order(number: i32) -> Result<ServingOrder, Reject> {
     }
 }
 
-fn load(l: &api::Load) -> ChannelLoad {
+fn load_from_api(l: &api::Load) -> ChannelLoad {
     ChannelLoad {
         channel: l.channel.clone(),
         kind: l.kind.clone(),
@@ -202,17 +203,17 @@ fn load(l: &api::Load) -> ChannelLoad {
     }
 }
 
-/// Where a chat is to go.
+/// Converts the destination of a transfer.
 ///
 /// # Errors
-/// No destination is named.
-pub fn destination(to: Option<&api::Destination>) -> Result<TransferTo, Reject> {
+/// The destination is missing.
+pub fn destination_from_api(to: Option<&api::Destination>) -> Result<TransferTo, Reject> {
     use api::destination::To;
     Ok(match to.and_then(|d| d.to.as_ref()) {
         Some(To::QueueId(queue)) => TransferTo::Queue(QueueId::from(queue.clone())),
         Some(To::AgentId(agent)) => TransferTo::Agent(AgentId::from(agent.clone())),
-        Some(To::Skills(set)) => TransferTo::Skills(skills(&set.skills)),
-        Some(To::Region(region)) => TransferTo::Region(to_region(region)),
+        Some(To::Skills(set)) => TransferTo::Skills(skills_from_api(&set.skills)),
+        Some(To::Region(region)) => TransferTo::Region(target_region_from_api(region)),
         None => {
             let fix = "name a queue, an agent, skills or a region";
             return Err(invalid("to", "is missing", fix));
@@ -220,31 +221,31 @@ pub fn destination(to: Option<&api::Destination>) -> Result<TransferTo, Reject> 
     })
 }
 
-/// A region to go to, held for it for a minute where nothing is said.
-pub fn to_region(to: &api::ToRegion) -> RegionHold {
+/// Converts a target region. The hold time defaults to one minute.
+pub fn target_region_from_api(to: &api::ToRegion) -> RegionHold {
     RegionHold {
         region: RegionId::from(to.region_id.clone()),
         hold_ms: if to.hold_ms == 0 { 60_000 } else { to.hold_ms },
     }
 }
 
-/// The configuration in force, as the API speaks it.
-pub fn configuration(state: &meridian_routing::state::State) -> api::Configuration {
+/// Returns the current configuration as an API message.
+pub fn configuration_to_api(state: &meridian_routing::state::State) -> api::Configuration {
     let workspace = state.workspace();
     api::Configuration {
-        workspace: (!workspace.name.is_empty()).then(|| show_workspace(workspace)),
-        regions: state.regions().values().map(show_region).collect(),
-        schedules: state.schedules().values().map(show_schedule).collect(),
-        queues: state.queues().values().map(show_queue).collect(),
+        workspace: (!workspace.name.is_empty()).then(|| workspace_to_api(workspace)),
+        regions: state.regions().values().map(region_to_api).collect(),
+        schedules: state.schedules().values().map(schedule_to_api).collect(),
+        queues: state.queues().values().map(queue_to_api).collect(),
         agents: state
             .agents()
             .values()
-            .map(|a| show_agent(&a.config))
+            .map(|a| agent_to_api(&a.config))
             .collect(),
     }
 }
 
-pub(crate) fn show_workspace(w: &Workspace) -> api::Workspace {
+pub(crate) fn workspace_to_api(w: &Workspace) -> api::Workspace {
     let fallback = |(l, accept): &(Language, Vec<Language>)| api::LanguageFallback {
         language: l.to_string(),
         accept: accept.iter().map(|a| a.to_string()).collect(),
@@ -264,7 +265,7 @@ pub(crate) fn show_workspace(w: &Workspace) -> api::Workspace {
         break_ms: w.break_ms,
     }
 }
-pub(crate) fn show_region(r: &Region) -> api::Region {
+pub(crate) fn region_to_api(r: &Region) -> api::Region {
     api::Region {
         id: r.id.to_string(),
         zone: r.zone.clone(),

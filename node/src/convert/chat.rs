@@ -1,4 +1,4 @@
-//! Chats, their stories and what became of them, to and from their durable messages.
+//! Converts chats, queue statistics and emergency closes to and from the storage format.
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::emergency_close::{EmergencyClose, CloseTarget};
@@ -8,11 +8,11 @@ use meridian_routing::model::*;
 use meridian_routing::service_level::{MinuteStats, QueueStats};
 use meridian_routing::state::Chat;
 
-use super::Corrupt;
-use super::model::{Read, read_skills, read_wanted, skills, some, wanted};
-use super::story::{event, read_event};
+use super::CodecError;
+use super::model::{CodecResult, read_skills, read_wanted_languages, write_skills, require_field, write_wanted_languages};
+use super::timeline::{write_event, read_event};
 
-pub(super) fn phase(p: &Phase) -> log::Phase {
+pub(super) fn write_phase(p: &Phase) -> log::Phase {
     use log::phase::{Deferred, Held, Phase as Out, Tracked, Waiting};
     let held = |agent: &AgentId, until: Millis| Held {
         agent: agent.to_string(),
@@ -52,9 +52,9 @@ pub(super) fn phase(p: &Phase) -> log::Phase {
     };
     log::Phase { phase: Some(out) }
 }
-pub(super) fn read_phase(p: Option<log::Phase>) -> Read<Phase> {
+pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
     use log::phase::Phase as In;
-    Ok(match some(p.and_then(|p| p.phase), "phase")? {
+    Ok(match require_field(p.and_then(|p| p.phase), "phase")? {
         In::Waiting(_) => Phase::Waiting,
         In::Offered(h) => Phase::Offered {
             to: std::iter::once(h.agent)
@@ -83,17 +83,17 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> Read<Phase> {
             let why = DeferralReason::ALL.into_iter().find(|why| *why as u32 == d.why);
             Phase::Deferred {
                 due: d.due,
-                why: some(why, "phase.why")?,
+                why: require_field(why, "phase.why")?,
             }
         }
         In::Closed(1) => Phase::Closed(ChatOutcome::Answered),
         In::Closed(2) => Phase::Closed(ChatOutcome::Abandoned),
         In::Closed(3) => Phase::Closed(ChatOutcome::Expired),
-        In::Closed(_) => return Err(Corrupt::Missing("phase.closed")),
+        In::Closed(_) => return Err(CodecError::Missing("phase.closed")),
     })
 }
 
-fn refusal((agent, until): &(AgentId, Millis)) -> log::Refusal {
+fn write_refusal((agent, until): &(AgentId, Millis)) -> log::Refusal {
     log::Refusal {
         agent: agent.to_string(),
         until: *until,
@@ -103,8 +103,8 @@ fn read_refusal(r: log::Refusal) -> (AgentId, Millis) {
     (AgentId::from(r.agent), r.until)
 }
 
-pub(super) fn chat(c: &Chat) -> log::Chat {
-    let (languages, language_weights) = wanted(&c.languages);
+pub(super) fn write_chat(c: &Chat) -> log::Chat {
+    let (languages, language_weights) = write_wanted_languages(&c.languages);
     let (page_node, page_gone) = match c.page {
         PageState::Unknown => (None, None),
         PageState::Connected(node) => (Some(node), None),
@@ -117,12 +117,12 @@ pub(super) fn chat(c: &Chat) -> log::Chat {
     log::Chat {
         id: c.id.to_string(),
         queue: c.queue.to_string(),
-        phase: Some(phase(&c.phase)),
+        phase: Some(write_phase(&c.phase)),
         languages,
         language_weights,
         region: c.region.as_ref().map(|r| r.to_string()),
         visitor: c.visitor.clone(),
-        skills: skills(&c.skills),
+        skills: write_skills(&c.skills),
         priority: c.priority,
         weight: c.weight,
         topic: c.topic.clone(),
@@ -131,14 +131,14 @@ pub(super) fn chat(c: &Chat) -> log::Chat {
         since: c.since,
         assignment: c.assignment,
         deferrals: c.deferrals,
-        refusals: c.refusals.iter().map(refusal).collect(),
-        transferred_by: c.transferred_by.as_ref().map(refusal),
+        refusals: c.refusals.iter().map(write_refusal).collect(),
+        transferred_by: c.transferred_by.as_ref().map(write_refusal),
         answered: c.answered,
         answered_by: c.answered_by.as_ref().map(|a| a.to_string()),
         closed: c.closed,
         stars: c.stars,
         comment: c.comment.clone(),
-        events: c.events.iter().map(event).collect(),
+        events: c.events.iter().map(write_event).collect(),
         index: c.index,
         vip: c.vip,
         channel: c.channel.clone(),
@@ -148,7 +148,7 @@ pub(super) fn chat(c: &Chat) -> log::Chat {
         owner: c.owner.as_ref().map(|a| a.to_string()),
         estimate_ms: c.estimate_ms,
         last: c.last_agent.as_ref().map(|a| a.to_string()),
-        toward: c.region_hold.as_ref().map(toward),
+        toward: c.region_hold.as_ref().map(write_target_region),
         people_only: c.people_only,
         assist_of: c.assist.as_ref().map(|(of, _)| of.to_string()),
         purpose: c.assist.as_ref().map_or(0, |(_, purpose)| *purpose as u32),
@@ -163,11 +163,11 @@ pub(super) fn chat(c: &Chat) -> log::Chat {
         call_back: c.call_back,
     }
 }
-pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
+pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
     let watcher = |w: log::Watcher| {
         Ok(Watcher {
             who: w.who,
-            mode: some(read_watch(w.how)?, "chat.watchers.how")?,
+            mode: require_field(read_watch(w.how)?, "chat.watchers.how")?,
         })
     };
     let assist = c.assist_of.map(ChatId::from);
@@ -176,7 +176,7 @@ pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
         id: ChatId::from(c.id),
         queue: QueueId::from(c.queue),
         phase: read_phase(c.phase)?,
-        languages: read_wanted(c.languages, &c.language_weights),
+        languages: read_wanted_languages(c.languages, &c.language_weights),
         region: c.region.map(RegionId::from),
         visitor: c.visitor,
         skills: read_skills(c.skills),
@@ -195,7 +195,7 @@ pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
         closed: c.closed,
         stars: c.stars,
         comment: c.comment,
-        events: c.events.into_iter().map(read_event).collect::<Read<_>>()?,
+        events: c.events.into_iter().map(read_event).collect::<CodecResult<_>>()?,
         index: c.index,
         vip: c.vip,
         channel: match c.channel.as_str() {
@@ -208,12 +208,12 @@ pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
         owner: c.owner.map(AgentId::from),
         estimate_ms: c.estimate_ms,
         last_agent: c.last.map(AgentId::from),
-        region_hold: c.toward.map(read_toward),
+        region_hold: c.toward.map(read_target_region),
         people_only: c.people_only,
         assist: assist.transpose()?,
         patience_ms: c.patience_ms,
         assist_count: c.asked,
-        watchers: c.watchers.into_iter().map(watcher).collect::<Read<_>>()?,
+        watchers: c.watchers.into_iter().map(watcher).collect::<CodecResult<_>>()?,
         lease_ms: c.lease_ms,
         page: match (c.page_node, c.page_gone) {
             (Some(node), _) => PageState::Connected(node),
@@ -226,36 +226,36 @@ pub(super) fn read_chat(c: log::Chat) -> Read<Chat> {
     })
 }
 
-pub(super) fn toward(t: &RegionHold) -> log::Toward {
+pub(super) fn write_target_region(t: &RegionHold) -> log::Toward {
     log::Toward {
         region: t.region.to_string(),
         hold_ms: t.hold_ms,
     }
 }
-pub(super) fn read_toward(t: log::Toward) -> RegionHold {
+pub(super) fn read_target_region(t: log::Toward) -> RegionHold {
     RegionHold {
         region: RegionId::from(t.region),
         hold_ms: t.hold_ms,
     }
 }
 
-pub(super) fn read_purpose(number: u32) -> Read<Purpose> {
+pub(super) fn read_purpose(number: u32) -> CodecResult<Purpose> {
     let purpose = Purpose::ALL.into_iter().find(|p| *p as u32 == number);
-    some(purpose, "purpose")
+    require_field(purpose, "purpose")
 }
 
-/// 0 = not at all.
-pub(super) fn read_watch(number: u32) -> Read<Option<SupervisionMode>> {
+/// Reads a watch mode. Zero means not watching.
+pub(super) fn read_watch(number: u32) -> CodecResult<Option<SupervisionMode>> {
     Ok(match number {
         0 => None,
         1 => Some(SupervisionMode::Monitor),
         2 => Some(SupervisionMode::Whisper),
         3 => Some(SupervisionMode::Barge),
-        _ => return Err(Corrupt::Missing("watch")),
+        _ => return Err(CodecError::Missing("watch")),
     })
 }
 
-pub(super) fn stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
+pub(super) fn write_stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
     let minute = |m: &MinuteStats| log::Minute {
         minute: m.minute,
         accepted: m.accepted,
@@ -294,7 +294,7 @@ pub(super) fn read_stats(s: log::QueueStats) -> (QueueId, QueueStats) {
     (QueueId::from(s.queue), stats)
 }
 
-pub(super) fn closure(what: &CloseTarget, c: &EmergencyClose) -> log::Closure {
+pub(super) fn write_emergency_close(what: &CloseTarget, c: &EmergencyClose) -> log::Closure {
     use log::closure::What as Out;
     log::Closure {
         what: Some(match what {
@@ -306,9 +306,9 @@ pub(super) fn closure(what: &CloseTarget, c: &EmergencyClose) -> log::Closure {
         by: c.by.clone(),
     }
 }
-pub(super) fn read_closure(c: log::Closure) -> Read<(CloseTarget, EmergencyClose)> {
+pub(super) fn read_emergency_close(c: log::Closure) -> CodecResult<(CloseTarget, EmergencyClose)> {
     use log::closure::What as In;
-    let what = match some(c.what, "closure.what")? {
+    let what = match require_field(c.what, "closure.what")? {
         In::Queue(id) => CloseTarget::Queue(QueueId::from(id)),
         In::Region(id) => CloseTarget::Region(RegionId::from(id)),
     };

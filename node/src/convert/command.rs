@@ -1,4 +1,4 @@
-//! Commands and replies as they travel and stand in the log.
+//! Encodes and decodes commands and replies for the network and the log.
 
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::stamped::Command as Wire;
@@ -10,17 +10,17 @@ use meridian_routing::model::Tracking;
 use prost::Message;
 use sha2::{Digest as _, Sha256};
 
-use super::{Corrupt, access, chat, model, nodes};
+use super::{CodecError, access, chat, model, nodes};
 
 /// Newest command format this program writes and reads.
 pub const VERSION: u32 = 1;
 
-/// Identifies a request: a repeat has the same id and the same content.
+/// Identifies a request. A retry has the same id and the same content.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestKey {
     /// Chosen by the caller.
     pub id: String,
-    /// Digest of the whole request; zeros for a command that is never repeated.
+    /// Digest of the whole request; all zeros for a command that is never retried.
     pub digest: Digest,
 }
 
@@ -35,7 +35,7 @@ impl RequestKey {
 }
 
 impl From<String> for RequestKey {
-    /// Identifies a request of this node, which has one content under each id.
+    /// Identifies an internal request. The node never reuses an id for different content.
     fn from(id: String) -> Self {
         Self {
             id,
@@ -44,7 +44,7 @@ impl From<String> for RequestKey {
     }
 }
 
-/// Writes a command. `at` is 0 until the leader stamps it, with [`stamp`].
+/// Encodes a command. `at` is 0 until the leader sets it with [`stamp`].
 pub fn encode(
     at: Millis,
     request: &RequestKey,
@@ -59,35 +59,35 @@ pub fn encode(
         request_digest: write_digest(&request.digest),
         actor: actor.to_owned(),
         traceparent: traceparent.to_owned(),
-        command: Some(write(command)),
+        command: Some(write_command(command)),
     };
     stamped.encode_to_vec()
 }
 
-/// Puts the leader's time on an encoded command. `through` is given its trace context, and gives the one it goes on with.
+/// Sets the leader's time on an encoded command, and passes its trace context through `map_trace`.
 ///
 /// # Errors
-/// The bytes are not a command this version knows in full. What is committed must be applied by every node,
-/// so nothing else may be proposed.
+/// This version cannot fully decode the command. It must not be proposed, because every node must
+/// apply each committed command.
 pub fn stamp(
     bytes: &[u8],
     at: Millis,
-    through: impl FnOnce(String) -> String,
-) -> Result<Vec<u8>, Corrupt> {
-    let mut stamped = message(bytes)?;
-    read(stamped.command.clone().ok_or(Corrupt::Missing("command"))?)?;
+    map_trace: impl FnOnce(String) -> String,
+) -> Result<Vec<u8>, CodecError> {
+    let mut stamped = decode_envelope(bytes)?;
+    read_command(stamped.command.clone().ok_or(CodecError::Missing("command"))?)?;
     stamped.at = at;
-    stamped.traceparent = through(stamped.traceparent);
+    stamped.traceparent = map_trace(stamped.traceparent);
     Ok(stamped.encode_to_vec())
 }
 
-/// Reads a command of the log, and its trace context.
+/// Decodes a command from the log, with its trace context.
 ///
 /// # Errors
-/// The bytes are not a command this version knows.
-pub fn decode(index: u64, bytes: &[u8]) -> Result<(StampedCommand, String), Corrupt> {
-    let stamped = message(bytes)?;
-    let command = read(stamped.command.ok_or(Corrupt::Missing("command"))?)?;
+/// The bytes are not a command supported by this version.
+pub fn decode(index: u64, bytes: &[u8]) -> Result<(StampedCommand, String), CodecError> {
+    let stamped = decode_envelope(bytes)?;
+    let command = read_command(stamped.command.ok_or(CodecError::Missing("command"))?)?;
     let traced = stamped.traceparent;
     Ok((
         StampedCommand {
@@ -102,7 +102,7 @@ pub fn decode(index: u64, bytes: &[u8]) -> Result<(StampedCommand, String), Corr
     ))
 }
 
-/// Writes the digest of a request; nothing for a command that is never repeated.
+/// Encodes a request digest. The result is empty for a command that is never retried.
 pub(super) fn write_digest(digest: &Digest) -> Vec<u8> {
     match *digest == Digest::default() {
         true => Vec::new(),
@@ -110,28 +110,28 @@ pub(super) fn write_digest(digest: &Digest) -> Vec<u8> {
     }
 }
 
-pub(super) fn read_digest(bytes: &[u8]) -> Result<Digest, Corrupt> {
+pub(super) fn read_digest(bytes: &[u8]) -> Result<Digest, CodecError> {
     match bytes {
         [] => Ok(Digest::default()),
-        bytes => access::digest(bytes, "request_digest"),
+        bytes => access::read_exact_digest(bytes, "request_digest"),
     }
 }
 
-fn message(bytes: &[u8]) -> Result<log::Stamped, Corrupt> {
-    let stamped = log::Stamped::decode(bytes).map_err(|e| Corrupt::Decode {
+fn decode_envelope(bytes: &[u8]) -> Result<log::Stamped, CodecError> {
+    let stamped = log::Stamped::decode(bytes).map_err(|e| CodecError::Decode {
         what: "command",
         why: e.to_string(),
     })?;
     match stamped.version {
         1..=VERSION => Ok(stamped),
-        found => Err(Corrupt::Newer {
+        found => Err(CodecError::Newer {
             found,
             known: VERSION,
         }),
     }
 }
 
-fn write(command: &Command) -> Wire {
+fn write_command(command: &Command) -> Wire {
     let of_agent = |agent: &AgentId, epoch: &Epoch, chat: Option<&ChatId>| log::OfAgent {
         agent: agent.to_string(),
         epoch: *epoch,
@@ -139,17 +139,17 @@ fn write(command: &Command) -> Wire {
     };
     match command {
         Command::Configure(changes) => Wire::Configure(log::Configure {
-            changes: changes.iter().map(change).collect(),
+            changes: changes.iter().map(write_change).collect(),
         }),
         Command::StartChat(new) => {
-            let (languages, language_weights) = model::wanted(&new.languages);
+            let (languages, language_weights) = model::write_wanted_languages(&new.languages);
             Wire::StartChat(log::NewChat {
                 chat: new.chat.to_string(),
                 queue: new.queue.to_string(),
                 languages,
                 region: new.region.as_ref().map(|r| r.to_string()),
                 visitor: new.visitor.clone(),
-                skills: model::skills(&new.skills),
+                skills: model::write_skills(&new.skills),
                 priority: new.priority,
                 weight: new.weight,
                 topic: new.topic.clone(),
@@ -159,7 +159,7 @@ fn write(command: &Command) -> Wire {
                 kind: new.kind.clone(),
                 owner: new.owner.as_ref().map(|a| a.to_string()),
                 lease_ms: new.lease_ms,
-                resolved: new.resolved.iter().map(model::resolved).collect(),
+                resolved: new.resolved.iter().map(model::write_resolved_language).collect(),
             })
         }
         Command::LeaveChat { chat } => Wire::LeaveChat(log::OfChat {
@@ -196,7 +196,7 @@ fn write(command: &Command) -> Wire {
         } => Wire::SetPresence(log::SetPresence {
             agent: agent.to_string(),
             epoch: *epoch,
-            presence: model::presence(*presence),
+            presence: model::write_presence(*presence),
             overtime: *overtime,
         }),
         Command::AcceptOffer {
@@ -241,7 +241,7 @@ fn write(command: &Command) -> Wire {
             agent: agent.to_string(),
             epoch: *epoch,
             take_back: *take_back,
-            ..transfer(chat, to, note)
+            ..write_transfer(chat, to, note)
         }),
         Command::RequestAssist {
             agent,
@@ -255,7 +255,7 @@ fn write(command: &Command) -> Wire {
             to: Some(log::TransferChat {
                 agent: agent.to_string(),
                 epoch: *epoch,
-                ..transfer(chat, to, note)
+                ..write_transfer(chat, to, note)
             }),
             purpose: *purpose as u32,
             patience_ms: *patience_ms,
@@ -265,7 +265,7 @@ fn write(command: &Command) -> Wire {
             how: how.map_or(0, |how| how as u32),
         }),
         Command::MoveChat { chat, to, note } => Wire::MoveChat(log::MoveChat {
-            to: Some(transfer(chat, to, note)),
+            to: Some(write_transfer(chat, to, note)),
         }),
         Command::VisitorSeen { chat, node } => Wire::VisitorSeen(log::OfVisitor {
             chat: chat.to_string(),
@@ -319,7 +319,7 @@ fn write(command: &Command) -> Wire {
         Command::PinLeader { region } => Wire::PinLeader(log::PinLeader {
             region: region.as_ref().map(ToString::to_string),
         }),
-        Command::PutApiKey(key) => Wire::PutApiKey(access::api_key(key)),
+        Command::PutApiKey(key) => Wire::PutApiKey(access::write_api_key(key)),
         Command::RemoveApiKey { id } => Wire::RemoveApiKey(log::RemoveApiKey { id: id.clone() }),
         Command::SignTokens { secret, replace } => Wire::SignTokens(log::SignTokens {
             secret: secret.0.to_vec(),
@@ -332,7 +332,7 @@ fn write(command: &Command) -> Wire {
         }),
         Command::InviteNode { node, invitation } => Wire::InviteNode(log::InviteNode {
             node: *node,
-            invitation: Some(nodes::invitation(invitation)),
+            invitation: Some(nodes::write_invitation(invitation)),
         }),
         Command::EndInvitation { node, why } => Wire::EndInvitation(log::EndInvitation {
             node: *node,
@@ -342,8 +342,8 @@ fn write(command: &Command) -> Wire {
     }
 }
 
-/// Where a chat is to go; of nobody's session.
-fn transfer(chat: &ChatId, to: &TransferTo, note: &str) -> log::TransferChat {
+/// Builds a transfer message with the session fields unset.
+fn write_transfer(chat: &ChatId, to: &TransferTo, note: &str) -> log::TransferChat {
     use log::transfer_chat::To;
     log::TransferChat {
         agent: String::new(),
@@ -354,24 +354,24 @@ fn transfer(chat: &ChatId, to: &TransferTo, note: &str) -> log::TransferChat {
             TransferTo::Queue(queue) => To::Queue(queue.to_string()),
             TransferTo::Agent(other) => To::Other(other.to_string()),
             TransferTo::Skills(skills) => To::Skills(log::Skills {
-                skills: model::skills(skills),
+                skills: model::write_skills(skills),
             }),
-            TransferTo::Region(region) => To::Region(chat::toward(region)),
+            TransferTo::Region(region) => To::Region(chat::write_target_region(region)),
         }),
         take_back: false,
     }
 }
-fn read_to(to: Option<log::transfer_chat::To>) -> Result<TransferTo, Corrupt> {
+fn read_destination(to: Option<log::transfer_chat::To>) -> Result<TransferTo, CodecError> {
     use log::transfer_chat::To;
-    Ok(match to.ok_or(Corrupt::Missing("transfer_chat.to"))? {
+    Ok(match to.ok_or(CodecError::Missing("transfer_chat.to"))? {
         To::Queue(queue) => TransferTo::Queue(QueueId::from(queue)),
         To::Other(other) => TransferTo::Agent(AgentId::from(other)),
         To::Skills(s) => TransferTo::Skills(model::read_skills(s.skills)),
-        To::Region(region) => TransferTo::Region(chat::read_toward(region)),
+        To::Region(region) => TransferTo::Region(chat::read_target_region(region)),
     })
 }
 
-fn read(wire: Wire) -> Result<Command, Corrupt> {
+fn read_command(wire: Wire) -> Result<Command, CodecError> {
     let (agent, id) = (AgentId::from, ChatId::from);
     Ok(match wire {
         Wire::Configure(c) => Command::Configure(
@@ -383,8 +383,8 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
         Wire::StartChat(n) => Command::StartChat(NewChat {
             chat: id(n.chat),
             queue: QueueId::from(n.queue),
-            languages: model::read_wanted(n.languages, &n.language_weights),
-            resolved: n.resolved.into_iter().map(model::read_resolved).collect(),
+            languages: model::read_wanted_languages(n.languages, &n.language_weights),
+            resolved: n.resolved.into_iter().map(model::read_resolved_language).collect(),
             region: n.region.map(RegionId::from),
             visitor: n.visitor,
             skills: model::read_skills(n.skills),
@@ -452,17 +452,17 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
             epoch: t.epoch,
             chat: id(t.chat),
             note: t.note,
-            to: read_to(t.to)?,
+            to: read_destination(t.to)?,
             take_back: t.take_back,
         },
         Wire::AskFor(a) => {
-            let t = a.to.ok_or(Corrupt::Missing("ask_for.to"))?;
+            let t = a.to.ok_or(CodecError::Missing("ask_for.to"))?;
             Command::RequestAssist {
                 agent: agent(t.agent),
                 epoch: t.epoch,
                 chat: id(t.chat),
                 purpose: chat::read_purpose(a.purpose)?,
-                to: read_to(t.to)?,
+                to: read_destination(t.to)?,
                 patience_ms: a.patience_ms,
                 note: t.note,
             }
@@ -472,10 +472,10 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
             mode: chat::read_watch(s.how)?,
         },
         Wire::MoveChat(m) => {
-            let t = m.to.ok_or(Corrupt::Missing("move_chat.to"))?;
+            let t = m.to.ok_or(CodecError::Missing("move_chat.to"))?;
             Command::MoveChat {
                 chat: id(t.chat),
-                to: read_to(t.to)?,
+                to: read_destination(t.to)?,
                 note: t.note,
             }
         }
@@ -509,7 +509,7 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
             outcome: c.outcome,
         },
         Wire::Shut(s) => Command::EmergencyClose {
-            target: match s.what.ok_or(Corrupt::Missing("shut.what"))? {
+            target: match s.what.ok_or(CodecError::Missing("shut.what"))? {
                 log::shut::What::Queue(id) => CloseTarget::Queue(QueueId::from(id)),
                 log::shut::What::Region(id) => CloseTarget::Region(RegionId::from(id)),
             },
@@ -524,7 +524,7 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
         Wire::PutApiKey(key) => Command::PutApiKey(access::read_api_key(key)?),
         Wire::RemoveApiKey(r) => Command::RemoveApiKey { id: r.id },
         Wire::SignTokens(s) => Command::SignTokens {
-            secret: Secret(access::digest(&s.secret, "sign_tokens.secret")?),
+            secret: Secret(access::read_exact_digest(&s.secret, "sign_tokens.secret")?),
             replace: s.replace,
         },
         Wire::Record(r) => Command::Record { what: r.what },
@@ -535,7 +535,7 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
         Wire::InviteNode(i) => {
             let terms = i
                 .invitation
-                .ok_or(Corrupt::Missing("invite_node.invitation"))?;
+                .ok_or(CodecError::Missing("invite_node.invitation"))?;
             Command::InviteNode {
                 node: i.node,
                 invitation: nodes::read_invitation(terms)?,
@@ -549,17 +549,17 @@ fn read(wire: Wire) -> Result<Command, Corrupt> {
     })
 }
 
-pub(super) fn change(change: &ConfigChange) -> log::ConfigChange {
+pub(super) fn write_change(change: &ConfigChange) -> log::ConfigChange {
     use log::config_change::Change as Out;
     let out = match change {
-        ConfigChange::PutWorkspace(w) => Out::PutWorkspace(model::workspace(w)),
-        ConfigChange::PutRegion(r) => Out::PutRegion(model::region(r)),
-        ConfigChange::PutSchedule(s) => Out::PutSchedule(model::schedule(s)),
-        ConfigChange::ExtendSchedule(s) => Out::ExtendSchedule(model::schedule(s)),
-        ConfigChange::LearnLanguage(r) => Out::LearnLanguage(model::resolved(r)),
+        ConfigChange::PutWorkspace(w) => Out::PutWorkspace(model::write_workspace(w)),
+        ConfigChange::PutRegion(r) => Out::PutRegion(model::write_region(r)),
+        ConfigChange::PutSchedule(s) => Out::PutSchedule(model::write_schedule(s)),
+        ConfigChange::ExtendSchedule(s) => Out::ExtendSchedule(model::write_schedule(s)),
+        ConfigChange::LearnLanguage(r) => Out::LearnLanguage(model::write_resolved_language(r)),
         ConfigChange::IfVersion(version) => Out::IfVersion(*version),
-        ConfigChange::PutQueue(q) => Out::PutQueue(model::queue(q)),
-        ConfigChange::PutAgent(a) => Out::PutAgent(model::agent(a)),
+        ConfigChange::PutQueue(q) => Out::PutQueue(model::write_queue(q)),
+        ConfigChange::PutAgent(a) => Out::PutAgent(model::write_agent(a)),
         ConfigChange::RemoveRegion(id) => Out::RemoveRegion(id.to_string()),
         ConfigChange::RemoveSchedule(id) => Out::RemoveSchedule(id.to_string()),
         ConfigChange::RemoveQueue(id) => Out::RemoveQueue(id.to_string()),
@@ -568,15 +568,15 @@ pub(super) fn change(change: &ConfigChange) -> log::ConfigChange {
     log::ConfigChange { change: Some(out) }
 }
 
-pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, Corrupt> {
+pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, CodecError> {
     use log::config_change::Change as In;
     Ok(
-        match change.change.ok_or(Corrupt::Missing("configure.change"))? {
+        match change.change.ok_or(CodecError::Missing("configure.change"))? {
             In::PutWorkspace(w) => ConfigChange::PutWorkspace(model::read_workspace(w)?),
             In::PutRegion(r) => ConfigChange::PutRegion(model::read_region(r)),
             In::PutSchedule(s) => ConfigChange::PutSchedule(model::read_schedule(s)?),
             In::ExtendSchedule(s) => ConfigChange::ExtendSchedule(model::read_schedule(s)?),
-            In::LearnLanguage(r) => ConfigChange::LearnLanguage(model::read_resolved(r)),
+            In::LearnLanguage(r) => ConfigChange::LearnLanguage(model::read_resolved_language(r)),
             In::IfVersion(version) => ConfigChange::IfVersion(version),
             In::PutQueue(q) => ConfigChange::PutQueue(model::read_queue(q)?),
             In::PutAgent(a) => ConfigChange::PutAgent(model::read_agent(a)?),
@@ -588,23 +588,23 @@ pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, Cor
     )
 }
 
-/// Writes what a command was answered.
+/// Encodes the result of a command.
 pub fn encode_reply(result: &Result<Answer, Reject>) -> Vec<u8> {
-    reply(result).encode_to_vec()
+    write_reply(result).encode_to_vec()
 }
 
-/// Reads what a command was answered.
+/// Decodes the result of a command.
 ///
 /// # Errors
-/// The bytes are not a reply this version knows.
-pub fn decode_reply(bytes: &[u8]) -> Result<Result<Answer, Reject>, Corrupt> {
-    read_reply(log::Reply::decode(bytes).map_err(|e| Corrupt::Decode {
+/// The bytes are not a reply supported by this version.
+pub fn decode_reply(bytes: &[u8]) -> Result<Result<Answer, Reject>, CodecError> {
+    read_reply(log::Reply::decode(bytes).map_err(|e| CodecError::Decode {
         what: "reply",
         why: e.to_string(),
     })?)
 }
 
-pub(super) fn reply(result: &Result<Answer, Reject>) -> log::Reply {
+pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
     use log::reject::{Fenced, Full, Invalid, Reason, Unknown};
     use log::reply::Result as Out;
     let out = match result {
@@ -616,7 +616,7 @@ pub(super) fn reply(result: &Result<Answer, Reject>) -> log::Reply {
             ignored,
         }) => Out::Chat(log::ChatAt {
             chat: chat.to_string(),
-            phase: Some(chat::phase(phase)),
+            phase: Some(chat::write_phase(phase)),
             ignored: ignored.iter().map(write_ignored).collect(),
         }),
         Err(reject) => {
@@ -679,10 +679,10 @@ fn read_ignored(ignored: log::Ignored) -> UnmetPreference {
     }
 }
 
-pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Corrupt> {
+pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, CodecError> {
     use log::reject::Reason;
     use log::reply::Result as In;
-    Ok(match reply.result.ok_or(Corrupt::Missing("reply"))? {
+    Ok(match reply.result.ok_or(CodecError::Missing("reply"))? {
         In::Done(_) => Ok(Answer::Done),
         In::SessionEpoch(epoch) => Ok(Answer::Session { epoch }),
         In::Chat(at) => Ok(Answer::Chat {
@@ -691,7 +691,7 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
             ignored: at.ignored.into_iter().map(read_ignored).collect(),
         }),
         In::Reject(reject) => Err(
-            match reject.reason.ok_or(Corrupt::Missing("reply.reject"))? {
+            match reject.reason.ok_or(CodecError::Missing("reply.reject"))? {
                 Reason::Invalid(r) => Reject::Invalid {
                     field: r.field,
                     problem: r.problem,

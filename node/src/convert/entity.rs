@@ -1,4 +1,4 @@
-//! The durable parts of the routing state, as keys and values of the state family.
+//! Encodes entities of the routing state as keys and values of the state column family.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use meridian_routing::pin::LeadershipPin;
 use meridian_routing::state::{Entity, EntityKey, LastAgent, Meta, CachedRequest, Totals};
 use prost::Message as _;
 
-use super::{Corrupt, access, chat, command, model, nodes};
+use super::{CodecError, access, chat, command, model, nodes};
 
-/// The bytes a part is kept under: a letter for its kind, then its id. Numbers are big-endian, so that the
-/// order of bytes is the order of numbers.
-pub fn key(key: &EntityKey) -> Vec<u8> {
+/// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
+/// so keys sort numerically.
+pub fn encode_key(key: &EntityKey) -> Vec<u8> {
     let (kind, id) = match key {
         EntityKey::Meta => (b'm', &b""[..]),
         EntityKey::Workspace => (b'w', &b""[..]),
@@ -36,7 +36,7 @@ pub fn key(key: &EntityKey) -> Vec<u8> {
     [&[kind], id].concat()
 }
 
-/// Writes one part.
+/// Encodes an entity.
 pub fn encode(entity: &Entity) -> Vec<u8> {
     use log::entity::Entity as Out;
     let out = match entity {
@@ -59,10 +59,10 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
                 _ => m.audit.digest.to_vec(),
             },
             drains: (m.drains.iter())
-                .map(|(node, drain)| (*node, nodes::drain(drain)))
+                .map(|(node, drain)| (*node, nodes::write_drain(drain)))
                 .collect(),
             invited: (m.invited.iter())
-                .map(|(node, invitation)| (*node, nodes::invitation(invitation)))
+                .map(|(node, invitation)| (*node, nodes::write_invitation(invitation)))
                 .collect(),
             accepted: m.totals.accepted,
             answered: m.totals.answered,
@@ -71,16 +71,16 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             deferrals: m.totals.deferrals,
             offers: m.totals.offers,
         }),
-        Entity::Workspace(w) => Out::Workspace(model::workspace(w)),
-        Entity::Region(r) => Out::Region(model::region(r)),
-        Entity::Schedule(s) => Out::Schedule(model::schedule(s)),
-        Entity::Queue(q) => Out::Queue(model::queue(q)),
-        Entity::Agent(a) => Out::Agent(model::agent_state(a)),
-        Entity::Chat(c) => Out::Chat(Box::new(chat::chat(c))),
-        Entity::Stats(queue, stats) => Out::Stats(chat::stats(queue, stats)),
-        Entity::EmergencyClose(what, c) => Out::Closure(chat::closure(what, c)),
-        Entity::Language(r) => Out::Language(model::resolved(r)),
-        Entity::ApiKey(key) => Out::ApiKey(access::api_key(key)),
+        Entity::Workspace(w) => Out::Workspace(model::write_workspace(w)),
+        Entity::Region(r) => Out::Region(model::write_region(r)),
+        Entity::Schedule(s) => Out::Schedule(model::write_schedule(s)),
+        Entity::Queue(q) => Out::Queue(model::write_queue(q)),
+        Entity::Agent(a) => Out::Agent(model::write_agent_state(a)),
+        Entity::Chat(c) => Out::Chat(Box::new(chat::write_chat(c))),
+        Entity::Stats(queue, stats) => Out::Stats(chat::write_stats(queue, stats)),
+        Entity::EmergencyClose(what, c) => Out::Closure(chat::write_emergency_close(what, c)),
+        Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
+        Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
         Entity::Visitor(visitor, last) => Out::Visitor(log::LastAgent {
             visitor: visitor.clone(),
@@ -91,7 +91,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             number: *number,
             actor: r.actor.to_string(),
             id: r.id.to_string(),
-            reply: Some(command::reply(&Ok(r.answer.clone()))),
+            reply: Some(command::write_reply(&Ok(r.answer.clone()))),
             digest: command::write_digest(&r.digest),
             at: r.at,
             index: r.index,
@@ -100,17 +100,17 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
     log::Entity { entity: Some(out) }.encode_to_vec()
 }
 
-/// Reads one part.
+/// Decodes an entity.
 ///
 /// # Errors
-/// The bytes are not a part this version knows.
-pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
+/// The bytes are not an entity supported by this version.
+pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
     use log::entity::Entity as In;
-    let entity = log::Entity::decode(bytes).map_err(|e| Corrupt::Decode {
+    let entity = log::Entity::decode(bytes).map_err(|e| CodecError::Decode {
         what: "state",
         why: e.to_string(),
     })?;
-    Ok(match entity.entity.ok_or(Corrupt::Missing("entity"))? {
+    Ok(match entity.entity.ok_or(CodecError::Missing("entity"))? {
         In::Meta(m) => {
             let totals = Totals {
                 accepted: m.accepted,
@@ -137,7 +137,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
                     0 => AuditChain::default(),
                     records => AuditChain {
                         records,
-                        digest: access::digest(&m.audit_digest, "meta.audit_digest")?,
+                        digest: access::read_exact_digest(&m.audit_digest, "meta.audit_digest")?,
                     },
                 },
                 drains: (m.drains.into_iter())
@@ -145,7 +145,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
                     .collect(),
                 invited: (m.invited.into_iter())
                     .map(|(node, invitation)| Ok((node, nodes::read_invitation(invitation)?)))
-                    .collect::<Result<_, Corrupt>>()?,
+                    .collect::<Result<_, CodecError>>()?,
                 totals,
             })
         }
@@ -160,13 +160,13 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
             Entity::Stats(queue, stats)
         }
         In::Closure(c) => {
-            let (what, closure) = chat::read_closure(c)?;
+            let (what, closure) = chat::read_emergency_close(c)?;
             Entity::EmergencyClose(what, closure)
         }
-        In::Language(r) => Entity::Language(model::read_resolved(r)),
+        In::Language(r) => Entity::Language(model::read_resolved_language(r)),
         In::ApiKey(key) => Entity::ApiKey(access::read_api_key(key)?),
         In::TokenSecret(secret) => {
-            Entity::TokenSecret(Secret(access::digest(&secret, "token_secret")?))
+            Entity::TokenSecret(Secret(access::read_exact_digest(&secret, "token_secret")?))
         }
         In::Visitor(v) => Entity::Visitor(
             v.visitor,
@@ -176,7 +176,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
             },
         ),
         In::Request(r) => {
-            let reply = r.reply.ok_or(Corrupt::Missing("request.reply"))?;
+            let reply = r.reply.ok_or(CodecError::Missing("request.reply"))?;
             let answer = command::read_reply(reply)?;
             let request = CachedRequest {
                 actor: r.actor.into(),
@@ -184,7 +184,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, Corrupt> {
                 digest: command::read_digest(&r.digest)?,
                 at: r.at,
                 index: r.index,
-                answer: answer.map_err(|_| Corrupt::Missing("request.reply.answer"))?,
+                answer: answer.map_err(|_| CodecError::Missing("request.reply.answer"))?,
             };
             Entity::Request(r.number, Arc::new(request))
         }

@@ -1,5 +1,4 @@
-//! What the history keeps: closed chats, the versions of the configuration, what operators did, and how the cluster was
-//! made of others.
+//! Encodes the history: closed chats, configuration versions, audit records and cluster origins.
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::apply::Outcome;
@@ -9,14 +8,14 @@ use meridian_routing::state::Chat;
 use meridian_routing::version::{UndoEntry, EditKind, ConfigVersion};
 use prost::Message as _;
 
-use super::access::digest;
-use super::command::{change, read_change};
-use super::model::some;
-use super::{Corrupt, chat};
+use super::access::read_exact_digest;
+use super::command::{write_change, read_change};
+use super::model::require_field;
+use super::{CodecError, chat};
 
-/// Writes all that a command adds to the history.
+/// Encodes all history entries that a command produces.
 pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    // Every field by its name: one more must be thought of here.
+    // Name every field, so that adding one is a compile error here.
     let Outcome {
         result: _,
         effects: _,
@@ -31,36 +30,37 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
     chats.chain(version).chain(record)
 }
 
-/// Where a closed chat is kept.
+/// Returns the storage key of a closed chat.
 pub fn chat_key(chat: &ChatId) -> Vec<u8> {
     [&b"c"[..], chat.as_str().as_bytes()].concat()
 }
 
-/// Writes a closed chat.
+/// Encodes a closed chat as a key and a value.
 pub fn encode_chat(closed: &Chat) -> (Vec<u8>, Vec<u8>) {
-    (chat_key(&closed.id), chat::chat(closed).encode_to_vec())
+    (chat_key(&closed.id), chat::write_chat(closed).encode_to_vec())
 }
 
-/// Reads a closed chat.
+/// Decodes a closed chat.
 ///
 /// # Errors
-/// The bytes are not a chat this version knows.
-pub fn decode_chat(bytes: &[u8]) -> Result<Chat, Corrupt> {
+/// The bytes are not a chat supported by this version.
+pub fn decode_chat(bytes: &[u8]) -> Result<Chat, CodecError> {
     let decoded = log::Chat::decode(bytes);
-    chat::read_chat(decoded.map_err(|e| corrupt("closed chat", &e))?)
+    chat::read_chat(decoded.map_err(|e| decode_error("closed chat", &e))?)
 }
 
-/// Where a version is kept. Numbers are big-endian, so that the order of bytes is the order of numbers.
+/// Returns the storage key of a configuration version. Numbers are big-endian, so keys sort
+/// numerically.
 pub fn version_key(number: u64) -> Vec<u8> {
     [&b"v"[..], &number.to_be_bytes()].concat()
 }
 
-/// Where one of its changes is kept, by its place.
-pub fn change_key(number: u64, place: u32) -> Vec<u8> {
-    [&b"w"[..], &number.to_be_bytes(), &place.to_be_bytes()].concat()
+/// Returns the storage key of the change at `position` in a version.
+pub fn change_key(number: u64, position: u32) -> Vec<u8> {
+    [&b"w"[..], &number.to_be_bytes(), &position.to_be_bytes()].concat()
 }
 
-/// Writes a version: its head, then its changes, each on its own, for there may be very many.
+/// Encodes a version as a header and one entry per change, because there may be many changes.
 pub fn encode_version(version: &ConfigVersion) -> Vec<(Vec<u8>, Vec<u8>)> {
     let head = log::Version {
         number: version.number,
@@ -70,23 +70,23 @@ pub fn encode_version(version: &ConfigVersion) -> Vec<(Vec<u8>, Vec<u8>)> {
         changes: version.changes.len() as u32,
     };
     let mut entries = vec![(version_key(version.number), head.encode_to_vec())];
-    for (place, made) in version.changes.iter().enumerate() {
+    for (position, entry) in version.changes.iter().enumerate() {
         let value = log::VersionChange {
-            how: made.kind as u32,
-            undo: Some(change(&made.undo)),
+            how: entry.kind as u32,
+            undo: Some(write_change(&entry.undo)),
         };
-        let key = change_key(version.number, place as u32);
+        let key = change_key(version.number, position as u32);
         entries.push((key, value.encode_to_vec()));
     }
     entries
 }
 
-/// Reads the head of a version: the version without its changes, and how many there are.
+/// Decodes a version header. Returns the version without its changes, and the number of changes.
 ///
 /// # Errors
-/// The bytes are no such head.
-pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), Corrupt> {
-    let head = log::Version::decode(bytes).map_err(|e| corrupt("version", &e))?;
+/// The bytes are not a version header.
+pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), CodecError> {
+    let head = log::Version::decode(bytes).map_err(|e| decode_error("version", &e))?;
     let version = ConfigVersion {
         number: head.number,
         index: head.index,
@@ -97,26 +97,26 @@ pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), Corrupt> {
     Ok((version, head.changes))
 }
 
-/// Reads one change.
+/// Decodes one change of a version.
 ///
 /// # Errors
-/// The bytes are no change this version knows.
-pub fn decode_change(bytes: &[u8]) -> Result<UndoEntry, Corrupt> {
-    let decoded = log::VersionChange::decode(bytes).map_err(|e| corrupt("change", &e))?;
+/// The bytes are not a change supported by this version.
+pub fn decode_change(bytes: &[u8]) -> Result<UndoEntry, CodecError> {
+    let decoded = log::VersionChange::decode(bytes).map_err(|e| decode_error("change", &e))?;
     let all = [EditKind::Added, EditKind::Replaced, EditKind::Removed];
     let how = all.into_iter().find(|how| *how as u32 == decoded.how);
     Ok(UndoEntry {
-        kind: some(how, "change.how")?,
-        undo: read_change(some(decoded.undo, "change.undo")?)?,
+        kind: require_field(how, "change.how")?,
+        undo: read_change(require_field(decoded.undo, "change.undo")?)?,
     })
 }
 
-/// Where a record of the audit is kept.
+/// Returns the storage key of an audit record.
 pub fn record_key(number: u64) -> Vec<u8> {
     [&b"a"[..], &number.to_be_bytes()].concat()
 }
 
-/// Writes a record of the audit.
+/// Encodes an audit record as a key and a value.
 pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
     let value = log::AuditRecord {
         number: record.number,
@@ -129,45 +129,46 @@ pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
     (record_key(record.number), value.encode_to_vec())
 }
 
-/// Reads a record of the audit. Whether its digest is right is not asked here.
+/// Decodes an audit record without verifying its digest.
 ///
 /// # Errors
-/// The bytes are none.
-pub fn decode_record(bytes: &[u8]) -> Result<AuditEntry, Corrupt> {
-    let read = log::AuditRecord::decode(bytes).map_err(|e| corrupt("record", &e))?;
+/// The bytes are not an audit record.
+pub fn decode_record(bytes: &[u8]) -> Result<AuditEntry, CodecError> {
+    let read = log::AuditRecord::decode(bytes).map_err(|e| decode_error("record", &e))?;
     Ok(AuditEntry {
         number: read.number,
         index: read.index,
         at: read.at,
         actor: read.actor,
         what: read.what,
-        digest: digest(&read.digest, "record.digest")?,
+        digest: read_exact_digest(&read.digest, "record.digest")?,
     })
 }
 
-/// How the keys of foundings begin.
-pub const FOUNDINGS: u8 = b'f';
+/// Key prefix of cluster origins.
+pub const CLUSTER_ORIGIN_PREFIX: u8 = b'f';
 
-/// Where a founding is kept; they count from 1.
-pub fn founding_key(number: u64) -> Vec<u8> {
-    [&[FOUNDINGS][..], &number.to_be_bytes()].concat()
+/// Returns the storage key of a cluster origin. Numbers start at 1.
+pub fn cluster_origin_key(number: u64) -> Vec<u8> {
+    [&[CLUSTER_ORIGIN_PREFIX][..], &number.to_be_bytes()].concat()
 }
 
-/// Writes a founding.
-pub fn encode_founding(number: u64, founding: &log::Founding) -> (Vec<u8>, Vec<u8>) {
-    (founding_key(number), founding.encode_to_vec())
+/// Encodes a cluster origin as a key and a value.
+pub fn encode_cluster_origin(number: u64, origin: &log::Founding) -> (Vec<u8>, Vec<u8>) {
+    (cluster_origin_key(number), origin.encode_to_vec())
 }
 
-/// Reads a founding. The routing core knows nothing of it, so it stays the message that it is.
+/// Decodes a cluster origin. Returns the protobuf message, because the routing core has no such
+/// type.
 ///
 /// # Errors
-/// The bytes are none.
-pub fn decode_founding(bytes: &[u8]) -> Result<log::Founding, Corrupt> {
-    log::Founding::decode(bytes).map_err(|e| corrupt("founding", &e))
+/// The bytes are not a cluster origin.
+pub fn decode_cluster_origin(bytes: &[u8]) -> Result<log::Founding, CodecError> {
+    log::Founding::decode(bytes).map_err(|e| decode_error("founding", &e))
 }
 
-fn corrupt(what: &'static str, why: &prost::DecodeError) -> Corrupt {
-    Corrupt::Decode {
+fn decode_error(what: &'static str, why: &prost::DecodeError) -> CodecError {
+    CodecError::Decode {
         what,
         why: why.to_string(),
     }

@@ -1,4 +1,4 @@
-//! The model, to and from its durable messages.
+//! Converts the routing model to and from the storage format.
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::ids::*;
@@ -7,34 +7,34 @@ use meridian_routing::limits::{self, LANGUAGE_WEIGHT_MAX};
 use meridian_routing::model::*;
 use meridian_routing::state::{AgentState, AgentCounters};
 
-use super::Corrupt;
+use super::CodecError;
 
-pub(super) type Read<T> = Result<T, Corrupt>;
+pub(super) type CodecResult<T> = Result<T, CodecError>;
 
-pub(super) fn some<T>(value: Option<T>, what: &'static str) -> Read<T> {
-    value.ok_or(Corrupt::Missing(what))
+pub(super) fn require_field<T>(value: Option<T>, what: &'static str) -> CodecResult<T> {
+    value.ok_or(CodecError::Missing(what))
 }
-fn ids<T>(texts: Vec<String>, id: fn(String) -> T) -> Vec<T> {
+fn read_ids<T>(texts: Vec<String>, id: fn(String) -> T) -> Vec<T> {
     texts.into_iter().map(id).collect()
 }
 
-/// How far a language may be at a step written before steps told it.
-const NEAR_BEFORE: u32 = 90;
+/// Maximum language distance of a stored step that lacks the field.
+const LEGACY_LANGUAGE_DISTANCE: u32 = 90;
 
-pub(super) fn level(level: Level) -> i32 {
+pub(super) fn write_level(level: Level) -> i32 {
     level as i32
 }
-pub(super) fn read_level(level: i32) -> Read<Level> {
+pub(super) fn read_level(level: i32) -> CodecResult<Level> {
     Ok(match level {
         1 => Level::Translated,
         2 => Level::Working,
         3 => Level::Fluent,
         4 => Level::Native,
-        _ => return Err(Corrupt::Missing("level")),
+        _ => return Err(CodecError::Missing("level")),
     })
 }
 
-pub(super) fn presence(presence: Presence) -> i32 {
+pub(super) fn write_presence(presence: Presence) -> i32 {
     match presence {
         Presence::Offline => 1,
         Presence::Available => 2,
@@ -44,7 +44,7 @@ pub(super) fn presence(presence: Presence) -> i32 {
         Presence::Lost => 6,
     }
 }
-pub(super) fn read_presence(presence: i32) -> Read<Presence> {
+pub(super) fn read_presence(presence: i32) -> CodecResult<Presence> {
     Ok(match presence {
         1 => Presence::Offline,
         2 => Presence::Available,
@@ -52,11 +52,11 @@ pub(super) fn read_presence(presence: i32) -> Read<Presence> {
         4 => Presence::Draining,
         5 => Presence::NotResponding,
         6 => Presence::Lost,
-        _ => return Err(Corrupt::Missing("presence")),
+        _ => return Err(CodecError::Missing("presence")),
     })
 }
 
-pub(super) fn skills(skills: &[SkillLevel]) -> Vec<log::SkillLevel> {
+pub(super) fn write_skills(skills: &[SkillLevel]) -> Vec<log::SkillLevel> {
     skills
         .iter()
         .map(|s| log::SkillLevel {
@@ -74,15 +74,15 @@ pub(super) fn read_skills(skills: Vec<log::SkillLevel>) -> Vec<SkillLevel> {
         })
         .collect()
 }
-pub(super) fn tags(languages: &[Language]) -> Vec<String> {
+pub(super) fn write_tags(languages: &[Language]) -> Vec<String> {
     languages.iter().map(|l| l.to_string()).collect()
 }
 pub(super) fn read_tags(tags: Vec<String>) -> Vec<Language> {
-    ids(tags, Language::from)
+    read_ids(tags, Language::from)
 }
 
-/// Languages and, where one differs from full, their weights.
-pub(super) fn wanted(languages: &[WantedLanguage]) -> (Vec<String>, Vec<u32>) {
+/// Returns language tags and their weights. Omits the weights if all are at the maximum.
+pub(super) fn write_wanted_languages(languages: &[WantedLanguage]) -> (Vec<String>, Vec<u32>) {
     let tags = languages.iter().map(|w| w.language.to_string()).collect();
     let mut weights: Vec<u32> = languages.iter().map(|w| w.weight).collect();
     if weights.iter().all(|w| *w == LANGUAGE_WEIGHT_MAX) {
@@ -90,7 +90,7 @@ pub(super) fn wanted(languages: &[WantedLanguage]) -> (Vec<String>, Vec<u32>) {
     }
     (tags, weights)
 }
-pub(super) fn read_wanted(tags: Vec<String>, weights: &[u32]) -> Vec<WantedLanguage> {
+pub(super) fn read_wanted_languages(tags: Vec<String>, weights: &[u32]) -> Vec<WantedLanguage> {
     let weight = |i: usize| weights.get(i).copied().unwrap_or(LANGUAGE_WEIGHT_MAX);
     let tags = tags.into_iter().enumerate();
     tags.map(|(i, tag)| WantedLanguage {
@@ -100,7 +100,7 @@ pub(super) fn read_wanted(tags: Vec<String>, weights: &[u32]) -> Vec<WantedLangu
     .collect()
 }
 
-pub(super) fn resolved(r: &ResolvedLanguage) -> log::Resolved {
+pub(super) fn write_resolved_language(r: &ResolvedLanguage) -> log::Resolved {
     let near = r.near.iter().map(|(key, distance)| log::resolved::Apart {
         key: key.clone(),
         distance: *distance,
@@ -122,7 +122,7 @@ pub(super) fn resolved(r: &ResolvedLanguage) -> log::Resolved {
         elsewhere: r.elsewhere,
     }
 }
-pub(super) fn read_resolved(r: log::Resolved) -> ResolvedLanguage {
+pub(super) fn read_resolved_language(r: log::Resolved) -> ResolvedLanguage {
     let regions = r.regions.into_iter();
     ResolvedLanguage {
         language: Language::from(r.language),
@@ -137,10 +137,10 @@ pub(super) fn read_resolved(r: log::Resolved) -> ResolvedLanguage {
     }
 }
 
-pub(super) fn workspace(w: &Workspace) -> log::Workspace {
+pub(super) fn write_workspace(w: &Workspace) -> log::Workspace {
     let fallbacks = w.fallbacks.iter().map(|(l, accept)| log::Fallback {
         language: l.to_string(),
-        accept: tags(accept),
+        accept: write_tags(accept),
     });
     let load = |l: &ChannelLoad| log::Load {
         channel: l.channel.clone(),
@@ -157,7 +157,7 @@ pub(super) fn workspace(w: &Workspace) -> log::Workspace {
         break_ms: w.break_ms,
     }
 }
-pub(super) fn read_workspace(w: log::Workspace) -> Read<Workspace> {
+pub(super) fn read_workspace(w: log::Workspace) -> CodecResult<Workspace> {
     let load = |l: log::Load| ChannelLoad {
         channel: l.channel,
         kind: l.kind,
@@ -174,7 +174,7 @@ pub(super) fn read_workspace(w: log::Workspace) -> Read<Workspace> {
         order: match w.order {
             0 | 1 => ServingOrder::Arrival,
             2 => ServingOrder::Deadline,
-            _ => return Err(Corrupt::Missing("workspace.order")),
+            _ => return Err(CodecError::Missing("workspace.order")),
         },
         loads: w.loads.into_iter().map(load).collect(),
         break_after_ms: w.break_after_ms,
@@ -182,12 +182,12 @@ pub(super) fn read_workspace(w: log::Workspace) -> Read<Workspace> {
     })
 }
 
-pub(super) fn region(r: &Region) -> log::Region {
+pub(super) fn write_region(r: &Region) -> log::Region {
     log::Region {
         id: r.id.to_string(),
         zone: r.zone.clone(),
         schedule: r.schedule.to_string(),
-        neighbours: names(&r.neighbours),
+        neighbours: write_region_ids(&r.neighbours),
     }
 }
 pub(super) fn read_region(r: log::Region) -> Region {
@@ -195,19 +195,19 @@ pub(super) fn read_region(r: log::Region) -> Region {
         id: RegionId::from(r.id),
         zone: r.zone,
         schedule: ScheduleId::from(r.schedule),
-        neighbours: ids(r.neighbours, RegionId::from),
+        neighbours: read_ids(r.neighbours, RegionId::from),
     }
 }
 
-pub(super) fn schedule(s: &Schedule) -> log::Schedule {
+pub(super) fn write_schedule(s: &Schedule) -> log::Schedule {
     let mut before = 0;
     let edges = s
         .spans
         .iter()
         .flat_map(|span| [span.start, span.end])
         .map(|edge| {
-            // Wrapping, so that no times a caller may invent end the program; such do not read back and are
-            // refused before they are proposed.
+            // Wrap, so that extreme times from a caller cannot panic. Such times fail to decode and
+            // are rejected before they are proposed.
             let step = edge.wrapping_sub(before);
             before = edge;
             step
@@ -223,16 +223,16 @@ pub(super) fn schedule(s: &Schedule) -> log::Schedule {
         handover_to_line: s.handover_to_line,
     }
 }
-pub(super) fn read_schedule(s: log::Schedule) -> Read<Schedule> {
+pub(super) fn read_schedule(s: log::Schedule) -> CodecResult<Schedule> {
     let mut at: Millis = 0;
     let mut edges = Vec::with_capacity(s.edges.len());
     for step in s.edges {
-        at = some(at.checked_add(step), "schedule.edges")?;
+        at = require_field(at.checked_add(step), "schedule.edges")?;
         edges.push(at);
     }
     let pairs = edges.chunks_exact(2);
     if !pairs.remainder().is_empty() {
-        return Err(Corrupt::Missing("schedule.edges"));
+        return Err(CodecError::Missing("schedule.edges"));
     }
     let spans = pairs
         .map(|pair| Span {
@@ -252,51 +252,51 @@ pub(super) fn read_schedule(s: log::Schedule) -> Read<Schedule> {
     })
 }
 
-fn names(regions: &[RegionId]) -> Vec<String> {
+fn write_region_ids(regions: &[RegionId]) -> Vec<String> {
     regions.iter().map(|r| r.to_string()).collect()
 }
 
-fn step(s: &RelaxationStep) -> log::Step {
+fn write_step(s: &RelaxationStep) -> log::Step {
     log::Step {
         after_ms: s.after_ms,
-        language_level: level(s.language_level),
+        language_level: write_level(s.language_level),
         language_distance_max: Some(s.language_distance_max),
         language_weight_min: Some(s.language_weight_min),
         fallback_languages: s.fallback_languages,
         skill_levels_off: s.skill_levels_off,
-        regions: names(&s.regions),
+        regions: write_region_ids(&s.regions),
         skills_off: s.skills_off.iter().map(|s| s.to_string()).collect(),
         near: s.near,
-        prefer_regions: names(&s.prefer_regions),
-        prefer_skills: skills(&s.prefer_skills),
+        prefer_regions: write_region_ids(&s.prefer_regions),
+        prefer_skills: write_skills(&s.prefer_skills),
         rank_max: s.rank_max,
         skip_if_nobody: s.skip_if_nobody,
     }
 }
-fn read_step(s: log::Step) -> Read<RelaxationStep> {
+fn read_step(s: log::Step) -> CodecResult<RelaxationStep> {
     Ok(RelaxationStep {
         after_ms: s.after_ms,
         language_level: read_level(s.language_level)?,
-        language_distance_max: s.language_distance_max.unwrap_or(NEAR_BEFORE),
+        language_distance_max: s.language_distance_max.unwrap_or(LEGACY_LANGUAGE_DISTANCE),
         language_weight_min: s.language_weight_min.unwrap_or(LANGUAGE_WEIGHT_MAX + 1),
         fallback_languages: s.fallback_languages,
         skill_levels_off: s.skill_levels_off,
-        skills_off: ids(s.skills_off, SkillId::from),
-        regions: ids(s.regions, RegionId::from),
+        skills_off: read_ids(s.skills_off, SkillId::from),
+        regions: read_ids(s.regions, RegionId::from),
         near: s.near,
-        prefer_regions: ids(s.prefer_regions, RegionId::from),
+        prefer_regions: read_ids(s.prefer_regions, RegionId::from),
         prefer_skills: read_skills(s.prefer_skills),
-        rank_max: or(s.rank_max, limits::RANK_MAX),
+        rank_max: nonzero_or(s.rank_max, limits::RANK_MAX),
         skip_if_nobody: s.skip_if_nobody,
     })
 }
 
-/// What is not written takes the value it had before it could be.
-fn or(written: u32, before: u32) -> u32 {
-    if written == 0 { before } else { written }
+/// Returns `default` for an unset field, as in data stored before the field existed.
+fn nonzero_or(written: u32, default: u32) -> u32 {
+    if written == 0 { default } else { written }
 }
 
-pub(super) fn queue(q: &Queue) -> log::Queue {
+pub(super) fn write_queue(q: &Queue) -> log::Queue {
     let overflow = |o: &Overflow| log::Overflow {
         after_ms: o.after_ms,
         queue: o.queue.to_string(),
@@ -307,7 +307,7 @@ pub(super) fn queue(q: &Queue) -> log::Queue {
     log::Queue {
         id: q.id.to_string(),
         schedule: q.schedule.as_ref().map(|s| s.to_string()),
-        steps: q.steps.iter().map(step).collect(),
+        steps: q.steps.iter().map(write_step).collect(),
         offer_timeout_ms: q.offer_timeout_ms,
         offer_to: q.offer_to,
         auto_accept: q.auto_accept,
@@ -330,10 +330,10 @@ pub(super) fn queue(q: &Queue) -> log::Queue {
         hold_agent_ms: q.hold_agent_ms,
         hold_team_ms: q.hold_team_ms,
         staff_min: q.staff_min,
-        languages: tags(&q.languages),
+        languages: write_tags(&q.languages),
     }
 }
-pub(super) fn read_queue(q: log::Queue) -> Read<Queue> {
+pub(super) fn read_queue(q: log::Queue) -> CodecResult<Queue> {
     let overflow = |o: log::Overflow| Overflow {
         after_ms: o.after_ms,
         queue: QueueId::from(o.queue),
@@ -350,13 +350,13 @@ pub(super) fn read_queue(q: log::Queue) -> Read<Queue> {
     Ok(Queue {
         id: QueueId::from(q.id),
         schedule: q.schedule.map(ScheduleId::from),
-        steps: q.steps.into_iter().map(read_step).collect::<Read<_>>()?,
+        steps: q.steps.into_iter().map(read_step).collect::<CodecResult<_>>()?,
         offer_timeout_ms: q.offer_timeout_ms,
-        offer_to: or(q.offer_to, 1),
+        offer_to: nonzero_or(q.offer_to, 1),
         auto_accept: q.auto_accept,
         decline_reasons: q.decline_reasons,
         refusal_ms: q.refusal_ms.unwrap_or(limits::REFUSAL_MS),
-        ignored_max: or(q.ignored_max, limits::IGNORED_MAX_DEFAULT),
+        ignored_max: nonzero_or(q.ignored_max, limits::IGNORED_MAX_DEFAULT),
         wrap_up_ms: q.wrap_up_ms,
         wait_ms_max: q.wait_ms_max,
         waiting_max: q.waiting_max,
@@ -372,7 +372,7 @@ pub(super) fn read_queue(q: log::Queue) -> Read<Queue> {
             3 => Strategy::RoundRobin,
             4 => Strategy::Weighted,
             5 => Strategy::MostSkilled,
-            _ => return Err(Corrupt::Missing("queue.strategy")),
+            _ => return Err(CodecError::Missing("queue.strategy")),
         },
         sticky_ms: q.sticky_ms,
         hold_agent_ms: q.hold_agent_ms,
@@ -382,7 +382,7 @@ pub(super) fn read_queue(q: log::Queue) -> Read<Queue> {
     })
 }
 
-pub(super) fn agent(a: &Agent) -> log::Agent {
+pub(super) fn write_agent(a: &Agent) -> log::Agent {
     let plain = |s: &QueueAssignment| s.rank == 1 && s.chats_max == 0;
     let served = |s: &QueueAssignment| log::Served {
         rank: s.rank,
@@ -399,7 +399,7 @@ pub(super) fn agent(a: &Agent) -> log::Agent {
     };
     let language = |l: &LanguageLevel| log::LanguageLevel {
         language: l.language.to_string(),
-        level: level(l.level),
+        level: write_level(l.level),
     };
     log::Agent {
         id: a.id.to_string(),
@@ -407,7 +407,7 @@ pub(super) fn agent(a: &Agent) -> log::Agent {
         region: a.region.to_string(),
         schedule: a.schedule.as_ref().map(|s| s.to_string()),
         languages: a.languages.iter().map(language).collect(),
-        skills: skills(&a.skills),
+        skills: write_skills(&a.skills),
         queues: a.queues.iter().map(|s| s.queue.to_string()).collect(),
         served,
         capacity: a.capacity,
@@ -418,7 +418,7 @@ pub(super) fn agent(a: &Agent) -> log::Agent {
         bot: a.bot,
     }
 }
-pub(super) fn read_agent(a: log::Agent) -> Read<Agent> {
+pub(super) fn read_agent(a: log::Agent) -> CodecResult<Agent> {
     let language = |l: log::LanguageLevel| {
         Ok(LanguageLevel {
             language: Language::from(l.language),
@@ -430,7 +430,7 @@ pub(super) fn read_agent(a: log::Agent) -> Read<Agent> {
         let how = served.next().unwrap_or_default();
         QueueAssignment {
             queue: QueueId::from(queue),
-            rank: or(how.rank, 1),
+            rank: nonzero_or(how.rank, 1),
             chats_max: how.chats_max,
         }
     };
@@ -444,23 +444,23 @@ pub(super) fn read_agent(a: log::Agent) -> Read<Agent> {
         region: RegionId::from(a.region),
         team: a.team,
         schedule: a.schedule.map(ScheduleId::from),
-        languages: a.languages.into_iter().map(language).collect::<Read<_>>()?,
+        languages: a.languages.into_iter().map(language).collect::<CodecResult<_>>()?,
         skills: read_skills(a.skills),
         queues: a.queues.into_iter().map(queue).collect(),
         capacity: a.capacity,
         extra: a.extra,
         ramp_up: a.ramp_up.into_iter().map(ramp).collect(),
-        share: or(a.share, limits::SHARE_DEFAULT),
+        share: nonzero_or(a.share, limits::SHARE_DEFAULT),
         bot: a.bot,
     })
 }
 
-pub(super) fn agent_state(a: &AgentState) -> log::AgentState {
+pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
     let t = a.tally;
     log::AgentState {
-        config: Some(agent(&a.config)),
-        presence: presence(a.presence),
-        presence_before: presence(a.presence_before),
+        config: Some(write_agent(&a.config)),
+        presence: write_presence(a.presence),
+        presence_before: write_presence(a.presence_before),
         epoch: a.epoch,
         node: a.node,
         grace_ms: a.grace_ms,
@@ -486,10 +486,10 @@ pub(super) fn agent_state(a: &AgentState) -> log::AgentState {
         epoch_first: a.epoch_first,
     }
 }
-pub(super) fn read_agent_state(a: log::AgentState) -> Read<AgentState> {
+pub(super) fn read_agent_state(a: log::AgentState) -> CodecResult<AgentState> {
     let t = a.tally.unwrap_or_default();
     Ok(AgentState {
-        config: read_agent(some(a.config, "agent.config")?)?,
+        config: read_agent(require_field(a.config, "agent.config")?)?,
         presence: read_presence(a.presence)?,
         presence_before: read_presence(a.presence_before)?,
         epoch: a.epoch,

@@ -1,12 +1,12 @@
-//! What operators want of single nodes.
+//! Converts node drains and invitations to and from the storage format.
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::nodes::{NodeDrain, Invitation};
 
-use super::access::digest;
-use super::model::Read;
+use super::access::read_exact_digest;
+use super::model::CodecResult;
 
-pub(super) fn drain(drain: &NodeDrain) -> log::Drain {
+pub(super) fn write_drain(drain: &NodeDrain) -> log::Drain {
     log::Drain {
         until: drain.until,
         by: drain.by.clone(),
@@ -22,7 +22,7 @@ pub(super) fn read_drain(drain: log::Drain) -> NodeDrain {
     }
 }
 
-pub(super) fn invitation(invitation: &Invitation) -> log::Invitation {
+pub(super) fn write_invitation(invitation: &Invitation) -> log::Invitation {
     log::Invitation {
         secret: invitation.secret.to_vec(),
         until: invitation.until,
@@ -32,9 +32,9 @@ pub(super) fn invitation(invitation: &Invitation) -> log::Invitation {
     }
 }
 
-pub(super) fn read_invitation(invitation: log::Invitation) -> Read<Invitation> {
+pub(super) fn read_invitation(invitation: log::Invitation) -> CodecResult<Invitation> {
     Ok(Invitation {
-        secret: digest(&invitation.secret, "invitation.secret")?,
+        secret: read_exact_digest(&invitation.secret, "invitation.secret")?,
         until: invitation.until,
         replaces: invitation.replaces,
         by: invitation.by,

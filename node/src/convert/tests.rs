@@ -1,18 +1,18 @@
-//! Every golden script of the routing core, played with each command, answer and entity taken through its
-//! durable form and back.
+//! Runs every golden script while round-tripping each command, reply and entity through the storage
+//! format.
 
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::state::State;
 
 use super::command::RequestKey;
-use super::{Corrupt, command, entity, history};
+use super::{CodecError, command, entity, history};
 
-#[allow(dead_code)] // The scripts' language, shared with the core's own tests.
+#[allow(dead_code)] // The script interpreter, shared with the core's tests.
 #[path = "../../routing/tests/support/mod.rs"]
 pub(crate) mod support;
 
-fn there_and_back(stamped: StampedCommand) -> StampedCommand {
+fn round_trip_command(stamped: StampedCommand) -> StampedCommand {
     let request = RequestKey {
         id: stamped.request_id.clone(),
         digest: stamped.request_digest,
@@ -26,7 +26,7 @@ fn there_and_back(stamped: StampedCommand) -> StampedCommand {
     read
 }
 
-fn answers_survive(outcome: &Outcome) {
+fn assert_outcome_round_trips(outcome: &Outcome) {
     let bytes = command::encode_reply(&outcome.result);
     assert_eq!(
         command::decode_reply(&bytes).expect("a written reply is read"),
@@ -55,8 +55,8 @@ fn answers_survive(outcome: &Outcome) {
     }
 }
 
-/// What a restart would find.
-fn restarted(state: &State) -> State {
+/// Returns the state as a restart would restore it.
+fn round_trip_state(state: &State) -> State {
     let written = state.keys().into_iter().map(|key| {
         let whole = state.entity(&key).expect("a key names an entity");
         let read = entity::decode(&entity::encode(&whole)).expect("a written entity is read");
@@ -66,12 +66,13 @@ fn restarted(state: &State) -> State {
     State::restore(written.collect::<Vec<_>>())
 }
 
-/// What the API shows of a configuration, put again, is the same configuration. Schedules of scripts have no source.
-fn shown_and_put_again(state: &State) {
+/// Asserts that the configuration round-trips through the API. Skips schedules, which have no
+/// source in scripts.
+fn assert_configuration_round_trips(state: &State) {
     use meridian_routing::command::ConfigChange;
-    let mut shown = super::api::configuration(state);
+    let mut shown = super::api::configuration_to_api(state);
     shown.schedules.clear();
-    for change in super::api::changes(&shown, 0).expect("what is shown can be put") {
+    for change in super::api::changes_from_api(&shown, 0).expect("an exported configuration is valid") {
         match change {
             ConfigChange::PutWorkspace(w) => assert_eq!(&w, state.workspace()),
             ConfigChange::PutRegion(r) => assert_eq!(Some(&r), state.regions().get(&r.id)),
@@ -85,39 +86,39 @@ fn shown_and_put_again(state: &State) {
 }
 
 #[test]
-fn golden_scripts_survive_their_durable_form() {
+fn golden_scripts_round_trip_through_storage() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/routing/testdata");
     let mut commands = 0;
     for script in std::fs::read_dir(folder).expect("the scripts") {
         let path = script.expect("a script").path();
         let text = std::fs::read_to_string(&path).expect("its text");
         let mut play = support::Play::default();
-        play.codec = Some(there_and_back);
-        play.observer = Some(answers_survive);
+        play.codec = Some(round_trip_command);
+        play.observer = Some(assert_outcome_round_trips);
         let mut lines = text.lines().peekable();
         while let Some(line) = lines.next() {
             let Some(line) = line.strip_prefix("> ") else {
                 continue;
             };
-            let mut told = Vec::new();
+            let mut expected = Vec::new();
             while let Some(answer) = lines.next_if(|l| l.starts_with("  ")) {
-                told.push(answer.to_owned());
+                expected.push(answer.to_owned());
             }
-            assert_eq!(play.line(line), told, "{}: '{line}'", path.display());
-            // The next line is played by a node that has just restarted.
-            play.state = restarted(&play.state);
-            shown_and_put_again(&play.state);
+            assert_eq!(play.line(line), expected, "{}: '{line}'", path.display());
+            // Simulate a restart before the next line.
+            play.state = round_trip_state(&play.state);
+            assert_configuration_round_trips(&play.state);
             commands += 1;
         }
     }
-    assert!(commands > 100, "the scripts were played");
+    assert!(commands > 100, "too few commands ran");
 }
 
 #[test]
-fn languages_of_a_visitor_are_a_wish() {
+fn parses_visitor_languages_leniently() {
     let wanted = |languages: &[&str], accept: &str| {
         let languages: Vec<_> = languages.iter().map(|l| (*l).to_owned()).collect();
-        let wanted = super::api::wanted(&languages, accept).map_err(|e| e.to_string())?;
+        let wanted = super::api::parse_visitor_languages(&languages, accept).map_err(|e| e.to_string())?;
         Ok::<_, String>(
             wanted
                 .iter()
@@ -153,9 +154,9 @@ fn keys_are_distinct_and_numbers_keep_their_order() {
         EntityKey::Request(1),
         EntityKey::Request(256),
     ];
-    let bytes: std::collections::BTreeSet<_> = keys.iter().map(entity::key).collect();
+    let bytes: std::collections::BTreeSet<_> = keys.iter().map(entity::encode_key).collect();
     assert_eq!(bytes.len(), keys.len());
-    assert!(entity::key(&EntityKey::Request(255)) < entity::key(&EntityKey::Request(256)));
+    assert!(entity::encode_key(&EntityKey::Request(255)) < entity::encode_key(&EntityKey::Request(256)));
 }
 
 #[test]
@@ -164,7 +165,7 @@ fn damaged_and_newer_bytes_are_errors() {
     assert!(command::decode(1, &bytes[..bytes.len() - 1]).is_err());
     assert!(matches!(
         command::decode(1, &[]),
-        Err(Corrupt::Newer { found: 0, .. } | Corrupt::Missing(_))
+        Err(CodecError::Newer { found: 0, .. } | CodecError::Missing(_))
     ));
     assert!(command::decode_reply(&[0xff, 0xff]).is_err());
     assert!(entity::decode(&[]).is_err());
@@ -175,14 +176,14 @@ fn damaged_and_newer_bytes_are_errors() {
     let newer = prost::Message::encode_to_vec(&newer);
     assert_eq!(
         command::decode(1, &newer),
-        Err(Corrupt::Newer {
+        Err(CodecError::Newer {
             found: command::VERSION + 1,
             known: command::VERSION
         })
     );
 }
 
-fn given(from_ms: i64, to_ms: i64) -> meridian_proto::livechat::v1::Schedule {
+fn schedule_with_span(from_ms: i64, to_ms: i64) -> meridian_proto::livechat::v1::Schedule {
     meridian_proto::livechat::v1::Schedule {
         id: "rota".into(),
         spans: vec![meridian_proto::livechat::v1::UtcSpan { from_ms, to_ms }],
@@ -191,7 +192,7 @@ fn given(from_ms: i64, to_ms: i64) -> meridian_proto::livechat::v1::Schedule {
 }
 
 #[test]
-fn spans_no_calendar_holds_are_refused_by_field() {
+fn rejects_out_of_range_spans_by_field() {
     let last = meridian_routing::limits::TIME_MAX;
     for (from, to, field) in [
         (i64::MIN, i64::MAX, "s.spans[0].from"),
@@ -199,22 +200,22 @@ fn spans_no_calendar_holds_are_refused_by_field() {
         (0, last + 1, "s.spans[0].to"),
         (0, i64::MAX, "s.spans[0].to"),
     ] {
-        let refused = super::api::schedule("s", &given(from, to), 0).expect_err("refused");
+        let rejection = super::api::resolve_schedule("s", &schedule_with_span(from, to), 0).expect_err("rejected");
         assert!(
-            refused.to_string().starts_with(&format!("{field}: ")),
-            "{refused}"
+            rejection.to_string().starts_with(&format!("{field}: ")),
+            "{rejection}"
         );
     }
-    let kept = super::api::schedule("s", &given(0, last), 0).expect("the widest there is");
-    assert_eq!((kept.spans[0].start, kept.spans[0].end), (0, last));
-    let mut zoned = given(0, 5);
+    let widest = super::api::resolve_schedule("s", &schedule_with_span(0, last), 0).expect("the widest there is");
+    assert_eq!((widest.spans[0].start, widest.spans[0].end), (0, last));
+    let mut zoned = schedule_with_span(0, 5);
     zoned.zone = "Europe/Atlantis".into();
-    let refused = super::api::schedule("s", &zoned, 0).expect_err("refused");
-    assert!(refused.to_string().starts_with("s.zone: "), "{refused}");
+    let rejection = super::api::resolve_schedule("s", &zoned, 0).expect_err("rejected");
+    assert!(rejection.to_string().starts_with("s.zone: "), "{rejection}");
 }
 
 #[test]
-fn spans_that_leave_the_numbers_are_refused_before_they_are_proposed() {
+fn rejects_overflowing_spans_before_proposing() {
     use meridian_routing::command::ConfigChange;
     use meridian_routing::model::{Schedule, Span};
     let wild = Command::Configure(vec![ConfigChange::PutSchedule(Schedule {
@@ -233,12 +234,12 @@ fn spans_that_leave_the_numbers_are_refused_before_they_are_proposed() {
     let bytes = command::encode(0, &RequestKey::default(), "a", "", &wild);
     assert_eq!(
         command::stamp(&bytes, 5, |trace| trace),
-        Err(Corrupt::Missing("schedule.edges"))
+        Err(CodecError::Missing("schedule.edges"))
     );
 }
 
 #[test]
-fn midnight_ends_a_day_and_begins_none() {
+fn hour_24_is_valid_only_as_an_end() {
     use meridian_proto::livechat::v1::{Hours, Schedule, ScheduleException, WeeklyShift};
     let hours = |from: &str, to: &str| Schedule {
         id: "s".into(),
@@ -258,22 +259,22 @@ fn midnight_ends_a_day_and_begins_none() {
         ..Default::default()
     };
     let now = 1_767_225_600_000; // 2026-01-01, a Thursday
-    let resolved = super::api::schedule("s", &hours("16:00", "24:00"), now).expect("resolved");
+    let resolved = super::api::resolve_schedule("s", &hours("16:00", "24:00"), now).expect("resolved");
     let day = resolved
         .spans
         .iter()
         .find(|s| s.start > now)
         .expect("a day");
     assert_eq!((day.end - now) % 86_400_000, 0);
-    let refused = super::api::schedule("s", &hours("24:00", "08:00"), now).expect_err("refused");
+    let rejection = super::api::resolve_schedule("s", &hours("24:00", "08:00"), now).expect_err("rejected");
     assert!(
-        refused.to_string().starts_with("s.week[0].from: "),
-        "{refused}"
+        rejection.to_string().starts_with("s.week[0].from: "),
+        "{rejection}"
     );
 }
 
 #[test]
-fn breaks_and_closures_pause_a_day_and_are_refused_by_the_entry_they_stand_in() {
+fn resolves_and_validates_breaks_and_closures() {
     use meridian_proto::livechat::v1::{Schedule, ScheduleClosure, WeeklyShift};
     let weekly = |days: &[&str], from: &str, to: &str| WeeklyShift {
         days: days.iter().map(|d| (*d).into()).collect(),
@@ -293,7 +294,7 @@ fn breaks_and_closures_pause_a_day_and_are_refused_by_the_entry_they_stand_in() 
         ..Default::default()
     };
     let now = 1_767_225_600_000; // 2026-01-01, a Thursday
-    let resolved = super::api::schedule("s", &given, now).expect("resolved");
+    let resolved = super::api::resolve_schedule("s", &given, now).expect("resolved");
     let hours = |span: &meridian_routing::model::Span| {
         ((span.start - now) / 1_800_000, (span.end - now) / 1_800_000)
     };
@@ -307,40 +308,40 @@ fn breaks_and_closures_pause_a_day_and_are_refused_by_the_entry_they_stand_in() 
         spans[..5],
         [(16, 24), (25, 32), (64, 72), (73, 76), (352, 360)]
     );
-    assert_eq!(super::api::show_schedule(&resolved), given, "as it was put");
+    assert_eq!(super::api::schedule_to_api(&resolved), given, "as it was put");
 
-    let refused = |change: &dyn Fn(&mut Schedule)| {
+    let rejection = |change: &dyn Fn(&mut Schedule)| {
         let mut wrong = given.clone();
         change(&mut wrong);
-        let refused = super::api::schedule("schedules[0]", &wrong, now).expect_err("refused");
-        refused.to_string()
+        let rejection = super::api::resolve_schedule("schedules[0]", &wrong, now).expect_err("rejected");
+        rejection.to_string()
     };
-    let outside = refused(&|s| s.breaks.push(weekly(&["thu"], "15:45", "16:15")));
+    let outside = rejection(&|s| s.breaks.push(weekly(&["thu"], "15:45", "16:15")));
     assert!(
         outside.starts_with("schedules[0].breaks[1]: lies outside"),
         "{outside}"
     );
-    let twice = refused(&|s| s.week.push(weekly(&["fri"], "15:00", "17:00")));
+    let twice = rejection(&|s| s.week.push(weekly(&["fri"], "15:00", "17:00")));
     assert!(
         twice.starts_with("schedules[0].week[1]: overlaps week[0]"),
         "{twice}"
     );
-    let backwards = refused(&|s| s.closures[0].to = "2026-01-02T14:00".into());
+    let backwards = rejection(&|s| s.closures[0].to = "2026-01-02T14:00".into());
     assert!(
         backwards.starts_with("schedules[0].closures[0].to: ends at"),
         "{backwards}"
     );
-    let no_time = refused(&|s| s.closures[0].from = "2026-01-02 14:00".into());
+    let no_time = rejection(&|s| s.closures[0].from = "2026-01-02 14:00".into());
     assert!(
         no_time.starts_with("schedules[0].closures[0].from: '2026-01-02 14:00'"),
         "{no_time}"
     );
-    let beside = refused(&|s| {
+    let beside = rejection(&|s| {
         s.spans = vec![Default::default()];
         s.week.clear();
     });
     assert!(
-        beside.starts_with("schedules[0].spans: cannot stand beside"),
+        beside.starts_with("schedules[0].spans: cannot be combined with"),
         "{beside}"
     );
 }

@@ -1,4 +1,4 @@
-//! Chats, agents and queues as the public API shows them.
+//! Converts chats, agents, queues and other state to public API messages.
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
@@ -16,8 +16,8 @@ use meridian_routing::state::{AgentState, Chat, State};
 use meridian_routing::version::{UndoEntry, EditKind, ConfigVersion};
 use meridian_routing::estimated_wait::WaitRange;
 
-/// A presence as the API numbers it.
-pub fn presence(presence: Presence) -> api::Presence {
+/// Converts a presence to the API enum.
+pub fn presence_to_api(presence: Presence) -> api::Presence {
     match presence {
         Presence::Offline => api::Presence::Offline,
         Presence::Available => api::Presence::Available,
@@ -28,8 +28,8 @@ pub fn presence(presence: Presence) -> api::Presence {
     }
 }
 
-/// A phase as the API numbers it.
-pub fn phase(phase: &Phase) -> api::ChatPhase {
+/// Converts a phase to the API enum.
+pub fn phase_to_api(phase: &Phase) -> api::ChatPhase {
     match phase {
         Phase::Waiting => api::ChatPhase::Waiting,
         Phase::Offered { .. } => api::ChatPhase::Offered,
@@ -50,8 +50,8 @@ fn close_reason(c: &Chat) -> api::CloseReason {
     }
 }
 
-/// A chat; its place in line is worked out from `state`, which may no longer hold it.
-pub fn chat(state: &State, c: &Chat) -> api::Chat {
+/// Converts a chat. Computes its queue position from `state`, which may no longer contain it.
+pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
     let name = |agent: &Option<AgentId>| agent.as_ref().map(|a| a.to_string()).unwrap_or_default();
     let names = |agents: &[AgentId]| agents.iter().map(|a| a.to_string()).collect::<Vec<_>>();
     let offered = matches!(c.phase, Phase::Offered { .. });
@@ -64,12 +64,12 @@ pub fn chat(state: &State, c: &Chat) -> api::Chat {
     let position = state.position(c).unwrap_or(0);
     let expected = state.estimated_wait(c).filter(|_| position > 0);
     let (assist_of, purpose) = c.assist.as_ref().map_or_else(Default::default, |(of, p)| {
-        (of.to_string(), self::purpose(*p) as i32)
+        (of.to_string(), self::purpose_to_api(*p) as i32)
     });
     api::Chat {
         chat_id: c.id.to_string(),
         queue_id: c.queue.to_string(),
-        phase: phase(&c.phase).into(),
+        phase: phase_to_api(&c.phase).into(),
         languages: c.languages.iter().map(|l| l.language.to_string()).collect(),
         priority: c.priority,
         arrived_ms: c.arrived,
@@ -97,11 +97,11 @@ pub fn chat(state: &State, c: &Chat) -> api::Chat {
         },
         via_queue_id: c.via.to_string(),
         owner_agent_id: name(&c.owner),
-        expected_wait: expected.map(wait),
+        expected_wait: expected.map(wait_to_api),
         assist_of,
         purpose,
-        companions: state.assists_of(&c.id).map(companion).collect(),
-        watchers: c.watchers.iter().map(watcher).collect(),
+        companions: state.assists_of(&c.id).map(assist_to_api).collect(),
+        watchers: c.watchers.iter().map(watcher_to_api).collect(),
         lease_ms: c.lease_ms,
         lease_ends_ms: match c.page {
             PageState::Disconnected(until) if !c.is_closed() => until,
@@ -117,8 +117,8 @@ pub fn chat(state: &State, c: &Chat) -> api::Chat {
     }
 }
 
-/// A chat as its visitor may know it.
-pub fn visitor_chat(state: &State, c: &Chat) -> api::VisitorChat {
+/// Converts a chat, including only the fields that its visitor may see.
+pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
     let agent = match &c.phase {
         Phase::Active { agent } | Phase::WrapUp { agent, .. } => Some(agent),
         Phase::Closed(_) => c.answered_by.as_ref(),
@@ -137,10 +137,10 @@ pub fn visitor_chat(state: &State, c: &Chat) -> api::VisitorChat {
     let position = state.position(c).unwrap_or(0);
     api::VisitorChat {
         chat_id: c.id.to_string(),
-        phase: phase(&c.phase).into(),
+        phase: phase_to_api(&c.phase).into(),
         arrived_ms: c.arrived,
         position,
-        expected_wait: state.estimated_wait(c).filter(|_| position > 0).map(wait),
+        expected_wait: state.estimated_wait(c).filter(|_| position > 0).map(wait_to_api),
         due_ms: state.expected_return(c).unwrap_or(0),
         queue_closed: closed_queue.is_some(),
         opens_ms: closed_queue
@@ -163,8 +163,8 @@ pub fn visitor_chat(state: &State, c: &Chat) -> api::VisitorChat {
     }
 }
 
-/// A preference that a chat was started without.
-pub fn ignored(ignored: UnmetPreference) -> api::IgnoredPreference {
+/// Converts a preference that was ignored when a chat started.
+pub fn ignored_to_api(ignored: UnmetPreference) -> api::IgnoredPreference {
     api::IgnoredPreference {
         field: ignored.field,
         value: ignored.value,
@@ -172,8 +172,8 @@ pub fn ignored(ignored: UnmetPreference) -> api::IgnoredPreference {
     }
 }
 
-/// A purpose as the API numbers it.
-fn purpose(purpose: Purpose) -> api::Purpose {
+/// Converts an assist purpose to the API enum.
+fn purpose_to_api(purpose: Purpose) -> api::Purpose {
     match purpose {
         Purpose::Handover => api::Purpose::Handover,
         Purpose::Consult => api::Purpose::Consult,
@@ -182,20 +182,20 @@ fn purpose(purpose: Purpose) -> api::Purpose {
     }
 }
 
-fn companion(assist: &Chat) -> api::Companion {
-    let came = match &assist.phase {
+fn assist_to_api(assist: &Chat) -> api::Companion {
+    let assistant = match &assist.phase {
         Phase::Active { agent } => agent.to_string(),
         _ => String::new(),
     };
-    let what_for = assist.assist.as_ref().map(|(_, p)| purpose(*p) as i32);
+    let what_for = assist.assist.as_ref().map(|(_, p)| purpose_to_api(*p) as i32);
     api::Companion {
         assist_chat_id: assist.id.to_string(),
-        agent_id: came,
+        agent_id: assistant,
         purpose: what_for.unwrap_or_default(),
     }
 }
 
-fn watcher(w: &Watcher) -> api::Watcher {
+fn watcher_to_api(w: &Watcher) -> api::Watcher {
     let mode = match w.mode {
         SupervisionMode::Monitor => api::WatchMode::Monitor,
         SupervisionMode::Whisper => api::WatchMode::Whisper,
@@ -207,8 +207,8 @@ fn watcher(w: &Watcher) -> api::Watcher {
     }
 }
 
-/// An expected wait.
-pub fn wait(w: WaitRange) -> api::ExpectedWait {
+/// Converts an estimated wait.
+pub fn wait_to_api(w: WaitRange) -> api::ExpectedWait {
     api::ExpectedWait {
         mean_ms: w.mean,
         low_ms: w.low,
@@ -216,8 +216,8 @@ pub fn wait(w: WaitRange) -> api::ExpectedWait {
     }
 }
 
-/// Everything that is closed at once.
-pub fn closed(state: &State) -> Vec<api::Closed> {
+/// Returns all emergency closes.
+pub fn emergency_closes_to_api(state: &State) -> Vec<api::Closed> {
     let one = |(what, c): (&CloseTarget, &EmergencyClose)| api::Closed {
         what: Some(match what {
             CloseTarget::Queue(id) => api::closed::What::QueueId(id.to_string()),
@@ -230,8 +230,8 @@ pub fn closed(state: &State) -> Vec<api::Closed> {
     state.emergency_closes().map(one).collect()
 }
 
-/// An agent.
-pub fn agent(state: &State, a: &AgentState) -> api::AgentState {
+/// Converts an agent's state.
+pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
     let schedule = a
         .config
         .schedule
@@ -241,7 +241,7 @@ pub fn agent(state: &State, a: &AgentState) -> api::AgentState {
         agent_id: a.config.id.to_string(),
         name: a.config.name.clone(),
         region_id: a.config.region.to_string(),
-        presence: presence(a.presence).into(),
+        presence: presence_to_api(a.presence).into(),
         on_shift: state.on_shift(a),
         load: state.load(&a.config.id),
         capacity: a.config.capacity_at(state.meta().now),
@@ -269,15 +269,15 @@ pub fn agent(state: &State, a: &AgentState) -> api::AgentState {
     }
 }
 
-/// A queue and what waits in it.
-pub fn queue(state: &State, q: &Queue, now: Millis) -> api::QueueState {
+/// Returns a queue's state and statistics.
+pub fn queue_state_to_api(state: &State, q: &Queue, now: Millis) -> api::QueueState {
     let counts = state.queue_counts(&q.id);
     let open = state.queue_open(q);
     let schedule = q.schedule.as_ref().and_then(|s| state.schedules().get(s));
     let next = schedule
         .filter(|_| !open)
         .and_then(|s| s.next_start(state.meta().now));
-    let shut = state.emergency_closes().find_map(|(what, c)| match what {
+    let emergency = state.emergency_closes().find_map(|(what, c)| match what {
         CloseTarget::Queue(id) if *id == q.id => Some(c),
         _ => None,
     });
@@ -308,16 +308,16 @@ pub fn queue(state: &State, q: &Queue, now: Millis) -> api::QueueState {
         wait_ms: mean(service.wait_ms, service.answered).unwrap_or(0),
         handle_ms: mean(service.handle_ms, service.handled).unwrap_or(0),
         wait_error_ms: mean(service.error_ms, service.estimated),
-        expected_wait: state.estimated_queue_wait(&q.id).map(wait),
+        expected_wait: state.estimated_queue_wait(&q.id).map(wait_to_api),
         agents_at_work: state.agents_at_work(&q.id),
         tracked: counts.tracked,
-        closed_until_ms: shut.map_or(0, |c| c.until),
-        closed_why: shut.map(|c| c.why.clone()).unwrap_or_default(),
+        closed_until_ms: emergency.map_or(0, |c| c.until),
+        closed_why: emergency.map(|c| c.why.clone()).unwrap_or_default(),
     }
 }
 
-/// A key of a program, without its secret's digest.
-pub fn api_key(key: &ApiKey) -> api::ApiKey {
+/// Converts an API key, omitting the digest of its secret.
+pub fn key_to_api(key: &ApiKey) -> api::ApiKey {
     api::ApiKey {
         api_key_id: key.id.clone(),
         role: key.role.clone(),
@@ -331,8 +331,8 @@ pub fn api_key(key: &ApiKey) -> api::ApiKey {
     }
 }
 
-/// That a node is drained.
-pub fn drain(drain: &NodeDrain) -> api::Drain {
+/// Converts a node's drain.
+pub fn drain_to_api(drain: &NodeDrain) -> api::Drain {
     api::Drain {
         until_ms: drain.until,
         by: drain.by.clone(),
@@ -340,8 +340,8 @@ pub fn drain(drain: &NodeDrain) -> api::Drain {
     }
 }
 
-/// That a node is invited, and what it waits for.
-pub fn invitation(node_id: NodeId, terms: &Invitation, waits_for: String) -> api::Invitation {
+/// Converts a node's invitation, with the reason that it is still pending.
+pub fn invitation_to_api(node_id: NodeId, terms: &Invitation, waits_for: String) -> api::Invitation {
     api::Invitation {
         node_id,
         replaces_node_id: terms.replaces.unwrap_or(0),
@@ -351,8 +351,8 @@ pub fn invitation(node_id: NodeId, terms: &Invitation, waits_for: String) -> api
     }
 }
 
-/// One thing that somebody did.
-pub fn audit_record(record: AuditEntry) -> api::AuditRecord {
+/// Converts an audit record.
+pub fn audit_record_to_api(record: AuditEntry) -> api::AuditRecord {
     api::AuditRecord {
         number: record.number,
         log_index: record.index,
@@ -363,28 +363,29 @@ pub fn audit_record(record: AuditEntry) -> api::AuditRecord {
     }
 }
 
-/// How the cluster was made of another.
-pub fn founding(founding: log::Founding) -> api::Founding {
-    let of = founding.of.unwrap_or_default();
+/// Converts the record of a restore or recovery from another cluster.
+pub fn cluster_origin_to_api(origin: log::Founding) -> api::Founding {
+    let source = origin.of.unwrap_or_default();
     api::Founding {
-        at_ms: founding.at,
-        actor: founding.actor,
-        from: founding.from,
-        loss_accepted: founding.loss_accepted,
-        founded: founding.founded,
-        version: founding.version,
-        from_cluster_id: of.cluster_id,
-        from_founded: of.founded,
-        from_node_id: of.node_id,
-        from_version: of.version,
-        log_index: founding.log_index,
-        state_at_ms: of.at_ms,
-        state_hash: of.state_hash,
+        at_ms: origin.at,
+        actor: origin.actor,
+        from: origin.from,
+        loss_accepted: origin.loss_accepted,
+        founded: origin.founded,
+        version: origin.version,
+        from_cluster_id: source.cluster_id,
+        from_founded: source.founded,
+        from_node_id: source.node_id,
+        from_version: source.version,
+        log_index: origin.log_index,
+        state_at_ms: source.at_ms,
+        state_hash: source.state_hash,
     }
 }
 
-/// A version of the configuration, with as many changes as are told of `changed`.
-pub fn version(version: &ConfigVersion, changed: u32) -> api::ConfigurationVersion {
+/// Converts a configuration version. `changed` counts all its changes; `version` may hold only
+/// some.
+pub fn version_to_api(version: &ConfigVersion, changed: u32) -> api::ConfigurationVersion {
     api::ConfigurationVersion {
         version: version.number,
         log_index: version.index,
@@ -423,31 +424,31 @@ fn object_change(change: &UndoEntry) -> api::ObjectChange {
     }
 }
 
-/// A step of a chat's story.
-pub fn event(e: &TimelineEvent) -> api::ChatEvent {
+/// Converts a timeline event.
+pub fn event_to_api(e: &TimelineEvent) -> api::ChatEvent {
     api::ChatEvent {
         log_index: e.index,
         at_ms: e.at,
         version: e.version,
-        what: what(e.kind).to_owned(),
+        what: event_name(e.kind).to_owned(),
         agent_id: e.agent.as_ref().map(|a| a.to_string()).unwrap_or_default(),
         detail: e.detail.clone(),
-        candidates: e.candidates.iter().map(candidate).collect(),
+        candidates: e.candidates.iter().map(candidate_to_api).collect(),
         complete: false,
     }
 }
 
-/// An agent weighed.
-pub fn candidate(c: &Candidate) -> api::Candidate {
+/// Converts an agent that was considered for a chat.
+pub fn candidate_to_api(c: &Candidate) -> api::Candidate {
     api::Candidate {
         agent_id: c.agent.to_string(),
         eligible: c.eligible(),
         reason: c.to_string(),
-        rule: rule(c.rule()).to_owned(),
+        rule: rule_name(c.rule()).to_owned(),
     }
 }
 
-fn what(what: EventKind) -> &'static str {
+fn event_name(what: EventKind) -> &'static str {
     match what {
         EventKind::Arrived => "arrived",
         EventKind::Offered => "offered",
@@ -480,8 +481,8 @@ fn what(what: EventKind) -> &'static str {
     }
 }
 
-/// A rule's name.
-pub fn rule(rule: DecisionRule) -> &'static str {
+/// Returns a rule's name in the API.
+pub fn rule_name(rule: DecisionRule) -> &'static str {
     match rule {
         DecisionRule::Presence => "presence",
         DecisionRule::Shift => "shift",
@@ -520,8 +521,8 @@ mod tests {
 
     use prost_reflect::{DescriptorPool, Kind, MessageDescriptor};
 
-    /// Every field that a visitor is ever sent. Whoever adds one decides here that a stranger may know it.
-    const VISITORS_SEE: &[&str] = &[
+    /// Every field sent to visitors. Add a field only if anonymous visitors may see it.
+    const VISITOR_FIELDS: &[&str] = &[
         "ExpectedWait.high_ms",
         "ExpectedWait.low_ms",
         "ExpectedWait.mean_ms",
@@ -562,24 +563,24 @@ mod tests {
         "VisitorChat.tracked_channel",
     ];
 
-    fn collect(message: &MessageDescriptor, fields: &mut BTreeSet<String>) {
+    fn collect_fields(message: &MessageDescriptor, fields: &mut BTreeSet<String>) {
         for field in message.fields() {
             let name = format!("{}.{}", message.name(), field.name());
             if let (true, Kind::Message(inner)) = (fields.insert(name), field.kind()) {
-                collect(&inner, fields);
+                collect_fields(&inner, fields);
             }
         }
     }
 
     #[test]
-    fn visitors_are_sent_these_fields_and_no_other() {
+    fn visitors_receive_only_allowed_fields() {
         let pool = DescriptorPool::decode(meridian_proto::FILE_DESCRIPTOR_SET);
         let pool = pool.expect("descriptors");
         let service = pool.get_service_by_name("livechat.v1.VisitorService");
         let mut fields = BTreeSet::new();
         for method in service.expect("the service").methods() {
-            collect(&method.output(), &mut fields);
+            collect_fields(&method.output(), &mut fields);
         }
-        assert_eq!(fields.iter().collect::<Vec<_>>(), VISITORS_SEE);
+        assert_eq!(fields.iter().collect::<Vec<_>>(), VISITOR_FIELDS);
     }
 }

@@ -71,7 +71,7 @@ impl AccessService for AccessHandler {
         let state = self.driver.state();
         Ok(Response::new(CreateApiKeyResponse {
             // The key may have been deleted in the meantime.
-            api_key: state.api_keys().get(&name).map(view::api_key),
+            api_key: state.api_keys().get(&name).map(view::key_to_api),
         }))
     }
 
@@ -82,7 +82,7 @@ impl AccessService for AccessHandler {
         self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         let state = self.driver.state();
         Ok(Response::new(ListApiKeysResponse {
-            api_keys: state.api_keys().values().map(view::api_key).collect(),
+            api_keys: state.api_keys().values().map(view::key_to_api).collect(),
         }))
     }
 
@@ -142,7 +142,7 @@ impl AccessService for AccessHandler {
         Ok(Response::new(ListAuditRecordsResponse {
             records: records
                 .filter(|record| record.number <= end.records)
-                .map(view::audit_record)
+                .map(view::audit_record_to_api)
                 .collect(),
             last_number: end.records,
             last_digest: match end.records {

@@ -74,10 +74,10 @@ pub(super) fn action_to_command(
                 Some(transfer_chat::To::QueueId(queue)) => TransferTo::Queue(QueueId::from(queue)),
                 Some(transfer_chat::To::AgentId(other)) => TransferTo::Agent(AgentId::from(other)),
                 Some(transfer_chat::To::Skills(set)) => {
-                    TransferTo::Skills(api::skills(&set.skills))
+                    TransferTo::Skills(api::skills_from_api(&set.skills))
                 }
                 Some(transfer_chat::To::Region(region)) => {
-                    TransferTo::Region(api::to_region(&region))
+                    TransferTo::Region(api::target_region_from_api(&region))
                 }
                 None => {
                     let problem = "is missing; name a queue, an agent, skills or a region";
@@ -108,7 +108,7 @@ pub(super) fn action_to_command(
                     ));
                 }
             },
-            to: api::destination(a.to.as_ref()).map_err(|r| reject_status(&r))?,
+            to: api::destination_from_api(a.to.as_ref()).map_err(|r| reject_status(&r))?,
             patience_ms: a.patience_ms,
             note: a.note,
         },

@@ -259,7 +259,7 @@ impl AdminService for AdminHandler {
             .await
             .map_err(|e| driver_status(&e))?;
         Ok(Response::new(CloseNowResponse {
-            closed: view::closed(&self.driver.state()),
+            closed: view::emergency_closes_to_api(&self.driver.state()),
             log_index: written.index,
         }))
     }
@@ -273,7 +273,7 @@ impl AdminService for AdminHandler {
         }
         let state = self.driver.state();
         Ok(Response::new(ListClosedResponse {
-            closed: view::closed(&state),
+            closed: view::emergency_closes_to_api(&state),
             log_index: state.meta().index,
         }))
     }
@@ -289,7 +289,7 @@ impl AdminService for AdminHandler {
         let whole = ask.page_size == 0 && ask.page_token.is_empty();
         let show = |state: &State| {
             let (configuration, next) = if whole {
-                (api::configuration(state), String::new())
+                (api::configuration_to_api(state), String::new())
             } else {
                 pagination::configuration_page(state, ask.page_size, &ask.page_token)?
             };
@@ -346,7 +346,7 @@ impl AdminService for AdminHandler {
         for number in (1..after).rev().take(paginator.size() + 1) {
             let found = self.driver.read_version(number, VERSION_OBJECTS_MAX).await;
             if let Some((version, changed)) = found.map_err(|e| driver_status(&e))? {
-                versions.push((number.to_string(), view::version(&version, changed)));
+                versions.push((number.to_string(), view::version_to_api(&version, changed)));
             }
         }
         let (versions, next_page_token) = paginator.take_page(versions.into_iter(), |(n, _)| n);
@@ -368,7 +368,7 @@ impl AdminService for AdminHandler {
             let state = self.driver.state();
             let invited = state.meta().invited.iter().map(|(id, terms)| {
                 let waits_for = waits.remove(id).unwrap_or_default();
-                view::invitation(*id, terms, waits_for)
+                view::invitation_to_api(*id, terms, waits_for)
             });
             (state.meta().feature_level, invited.collect())
         };
@@ -390,7 +390,7 @@ impl AdminService for AdminHandler {
             founded: status.cluster_uuid().to_owned(),
             feature_level,
             supported_feature_level: group.supported_feature_level(),
-            foundings: foundings.into_iter().map(view::founding).collect(),
+            foundings: foundings.into_iter().map(view::cluster_origin_to_api).collect(),
             not_ready: self.driver.not_ready_reason().unwrap_or_default(),
             invited,
             writes_in_hand: self.driver.writes_in_flight() as u32,

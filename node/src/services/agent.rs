@@ -338,13 +338,13 @@ impl StreamSession {
             let agent = state
                 .agents()
                 .get(&self.agent)
-                .map(|a| view::agent(&state, a));
+                .map(|a| view::agent_state_to_api(&state, a));
             self.sent.state = agent.clone().map(|a| AgentState { log_index: 0, ..a });
             let owned = state
                 .held_chats(&self.agent)
                 .filter(|c| !matches!(c.phase, Phase::Offered { .. }));
             self.sent.chats = owned
-                .map(|c| (c.id.clone(), view::chat(&state, c)))
+                .map(|c| (c.id.clone(), view::chat_to_api(&state, c)))
                 .collect();
             Welcome {
                 epoch: self.epoch,
@@ -375,7 +375,7 @@ impl StreamSession {
                         // The reply already reports the sign-off.
                         _ if self.signing_off => None,
                         // Signed off by a unary call, or not resumed within the grace period.
-                        Chosen::Offline => Some(Box::new(Ok(Event::State(view::agent(&state, a))))),
+                        Chosen::Offline => Some(Box::new(Ok(Event::State(view::agent_state_to_api(&state, a))))),
                         // The cluster declared this node lost. The session can resume within its
                         // grace period.
                         _ => {
@@ -385,7 +385,7 @@ impl StreamSession {
                     };
                 }
                 Some(a) => {
-                    let mut now = view::agent(&state, a);
+                    let mut now = view::agent_state_to_api(&state, a);
                     now.log_index = 0;
                     if self.sent.state.as_ref() != Some(&now) {
                         self.sent.state = Some(now.clone());
@@ -398,13 +398,13 @@ impl StreamSession {
                             offers.insert(chat.id.clone(), chat.assignment);
                             if self.sent.offers.get(&chat.id) != Some(&chat.assignment) {
                                 new_offers.push(Event::Offer(Offer {
-                                    chat: Some(view::chat(&state, chat)),
+                                    chat: Some(view::chat_to_api(&state, chat)),
                                     assignment: chat.assignment,
                                     until_ms: until,
                                 }));
                             }
                         } else {
-                            let now = view::chat(&state, chat);
+                            let now = view::chat_to_api(&state, chat);
                             if self.sent.chats.get(&chat.id) != Some(&now) {
                                 updates.push(Event::Chat(now.clone()));
                             }
@@ -422,7 +422,7 @@ impl StreamSession {
                                 && c.answered_by.as_ref() == Some(&self.agent)
                         };
                         if let Some(past) = state.chats().get(chat).filter(mine) {
-                            updates.push(Event::Chat(view::chat(&state, past)));
+                            updates.push(Event::Chat(view::chat_to_api(&state, past)));
                         } else {
                             updates.insert(
                                 0,
@@ -440,7 +440,7 @@ impl StreamSession {
                         .filter(|id| !chats.contains_key(*id))
                     {
                         if let Some(gone) = state.chats().get(id) {
-                            updates.push(Event::Chat(view::chat(&state, gone)));
+                            updates.push(Event::Chat(view::chat_to_api(&state, gone)));
                         }
                     }
                     (self.sent.offers, self.sent.chats) = (offers, chats);

@@ -166,7 +166,7 @@ pub(super) fn members_to_api(driver: &Driver, status: &raft::RaftStatus) -> Vec<
         leader: status.leader == Some(*id),
         matched_index: m.matched.unwrap_or(0),
         agents: state.sessions_of(*id).count() as u32,
-        drain: state.meta().drains.get(id).map(view::drain),
+        drain: state.meta().drains.get(id).map(view::drain_to_api),
     };
     status.members.iter().map(member).collect()
 }

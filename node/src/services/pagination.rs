@@ -130,14 +130,14 @@ pub fn configuration_page(
     };
     let workspace = Some(state.workspace())
         .filter(|w| !w.name.is_empty() && budget.kind.is_none())
-        .map(api::show_workspace)
+        .map(api::workspace_to_api)
         .filter(|w| budget.try_add(0, "", w));
     let page = Configuration {
         workspace,
-        regions: budget.fill(1, state.regions(), api::show_region, |r| &r.id),
-        schedules: budget.fill(2, state.schedules(), api::show_schedule, |s| &s.id),
-        queues: budget.fill(3, state.queues(), api::show_queue, |q| &q.id),
-        agents: budget.fill(4, state.agents(), |a| api::show_agent(&a.config), |a| &a.id),
+        regions: budget.fill(1, state.regions(), api::region_to_api, |r| &r.id),
+        schedules: budget.fill(2, state.schedules(), api::schedule_to_api, |s| &s.id),
+        queues: budget.fill(3, state.queues(), api::queue_to_api, |q| &q.id),
+        agents: budget.fill(4, state.agents(), |a| api::agent_to_api(&a.config), |a| &a.id),
     };
     let next = if budget.full {
         paginator.token(&budget.last)
@@ -276,7 +276,7 @@ mod tests {
     #[test]
     fn pages_cover_all_objects_within_size_limit() {
         let state = state_with_large_schedules();
-        let whole = api::configuration(&state);
+        let whole = api::configuration_to_api(&state);
         for size in [1, 2, 3, 1_000] {
             let (mut joined, mut token, mut pages) = (Configuration::default(), String::new(), 0);
             loop {

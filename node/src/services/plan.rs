@@ -41,11 +41,11 @@ impl ApplyPlan {
         // Check the version first, so that a version conflict takes precedence over other errors.
         let if_version = request.if_version.map(ConfigChange::IfVersion);
         let mut changes: Vec<_> = if_version.into_iter().collect();
-        changes.extend(api::changes(put, now).map_err(|r| reject_status(&r))?);
+        changes.extend(api::changes_from_api(put, now).map_err(|r| reject_status(&r))?);
         for change in &mut changes {
             keep_resolved(state, change);
         }
-        let before = api::configuration(state);
+        let before = api::configuration_to_api(state);
         let wanted = normalize_configuration(&changes);
         let mut removed = BTreeMap::new();
         for (kind, named, now, put) in [
@@ -168,11 +168,11 @@ fn normalize_configuration(changes: &[ConfigChange]) -> Configuration {
     let mut out = Configuration::default();
     for change in changes {
         match change {
-            ConfigChange::PutWorkspace(w) => out.workspace = Some(api::show_workspace(w)),
-            ConfigChange::PutRegion(r) => out.regions.push(api::show_region(r)),
-            ConfigChange::PutSchedule(s) => out.schedules.push(api::show_schedule(s)),
-            ConfigChange::PutQueue(q) => out.queues.push(api::show_queue(q)),
-            ConfigChange::PutAgent(a) => out.agents.push(api::show_agent(a)),
+            ConfigChange::PutWorkspace(w) => out.workspace = Some(api::workspace_to_api(w)),
+            ConfigChange::PutRegion(r) => out.regions.push(api::region_to_api(r)),
+            ConfigChange::PutSchedule(s) => out.schedules.push(api::schedule_to_api(s)),
+            ConfigChange::PutQueue(q) => out.queues.push(api::queue_to_api(q)),
+            ConfigChange::PutAgent(a) => out.agents.push(api::agent_to_api(a)),
             _ => {}
         }
     }

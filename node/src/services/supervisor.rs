@@ -113,7 +113,7 @@ impl Supervisors {
         let who = format_actor("supervisor", who);
         let written = self.driver.write(id, who, origin, command).await;
         written.map_err(|e| driver_status(&e))?;
-        chat_stream::chat(&self.driver, &chat, view::chat).await
+        chat_stream::chat(&self.driver, &chat, view::chat_to_api).await
     }
 
     /// A chat, open or closed.
@@ -181,12 +181,12 @@ fn explain(
 ) -> ExplainChatResponse {
     let standing = state.current_candidates(&chat.id);
     ExplainChatResponse {
-        chat: Some(view::chat(state, chat)),
-        events: chat.events.iter().map(view::event).collect(),
+        chat: Some(view::chat_to_api(state, chat)),
+        events: chat.events.iter().map(view::event_to_api).collect(),
         candidates: standing
             .iter()
             .take(standing_max)
-            .map(view::candidate)
+            .map(view::candidate_to_api)
             .collect(),
         log_index: state.meta().index,
         at_ms: state.meta().now,
@@ -199,7 +199,7 @@ fn waits(w: WaitExplanation) -> WaitReasons {
     let counts: Vec<String> = w
         .rules
         .iter()
-        .map(|(rule, agents)| format!("{agents} by {}", view::rule(*rule)))
+        .map(|(rule, agents)| format!("{agents} by {}", view::rule_name(*rule)))
         .collect();
     let summary = if counts.is_empty() {
         "no agent serves its queue, or one in its reach".to_owned()
@@ -210,7 +210,7 @@ fn waits(w: WaitExplanation) -> WaitReasons {
         )
     };
     let count = |(rule, agents): &(DecisionRule, u32)| RuleCount {
-        rule: view::rule(*rule).to_owned(),
+        rule: view::rule_name(*rule).to_owned(),
         agents: *agents,
     };
     WaitReasons {
@@ -274,10 +274,10 @@ impl SupervisorService for Supervisors {
             .range(listing.remaining_range::<AgentId>())
             .map(|(_, a)| a)
             .filter(|a| ask.region_id.is_empty() || a.config.region.as_str() == ask.region_id)
-            .filter(|a| ask.presence == 0 || i32::from(view::presence(a.presence)) == ask.presence);
+            .filter(|a| ask.presence == 0 || i32::from(view::presence_to_api(a.presence)) == ask.presence);
         let (agents, next_page_token) = listing.take_page(items, |a| a.config.id.as_str());
         Ok(Response::new(ListAgentsResponse {
-            agents: agents.into_iter().map(|a| view::agent(&state, a)).collect(),
+            agents: agents.into_iter().map(|a| view::agent_state_to_api(&state, a)).collect(),
             next_page_token,
             log_index: state.meta().index,
         }))
@@ -293,7 +293,7 @@ impl SupervisorService for Supervisors {
         let agent = state.agents().get(&AgentId::from(ask.agent_id.as_str()));
         let agent = agent.ok_or_else(|| not_found("agent_id", "agent", &ask.agent_id))?;
         Ok(Response::new(GetAgentResponse {
-            agent: Some(view::agent(&state, agent)),
+            agent: Some(view::agent_state_to_api(&state, agent)),
             log_index: state.meta().index,
         }))
     }
@@ -312,7 +312,7 @@ impl SupervisorService for Supervisors {
         Ok(Response::new(ListQueuesResponse {
             queues: queues
                 .into_iter()
-                .map(|q| view::queue(&state, q, now))
+                .map(|q| view::queue_state_to_api(&state, q, now))
                 .collect(),
             next_page_token,
             log_index: state.meta().index,
@@ -346,10 +346,10 @@ impl SupervisorService for Supervisors {
             .filter(|c| {
                 ask.agent_id.is_empty() || c.holders().iter().any(|a| a.as_str() == ask.agent_id)
             })
-            .filter(|c| ask.phase == 0 || i32::from(view::phase(&c.phase)) == ask.phase);
+            .filter(|c| ask.phase == 0 || i32::from(view::phase_to_api(&c.phase)) == ask.phase);
         let (chats, next_page_token) = listing.take_page(items, |c| c.id.as_str());
         Ok(Response::new(ListChatsResponse {
-            chats: chats.into_iter().map(|c| view::chat(&state, c)).collect(),
+            chats: chats.into_iter().map(|c| view::chat_to_api(&state, c)).collect(),
             next_page_token,
             log_index: state.meta().index,
         }))
@@ -365,7 +365,7 @@ impl SupervisorService for Supervisors {
         // First: what is shown is at least as new.
         let log_index = self.driver.state().meta().index;
         Ok(Response::new(GetChatResponse {
-            chat: Some(chat_stream::chat(&self.driver, &id, view::chat).await?),
+            chat: Some(chat_stream::chat(&self.driver, &id, view::chat_to_api).await?),
             log_index,
         }))
     }
@@ -379,7 +379,7 @@ impl SupervisorService for Supervisors {
         let ask = request.into_inner();
         self.at(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
-        let stream = chat_stream::watch(&self.driver, None, id, view::chat).await?;
+        let stream = chat_stream::watch(&self.driver, None, id, view::chat_to_api).await?;
         Ok(Response::new(stream))
     }
 
@@ -460,7 +460,7 @@ impl SupervisorService for Supervisors {
         let chat = ChatId::from(ask.chat_id);
         let command = Command::MoveChat {
             chat: chat.clone(),
-            to: api::destination(ask.to.as_ref()).map_err(|r| reject_status(&r))?,
+            to: api::destination_from_api(ask.to.as_ref()).map_err(|r| reject_status(&r))?,
             note: ask.note,
         };
         let chat = self.act(id, &who, origin, chat, command).await?;
@@ -497,10 +497,10 @@ impl SupervisorService for Supervisors {
             let what = copy.what_if(&agent, ask.overtime, REFUSALS_MAX)?;
             let refusal = |(chat, c): &(ChatId, Weighed)| Refusal {
                 chat_id: chat.to_string(),
-                candidate: Some(view::candidate(c)),
+                candidate: Some(view::candidate_to_api(c)),
             };
             Ok(WhatIfResponse {
-                offered: what.offered.iter().map(|c| view::chat(&copy, c)).collect(),
+                offered: what.offered.iter().map(|c| view::chat_to_api(&copy, c)).collect(),
                 load: what.load,
                 capacity,
                 refusals: what.refusals.iter().map(refusal).collect(),
@@ -524,7 +524,7 @@ impl SupervisorService for Supervisors {
             agents
                 .filter(|a| region.is_empty() || a.config.region.as_str() == region)
                 .map(|a| {
-                    let mut now = view::agent(state, a);
+                    let mut now = view::agent_state_to_api(state, a);
                     now.log_index = 0;
                     (now.agent_id.clone(), now)
                 })
@@ -546,7 +546,7 @@ impl SupervisorService for Supervisors {
             queues
                 .filter(|q| queue.is_empty() || q.id.as_str() == queue)
                 .map(|q| {
-                    let mut now = view::queue(state, q, driver.now());
+                    let mut now = view::queue_state_to_api(state, q, driver.now());
                     now.log_index = 0;
                     (now.queue_id.clone(), now)
                 })

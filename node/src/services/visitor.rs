@@ -155,12 +155,12 @@ impl Visitors {
         let new = NewChat {
             chat: ChatId::from(self.driver.new_id()),
             queue: QueueId::from(ask.queue_id),
-            languages: api::wanted(&ask.languages, &ask.accept_language)
+            languages: api::parse_visitor_languages(&ask.languages, &ask.accept_language)
                 .map_err(|r| reject_status(&r))?,
             resolved: Vec::new(),
             region: (!ask.region_id.is_empty()).then_some(RegionId::from(ask.region_id)),
             visitor: ask.visitor_id,
-            skills: api::skills(&ask.skills),
+            skills: api::skills_from_api(&ask.skills),
             priority: ask.priority,
             weight: ask.weight,
             topic: ask.topic,
@@ -206,7 +206,7 @@ impl Visitors {
     }
 
     async fn chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {
-        chat_stream::chat(&self.driver, id, view::visitor_chat).await
+        chat_stream::chat(&self.driver, id, view::visitor_chat_to_api).await
     }
 }
 
@@ -253,10 +253,10 @@ impl VisitorService for Visitors {
         Ok(Response::new(GetOutlookResponse {
             chance: chance.into(),
             position: outlook.place,
-            expected_wait: outlook.wait.map(view::wait),
+            expected_wait: outlook.wait.map(view::wait_to_api),
             opens_ms: outlook.opens.unwrap_or(0),
             opens_local: local.unwrap_or_default(),
-            ignored: unreadable.into_iter().map(view::ignored).collect(),
+            ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
         }))
     }
 
@@ -320,7 +320,7 @@ impl VisitorService for Visitors {
             ignored: unreadable
                 .into_iter()
                 .chain(ignored)
-                .map(view::ignored)
+                .map(view::ignored_to_api)
                 .collect(),
         }))
     }
@@ -335,7 +335,7 @@ impl VisitorService for Visitors {
         let id = ChatId::from(request.into_inner().chat_id);
         self.may(&who, &id).await?;
         let pages = Some(&self.pages);
-        let stream = chat_stream::watch(&self.driver, pages, id, view::visitor_chat).await?;
+        let stream = chat_stream::watch(&self.driver, pages, id, view::visitor_chat_to_api).await?;
         Ok(Response::new(stream))
     }
 

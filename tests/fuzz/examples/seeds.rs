@@ -28,7 +28,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         for schedule in &mut configuration.schedules {
             (schedule.week, schedule.breaks) = Default::default();
         }
-        let changes = api::changes(&configuration, NOW).map_err(|e| e.to_string())?;
+        let changes = api::changes_from_api(&configuration, NOW).map_err(|e| e.to_string())?;
         entries.push(Command::Configure(changes));
     }
     entries.push(Command::OpenSession {

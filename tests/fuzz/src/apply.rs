@@ -76,7 +76,7 @@ impl Second {
         let outcome = self.state.apply(&read);
         written(&outcome);
         for key in &outcome.dirty {
-            let name = entity::key(key);
+            let name = entity::encode_key(key);
             match self.state.entity(key) {
                 Some(part) => {
                     let bytes = entity::encode(&part);
@@ -234,7 +234,7 @@ impl Play {
     fn compare(&self, after: &str) {
         let mut parts = 0;
         for key in self.state.keys() {
-            let name = entity::key(&key);
+            let name = entity::encode_key(&key);
             let here = self.state.entity(&key).map(|part| entity::encode(&part));
             let there = self.second.disk.get(&name);
             // Not written yet: the settings of an organisation that has none, and all before the first command.

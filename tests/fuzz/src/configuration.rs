@@ -41,7 +41,7 @@ pub fn config(data: &[u8]) {
     let _ = file.refuse_dangling(None);
     let shown = encode_yaml(&World::from(file.configuration.clone())).expect("it can be written");
     // What goes without saying is not shown: nodes make the same of both.
-    let made = |file: &File| convert::changes(&file.configuration, NOW);
+    let made = |file: &File| convert::changes_from_api(&file.configuration, NOW);
     match File::read("shown.yaml", &shown) {
         Ok(again) => assert_eq!(made(&again), made(&file), "shown as\n{shown}"),
         Err(error) => panic!("what is shown is not read: {error:?}\n{shown}"),
@@ -61,7 +61,7 @@ pub fn api(data: &[u8]) {
 
 /// A node refuses it and names the field, or takes it; what it then shows can be put again and changes nothing.
 fn taken(configuration: &proto::Configuration) {
-    let changes = match convert::changes(configuration, NOW) {
+    let changes = match convert::changes_from_api(configuration, NOW) {
         Ok(changes) => changes,
         Err(Reject::Invalid { field, problem, .. }) => return names(&field, &problem),
         Err(other) => panic!("{other}"),
@@ -84,8 +84,8 @@ fn taken(configuration: &proto::Configuration) {
         return refused(&reject);
     }
     planned(&state, configuration);
-    let shown = convert::configuration(&state);
-    let again = convert::changes(&shown, NOW).expect("what is shown can be put");
+    let shown = convert::configuration_to_api(&state);
+    let again = convert::changes_from_api(&shown, NOW).expect("what is shown can be put");
     for change in again {
         match change {
             ConfigChange::PutWorkspace(w) => assert_eq!(&w, state.workspace()),

@@ -2,16 +2,16 @@
 
 use std::convert::identity;
 
-use meridian_node::convert::{Corrupt, command as commands, entity, history};
+use meridian_node::convert::{CodecError, command as commands, entity, history};
 use meridian_routing::effect::Reject;
 use meridian_routing::version::ConfigVersion;
 
 use crate::names;
 
-fn told(error: &Corrupt) {
+fn told(error: &CodecError) {
     match error {
-        Corrupt::Decode { what, .. } | Corrupt::Missing(what) => names(what, error),
-        Corrupt::Newer { found, known } => assert!(found > known || *found == 0, "{error}"),
+        CodecError::Decode { what, .. } | CodecError::Missing(what) => names(what, error),
+        CodecError::Newer { found, known } => assert!(found > known || *found == 0, "{error}"),
     }
 }
 
@@ -101,10 +101,10 @@ pub fn state(data: &[u8]) {
         }
         Err(error) => told(&error),
     }
-    match history::decode_founding(data) {
+    match history::decode_cluster_origin(data) {
         Ok(founding) => {
-            let (_, bytes) = history::encode_founding(1, &founding);
-            assert_eq!(history::decode_founding(&bytes), Ok(founding));
+            let (_, bytes) = history::encode_cluster_origin(1, &founding);
+            assert_eq!(history::decode_cluster_origin(&bytes), Ok(founding));
         }
         Err(error) => told(&error),
     }

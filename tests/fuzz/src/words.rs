@@ -67,7 +67,7 @@ fn lists(text: &str) {
     for (tag, weight) in &list {
         assert!((1..=1000).contains(weight), "{tag} has weight {weight}");
     }
-    match api::wanted(&[], text) {
+    match api::parse_visitor_languages(&[], text) {
         Ok(languages) => {
             let most = limits::LANGUAGE_WEIGHT_MAX;
             assert!(languages.iter().all(|w| (100..=most).contains(&w.weight)));

@@ -1,4 +1,4 @@
-//! Agents of the public API, both ways.
+//! Converts agents to and from the public API.
 
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::effect::Reject;
@@ -6,15 +6,15 @@ use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::*;
 
-use super::{invalid, level, maybe, skills, tag};
+use super::{invalid, level_from_api, optional_id, skills_from_api, parse_tag};
 
-pub(super) fn agent(at: &str, a: &api::Agent) -> Result<Agent, Reject> {
+pub(super) fn agent_from_api(at: &str, a: &api::Agent) -> Result<Agent, Reject> {
     let mut languages = Vec::new();
     for (i, l) in a.languages.iter().enumerate() {
         let at = format!("{at}.languages[{i}]");
         languages.push(LanguageLevel {
-            language: tag(&format!("{at}.language"), &l.language)?,
-            level: level(&format!("{at}.level"), l.level)?,
+            language: parse_tag(&format!("{at}.language"), &l.language)?,
+            level: level_from_api(&format!("{at}.level"), l.level)?,
         });
     }
     let ramp = |r: &api::RampUp| Ramp {
@@ -26,10 +26,10 @@ pub(super) fn agent(at: &str, a: &api::Agent) -> Result<Agent, Reject> {
         name: a.name.clone(),
         region: RegionId::from(a.region.clone()),
         team: a.team.clone(),
-        schedule: maybe(&a.schedule, ScheduleId::from),
+        schedule: optional_id(&a.schedule, ScheduleId::from),
         languages,
-        skills: skills(&a.skills),
-        queues: served(at, a)?,
+        skills: skills_from_api(&a.skills),
+        queues: served_queues_from_api(at, a)?,
         capacity: a.capacity,
         extra: a.extra,
         ramp_up: a.ramp_up.iter().map(ramp).collect(),
@@ -41,14 +41,14 @@ pub(super) fn agent(at: &str, a: &api::Agent) -> Result<Agent, Reject> {
     })
 }
 
-/// The queues with how each is served.
-fn served(at: &str, a: &api::Agent) -> Result<Vec<QueueAssignment>, Reject> {
+/// Returns the agent's queues, each with its rank and chat limit.
+fn served_queues_from_api(at: &str, a: &api::Agent) -> Result<Vec<QueueAssignment>, Reject> {
     let mut queues: Vec<QueueAssignment> = a.queues.iter().map(|q| q.as_str().into()).collect();
     for (i, how) in a.served.iter().enumerate() {
         let field = format!("{at}.served[{i}].queue");
         if a.served[..i].iter().any(|s| s.queue == how.queue) {
             let problem = format!("'{}' is named twice", how.queue);
-            return Err(invalid(&field, problem, "take one out"));
+            return Err(invalid(&field, problem, "remove one"));
         }
         let Some(served) = queues.iter_mut().find(|s| s.queue.as_str() == how.queue) else {
             let problem = format!("'{}' is not among the agent's queues", how.queue);
@@ -60,7 +60,7 @@ fn served(at: &str, a: &api::Agent) -> Result<Vec<QueueAssignment>, Reject> {
     Ok(queues)
 }
 
-pub(super) fn show_skills(skills: &[SkillLevel]) -> Vec<api::SkillLevel> {
+pub(super) fn skills_to_api(skills: &[SkillLevel]) -> Vec<api::SkillLevel> {
     let skill = |s: &SkillLevel| api::SkillLevel {
         skill: s.skill.to_string(),
         level: s.level,
@@ -68,12 +68,12 @@ pub(super) fn show_skills(skills: &[SkillLevel]) -> Vec<api::SkillLevel> {
     skills.iter().map(skill).collect()
 }
 
-pub(crate) fn show_agent(a: &Agent) -> api::Agent {
+pub(crate) fn agent_to_api(a: &Agent) -> api::Agent {
     let language = |l: &LanguageLevel| api::SpokenLanguage {
         language: l.language.to_string(),
         level: l.level as i32,
     };
-    let told = |s: &&QueueAssignment| s.rank != 1 || s.chats_max != 0;
+    let has_overrides = |s: &&QueueAssignment| s.rank != 1 || s.chats_max != 0;
     let served = |s: &QueueAssignment| api::ServedQueue {
         queue: s.queue.to_string(),
         rank: s.rank,
@@ -94,9 +94,9 @@ pub(crate) fn show_agent(a: &Agent) -> api::Agent {
             .map(|s| s.to_string())
             .unwrap_or_default(),
         languages: a.languages.iter().map(language).collect(),
-        skills: show_skills(&a.skills),
+        skills: skills_to_api(&a.skills),
         queues: a.queues.iter().map(|s| s.queue.to_string()).collect(),
-        served: a.queues.iter().filter(told).map(served).collect(),
+        served: a.queues.iter().filter(has_overrides).map(served).collect(),
         capacity: a.capacity,
         extra: a.extra,
         ramp_up: a.ramp_up.iter().map(ramp).collect(),

@@ -1,4 +1,4 @@
-//! Queues of the public API and their steps, both ways.
+//! Converts queues and their relaxation steps to and from the public API.
 
 use meridian_language::{FAR, NEAR};
 use meridian_proto::livechat::v1 as api;
@@ -7,10 +7,10 @@ use meridian_routing::ids::*;
 use meridian_routing::limits::{self, LANGUAGE_WEIGHT_MAX};
 use meridian_routing::model::*;
 
-use super::agent::show_skills;
-use super::{invalid, level, maybe, skills, tags};
+use super::agent::skills_to_api;
+use super::{invalid, level_from_api, optional_id, skills_from_api, parse_tags};
 
-/// How far each reach goes, as the core wants it.
+/// The maximum language distance for each `LanguageReach`.
 const REACHES: [(api::LanguageReach, u32); 4] = [
     (api::LanguageReach::Exact, 0),
     (api::LanguageReach::Near, NEAR as u32),
@@ -18,7 +18,7 @@ const REACHES: [(api::LanguageReach, u32); 4] = [
     (api::LanguageReach::Script, limits::LANGUAGE_DISTANCE_MAX),
 ];
 
-fn reach(field: &str, reach: i32) -> Result<u32, Reject> {
+fn reach_from_api(field: &str, reach: i32) -> Result<u32, Reject> {
     let given = api::LanguageReach::try_from(reach).map_err(|_| {
         invalid(
             field,
@@ -30,8 +30,9 @@ fn reach(field: &str, reach: i32) -> Result<u32, Reject> {
     Ok(known.map_or(NEAR.into(), |(_, apart)| *apart))
 }
 
-/// The visitor's weight in percent from which a language counts; 0 = no second one.
-fn weight_min(field: &str, percent: u32) -> Result<u32, Reject> {
+/// Converts the minimum language weight from percent. Zero allows only the visitor's first
+/// language.
+fn weight_min_from_api(field: &str, percent: u32) -> Result<u32, Reject> {
     match percent {
         0 => Ok(LANGUAGE_WEIGHT_MAX + 1),
         1..=100 => Ok(percent * 10),
@@ -43,7 +44,7 @@ fn weight_min(field: &str, percent: u32) -> Result<u32, Reject> {
     }
 }
 
-fn strategy(field: &str, number: i32) -> Result<Strategy, Reject> {
+fn strategy_from_api(field: &str, number: i32) -> Result<Strategy, Reject> {
     Ok(match api::Strategy::try_from(number) {
         Ok(api::Strategy::Unspecified | api::Strategy::LeastOccupied) => Strategy::LeastOccupied,
         Ok(api::Strategy::LongestIdle) => Strategy::LongestIdle,
@@ -60,23 +61,23 @@ fn strategy(field: &str, number: i32) -> Result<Strategy, Reject> {
     })
 }
 
-fn regions(ids: &[String]) -> Vec<RegionId> {
+fn region_ids_from_api(ids: &[String]) -> Vec<RegionId> {
     ids.iter().cloned().map(RegionId::from).collect()
 }
 
-fn step(at: &str, s: &api::RelaxationStep) -> Result<RelaxationStep, Reject> {
+fn step_from_api(at: &str, s: &api::RelaxationStep) -> Result<RelaxationStep, Reject> {
     Ok(RelaxationStep {
         after_ms: s.after_ms,
-        language_level: level(&format!("{at}.language_level"), s.language_level)?,
-        language_distance_max: reach(&format!("{at}.language_reach"), s.language_reach)?,
-        language_weight_min: weight_min(&format!("{at}.language_weight"), s.language_weight)?,
+        language_level: level_from_api(&format!("{at}.language_level"), s.language_level)?,
+        language_distance_max: reach_from_api(&format!("{at}.language_reach"), s.language_reach)?,
+        language_weight_min: weight_min_from_api(&format!("{at}.language_weight"), s.language_weight)?,
         fallback_languages: s.fallback_languages,
         skill_levels_off: s.skill_levels_off,
         skills_off: s.skills_off.iter().cloned().map(SkillId::from).collect(),
-        regions: regions(&s.regions),
+        regions: region_ids_from_api(&s.regions),
         near: s.near,
-        prefer_regions: regions(&s.prefer_regions),
-        prefer_skills: skills(&s.prefer_skills),
+        prefer_regions: region_ids_from_api(&s.prefer_regions),
+        prefer_skills: skills_from_api(&s.prefer_skills),
         rank_max: match s.rank_max {
             0 => limits::RANK_MAX,
             given => given,
@@ -85,12 +86,12 @@ fn step(at: &str, s: &api::RelaxationStep) -> Result<RelaxationStep, Reject> {
     })
 }
 
-pub(super) fn queue(at: &str, q: &api::Queue) -> Result<Queue, Reject> {
+pub(super) fn queue_from_api(at: &str, q: &api::Queue) -> Result<Queue, Reject> {
     let or = |value: u32, default: u32| if value == 0 { default } else { value };
-    let usual = Queue::default();
+    let defaults = Queue::default();
     let mut steps = Vec::new();
     for (i, s) in q.steps.iter().enumerate() {
-        steps.push(step(&format!("{at}.steps[{i}]"), s)?);
+        steps.push(step_from_api(&format!("{at}.steps[{i}]"), s)?);
     }
     let overflow = |o: &api::Overflow| Overflow {
         after_ms: o.after_ms,
@@ -101,33 +102,33 @@ pub(super) fn queue(at: &str, q: &api::Queue) -> Result<Queue, Reject> {
     };
     Ok(Queue {
         id: QueueId::from(q.id.clone()),
-        schedule: maybe(&q.schedule, ScheduleId::from),
-        steps: if steps.is_empty() { usual.steps } else { steps },
-        offer_timeout_ms: or(q.offer_timeout_ms, usual.offer_timeout_ms),
-        offer_to: or(q.offer_to, usual.offer_to),
+        schedule: optional_id(&q.schedule, ScheduleId::from),
+        steps: if steps.is_empty() { defaults.steps } else { steps },
+        offer_timeout_ms: or(q.offer_timeout_ms, defaults.offer_timeout_ms),
+        offer_to: or(q.offer_to, defaults.offer_to),
         auto_accept: q.auto_accept,
         decline_reasons: q.decline_reasons.clone(),
-        refusal_ms: q.refusal_ms.unwrap_or(usual.refusal_ms),
-        ignored_max: or(q.ignored_max, usual.ignored_max),
+        refusal_ms: q.refusal_ms.unwrap_or(defaults.refusal_ms),
+        ignored_max: or(q.ignored_max, defaults.ignored_max),
         wrap_up_ms: q.wrap_up_ms,
-        wait_ms_max: or(q.wait_ms_max, usual.wait_ms_max),
-        waiting_max: or(q.waiting_max, usual.waiting_max),
+        wait_ms_max: or(q.wait_ms_max, defaults.wait_ms_max),
+        waiting_max: or(q.waiting_max, defaults.waiting_max),
         priority: q.priority,
         vip_priority: q.vip_priority,
-        ageing_ms: or(q.ageing_ms, usual.ageing_ms),
-        answer_target_ms: or(q.answer_target_ms, usual.answer_target_ms),
+        ageing_ms: or(q.ageing_ms, defaults.ageing_ms),
+        answer_target_ms: or(q.answer_target_ms, defaults.answer_target_ms),
         service_level: q.service_level,
         overflow: q.overflow.iter().map(overflow).collect(),
-        strategy: strategy(&format!("{at}.strategy"), q.strategy)?,
+        strategy: strategy_from_api(&format!("{at}.strategy"), q.strategy)?,
         sticky_ms: q.sticky_ms,
         hold_agent_ms: q.hold_agent_ms,
         hold_team_ms: q.hold_team_ms,
         staff_min: q.staff_min,
-        languages: tags(&format!("{at}.languages"), &q.languages)?,
+        languages: parse_tags(&format!("{at}.languages"), &q.languages)?,
     })
 }
 
-fn show_step(s: &RelaxationStep) -> api::RelaxationStep {
+fn step_to_api(s: &RelaxationStep) -> api::RelaxationStep {
     let names = |regions: &[RegionId]| regions.iter().map(|r| r.to_string()).collect();
     api::RelaxationStep {
         after_ms: s.after_ms,
@@ -147,13 +148,13 @@ fn show_step(s: &RelaxationStep) -> api::RelaxationStep {
         skills_off: s.skills_off.iter().map(|s| s.to_string()).collect(),
         near: s.near,
         prefer_regions: names(&s.prefer_regions),
-        prefer_skills: show_skills(&s.prefer_skills),
+        prefer_skills: skills_to_api(&s.prefer_skills),
         rank_max: s.rank_max,
         skip_if_nobody: s.skip_if_nobody,
     }
 }
 
-pub(crate) fn show_queue(q: &Queue) -> api::Queue {
+pub(crate) fn queue_to_api(q: &Queue) -> api::Queue {
     let overflow = |o: &Overflow| api::Overflow {
         after_ms: o.after_ms,
         queue: o.queue.to_string(),
@@ -168,7 +169,7 @@ pub(crate) fn show_queue(q: &Queue) -> api::Queue {
             .as_ref()
             .map(|s| s.to_string())
             .unwrap_or_default(),
-        steps: q.steps.iter().map(show_step).collect(),
+        steps: q.steps.iter().map(step_to_api).collect(),
         offer_timeout_ms: q.offer_timeout_ms,
         offer_to: q.offer_to,
         auto_accept: q.auto_accept,

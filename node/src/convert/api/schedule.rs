@@ -1,4 +1,4 @@
-//! Schedules of the public API, resolved to spans and shown again.
+//! Resolves schedules from the public API to UTC spans, and converts them back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,31 +13,31 @@ use prost::Message as _;
 use super::{HORIZON_DAYS, invalid};
 use crate::calendar::{self, CalendarError, Closure, Hours, Plan, WeeklyShift};
 
-pub(super) fn refused(at: &str, error: &CalendarError) -> Reject {
+pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
     let (field, rest) = error.at_fault();
     let (problem, fix) = rest.split_once("; ").unwrap_or((&rest, "correct it"));
     invalid(&format!("{at}.{field}"), problem, fix)
 }
 
-/// Resolves a schedule to UTC spans from a week before `now` on; its source travels with it.
+/// Resolves a schedule to UTC spans, starting a week before `now`. The result includes its source.
 ///
 /// # Errors
-/// The first field at fault.
-pub fn schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Schedule, Reject> {
+/// Reports the first invalid field.
+pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Schedule, Reject> {
     if !s.spans.is_empty() {
-        return given_spans(at, s);
+        return schedule_from_spans(at, s);
     }
-    let (week, shifts) = weekly(&format!("{at}.week"), &s.week)?;
-    let (breaks, pauses) = weekly(&format!("{at}.breaks"), &s.breaks)?;
+    let (week, shifts) = expand_weekly(&format!("{at}.week"), &s.week)?;
+    let (breaks, pauses) = expand_weekly(&format!("{at}.breaks"), &s.breaks)?;
     let hours = Hours {
-        plan: plan(at, s, week)?,
+        plan: parse_plan(at, s, week)?,
         breaks,
-        closures: closures(at, s)?,
+        closures: parse_closures(at, s)?,
     };
     let from = now - 7 * Millis::from(limits::DAY_MS);
     let spans = hours
         .resolve(from, HORIZON_DAYS)
-        .map_err(|e| refused(at, &e.of_entries(&shifts, &pauses)))?;
+        .map_err(|e| calendar_error(at, &e.of_entries(&shifts, &pauses)))?;
     Ok(Schedule {
         id: ScheduleId::from(s.id.clone()),
         spans,
@@ -50,28 +50,28 @@ pub fn schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Schedule, Re
     })
 }
 
-/// A schedule planned elsewhere is taken as it is and never resolved again.
-fn given_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> {
+/// Builds a schedule from explicit spans. Such a schedule is never resolved again.
+fn schedule_from_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> {
     let no_plan = s.week.is_empty() && s.holidays.is_empty() && s.exceptions.is_empty();
     if !(no_plan && s.breaks.is_empty() && s.closures.is_empty()) {
         return Err(invalid(
             &format!("{at}.spans"),
-            "cannot stand beside week, holidays, exceptions, breaks or closures",
+            "cannot be combined with week, holidays, exceptions, breaks or closures",
             "give one or the other",
         ));
     }
     if !s.zone.is_empty() {
-        calendar::zone(&s.zone).map_err(|e| refused(at, &e))?;
+        calendar::zone(&s.zone).map_err(|e| calendar_error(at, &e))?;
     }
     let mut spans = Vec::with_capacity(s.spans.len());
     for (i, span) in s.spans.iter().enumerate() {
         let at = format!("{at}.spans[{i}]");
         spans.push(Span {
-            start: instant(&format!("{at}.from"), span.from_ms)?,
-            end: instant(&format!("{at}.to"), span.to_ms)?,
+            start: check_timestamp(&format!("{at}.from"), span.from_ms)?,
+            end: check_timestamp(&format!("{at}.to"), span.to_ms)?,
         });
     }
-    // The source repeats the spans, which the core bounds; only what shows them again is kept.
+    // Omit the spans from the source: the core already stores and limits them.
     let source = api::Schedule {
         id: s.id.clone(),
         zone: s.zone.clone(),
@@ -93,8 +93,8 @@ fn given_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> {
     })
 }
 
-/// A time a caller gave, inside the bounds of what may be stamped.
-fn instant(field: &str, at: Millis) -> Result<Millis, Reject> {
+/// Rejects a timestamp outside the range that the log supports.
+fn check_timestamp(field: &str, at: Millis) -> Result<Millis, Reject> {
     if (0..=limits::TIME_MAX).contains(&at) {
         return Ok(at);
     }
@@ -108,8 +108,9 @@ fn instant(field: &str, at: Millis) -> Result<Millis, Reject> {
     ))
 }
 
-/// Shifts or breaks with their days counted out, in the order they are written, and the entry each comes from.
-fn weekly(at: &str, list: &[api::WeeklyShift]) -> Result<(Vec<WeeklyShift>, Vec<usize>), Reject> {
+/// Expands shifts or breaks to one item per day, in input order. Also returns each item's input
+/// index.
+fn expand_weekly(at: &str, list: &[api::WeeklyShift]) -> Result<(Vec<WeeklyShift>, Vec<usize>), Reject> {
     let (mut week, mut entries) = (Vec::new(), Vec::new());
     for (i, shift) in list.iter().enumerate() {
         let at = format!("{at}[{i}]");
@@ -121,8 +122,8 @@ fn weekly(at: &str, list: &[api::WeeklyShift]) -> Result<(Vec<WeeklyShift>, Vec<
             ));
         }
         let (start, until) = (
-            time(&format!("{at}.from"), &shift.from)?,
-            end(&format!("{at}.to"), &shift.to)?,
+            parse_time_of_day(&format!("{at}.from"), &shift.from)?,
+            parse_end_time(&format!("{at}.to"), &shift.to)?,
         );
         for (d, text) in shift.days.iter().enumerate() {
             let at = format!("{at}.days[{d}]");
@@ -130,11 +131,11 @@ fn weekly(at: &str, list: &[api::WeeklyShift]) -> Result<(Vec<WeeklyShift>, Vec<
                 return Err(invalid(
                     &at,
                     format!("'{text}' is named twice"),
-                    "take one out",
+                    "remove one",
                 ));
             }
             week.push(WeeklyShift {
-                day: day(&at, text)?,
+                day: parse_weekday(&at, text)?,
                 start,
                 end: until,
             });
@@ -144,23 +145,23 @@ fn weekly(at: &str, list: &[api::WeeklyShift]) -> Result<(Vec<WeeklyShift>, Vec<
     Ok((week, entries))
 }
 
-fn closures(at: &str, s: &api::Schedule) -> Result<Vec<Closure>, Reject> {
+fn parse_closures(at: &str, s: &api::Schedule) -> Result<Vec<Closure>, Reject> {
     let mut closures = Vec::with_capacity(s.closures.len());
     for (i, c) in s.closures.iter().enumerate() {
         let at = format!("{at}.closures[{i}]");
         closures.push(Closure {
-            from: local(&format!("{at}.from"), &c.from)?,
-            to: local(&format!("{at}.to"), &c.to)?,
+            from: parse_local_datetime(&format!("{at}.from"), &c.from)?,
+            to: parse_local_datetime(&format!("{at}.to"), &c.to)?,
             reason: c.reason.clone(),
         });
     }
     Ok(closures)
 }
 
-fn plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<Plan, Reject> {
+fn parse_plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<Plan, Reject> {
     let mut holidays = BTreeSet::new();
     for (i, text) in s.holidays.iter().enumerate() {
-        holidays.insert(date(&format!("{at}.holidays[{i}]"), text)?);
+        holidays.insert(parse_date(&format!("{at}.holidays[{i}]"), text)?);
     }
     let mut exceptions = BTreeMap::new();
     for (i, e) in s.exceptions.iter().enumerate() {
@@ -168,18 +169,18 @@ fn plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<Plan, Rej
         let mut hours = Vec::new();
         for (h, span) in e.hours.iter().enumerate() {
             hours.push((
-                time(&format!("{at}.hours[{h}].from"), &span.from)?,
-                end(&format!("{at}.hours[{h}].to"), &span.to)?,
+                parse_time_of_day(&format!("{at}.hours[{h}].from"), &span.from)?,
+                parse_end_time(&format!("{at}.hours[{h}].to"), &span.to)?,
             ));
         }
         if exceptions
-            .insert(date(&format!("{at}.date"), &e.date)?, hours)
+            .insert(parse_date(&format!("{at}.date"), &e.date)?, hours)
             .is_some()
         {
             return Err(invalid(
                 &format!("{at}.date"),
                 format!("'{}' is named twice", e.date),
-                "put its hours together",
+                "merge its hours into one entry",
             ));
         }
     }
@@ -191,7 +192,7 @@ fn plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<Plan, Rej
     })
 }
 
-fn day(field: &str, text: &str) -> Result<Weekday, Reject> {
+fn parse_weekday(field: &str, text: &str) -> Result<Weekday, Reject> {
     Ok(match text {
         "mon" => Weekday::Monday,
         "tue" => Weekday::Tuesday,
@@ -203,22 +204,22 @@ fn day(field: &str, text: &str) -> Result<Weekday, Reject> {
         _ => {
             return Err(invalid(
                 field,
-                format!("'{text}' is no day"),
+                format!("'{text}' is not a weekday"),
                 "use mon, tue, wed, thu, fri, sat or sun",
             ));
         }
     })
 }
 
-/// When a shift ends: as when one begins, or the end of the day.
-fn end(field: &str, text: &str) -> Result<Time, Reject> {
+/// Parses the end of a shift: a time of day, or `24:00`.
+fn parse_end_time(field: &str, text: &str) -> Result<Time, Reject> {
     if text == "24:00" {
         return Ok(Time::midnight());
     }
-    time(field, text)
+    parse_time_of_day(field, text)
 }
 
-fn time(field: &str, text: &str) -> Result<Time, Reject> {
+fn parse_time_of_day(field: &str, text: &str) -> Result<Time, Reject> {
     let parsed = text
         .split_once(':')
         .filter(|(h, m)| h.len() == 2 && m.len() == 2);
@@ -233,24 +234,24 @@ fn time(field: &str, text: &str) -> Result<Time, Reject> {
         .ok_or_else(|| {
             invalid(
                 field,
-                format!("'{text}' is no time of day"),
+                format!("'{text}' is not a time of day"),
                 "use HH:MM, such as 09:30",
             )
         })
 }
 
-fn date(field: &str, text: &str) -> Result<Date, Reject> {
+fn parse_date(field: &str, text: &str) -> Result<Date, Reject> {
     let plain = text.len() == 10;
     let parsed = plain.then(|| text.parse::<Date>().ok()).flatten();
-    parsed.ok_or_else(|| invalid(field, format!("'{text}' is no date"), "use YYYY-MM-DD"))
+    parsed.ok_or_else(|| invalid(field, format!("'{text}' is not a date"), "use YYYY-MM-DD"))
 }
 
-/// A local date with its time.
-fn local(field: &str, text: &str) -> Result<DateTime, Reject> {
+/// Parses a local date and time.
+fn parse_local_datetime(field: &str, text: &str) -> Result<DateTime, Reject> {
     let parts = text.split_once('T');
-    let both = parts.and_then(|(day, at)| Some((date(field, day).ok()?, time(field, at).ok()?)));
+    let both = parts.and_then(|(day, at)| Some((parse_date(field, day).ok()?, parse_time_of_day(field, at).ok()?)));
     both.map(|(day, at)| day.to_datetime(at)).ok_or_else(|| {
-        let problem = format!("'{text}' is no local time");
+        let problem = format!("'{text}' is not a local time");
         invalid(
             field,
             problem,
@@ -259,14 +260,14 @@ fn local(field: &str, text: &str) -> Result<DateTime, Reject> {
     })
 }
 
-pub(crate) fn show_schedule(s: &Schedule) -> api::Schedule {
-    // The source was written by `schedule` above; one that cannot be read still shows its id.
-    let mut shown = api::Schedule::decode(&s.source[..]).unwrap_or_else(|_| api::Schedule {
+pub(crate) fn schedule_to_api(s: &Schedule) -> api::Schedule {
+    // `resolve_schedule` wrote the source. If it does not decode, still return the id.
+    let mut message = api::Schedule::decode(&s.source[..]).unwrap_or_else(|_| api::Schedule {
         id: s.id.to_string(),
         ..Default::default()
     });
     if s.horizon == Millis::MAX {
-        shown.spans = s
+        message.spans = s
             .spans
             .iter()
             .map(|span| api::UtcSpan {
@@ -275,5 +276,5 @@ pub(crate) fn show_schedule(s: &Schedule) -> api::Schedule {
             })
             .collect();
     }
-    shown
+    message
 }

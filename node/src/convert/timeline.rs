@@ -1,4 +1,4 @@
-//! The steps of a chat's story, and who was weighed, to and from their durable messages.
+//! Converts timeline events and their candidates to and from the storage format.
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::explain::{TimelineEvent, EventKind};
@@ -6,9 +6,9 @@ use meridian_routing::eligibility::{Ineligibility, HoldScope};
 use meridian_routing::ids::*;
 use meridian_routing::reason::{Affinity, Candidate, DecisionReason, CandidateVerdict};
 
-use super::model::{Read, presence, read_presence, some};
+use super::model::{CodecResult, write_presence, read_presence, require_field};
 
-pub(super) fn event(e: &TimelineEvent) -> log::Event {
+pub(super) fn write_event(e: &TimelineEvent) -> log::Event {
     log::Event {
         index: e.index,
         at: e.at,
@@ -16,27 +16,27 @@ pub(super) fn event(e: &TimelineEvent) -> log::Event {
         what: e.kind as u32,
         agent: e.agent.as_ref().map(|a| a.to_string()),
         detail: e.detail.clone(),
-        candidates: e.candidates.iter().map(candidate).collect(),
+        candidates: e.candidates.iter().map(write_candidate).collect(),
     }
 }
-pub(super) fn read_event(e: log::Event) -> Read<TimelineEvent> {
+pub(super) fn read_event(e: log::Event) -> CodecResult<TimelineEvent> {
     let what = EventKind::ALL.into_iter().find(|w| *w as u32 == e.what);
-    // Those kept in words once are told no more.
+    // Skip candidates stored in the old text format.
     let candidates = e.candidates.into_iter().filter(|c| c.standing != 0);
     let candidates = candidates.map(read_candidate);
     Ok(TimelineEvent {
         index: e.index,
         at: e.at,
         version: e.version,
-        kind: some(what, "event.what")?,
+        kind: require_field(what, "event.what")?,
         agent: e.agent.map(AgentId::from),
         detail: e.detail,
-        candidates: candidates.collect::<Read<_>>()?,
+        candidates: candidates.collect::<CodecResult<_>>()?,
     })
 }
 
-fn candidate(c: &Candidate) -> log::Candidate {
-    let (reason, figures, name) = reason(&c.reason);
+fn write_candidate(c: &Candidate) -> log::Candidate {
+    let (reason, figures, name) = write_reason(&c.reason);
     log::Candidate {
         agent: c.agent.to_string(),
         standing: c.verdict as u32,
@@ -46,34 +46,34 @@ fn candidate(c: &Candidate) -> log::Candidate {
         name: name.to_owned(),
     }
 }
-fn read_candidate(c: log::Candidate) -> Read<Candidate> {
+fn read_candidate(c: log::Candidate) -> CodecResult<Candidate> {
     let standings = [CandidateVerdict::Chosen, CandidateVerdict::Eligible, CandidateVerdict::Refused];
     let standing = standings.into_iter().find(|s| *s as u32 == c.standing);
     let theirs = match c.theirs {
         0 => None,
-        n => Some(some(belongs(n.into()), "candidate.theirs")?),
+        n => Some(require_field(read_affinity(n.into()), "candidate.theirs")?),
     };
     let reason = read_reason(c.reason, &c.figures, c.name);
     Ok(Candidate {
         agent: AgentId::from(c.agent),
-        verdict: some(standing, "candidate.standing")?,
-        reason: some(reason, "candidate.reason")?,
+        verdict: require_field(standing, "candidate.standing")?,
+        reason: require_field(reason, "candidate.reason")?,
         affinity: theirs,
     })
 }
 
-fn belongs(number: u64) -> Option<Affinity> {
+fn read_affinity(number: u64) -> Option<Affinity> {
     let all = [Affinity::Owner, Affinity::Last];
     all.into_iter().find(|b| *b as u64 == number)
 }
 
-/// The table of reasons: number, figures and name of each. Numbers are never given anew.
-fn reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
+/// Returns the stored number, numeric arguments and name of a reason. Numbers must never be reused.
+fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
     let plain = |number| (number, Vec::new(), "");
     let with = |number, figure| (number, vec![figure], "");
     match reason {
         DecisionReason::Ineligible(misfit) => with(1, *misfit as u64),
-        DecisionReason::Presence(p) => with(2, presence(*p) as u64),
+        DecisionReason::Presence(p) => with(2, write_presence(*p) as u64),
         DecisionReason::RegionClosed => plain(3),
         DecisionReason::ShiftEnding => plain(4),
         DecisionReason::OffShift => plain(5),
@@ -139,7 +139,7 @@ fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionRea
         11 => DecisionReason::CapacityReserved,
         12 => DecisionReason::Declined(i64::try_from(first?).ok()?),
         13 => DecisionReason::Named(name),
-        14 => DecisionReason::Affinity(belongs(first?)?),
+        14 => DecisionReason::Affinity(read_affinity(first?)?),
         15 => DecisionReason::Step,
         16 => DecisionReason::Bot(first? == 1),
         17 => DecisionReason::Hop(u8::try_from(first?).ok()?),
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_reason_in_the_table_reads_back_as_it_was_written() {
+    fn every_reason_round_trips() {
         let mut read = Vec::new();
         for number in 0..=64 {
             for first in 0..=8 {
@@ -173,12 +173,12 @@ mod tests {
             }
         }
         let mut numbers = std::collections::BTreeSet::new();
-        for told in read {
-            let (number, figures, name) = reason(&told);
+        for original in read {
+            let (number, figures, name) = write_reason(&original);
             numbers.insert(number);
-            assert_eq!(read_reason(number, &figures, name.to_owned()), Some(told));
+            assert_eq!(read_reason(number, &figures, name.to_owned()), Some(original));
         }
-        // Exhaustive in one direction by the compiler; so both are.
+        // The compiler checks that encoding is exhaustive. This checks decoding.
         assert_eq!(numbers, (1..=29).collect());
         assert_eq!(read_reason(9, &[1, u64::MAX, 3], String::new()), None);
         assert_eq!(read_reason(2, &[], String::new()), None);
