@@ -5,7 +5,7 @@ mod support;
 use std::io::BufRead as _;
 
 use meridian_proto::livechat::v1::*;
-use meridian_stand_in::{Node, Script, dead_url, lone_status};
+use meridian_stand_in::{MockNode, Script, dead_url, single_node_status};
 use serde_json::Value;
 use support::{command, err, meridian, out, world_file};
 
@@ -32,7 +32,7 @@ fn one_removed() -> ApplyResponse {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_prints_a_diff() {
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         apply: one_removed(),
         ..Default::default()
     })
@@ -63,7 +63,7 @@ async fn a_dry_run_prints_a_diff() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removing_asks_first() {
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         apply: one_removed(),
         ..Default::default()
     })
@@ -80,7 +80,7 @@ async fn removing_asks_first() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_config_shows_apply_reads() {
-    let node = Node::start(Script::default()).await;
+    let node = MockNode::start(Script::default()).await;
     let url = node.url();
     meridian(&["apply", "-f", &world_file(), "--endpoint", &url]).await;
     let sent = node.script().applied[0].put.clone().unwrap();
@@ -103,8 +103,8 @@ async fn what_config_shows_apply_reads() {
 #[tokio::test(flavor = "multi_thread")]
 async fn status_asks_every_endpoint_and_tells_of_trouble() {
     let node = |node_id, state_hash| {
-        Node::start(Script {
-            status: Some(lone_status(node_id, state_hash)),
+        MockNode::start(Script {
+            status: Some(single_node_status(node_id, state_hash)),
             ..Default::default()
         })
     };
@@ -125,7 +125,7 @@ async fn status_asks_every_endpoint_and_tells_of_trouble() {
         (&status["healthy"], &status["nodes"][2]["reachable"]),
         (&false.into(), &false.into())
     );
-    two.script().status = Some(lone_status(2, 6));
+    two.script().status = Some(single_node_status(2, 6));
     let output = meridian(&["cluster", "status", "--endpoint", &healthy]).await;
     assert_eq!(output.status.code(), Some(1));
     assert!(
@@ -137,7 +137,7 @@ async fn status_asks_every_endpoint_and_tells_of_trouble() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_changes_are_told() {
-    let node = Node::start(Script::default()).await;
+    let node = MockNode::start(Script::default()).await;
     let url = node.url();
     let moved = meridian(&["cluster", "leader", "--move-to", "2", "--endpoint", &url]).await;
     assert_eq!(
@@ -205,7 +205,7 @@ async fn cluster_changes_are_told() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_started_chat_tells_how_to_watch_it() {
-    let node = Node::start(Script::default()).await;
+    let node = MockNode::start(Script::default()).await;
     let url = node.url();
     let args = [
         "chats",
@@ -237,7 +237,7 @@ async fn a_started_chat_tells_how_to_watch_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_works_and_signs_off() {
-    let node = Node::start(Script::default()).await;
+    let node = MockNode::start(Script::default()).await;
     let args = [
         "agent",
         "work",
@@ -288,7 +288,7 @@ async fn an_agent_works_and_signs_off() {
             "signed off",
         ]
     );
-    let did = node.script().agent_did.clone();
+    let did = node.script().agent_actions.clone();
     assert_eq!(
         did,
         ["hello", "available", "accept", "end", "finish", "sign off"]

@@ -5,7 +5,7 @@ mod support;
 
 use std::path::Path;
 
-use meridian_stand_in::{Node, afternoon};
+use meridian_stand_in::{MockNode, fixture_cluster};
 use support::{command, err, golden, out, run};
 
 /// The library that stops a program's clock, by which ages are told.
@@ -21,8 +21,8 @@ fn stopped_clock() -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_what_is_kept() {
-    let nodes = afternoon::cluster().await;
-    let endpoints: Vec<String> = nodes.iter().map(Node::url).collect();
+    let nodes = fixture_cluster::start_nodes().await;
+    let endpoints: Vec<String> = nodes.iter().map(MockNode::url).collect();
     let clock = stopped_clock();
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/output");
     let mut held = 0;
@@ -37,7 +37,7 @@ async fn commands_print_what_is_kept() {
         program
             .env("MERIDIAN_ENDPOINTS", endpoints.join(","))
             .env("LD_PRELOAD", &clock)
-            .env("FAKETIME", afternoon::NOW)
+            .env("FAKETIME", fixture_cluster::NOW)
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         let output = run(program).await;
         let (out, err, status) = (out(&output), err(&output), output.status);

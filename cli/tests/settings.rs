@@ -5,7 +5,7 @@ mod support;
 use std::path::Path;
 
 use meridian_proto::livechat::v1::*;
-use meridian_stand_in::{Node, Script, dead_url};
+use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
 use support::{command, err, meridian, out, run};
 
@@ -13,7 +13,7 @@ fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
-async fn node() -> Node {
+async fn node() -> MockNode {
     let agent = |id: &str, presence: Presence| AgentState {
         agent_id: id.to_owned(),
         name: id.to_uppercase(),
@@ -24,7 +24,7 @@ async fn node() -> Node {
         team: "gold".to_owned(),
         ..Default::default()
     };
-    Node::start(Script {
+    MockNode::start(Script {
         agents: vec![
             agent("ana", Presence::Available),
             agent("ben", Presence::Break),

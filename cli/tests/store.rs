@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use meridian_proto::livechat::v1::BackupHead;
-use meridian_stand_in::store::{BUCKET, KEY_ID, SECRET, Store, asks};
-use meridian_stand_in::{Node, Script, dead_url};
+use meridian_stand_in::store::{BUCKET, KEY_ID, SECRET, MockS3, set_s3_env};
+use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
 use support::real::{RealNode, node_binary};
 use support::{command, err, out, run};
@@ -18,17 +18,17 @@ fn json(text: &str) -> Value {
 }
 
 /// `meridian` with what the store asks for.
-async fn meridian(store: &Store, args: &[&str]) -> Output {
+async fn meridian(store: &MockS3, args: &[&str]) -> Output {
     let mut command = command(args);
-    store.lets(&mut command);
+    store.configure_command(&mut command);
     run(command).await
 }
 
 /// `meridian-node` with what the store asks for; what it brings goes into `temporary`.
-async fn offline(store: &Store, temporary: &Path, args: &[&str]) -> Output {
+async fn offline(store: &MockS3, temporary: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(node_binary());
     command.args(args).env("TMPDIR", temporary);
-    store.lets(&mut command);
+    store.configure_command(&mut command);
     run(command).await
 }
 
@@ -38,7 +38,7 @@ fn files_in(dir: &Path) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_comes_back_from_a_store() {
-    let (store, dir) = (Store::start(), tempfile::tempdir().unwrap());
+    let (store, dir) = (MockS3::start(), tempfile::tempdir().unwrap());
     let temporary = tempfile::tempdir().unwrap();
     let node = RealNode::start();
     let url = node.url();
@@ -60,7 +60,7 @@ async fn a_cluster_comes_back_from_a_store() {
     let created = json(&out(&created));
     let file = created["file"].as_str().unwrap();
     assert!(file.starts_with(&format!("{place}/meridian-0")), "{file}");
-    assert_eq!(store.holds().objects.len(), 1);
+    assert_eq!(store.lock_state().objects.len(), 1);
 
     let listed = json(&out(&meridian(
         &store,
@@ -127,14 +127,14 @@ async fn a_cluster_comes_back_from_a_store() {
 
     // A bit that turned in the store is found, and nothing is made of it.
     let key = file.strip_prefix(&format!("s3://{BUCKET}/")).unwrap();
-    let mut bytes = store.holds().objects[key].to_vec();
+    let mut bytes = store.lock_state().objects[key].to_vec();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     // By any name that the next backup may get: the node may have written something by itself meanwhile.
     let index = created["log_index"].as_u64().unwrap();
     for later in index..index + 100 {
         let key = key.replace(&format!("{index:012}"), &format!("{later:012}"));
-        store.holds().objects.insert(key, bytes.clone().into());
+        store.lock_state().objects.insert(key, bytes.clone().into());
     }
     let third = dir.path().join("3").display().to_string();
     let mut restore = restore.clone();
@@ -174,7 +174,7 @@ fn long() -> Vec<u8> {
 }
 
 /// A stand-in that has this backup.
-async fn with_backup(data: Vec<u8>, change: impl FnOnce(&mut Script)) -> Node {
+async fn with_backup(data: Vec<u8>, change: impl FnOnce(&mut Script)) -> MockNode {
     let mut script = Script {
         backup: BackupHead {
             cluster_id: "meridian".to_owned(),
@@ -187,12 +187,12 @@ async fn with_backup(data: Vec<u8>, change: impl FnOnce(&mut Script)) -> Node {
         ..Default::default()
     };
     change(&mut script);
-    Node::start(script).await
+    MockNode::start(script).await
 }
 
 const KEY: &str = "p/meridian-000000000007.backup";
 
-async fn create(store: &Store, node: &Node) -> Output {
+async fn create(store: &MockS3, node: &MockNode) -> Output {
     let place = format!("s3://{BUCKET}/p/");
     meridian(
         store,
@@ -203,19 +203,19 @@ async fn create(store: &Store, node: &Node) -> Output {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_backup_goes_in_parts_and_is_written_once() {
-    let store = Store::start();
+    let store = MockS3::start();
     let node = with_backup(long(), |_| {}).await;
     // The answer to the completion is lost on its way; the work was done.
-    store.holds().swallow_completion = true;
+    store.lock_state().swallow_completion = true;
     let created = create(&store, &node).await;
     assert_eq!(created.status.code(), Some(0), "{}", err(&created));
-    assert_eq!(store.holds().objects[KEY], long());
+    assert_eq!(store.lock_state().objects[KEY], long());
     let again = create(&store, &node).await;
     assert_eq!(again.status.code(), Some(0), "{}", err(&again));
     assert!(out(&again).contains("already exists and is identical"), "{}", out(&again));
     {
-        let holds = store.holds();
-        assert_eq!((holds.begun, holds.uploads.len()), (1, 0));
+        let holds = store.lock_state();
+        assert_eq!((holds.uploads_started, holds.uploads.len()), (1, 0));
     }
 
     let mut other = long();
@@ -225,12 +225,12 @@ async fn a_long_backup_goes_in_parts_and_is_written_once() {
     assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
     let named = format!("s3://{BUCKET}/{KEY} already exists and differs");
     assert!(err(&differs).contains(&named), "{}", err(&differs));
-    assert_eq!(store.holds().objects[KEY], long());
+    assert_eq!(store.lock_state().objects[KEY], long());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_does_not_arrive_whole_leaves_nothing() {
-    let store = Store::start();
+    let store = MockS3::start();
     let lost = tonic::Status::unavailable("the node is gone");
     type Change = Box<dyn FnOnce(&mut Script)>;
     let changes: [(&str, Change); 4] = [
@@ -249,10 +249,10 @@ async fn what_does_not_arrive_whole_leaves_nothing() {
     let node = with_backup(long(), |script| script.backup_hangs = true).await;
     let place = format!("s3://{BUCKET}/p");
     let mut stopped = command(&["backup", "create", &place, "--endpoint", &node.url()]);
-    store.lets(&mut stopped);
+    store.configure_command(&mut stopped);
     let mut stopped = stopped.spawn().unwrap();
-    let before = store.parts_so_far();
-    store.has_parts(before + 2).await;
+    let before = store.parts_received();
+    store.wait_for_parts(before + 2).await;
     let pid = stopped.id().to_string();
     assert!(
         Command::new("kill")
@@ -265,16 +265,16 @@ async fn what_does_not_arrive_whole_leaves_nothing() {
         .await
         .unwrap();
     assert_eq!(status.code(), Some(130));
-    let holds = store.holds();
+    let holds = store.lock_state();
     assert_eq!(
-        (holds.begun, holds.uploads.len(), holds.objects.len()),
+        (holds.uploads_started, holds.uploads.len(), holds.objects.len()),
         (5, 0, 0)
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_refuses_or_is_gone_is_named_with_the_way_out() {
-    let store = Store::start();
+    let store = MockS3::start();
     let node = with_backup(long(), |_| {}).await;
     let (url, dead) = (store.url(), dead_url().await);
     let (there, https) = (format!("s3://{BUCKET}/p"), url.replace("http:", "https:"));
@@ -314,22 +314,22 @@ async fn a_store_that_refuses_or_is_gone_is_named_with_the_way_out() {
     ] {
         for verb in ["create", "list"] {
             let mut ask = command(&["backup", verb, place, "--endpoint", &node.url()]);
-            asks(&mut ask, endpoint, key_id, secret);
+            set_s3_env(&mut ask, endpoint, key_id, secret);
             let refused = run(ask).await;
             let why = err(&refused);
             assert_eq!(refused.status.code(), Some(exit), "{why}");
             assert!(why.contains(told) && !why.contains(SECRET), "{why}");
         }
     }
-    assert_eq!(node.script().questions, 0, "no node is troubled in vain");
+    assert_eq!(node.script().requests, 0, "no node is troubled in vain");
 
     // It goes in the middle, with a part on its way: what may be left is said too.
     let mut ask = command(&["backup", "create", &there, "--endpoint", &node.url()]);
-    store.lets(&mut ask);
-    store.holds().silent = true;
+    store.configure_command(&mut ask);
+    store.lock_state().silent = true;
     let asked = tokio::spawn(run(ask));
-    store.has_parts(1).await;
-    store.vanish();
+    store.wait_for_parts(1).await;
+    store.crash();
     let failed = asked.await.unwrap();
     assert_eq!(failed.status.code(), Some(1), "{}", out(&failed));
     let why = err(&failed);

@@ -4,7 +4,7 @@ mod support;
 
 use std::collections::BTreeSet;
 
-use meridian_stand_in::{Node, Script};
+use meridian_stand_in::{MockNode, Script};
 use serde_json::Value;
 use support::{err, meridian, out, world_file};
 
@@ -219,7 +219,7 @@ async fn a_cluster_is_asked_without_a_file() {
     let configuration = meridian_cli::config_file::File::read("world.yaml", &text)
         .unwrap()
         .configuration;
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         configuration,
         ..Default::default()
     })

@@ -5,7 +5,7 @@ mod support;
 use std::time::{Duration, Instant};
 
 use meridian_proto::livechat::v1::*;
-use meridian_stand_in::{Node, Script, dead_url};
+use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
 use support::{command, err, meridian, out, run, world_file};
 use tonic::{Code, Status};
@@ -26,7 +26,7 @@ fn json(text: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_endpoint_is_passed_over() {
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         agents: agents(1),
         ..Default::default()
     })
@@ -48,12 +48,12 @@ async fn a_dead_endpoint_is_passed_over() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unavailable_node_is_passed_over_and_told_of() {
-    let first = Node::start(Script {
+    let first = MockNode::start(Script {
         unavailable: 100,
         ..Default::default()
     })
     .await;
-    let second = Node::start(Script {
+    let second = MockNode::start(Script {
         agents: agents(1),
         ..Default::default()
     })
@@ -68,7 +68,7 @@ async fn an_unavailable_node_is_passed_over_and_told_of() {
     ];
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
-    assert_eq!(first.script().questions, 1);
+    assert_eq!(first.script().requests, 1);
     assert!(
         err(&output).contains("no leader is known; trying the next"),
         "{}",
@@ -78,7 +78,7 @@ async fn an_unavailable_node_is_passed_over_and_told_of() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_election_is_waited_for() {
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         unavailable: 3,
         agents: agents(1),
         ..Default::default()
@@ -86,12 +86,12 @@ async fn an_election_is_waited_for() {
     .await;
     let output = meridian(&["agents", "--endpoint", &node.url()]).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
-    assert_eq!(node.script().questions, 4);
+    assert_eq!(node.script().requests, 4);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_leader_the_deadline_holds() {
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         unavailable: usize::MAX,
         ..Default::default()
     })
@@ -113,7 +113,7 @@ async fn a_silent_node_takes_only_its_share_of_the_time() {
     // Accepts connections, as a stopped process does, and never answers.
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent_url = format!("http://{}", silent.local_addr().unwrap());
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         agents: agents(1),
         ..Default::default()
     })
@@ -130,8 +130,8 @@ async fn a_silent_node_takes_only_its_share_of_the_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_looks_itself_over_for_long_is_waited_for() {
-    let node = Node::start(Script {
-        examines_for: Duration::from_millis(1_500),
+    let node = MockNode::start(Script {
+        diagnostics_delay: Duration::from_millis(1_500),
         ..Default::default()
     })
     .await;
@@ -192,7 +192,7 @@ async fn wrong_command_lines_are_exit_2() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_not_found_is_exit_5() {
-    let node = Node::start(Script::default()).await;
+    let node = MockNode::start(Script::default()).await;
     let output = meridian(&["chats", "show", "c9", "--endpoint", &node.url()]).await;
     assert_eq!(output.status.code(), Some(5));
     assert!(
@@ -204,7 +204,7 @@ async fn what_is_not_found_is_exit_5() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_read_every_page() {
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         agents: agents(250),
         ..Default::default()
     })
@@ -216,7 +216,7 @@ async fn lists_read_every_page() {
         (&list[249]["agent_id"], &list[0]["presence"]),
         (&"a0249".into(), &"unspecified".into())
     );
-    assert_eq!(node.script().questions, 3);
+    assert_eq!(node.script().requests, 3);
     let yaml = meridian(&["agents", "-o", "yaml", "--endpoint", &node.url()]).await;
     assert_eq!(out(&yaml).matches("agent_id: ").count(), 250);
     let table = out(&meridian(&["agents", "--endpoint", &node.url()]).await);
@@ -245,8 +245,8 @@ fn refusal() -> Status {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_names_the_line_of_the_file() {
-    let node = Node::start(Script {
-        refuse_apply: Some(refusal()),
+    let node = MockNode::start(Script {
+        apply_error: Some(refusal()),
         ..Default::default()
     })
     .await;
@@ -277,7 +277,7 @@ async fn a_refusal_names_the_line_of_the_file() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bad_file_is_refused_before_anything_is_sent() {
-    let node = Node::start(Script::default()).await;
+    let node = MockNode::start(Script::default()).await;
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("bad.yaml");
     std::fs::write(
@@ -306,13 +306,13 @@ async fn a_watch_goes_on_at_the_next_node() {
         log_index,
         ..Default::default()
     };
-    let first = Node::start(Script {
+    let first = MockNode::start(Script {
         watch: vec![chat(1, ChatPhase::Waiting), chat(3, ChatPhase::Active)],
         watch_end: Some(Status::unavailable("shutting down")),
         ..Default::default()
     });
     let first = first.await;
-    let second = Node::start(Script {
+    let second = MockNode::start(Script {
         watch: vec![chat(2, ChatPhase::Offered), chat(4, ChatPhase::Closed)],
         ..Default::default()
     });
@@ -321,7 +321,7 @@ async fn a_watch_goes_on_at_the_next_node() {
     // The first node goes away for good once it was asked.
     let gone = first.clone();
     tokio::spawn(async move {
-        while gone.script().questions == 0 {
+        while gone.script().requests == 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         gone.script().unavailable = usize::MAX;
@@ -338,7 +338,7 @@ async fn a_watch_goes_on_at_the_next_node() {
 async fn a_watched_list_is_a_line_a_change_away_from_a_terminal() {
     let mut agents = agents(3);
     agents[1].presence = Presence::Available as i32;
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         agents,
         ..Default::default()
     })
@@ -369,7 +369,7 @@ async fn watch_in_vain() -> (std::process::Child, std::net::SocketAddr) {
         log_index: 1,
         ..Default::default()
     };
-    let node = Node::start(Script {
+    let node = MockNode::start(Script {
         watch: vec![waiting],
         watch_end: Some(Status::unavailable("shutting down")),
         ..Default::default()
@@ -379,7 +379,7 @@ async fn watch_in_vain() -> (std::process::Child, std::net::SocketAddr) {
     let mut child = command(&[&args[..], &[&node.url()]].concat())
         .spawn()
         .unwrap();
-    while node.script().questions == 0 {
+    while node.script().requests == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let address = node.stop().await;
@@ -412,7 +412,7 @@ async fn a_watch_survives_the_restart_of_its_only_node_and_repeats_nothing() {
         watch: vec![chat(1, ChatPhase::Waiting), chat(2, ChatPhase::Closed)],
         ..Default::default()
     };
-    let _again = Node::start_at(again, address).await;
+    let _again = MockNode::start_at(again, address).await;
     let output = tokio::task::spawn_blocking(move || child.wait_with_output().unwrap());
     let output = output.await.unwrap();
     assert_eq!(output.status.code(), Some(0));

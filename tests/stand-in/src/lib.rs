@@ -1,7 +1,8 @@
-//! A stand-in for a node that plays a script, to test how the command line behaves on the wire.
-//! It knows nothing of routing. It is a package of its own so that it is compiled once, and not in every program of tests.
+//! A mock node with scripted responses, for testing the CLI over the network.
+//!
+//! It has no routing logic. It is a separate crate so that all test binaries share one build.
 
-pub mod afternoon;
+pub mod fixture_cluster;
 mod services;
 pub mod store;
 
@@ -13,17 +14,17 @@ use meridian_proto::livechat::v1::*;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 
-/// What the stand-in says and what it heard.
+/// The responses of a mock node, and the requests it has received.
 #[derive(Debug, Default)]
 pub struct Script {
-    /// Questions to answer with UNAVAILABLE before all others.
+    /// Number of upcoming requests that fail with UNAVAILABLE.
     pub unavailable: usize,
-    /// How it sees the cluster; unset, it is alone in one.
+    /// The cluster status. Defaults to a single-node cluster.
     pub status: Option<ClusterStatusResponse>,
-    /// What it finds in its state.
-    pub examined: ExamineResponse,
-    /// How long it looks for that.
-    pub examines_for: Duration,
+    /// The diagnostics response.
+    pub diagnostics: ExamineResponse,
+    /// Delay before the diagnostics response.
+    pub diagnostics_delay: Duration,
     /// Agents to list.
     pub agents: Vec<AgentState>,
     /// Queues to list.
@@ -31,53 +32,53 @@ pub struct Script {
     /// Chats to list.
     pub chats: Vec<Chat>,
     /// The one chat it can explain.
-    pub story: ExplainChatResponse,
-    /// Configuration in force.
+    pub explanation: ExplainChatResponse,
+    /// The current configuration.
     pub configuration: Configuration,
-    /// The status to refuse `Apply` with.
-    pub refuse_apply: Option<tonic::Status>,
-    /// What an apply changes.
+    /// The error that `Apply` returns, if any.
+    pub apply_error: Option<tonic::Status>,
+    /// The response to `Apply`.
     pub apply: ApplyResponse,
-    /// Every apply.
+    /// All `Apply` requests received.
     pub applied: Vec<ApplyRequest>,
-    /// Chats to send to a watcher, and how the stream ends.
+    /// Chats to send to a watcher.
     pub watch: Vec<Chat>,
     /// The status that ends the watch.
     pub watch_end: Option<tonic::Status>,
-    /// What the agent did, in words.
-    pub agent_did: Vec<String>,
-    /// What it says of a backup.
+    /// Names of the agent actions received.
+    pub agent_actions: Vec<String>,
+    /// The backup header.
     pub backup: BackupHead,
-    /// What it sends of it.
+    /// The backup content.
     pub backup_data: Vec<u8>,
-    /// The status that ends it.
+    /// The error that ends the backup stream, if any.
     pub backup_end: Option<tonic::Status>,
-    /// It never ends.
+    /// True if the backup stream never ends.
     pub backup_hangs: bool,
-    /// How many questions came.
-    pub questions: usize,
+    /// Number of requests received.
+    pub requests: usize,
 }
 
-/// A stand-in.
+/// A running mock node.
 #[derive(Clone)]
-pub struct Node {
+pub struct MockNode {
     script: Arc<Mutex<Script>>,
     address: SocketAddr,
     serving: Arc<tokio::task::JoinHandle<()>>,
 }
 
-impl Node {
-    /// Starts one on a free port of this machine.
+impl MockNode {
+    /// Starts a mock node on a free loopback port.
     pub async fn start(script: Script) -> Self {
         Self::start_at(script, ([127, 0, 0, 1], 0).into()).await
     }
 
-    /// Starts one where another was.
+    /// Starts a mock node on `address`.
     pub async fn start_at(script: Script, address: SocketAddr) -> Self {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
         let script = Arc::new(Mutex::new(script));
-        let router = services::router(Play(script.clone()));
+        let router = services::router(MockServices(script.clone()));
         let serving = tokio::spawn(async move {
             let incoming = TcpListenerStream::new(listener);
             router.serve_with_incoming(incoming).await.unwrap();
@@ -89,7 +90,7 @@ impl Node {
         }
     }
 
-    /// Closes its port, as a node that stops does; says where it was.
+    /// Closes the listener, like a stopping node, and returns its address.
     pub async fn stop(self) -> SocketAddr {
         self.serving.abort();
         while tokio::net::TcpStream::connect(self.address).await.is_ok() {
@@ -98,32 +99,32 @@ impl Node {
         self.address
     }
 
-    /// Its endpoint.
+    /// Returns the endpoint URL.
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }
 
-    /// What it says and heard.
+    /// Locks and returns the script.
     pub fn script(&self) -> MutexGuard<'_, Script> {
         self.script.lock().unwrap()
     }
 }
 
-/// What a stand-in's services play.
+/// Implements the gRPC services from a script.
 #[derive(Clone)]
-pub struct Play(Arc<Mutex<Script>>);
+pub struct MockServices(Arc<Mutex<Script>>);
 
-impl Play {
-    /// What it says and heard.
+impl MockServices {
+    /// Locks and returns the script.
     pub fn script(&self) -> MutexGuard<'_, Script> {
         self.0.lock().unwrap()
     }
 
-    /// Counts a question, and answers UNAVAILABLE while the script says so.
-    #[allow(clippy::result_large_err)] // As tonic's own signatures.
-    pub fn hear(&self) -> Result<(), tonic::Status> {
+    /// Counts a request. Fails with UNAVAILABLE while [`Script::unavailable`] is positive.
+    #[allow(clippy::result_large_err)] // Matches tonic's signatures.
+    pub fn record_request(&self) -> Result<(), tonic::Status> {
         let mut script = self.script();
-        script.questions += 1;
+        script.requests += 1;
         if script.unavailable > 0 {
             script.unavailable -= 1;
             return Err(tonic::Status::unavailable("no leader is known"));
@@ -132,8 +133,8 @@ impl Play {
     }
 }
 
-/// How a node sees a cluster in which it is alone.
-pub fn lone_status(node_id: u64, state_hash: u64) -> ClusterStatusResponse {
+/// Returns the status of a single-node cluster.
+pub fn single_node_status(node_id: u64, state_hash: u64) -> ClusterStatusResponse {
     ClusterStatusResponse {
         cluster_id: "test".to_owned(),
         node_id,
@@ -153,7 +154,7 @@ pub fn lone_status(node_id: u64, state_hash: u64) -> ClusterStatusResponse {
     }
 }
 
-/// An endpoint nobody listens on.
+/// Returns an endpoint with no listener.
 pub async fn dead_url() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     format!("http://{}", listener.local_addr().unwrap())

@@ -1,4 +1,4 @@
-//! The stand-in's services. What no test asks is UNIMPLEMENTED.
+//! The mock node's services. Methods that no test needs return UNIMPLEMENTED.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -19,13 +19,13 @@ use tonic::transport::server::Router;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use crate::{Play, lone_status};
+use crate::{MockServices, single_node_status};
 
-type Answer<T> = Result<Response<T>, Status>;
-type Flow<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+type MockResult<T> = Result<Response<T>, Status>;
+type MockStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// All services of one stand-in.
-pub fn router(node: Play) -> Router {
+/// Returns a router with all services of a mock node.
+pub fn router(node: MockServices) -> Router {
     tonic::transport::Server::builder()
         .add_service(AdminServiceServer::new(node.clone()))
         .add_service(SupervisorServiceServer::new(node.clone()))
@@ -33,19 +33,19 @@ pub fn router(node: Play) -> Router {
         .add_service(AgentServiceServer::new(node))
 }
 
-fn absent<T>() -> Answer<T> {
-    Err(Status::unimplemented("the stand-in does not play this"))
+fn not_mocked<T>() -> MockResult<T> {
+    Err(Status::unimplemented("not implemented by the mock node"))
 }
 
-/// What a node says of a name that nothing has.
-fn unknown(field: &str, kind: &str, id: &str) -> Status {
+/// Returns the error that a real node gives for an unknown id.
+fn unknown_id_status(field: &str, kind: &str, id: &str) -> Status {
     let why = format!("no {kind} named '{id}'");
     let mut details = ErrorDetails::with_bad_request_violation(field, &why);
     details.set_error_info("UNKNOWN", "meridian", HashMap::new());
     Status::with_error_details(Code::NotFound, format!("{field}: {why}"), details)
 }
 
-/// Node 1 of eu leads, and most writes come from us.
+/// Returns a report in which node 1 in `eu` leads and most writes come from `us`.
 fn leadership() -> Leadership {
     let member = |node_id, region: &str, writes, write_us| LeadershipMember {
         node_id,
@@ -71,23 +71,23 @@ fn leadership() -> Leadership {
 }
 
 #[tonic::async_trait]
-impl AdminService for Play {
-    async fn close_now(&self, _: Request<CloseNowRequest>) -> Answer<CloseNowResponse> {
-        absent()
+impl AdminService for MockServices {
+    async fn close_now(&self, _: Request<CloseNowRequest>) -> MockResult<CloseNowResponse> {
+        not_mocked()
     }
 
-    async fn apply(&self, request: Request<ApplyRequest>) -> Answer<ApplyResponse> {
-        self.hear()?;
+    async fn apply(&self, request: Request<ApplyRequest>) -> MockResult<ApplyResponse> {
+        self.record_request()?;
         let mut script = self.script();
         script.applied.push(request.into_inner());
-        match &script.refuse_apply {
+        match &script.apply_error {
             Some(status) => Err(status.clone()),
             None => Ok(Response::new(script.apply.clone())),
         }
     }
 
-    async fn list_closed(&self, _: Request<ListClosedRequest>) -> Answer<ListClosedResponse> {
-        self.hear()?;
+    async fn list_closed(&self, _: Request<ListClosedRequest>) -> MockResult<ListClosedResponse> {
+        self.record_request()?;
         let closed = |what, until_ms| Closed {
             what: Some(what),
             until_ms,
@@ -109,8 +109,8 @@ impl AdminService for Play {
     async fn get_configuration(
         &self,
         _: Request<GetConfigurationRequest>,
-    ) -> Answer<GetConfigurationResponse> {
-        self.hear()?;
+    ) -> MockResult<GetConfigurationResponse> {
+        self.record_request()?;
         let configuration = Some(self.script().configuration.clone());
         Ok(Response::new(GetConfigurationResponse {
             configuration,
@@ -122,49 +122,49 @@ impl AdminService for Play {
     async fn list_configuration_versions(
         &self,
         _: Request<ListConfigurationVersionsRequest>,
-    ) -> Answer<ListConfigurationVersionsResponse> {
-        absent()
+    ) -> MockResult<ListConfigurationVersionsResponse> {
+        not_mocked()
     }
 
     async fn cluster_status(
         &self,
         _: Request<ClusterStatusRequest>,
-    ) -> Answer<ClusterStatusResponse> {
-        self.hear()?;
+    ) -> MockResult<ClusterStatusResponse> {
+        self.record_request()?;
         let status = self.script().status.clone();
-        Ok(Response::new(status.unwrap_or_else(|| lone_status(1, 0))))
+        Ok(Response::new(status.unwrap_or_else(|| single_node_status(1, 0))))
     }
 
     async fn initialize_cluster(
         &self,
         _: Request<InitializeClusterRequest>,
-    ) -> Answer<InitializeClusterResponse> {
-        self.hear()?;
+    ) -> MockResult<InitializeClusterResponse> {
+        self.record_request()?;
         Ok(Response::new(InitializeClusterResponse { leader_id: 1 }))
     }
 
-    async fn invite_node(&self, _: Request<InviteNodeRequest>) -> Answer<InviteNodeResponse> {
-        absent()
+    async fn invite_node(&self, _: Request<InviteNodeRequest>) -> MockResult<InviteNodeResponse> {
+        not_mocked()
     }
 
-    async fn join(&self, _: Request<JoinRequest>) -> Answer<JoinResponse> {
-        absent()
+    async fn join(&self, _: Request<JoinRequest>) -> MockResult<JoinResponse> {
+        not_mocked()
     }
 
-    async fn drain_nodes(&self, _: Request<DrainNodesRequest>) -> Answer<DrainNodesResponse> {
-        absent()
+    async fn drain_nodes(&self, _: Request<DrainNodesRequest>) -> MockResult<DrainNodesResponse> {
+        not_mocked()
     }
 
-    async fn add_learner(&self, _: Request<AddLearnerRequest>) -> Answer<MembershipResponse> {
-        absent()
+    async fn add_learner(&self, _: Request<AddLearnerRequest>) -> MockResult<MembershipResponse> {
+        not_mocked()
     }
 
-    async fn promote(&self, _: Request<PromoteRequest>) -> Answer<MembershipResponse> {
-        absent()
+    async fn promote(&self, _: Request<PromoteRequest>) -> MockResult<MembershipResponse> {
+        not_mocked()
     }
 
-    async fn remove_member(&self, _: Request<RemoveMemberRequest>) -> Answer<MembershipResponse> {
-        self.hear()?;
+    async fn remove_member(&self, _: Request<RemoveMemberRequest>) -> MockResult<MembershipResponse> {
+        self.record_request()?;
         Ok(Response::new(MembershipResponse {
             members: Vec::new(),
             log_index: 5,
@@ -174,7 +174,7 @@ impl AdminService for Play {
     async fn transfer_leader(
         &self,
         request: Request<TransferLeaderRequest>,
-    ) -> Answer<TransferLeaderResponse> {
+    ) -> MockResult<TransferLeaderResponse> {
         let leader_id = request.into_inner().node_id;
         Ok(Response::new(TransferLeaderResponse {
             leader_id,
@@ -185,12 +185,12 @@ impl AdminService for Play {
     async fn get_leadership(
         &self,
         _: Request<GetLeadershipRequest>,
-    ) -> Answer<GetLeadershipResponse> {
+    ) -> MockResult<GetLeadershipResponse> {
         let leadership = Some(leadership());
         Ok(Response::new(GetLeadershipResponse { leadership }))
     }
 
-    async fn pin_leader(&self, request: Request<PinLeaderRequest>) -> Answer<PinLeaderResponse> {
+    async fn pin_leader(&self, request: Request<PinLeaderRequest>) -> MockResult<PinLeaderResponse> {
         let ask = request.into_inner();
         let pin = LeaderPin {
             region_id: ask.region_id,
@@ -208,7 +208,7 @@ impl AdminService for Play {
         }))
     }
 
-    async fn set_time(&self, _: Request<SetTimeRequest>) -> Answer<SetTimeResponse> {
+    async fn set_time(&self, _: Request<SetTimeRequest>) -> MockResult<SetTimeResponse> {
         Ok(Response::new(SetTimeResponse {
             before_ms: 1_767_628_800_000,
             now_ms: 1_767_600_000_000,
@@ -216,14 +216,14 @@ impl AdminService for Play {
         }))
     }
 
-    async fn snapshot(&self, _: Request<SnapshotRequest>) -> Answer<SnapshotResponse> {
+    async fn snapshot(&self, _: Request<SnapshotRequest>) -> MockResult<SnapshotResponse> {
         Ok(Response::new(SnapshotResponse { log_index: 19 }))
     }
 
-    type BackupStream = Flow<BackupResponse>;
+    type BackupStream = MockStream<BackupResponse>;
 
-    async fn backup(&self, _: Request<BackupRequest>) -> Answer<Self::BackupStream> {
-        self.hear()?;
+    async fn backup(&self, _: Request<BackupRequest>) -> MockResult<Self::BackupStream> {
+        self.record_request()?;
         let script = self.script();
         let part = |part| Ok(BackupResponse { part: Some(part) });
         let head = part(backup_response::Part::Head(script.backup.clone()));
@@ -241,33 +241,33 @@ impl AdminService for Play {
     async fn get_log_filter(
         &self,
         _: Request<GetLogFilterRequest>,
-    ) -> Answer<GetLogFilterResponse> {
-        absent()
+    ) -> MockResult<GetLogFilterResponse> {
+        not_mocked()
     }
 
     async fn set_log_filter(
         &self,
         _: Request<SetLogFilterRequest>,
-    ) -> Answer<SetLogFilterResponse> {
-        absent()
+    ) -> MockResult<SetLogFilterResponse> {
+        not_mocked()
     }
 
-    async fn examine(&self, _: Request<ExamineRequest>) -> Answer<ExamineResponse> {
-        self.hear()?;
-        let lasts = self.script().examines_for;
+    async fn examine(&self, _: Request<ExamineRequest>) -> MockResult<ExamineResponse> {
+        self.record_request()?;
+        let lasts = self.script().diagnostics_delay;
         tokio::time::sleep(lasts).await;
-        Ok(Response::new(self.script().examined.clone()))
+        Ok(Response::new(self.script().diagnostics.clone()))
     }
 }
 
 #[tonic::async_trait]
-impl SupervisorService for Play {
-    type WatchAgentsStream = Flow<AgentState>;
-    type WatchQueuesStream = Flow<QueueState>;
-    type WatchChatStream = Flow<Chat>;
+impl SupervisorService for MockServices {
+    type WatchAgentsStream = MockStream<AgentState>;
+    type WatchQueuesStream = MockStream<QueueState>;
+    type WatchChatStream = MockStream<Chat>;
 
-    async fn watch_chat(&self, _: Request<GetChatRequest>) -> Answer<Self::WatchChatStream> {
-        self.hear()?;
+    async fn watch_chat(&self, _: Request<GetChatRequest>) -> MockResult<Self::WatchChatStream> {
+        self.record_request()?;
         let script = self.script();
         let chats = script.watch.clone().into_iter().map(Ok);
         let end = script.watch_end.clone().into_iter().map(Err);
@@ -279,25 +279,25 @@ impl SupervisorService for Play {
     async fn supervise_chat(
         &self,
         _: Request<SuperviseChatRequest>,
-    ) -> Answer<SuperviseChatResponse> {
-        absent()
+    ) -> MockResult<SuperviseChatResponse> {
+        not_mocked()
     }
 
-    async fn move_chat(&self, _: Request<MoveChatRequest>) -> Answer<MoveChatResponse> {
-        absent()
+    async fn move_chat(&self, _: Request<MoveChatRequest>) -> MockResult<MoveChatResponse> {
+        not_mocked()
     }
 
-    async fn close_tracked(&self, _: Request<CloseTrackedRequest>) -> Answer<CloseTrackedResponse> {
-        absent()
+    async fn close_tracked(&self, _: Request<CloseTrackedRequest>) -> MockResult<CloseTrackedResponse> {
+        not_mocked()
     }
 
-    async fn what_if(&self, _: Request<WhatIfRequest>) -> Answer<WhatIfResponse> {
-        absent()
+    async fn what_if(&self, _: Request<WhatIfRequest>) -> MockResult<WhatIfResponse> {
+        not_mocked()
     }
 
-    /// Pages of at most 100, whatever is asked for, so that a list of some hundred has several.
-    async fn list_agents(&self, request: Request<ListAgentsRequest>) -> Answer<ListAgentsResponse> {
-        self.hear()?;
+    /// Uses a fixed page size of 100, so that a few hundred agents span several pages.
+    async fn list_agents(&self, request: Request<ListAgentsRequest>) -> MockResult<ListAgentsResponse> {
+        self.record_request()?;
         let request = request.into_inner();
         let from: usize = request.page_token.parse().unwrap_or(0);
         let all = &self.script().agents;
@@ -316,8 +316,8 @@ impl SupervisorService for Play {
         }))
     }
 
-    async fn get_agent(&self, request: Request<GetAgentRequest>) -> Answer<GetAgentResponse> {
-        self.hear()?;
+    async fn get_agent(&self, request: Request<GetAgentRequest>) -> MockResult<GetAgentResponse> {
+        self.record_request()?;
         let id = request.into_inner().agent_id;
         let agent = self
             .script()
@@ -332,23 +332,23 @@ impl SupervisorService for Play {
         }))
     }
 
-    async fn list_queues(&self, _: Request<ListQueuesRequest>) -> Answer<ListQueuesResponse> {
-        self.hear()?;
+    async fn list_queues(&self, _: Request<ListQueuesRequest>) -> MockResult<ListQueuesResponse> {
+        self.record_request()?;
         Ok(Response::new(ListQueuesResponse {
             queues: self.script().queues.clone(),
             ..Default::default()
         }))
     }
 
-    async fn list_chats(&self, _: Request<ListChatsRequest>) -> Answer<ListChatsResponse> {
-        self.hear()?;
+    async fn list_chats(&self, _: Request<ListChatsRequest>) -> MockResult<ListChatsResponse> {
+        self.record_request()?;
         Ok(Response::new(ListChatsResponse {
             chats: self.script().chats.clone(),
             ..Default::default()
         }))
     }
 
-    async fn get_chat(&self, request: Request<GetChatRequest>) -> Answer<GetChatResponse> {
+    async fn get_chat(&self, request: Request<GetChatRequest>) -> MockResult<GetChatResponse> {
         let id = request.into_inner().chat_id;
         let known = self
             .script()
@@ -370,21 +370,21 @@ impl SupervisorService for Play {
     async fn explain_chat(
         &self,
         request: Request<ExplainChatRequest>,
-    ) -> Answer<ExplainChatResponse> {
-        self.hear()?;
+    ) -> MockResult<ExplainChatResponse> {
+        self.record_request()?;
         let id = request.into_inner().chat_id;
-        let story = self.script().story.clone();
-        match story.chat.as_ref().is_some_and(|chat| chat.chat_id == id) {
-            true => Ok(Response::new(story)),
-            false => Err(unknown("chat_id", "chat", &id)),
+        let explanation = self.script().explanation.clone();
+        match explanation.chat.as_ref().is_some_and(|chat| chat.chat_id == id) {
+            true => Ok(Response::new(explanation)),
+            false => Err(unknown_id_status("chat_id", "chat", &id)),
         }
     }
 
     async fn watch_agents(
         &self,
         _: Request<WatchAgentsRequest>,
-    ) -> Answer<Self::WatchAgentsStream> {
-        self.hear()?;
+    ) -> MockResult<Self::WatchAgentsStream> {
+        self.record_request()?;
         let agents = self.script().agents.clone().into_iter().map(Ok);
         let end = [Err(Status::failed_precondition(
             "this is the end of the script",
@@ -397,25 +397,25 @@ impl SupervisorService for Play {
     async fn watch_queues(
         &self,
         _: Request<WatchQueuesRequest>,
-    ) -> Answer<Self::WatchQueuesStream> {
-        absent()
+    ) -> MockResult<Self::WatchQueuesStream> {
+        not_mocked()
     }
 }
 
 #[tonic::async_trait]
-impl VisitorService for Play {
-    type WatchChatStream = Flow<VisitorChat>;
+impl VisitorService for MockServices {
+    type WatchChatStream = MockStream<VisitorChat>;
 
-    async fn get_outlook(&self, _: Request<GetOutlookRequest>) -> Answer<GetOutlookResponse> {
-        absent()
+    async fn get_outlook(&self, _: Request<GetOutlookRequest>) -> MockResult<GetOutlookResponse> {
+        not_mocked()
     }
 
-    async fn leave_message(&self, _: Request<LeaveMessageRequest>) -> Answer<LeaveMessageResponse> {
-        absent()
+    async fn leave_message(&self, _: Request<LeaveMessageRequest>) -> MockResult<LeaveMessageResponse> {
+        not_mocked()
     }
 
-    async fn start_chat(&self, request: Request<StartChatRequest>) -> Answer<StartChatResponse> {
-        self.hear()?;
+    async fn start_chat(&self, request: Request<StartChatRequest>) -> MockResult<StartChatResponse> {
+        self.record_request()?;
         let request = request.into_inner();
         let chat = Chat {
             chat_id: "chat-1".to_owned(),
@@ -425,7 +425,7 @@ impl VisitorService for Play {
             position: 1,
             ..Default::default()
         };
-        let told = VisitorChat {
+        let visitor_chat = VisitorChat {
             chat_id: chat.chat_id.clone(),
             phase: chat.phase,
             position: chat.position,
@@ -433,44 +433,44 @@ impl VisitorService for Play {
         };
         self.script().chats.push(chat);
         Ok(Response::new(StartChatResponse {
-            chat: Some(told),
+            chat: Some(visitor_chat),
             ..Default::default()
         }))
     }
 
-    async fn watch_chat(&self, _: Request<WatchChatRequest>) -> Answer<Self::WatchChatStream> {
-        absent()
+    async fn watch_chat(&self, _: Request<WatchChatRequest>) -> MockResult<Self::WatchChatStream> {
+        not_mocked()
     }
 
-    async fn leave_chat(&self, _: Request<LeaveChatRequest>) -> Answer<LeaveChatResponse> {
-        absent()
+    async fn leave_chat(&self, _: Request<LeaveChatRequest>) -> MockResult<LeaveChatResponse> {
+        not_mocked()
     }
 
-    async fn rate_chat(&self, _: Request<RateChatRequest>) -> Answer<RateChatResponse> {
-        absent()
+    async fn rate_chat(&self, _: Request<RateChatRequest>) -> MockResult<RateChatResponse> {
+        not_mocked()
     }
 
-    async fn issue_token(&self, _: Request<IssueTokenRequest>) -> Answer<IssueTokenResponse> {
-        absent()
+    async fn issue_token(&self, _: Request<IssueTokenRequest>) -> MockResult<IssueTokenResponse> {
+        not_mocked()
     }
 }
 
 #[tonic::async_trait]
-impl AgentService for Play {
-    type WorkStream = Flow<ServerMessage>;
-    type AttendStream = Flow<ServerMessage>;
+impl AgentService for MockServices {
+    type WorkStream = MockStream<ServerMessage>;
+    type AttendStream = MockStream<ServerMessage>;
 
-    async fn attend(&self, _: Request<Hello>) -> Answer<Self::AttendStream> {
-        absent()
+    async fn attend(&self, _: Request<Hello>) -> MockResult<Self::AttendStream> {
+        not_mocked()
     }
 
-    async fn act(&self, _: Request<ActRequest>) -> Answer<ActionReply> {
-        absent()
+    async fn act(&self, _: Request<ActRequest>) -> MockResult<ActionReply> {
+        not_mocked()
     }
 
-    /// Offers one chat once the agent is available, and plays its way to the end of the wrap-up.
-    async fn work(&self, request: Request<Streaming<AgentMessage>>) -> Answer<Self::WorkStream> {
-        self.hear()?;
+    /// Offers one chat once the agent is available, and simulates it through wrap-up.
+    async fn work(&self, request: Request<Streaming<AgentMessage>>) -> MockResult<Self::WorkStream> {
+        self.record_request()?;
         let mut inbox = request.into_inner();
         let (send, receive) = mpsc::channel(16);
         let node = self.clone();
@@ -509,7 +509,7 @@ impl AgentService for Play {
                     Some(Action::SignOff(_)) => ("sign off", None),
                     _ => ("something else", None),
                 };
-                node.script().agent_did.push(did.to_owned());
+                node.script().agent_actions.push(did.to_owned());
                 let reply = ActionReply {
                     request_id: message.request_id,
                     ..Default::default()

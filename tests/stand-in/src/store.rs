@@ -1,5 +1,6 @@
-//! A store that speaks as much of the S3 protocol as backups need, over HTTP on loopback. It believes nobody: every request
-//! must be signed (AWS signature, version 4) over what it asks for and carries.
+//! A mock S3 server on loopback HTTP, with the operations that backups need.
+//!
+//! Every request must have a valid AWS Signature Version 4 that also covers its body.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,55 +17,55 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-/// Who may ask.
+/// The only valid access key id.
 pub const KEY_ID: &str = "backup-writer";
-/// And by what secret.
+/// The secret for [`KEY_ID`].
 pub const SECRET: &str = "a/secret+that=stays";
-/// The bucket that is there.
+/// The only bucket.
 pub const BUCKET: &str = "kept";
 
-/// What a store holds.
+/// The contents and injected faults of the store.
 #[derive(Default)]
-pub struct Holds {
+pub struct MockS3State {
     /// Objects by key.
     pub objects: BTreeMap<String, Bytes>,
     /// Parts of uploads that are neither complete nor aborted.
     pub uploads: BTreeMap<String, BTreeMap<u32, Bytes>>,
-    /// How many uploads were begun.
-    pub begun: u32,
-    /// It never answers to a part.
+    /// Number of uploads started.
+    pub uploads_started: u32,
+    /// True if responses with an ETag, such as those to part uploads, hang forever.
     pub silent: bool,
-    /// It completes the next upload, and says that it could not.
+    /// True if the next upload completes but returns an error.
     pub swallow_completion: bool,
 }
 
-type Shelf = Arc<(Mutex<Holds>, watch::Sender<usize>)>;
+type SharedS3State = Arc<(Mutex<MockS3State>, watch::Sender<usize>)>;
 
-/// A store, on a runtime of its own so that it can vanish as a machine does.
-pub struct Store {
-    /// `None` = it vanished.
+/// A mock S3 server. It has its own runtime, so that it can simulate a machine crash.
+pub struct MockS3 {
+    /// `None` after shutdown.
     runtime: Option<Runtime>,
     address: SocketAddr,
-    shelf: Shelf,
+    shared: SharedS3State,
     parts: watch::Receiver<usize>,
 }
 
-impl Store {
-    /// Starts one with an empty bucket.
+impl MockS3 {
+    /// Starts a server with an empty bucket.
     pub fn start() -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build()
             .unwrap();
-        let (told, parts) = watch::channel(0);
-        let shelf: Shelf = Arc::new((Mutex::default(), told));
+        let (parts_sender, parts) = watch::channel(0);
+        let shared: SharedS3State = Arc::new((Mutex::default(), parts_sender));
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let address = listener.local_addr().unwrap();
         let app = axum::Router::new()
-            .fallback(serve)
-            .with_state(shelf.clone());
+            .fallback(serve_s3)
+            .with_state(shared.clone());
         runtime.spawn(async move {
             let listener = TcpListener::from_std(listener).unwrap();
             axum::serve(listener, app).await.unwrap();
@@ -72,44 +73,44 @@ impl Store {
         Self {
             runtime: Some(runtime),
             address,
-            shelf,
+            shared,
             parts,
         }
     }
 
-    /// Its endpoint.
+    /// Returns the endpoint URL.
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }
 
-    /// What it holds.
-    pub fn holds(&self) -> MutexGuard<'_, Holds> {
-        self.shelf.0.lock().unwrap()
+    /// Locks and returns the store's state.
+    pub fn lock_state(&self) -> MutexGuard<'_, MockS3State> {
+        self.shared.0.lock().unwrap()
     }
 
-    /// Parts of uploads that it was sent so far.
-    pub fn parts_so_far(&self) -> usize {
+    /// Returns the number of upload parts received.
+    pub fn parts_received(&self) -> usize {
         *self.parts.borrow()
     }
 
-    /// Waits until it was sent so many.
-    pub async fn has_parts(&self, count: usize) {
+    /// Waits until `count` parts have been received.
+    pub async fn wait_for_parts(&self, count: usize) {
         let mut parts = self.parts.clone();
         parts.wait_for(|parts| *parts >= count).await.unwrap();
     }
 
     /// Closes its port and every connection at once.
-    pub fn vanish(self) {
+    pub fn crash(self) {
         drop(self);
     }
 
-    /// Lets a command ask it.
-    pub fn lets(&self, command: &mut Command) {
-        asks(command, &self.url(), KEY_ID, SECRET);
+    /// Configures a command to use this store.
+    pub fn configure_command(&self, command: &mut Command) {
+        set_s3_env(command, &self.url(), KEY_ID, SECRET);
     }
 }
 
-impl Drop for Store {
+impl Drop for MockS3 {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
@@ -117,8 +118,9 @@ impl Drop for Store {
     }
 }
 
-/// Sets what a command asks a store with, and nothing else of the kind.
-pub fn asks(command: &mut Command, url: &str, key_id: &str, secret: &str) {
+/// Sets a command's S3 endpoint and credentials. Clears inherited proxy, region and session
+/// settings.
+pub fn set_s3_env(command: &mut Command, url: &str, key_id: &str, secret: &str) {
     let all = std::env::vars_os().map(|(name, _)| name);
     for name in all.filter(|n| n.to_string_lossy().to_uppercase().ends_with("_PROXY")) {
         command.env_remove(name);
@@ -132,14 +134,14 @@ pub fn asks(command: &mut Command, url: &str, key_id: &str, secret: &str) {
         .env("AWS_SECRET_ACCESS_KEY", secret);
 }
 
-fn error(status: StatusCode, code: &str) -> Response {
+fn error_response(status: StatusCode, code: &str) -> Response {
     let body = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?><Error><Code>{code}</Code><Message>As {code} says.</Message></Error>"
     );
-    answer(status, body)
+    build_response(status, body)
 }
 
-fn answer(status: StatusCode, body: impl Into<Body>) -> Response {
+fn build_response(status: StatusCode, body: impl Into<Body>) -> Response {
     let response = Response::builder().status(status);
     response.body(body.into()).unwrap()
 }
@@ -155,21 +157,21 @@ fn sha256(bytes: &[u8]) -> String {
     hex(digest::digest(&digest::SHA256, bytes))
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
+fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
     headers
         .get(name)
         .map_or("", |value| value.to_str().unwrap())
 }
 
-/// Whether a request is signed by the secret, over all that counts.
-fn signed(
+/// Verifies a request's signature, which must cover the required headers and the body.
+fn verify_signature(
     method: &Method,
     path: &str,
     query: &str,
     headers: &HeaderMap,
     body: &[u8],
 ) -> Result<(), &'static str> {
-    let given = text(headers, "authorization").strip_prefix("AWS4-HMAC-SHA256 ");
+    let given = header_text(headers, "authorization").strip_prefix("AWS4-HMAC-SHA256 ");
     let given = given.ok_or("AccessDenied")?;
     let field = |name: &str| {
         let mut fields = given
@@ -188,7 +190,7 @@ fn signed(
     if !must.iter().all(|name| names.split(';').any(|n| n == *name)) {
         return Err("AccessDenied");
     }
-    if text(headers, "x-amz-content-sha256") != sha256(body) {
+    if header_text(headers, "x-amz-content-sha256") != sha256(body) {
         return Err("XAmzContentSHA256Mismatch");
     }
     let mut pairs: Vec<String> = query
@@ -205,17 +207,17 @@ fn signed(
     pairs.sort();
     let lines: String = names
         .split(';')
-        .map(|name| format!("{name}:{}\n", text(headers, name).trim()))
+        .map(|name| format!("{name}:{}\n", header_text(headers, name).trim()))
         .collect();
-    let asked = format!(
+    let canonical_request = format!(
         "{method}\n{path}\n{}\n{lines}\n{names}\n{}",
         pairs.join("&"),
         sha256(body)
     );
-    let date = text(headers, "x-amz-date");
+    let date = header_text(headers, "x-amz-date");
     let to_sign = format!(
         "AWS4-HMAC-SHA256\n{date}\n{scope}\n{}",
-        sha256(asked.as_bytes())
+        sha256(canonical_request.as_bytes())
     );
     let hmac = |key: &[u8], data: &str| {
         hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), data.as_bytes())
@@ -230,49 +232,49 @@ fn signed(
     }
 }
 
-async fn serve(State(shelf): State<Shelf>, request: Request) -> Response {
-    let answer = answer_to(&shelf, request).await;
-    let silent = shelf.0.lock().unwrap().silent;
+async fn serve_s3(State(shared): State<SharedS3State>, request: Request) -> Response {
+    let answer = handle_s3_request(&shared, request).await;
+    let silent = shared.0.lock().unwrap().silent;
     if silent && answer.headers().contains_key(header::ETAG) {
         std::future::pending::<()>().await;
     }
     answer
 }
 
-async fn answer_to(shelf: &Shelf, request: Request) -> Response {
+async fn handle_s3_request(shared: &SharedS3State, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let Ok(body) = axum::body::to_bytes(body, 64 << 20).await else {
-        return error(StatusCode::BAD_REQUEST, "IncompleteBody");
+        return error_response(StatusCode::BAD_REQUEST, "IncompleteBody");
     };
     let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
-    if let Err(code) = signed(&head.method, path, query, &head.headers, &body) {
-        return error(StatusCode::FORBIDDEN, code);
+    if let Err(code) = verify_signature(&head.method, path, query, &head.headers, &body) {
+        return error_response(StatusCode::FORBIDDEN, code);
     }
     let (bucket, key) = path[1..].split_once('/').unwrap_or((&path[1..], ""));
     if bucket != BUCKET {
-        return error(StatusCode::NOT_FOUND, "NoSuchBucket");
+        return error_response(StatusCode::NOT_FOUND, "NoSuchBucket");
     }
-    let asked = |name: &str| {
+    let parameter = |name: &str| {
         let pairs = query
             .split('&')
             .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
         let mut named = pairs.filter(|(n, _)| *n == name);
         named.next().map(|(_, value)| value.replace("%2F", "/"))
     };
-    let mut holds = shelf.0.lock().unwrap();
-    let upload = asked("uploadId");
+    let mut state = shared.0.lock().unwrap();
+    let upload = parameter("uploadId");
     match (head.method.as_str(), key) {
-        ("GET", "") => list(
-            &holds,
-            &asked("prefix").unwrap_or_default(),
-            asked("delimiter"),
+        ("GET", "") => list_objects(
+            &state,
+            &parameter("prefix").unwrap_or_default(),
+            parameter("delimiter"),
         ),
-        ("GET" | "HEAD", key) => get(&holds, key, &head.headers, head.method == Method::HEAD),
-        ("POST", _) if asked("uploads").is_some() => {
-            holds.begun += 1;
-            let id = format!("upload-{}", holds.begun);
-            holds.uploads.insert(id.clone(), BTreeMap::new());
-            answer(
+        ("GET" | "HEAD", key) => get_object(&state, key, &head.headers, head.method == Method::HEAD),
+        ("POST", _) if parameter("uploads").is_some() => {
+            state.uploads_started += 1;
+            let id = format!("upload-{}", state.uploads_started);
+            state.uploads.insert(id.clone(), BTreeMap::new());
+            build_response(
                 StatusCode::OK,
                 format!(
                     "<InitiateMultipartUploadResult><UploadId>{id}</UploadId></InitiateMultipartUploadResult>"
@@ -280,17 +282,17 @@ async fn answer_to(shelf: &Shelf, request: Request) -> Response {
             )
         }
         ("PUT", _) if upload.is_some() => {
-            let number = asked("partNumber").and_then(|n| n.parse().ok()).unwrap();
-            let Some(parts) = holds.uploads.get_mut(&upload.unwrap()) else {
-                return error(StatusCode::NOT_FOUND, "NoSuchUpload");
+            let number = parameter("partNumber").and_then(|n| n.parse().ok()).unwrap();
+            let Some(parts) = state.uploads.get_mut(&upload.unwrap()) else {
+                return error_response(StatusCode::NOT_FOUND, "NoSuchUpload");
             };
             parts.insert(number, body);
-            shelf.1.send_modify(|parts| *parts += 1);
-            tagged(&format!("part-{number}"))
+            shared.1.send_modify(|parts| *parts += 1);
+            etag_response(&format!("part-{number}"))
         }
         ("POST", key) => {
-            let Some(parts) = holds.uploads.remove(&upload.unwrap()) else {
-                return error(StatusCode::NOT_FOUND, "NoSuchUpload");
+            let Some(parts) = state.uploads.remove(&upload.unwrap()) else {
+                return error_response(StatusCode::NOT_FOUND, "NoSuchUpload");
             };
             let count = parts.len();
             let small = parts
@@ -298,43 +300,43 @@ async fn answer_to(shelf: &Shelf, request: Request) -> Response {
                 .take(count - 1)
                 .any(|part| part.len() < 5 << 20);
             if small || parts.keys().copied().ne(1..=count as u32) {
-                return error(StatusCode::BAD_REQUEST, "EntityTooSmall");
+                return error_response(StatusCode::BAD_REQUEST, "EntityTooSmall");
             }
             let whole: Vec<u8> = parts.into_values().flatten().collect();
-            holds.objects.insert(key.to_owned(), whole.into());
-            if std::mem::take(&mut holds.swallow_completion) {
-                return error(StatusCode::SERVICE_UNAVAILABLE, "SlowDown");
+            state.objects.insert(key.to_owned(), whole.into());
+            if std::mem::take(&mut state.swallow_completion) {
+                return error_response(StatusCode::SERVICE_UNAVAILABLE, "SlowDown");
             }
-            answer(
+            build_response(
                 StatusCode::OK,
                 "<CompleteMultipartUploadResult><ETag>whole</ETag></CompleteMultipartUploadResult>",
             )
         }
         ("PUT", key) => {
-            if head.headers.contains_key(header::IF_NONE_MATCH) && holds.objects.contains_key(key) {
-                return error(StatusCode::PRECONDITION_FAILED, "PreconditionFailed");
+            if head.headers.contains_key(header::IF_NONE_MATCH) && state.objects.contains_key(key) {
+                return error_response(StatusCode::PRECONDITION_FAILED, "PreconditionFailed");
             }
-            holds.objects.insert(key.to_owned(), body);
-            tagged("whole")
+            state.objects.insert(key.to_owned(), body);
+            etag_response("whole")
         }
-        ("DELETE", _) if upload.is_some() => match holds.uploads.remove(&upload.unwrap()) {
-            Some(_) => answer(StatusCode::NO_CONTENT, ""),
-            None => error(StatusCode::NOT_FOUND, "NoSuchUpload"),
+        ("DELETE", _) if upload.is_some() => match state.uploads.remove(&upload.unwrap()) {
+            Some(_) => build_response(StatusCode::NO_CONTENT, ""),
+            None => error_response(StatusCode::NOT_FOUND, "NoSuchUpload"),
         },
-        _ => error(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed"),
+        _ => error_response(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed"),
     }
 }
 
-fn tagged(tag: &str) -> Response {
+fn etag_response(tag: &str) -> Response {
     let response = Response::builder().header(header::ETAG, format!("\"{tag}\""));
     response.body(Body::empty()).unwrap()
 }
 
 const MODIFIED: &str = "2026-11-25T14:30:00.000Z";
 
-fn list(holds: &Holds, prefix: &str, delimiter: Option<String>) -> Response {
+fn list_objects(state: &MockS3State, prefix: &str, delimiter: Option<String>) -> Response {
     let mut body = String::from("<ListBucketResult><IsTruncated>false</IsTruncated>");
-    for (key, object) in holds
+    for (key, object) in state
         .objects
         .iter()
         .filter(|(key, _)| key.starts_with(prefix))
@@ -349,19 +351,19 @@ fn list(holds: &Holds, prefix: &str, delimiter: Option<String>) -> Response {
         );
     }
     body += "</ListBucketResult>";
-    answer(StatusCode::OK, body)
+    build_response(StatusCode::OK, body)
 }
 
-fn get(holds: &Holds, key: &str, headers: &HeaderMap, head: bool) -> Response {
-    let Some(object) = holds.objects.get(key) else {
+fn get_object(state: &MockS3State, key: &str, headers: &HeaderMap, head: bool) -> Response {
+    let Some(object) = state.objects.get(key) else {
         return match head {
-            true => answer(StatusCode::NOT_FOUND, ""),
-            false => error(StatusCode::NOT_FOUND, "NoSuchKey"),
+            true => build_response(StatusCode::NOT_FOUND, ""),
+            false => error_response(StatusCode::NOT_FOUND, "NoSuchKey"),
         };
     };
     assert!(
         !headers.contains_key(header::RANGE),
-        "nothing asks for a part of an object"
+        "range requests are not supported"
     );
     let response = Response::builder()
         .header(header::LAST_MODIFIED, "Wed, 25 Nov 2026 14:30:00 GMT")

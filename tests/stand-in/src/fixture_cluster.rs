@@ -1,43 +1,44 @@
-//! An afternoon in Europe, as three stand-ins tell of it: a morning in America, a night in Asia. Chats, queues and agents agree
-//! with each other, and nodes say it in the words of real ones.
+//! A fixture of three mock nodes: afternoon in Europe, morning in America, night in Asia.
+//!
+//! Its chats, queues and agents are consistent, and its messages imitate those of real nodes.
 
 use meridian_proto::livechat::v1::*;
 
-use crate::{Node, Script};
+use crate::{MockNode, Script};
 
-/// When it is, in UTC.
+/// The fixture's current time, in UTC.
 pub const NOW: &str = "2026-12-17 14:30:05";
 
-/// Starts the three nodes. Their addresses are printed, so they are always the same.
-pub async fn cluster() -> Vec<Node> {
+/// Starts the three nodes. Their addresses are fixed because they appear in the output.
+pub async fn start_nodes() -> Vec<MockNode> {
     let mut nodes = Vec::new();
     for id in 1..=3_u8 {
         let script = Script {
-            agents: agents(),
-            queues: queues(),
-            chats: chats(),
-            story: story(),
-            status: Some(status(id.into())),
-            examined: examined(),
+            agents: fixture_agents(),
+            queues: fixture_queues(),
+            chats: fixture_chats(),
+            explanation: fixture_explanation(),
+            status: Some(fixture_status(id.into())),
+            diagnostics: fixture_diagnostics(),
             ..Default::default()
         };
-        nodes.push(Node::start_at(script, ([127, 48, 0, id], 7001).into()).await);
+        nodes.push(MockNode::start_at(script, ([127, 48, 0, id], 7001).into()).await);
     }
     nodes
 }
 
-/// So many seconds from now, in ms since 1970.
-fn at(seconds: i64) -> i64 {
+/// Returns the time `seconds` after [`NOW`], in ms since 1970.
+fn time_after(seconds: i64) -> i64 {
     let now: jiff::Timestamp = format!("{NOW}Z").parse().unwrap();
     now.as_millisecond() + seconds * 1_000
 }
 
-/// The log index of so many seconds ago: there is an entry a second.
-fn index(seconds: i64) -> u64 {
+/// Returns the log index `seconds` ago, at one entry per second.
+fn index_before(seconds: i64) -> u64 {
     48_213 - seconds as u64
 }
 
-fn agents() -> Vec<AgentState> {
+fn fixture_agents() -> Vec<AgentState> {
     let agent = |id: &str, name: &str, region: &str, presence: Presence, load, capacity| {
         let (node_id, shift_edge_s) = match region {
             "eu" => (1, 8_995),
@@ -57,7 +58,7 @@ fn agents() -> Vec<AgentState> {
             } else {
                 node_id
             },
-            shift_edge_ms: at(shift_edge_s),
+            shift_edge_ms: time_after(shift_edge_s),
             ..Default::default()
         }
     };
@@ -79,7 +80,7 @@ fn agents() -> Vec<AgentState> {
     ]
 }
 
-fn wait(mean_ms: u32, low_ms: u32, high_ms: u32) -> Option<ExpectedWait> {
+fn wait_estimate(mean_ms: u32, low_ms: u32, high_ms: u32) -> Option<ExpectedWait> {
     Some(ExpectedWait {
         mean_ms,
         low_ms,
@@ -87,11 +88,11 @@ fn wait(mean_ms: u32, low_ms: u32, high_ms: u32) -> Option<ExpectedWait> {
     })
 }
 
-fn queues() -> Vec<QueueState> {
+fn fixture_queues() -> Vec<QueueState> {
     vec![
         QueueState {
             queue_id: "billing".to_owned(),
-            next_opening_ms: at(62_995),
+            next_opening_ms: time_after(62_995),
             deferred: 1,
             service_level_target: 80,
             ..Default::default()
@@ -113,7 +114,7 @@ fn queues() -> Vec<QueueState> {
             wait_ms: 14_200,
             handle_ms: 412_000,
             wait_error_ms: Some(6_000),
-            expected_wait: wait(9_000, 4_000, 14_000),
+            expected_wait: wait_estimate(9_000, 4_000, 14_000),
             ..Default::default()
         },
         QueueState {
@@ -121,7 +122,7 @@ fn queues() -> Vec<QueueState> {
             open: true,
             waiting: 2,
             active: 3,
-            oldest_arrival_ms: at(-50),
+            oldest_arrival_ms: time_after(-50),
             agents_ready: 3,
             agents_at_work: 4,
             accepted: 34,
@@ -133,74 +134,74 @@ fn queues() -> Vec<QueueState> {
             wait_ms: 38_700,
             handle_ms: 655_000,
             wait_error_ms: Some(21_000),
-            expected_wait: wait(140_000, 85_000, 195_000),
+            expected_wait: wait_estimate(140_000, 85_000, 195_000),
             ..Default::default()
         },
     ]
 }
 
-/// A chat that came so many seconds ago, and who has it. Of its id these are the letters that tell when it came.
-fn chat(id: &str, came: i64, queue: &str, phase: ChatPhase, agent: &str, speaks: &str) -> Chat {
+/// Returns a chat that arrived `age_s` seconds ago. `id` is the timestamp part of its id.
+fn fixture_chat(id: &str, age_s: i64, queue: &str, phase: ChatPhase, agent: &str, speaks: &str) -> Chat {
     Chat {
         chat_id: format!("1ma2{id}rhhee7qv4ysr5s"),
         queue_id: queue.to_owned(),
         phase: phase.into(),
         languages: speaks.split(' ').map(str::to_owned).collect(),
-        arrived_ms: at(-came),
+        arrived_ms: time_after(-age_s),
         agent_id: agent.to_owned(),
         channel: "chat".to_owned(),
-        log_index: index(came),
+        log_index: index_before(age_s),
         ..Default::default()
     }
 }
 
-/// The one with a story: nobody who speaks Catalan or Spanish takes it.
-fn catalan() -> Chat {
+/// Returns the chat that has a timeline. No agent who speaks Catalan or Spanish accepts it.
+fn catalan_chat() -> Chat {
     Chat {
         priority: 2,
         position: 1,
-        expected_wait: wait(45_000, 20_000, 70_000),
-        log_index: index(10),
-        ..chat("6ggkr", 50, "support", ChatPhase::Waiting, "", "ca es")
+        expected_wait: wait_estimate(45_000, 20_000, 70_000),
+        log_index: index_before(10),
+        ..fixture_chat("6ggkr", 50, "support", ChatPhase::Waiting, "", "ca es")
     }
 }
 
-fn chats() -> Vec<Chat> {
+fn fixture_chats() -> Vec<Chat> {
     use ChatPhase::{Active, Closed, Deferred, Offered, Waiting, WrapUp};
     vec![
         Chat {
             closed: CloseReason::Answered.into(),
-            ..chat("5hw4r", 1_054, "sales", Closed, "", "ja")
+            ..fixture_chat("5hw4r", 1_054, "sales", Closed, "", "ja")
         },
-        chat("5ra6g", 843, "support", Active, "hana", "ko en"),
-        chat("5z5xr", 618, "sales", WrapUp, "fern", "en-US"),
-        chat("63hjg", 475, "support", Active, "chloe", "fr-CH de-CH"),
+        fixture_chat("5ra6g", 843, "support", Active, "hana", "ko en"),
+        fixture_chat("5z5xr", 618, "sales", WrapUp, "fern", "en-US"),
+        fixture_chat("63hjg", 475, "support", Active, "chloe", "fr-CH de-CH"),
         Chat {
             channel: "sms".to_owned(),
-            ..chat("67x78", 332, "support", Active, "bruno", "pt-BR")
+            ..fixture_chat("67x78", 332, "support", Active, "bruno", "pt-BR")
         },
         Chat {
-            due_ms: at(62_995),
-            ..chat("6catg", 187, "billing", Deferred, "", "de-AT")
+            due_ms: time_after(62_995),
+            ..fixture_chat("6catg", 187, "billing", Deferred, "", "de-AT")
         },
         Chat {
             kind: "booking".to_owned(),
             owner_agent_id: "ana".to_owned(),
-            ..chat("6dkv0", 145, "sales", Active, "ana", "pt-PT en")
+            ..fixture_chat("6dkv0", 145, "sales", Active, "ana", "pt-PT en")
         },
-        catalan(),
+        catalan_chat(),
         Chat {
             position: 2,
-            ..chat("6ha08", 24, "support", Waiting, "", "uk ru")
+            ..fixture_chat("6ha08", 24, "support", Waiting, "", "uk ru")
         },
-        chat("6hnq8", 12, "sales", Offered, "dana", "en-GB"),
+        fixture_chat("6hnq8", 12, "sales", Offered, "dana", "en-GB"),
     ]
 }
 
-fn story() -> ExplainChatResponse {
+fn fixture_explanation() -> ExplainChatResponse {
     let event = |ago: i64, what: &str, agent: &str, detail: &str, candidates| ChatEvent {
-        log_index: index(ago),
-        at_ms: at(-ago),
+        log_index: index_before(ago),
+        at_ms: time_after(-ago),
         what: what.to_owned(),
         agent_id: agent.to_owned(),
         detail: detail.to_owned(),
@@ -208,7 +209,7 @@ fn story() -> ExplainChatResponse {
         version: 12,
         complete: false,
     };
-    let weighed = |agent: &str, rule: &str, reason: &str| Candidate {
+    let candidate = |agent: &str, rule: &str, reason: &str| Candidate {
         agent_id: agent.to_owned(),
         eligible: rule == "language_rank",
         reason: reason.to_owned(),
@@ -216,32 +217,32 @@ fn story() -> ExplainChatResponse {
     };
     let exactly = "speaks the first language exactly; nobody else was free";
     let second = "speaks the visitor's language no. 2; nobody else was free";
-    let stranger = "speaks no wanted language well enough yet";
+    let no_language = "speaks no wanted language well enough yet";
     let declined = "declined, ignored or handed it on within the last 60 s";
-    let bruno = weighed("bruno", "capacity", "1 of 1 units in use, the chat takes 1");
+    let bruno = candidate("bruno", "capacity", "1 of 1 units in use, the chat takes 1");
     let first = vec![
-        weighed("ana", "language_rank", exactly),
+        candidate("ana", "language_rank", exactly),
         bruno.clone(),
-        weighed("eli", "language", stranger),
+        candidate("eli", "language", no_language),
     ];
     let then = vec![
-        weighed("eli", "language_rank", second),
-        weighed("ana", "declined", declined),
+        candidate("eli", "language_rank", second),
+        candidate("ana", "declined", declined),
         bruno.clone(),
     ];
     let now = vec![
-        weighed("ana", "declined", declined),
+        candidate("ana", "declined", declined),
         bruno,
-        weighed("fern", "presence", "is on a break"),
-        weighed("eli", "presence", "is not responding"),
-        weighed("chloe", "presence", "is disconnected"),
-        weighed("goro", "presence", "is offline"),
-        weighed("dana", "language", stranger),
-        weighed("hana", "language", stranger),
+        candidate("fern", "presence", "is on a break"),
+        candidate("eli", "presence", "is not responding"),
+        candidate("chloe", "presence", "is disconnected"),
+        candidate("goro", "presence", "is offline"),
+        candidate("dana", "language", no_language),
+        candidate("hana", "language", no_language),
     ];
     let summary = "of the agents in reach it is kept from 4 by presence, 2 by language, 1 by capacity, 1 by declined";
     ExplainChatResponse {
-        chat: Some(catalan()),
+        chat: Some(catalan_chat()),
         events: vec![
             event(50, "arrived", "", "", Vec::new()),
             event(50, "offered", "ana", "", first),
@@ -250,29 +251,29 @@ fn story() -> ExplainChatResponse {
             event(10, "offer timed out", "eli", "", Vec::new()),
         ],
         candidates: now,
-        log_index: index(0),
+        log_index: index_before(0),
         waits: Some(WaitReasons {
             summary: summary.to_owned(),
             next_step: Some(NextStep {
-                at_ms: at(70),
+                at_ms: time_after(70),
                 agents: 2,
                 agents_at_work: 1,
                 changes: vec!["language level working".to_owned()],
             }),
             ..Default::default()
         }),
-        at_ms: at(0),
+        at_ms: time_after(0),
     }
 }
 
-fn status(node_id: u64) -> ClusterStatusResponse {
+fn fixture_status(node_id: u64) -> ClusterStatusResponse {
     let member = |node_id: u64, region: &str, agents, behind| Member {
         node_id,
         region_id: region.to_owned(),
         peer_address: format!("127.48.0.{node_id}:7101"),
         voter: true,
         leader: node_id == 1,
-        matched_index: index(behind),
+        matched_index: index_before(behind),
         agents,
         ..Default::default()
     };
@@ -281,9 +282,9 @@ fn status(node_id: u64) -> ClusterStatusResponse {
         node_id,
         leader_id: 1,
         term: 7,
-        last_log_index: index(0),
-        committed_index: index(0),
-        applied_index: index(0),
+        last_log_index: index_before(0),
+        committed_index: index_before(0),
+        applied_index: index_before(0),
         snapshot_index: 48_000,
         members: vec![
             member(1, "eu", 2, 0),
@@ -299,13 +300,13 @@ fn status(node_id: u64) -> ClusterStatusResponse {
     }
 }
 
-fn examined() -> ExamineResponse {
-    let finding = |severity: Severity, kind: &str, id: &str, what: &str, cure: &str| Finding {
+fn fixture_diagnostics() -> ExamineResponse {
+    let finding = |severity: Severity, kind: &str, id: &str, what: &str, fix: &str| Finding {
         severity: severity.into(),
         kind: kind.to_owned(),
         id: id.to_owned(),
         what: what.to_owned(),
-        cure: cure.to_owned(),
+        cure: fix.to_owned(),
     };
     let findings = vec![
         finding(
@@ -331,8 +332,8 @@ fn examined() -> ExamineResponse {
         ),
     ];
     ExamineResponse {
-        log_index: index(0),
-        now_ms: at(0),
+        log_index: index_before(0),
+        now_ms: time_after(0),
         findings,
         took_ms: 0,
     }
