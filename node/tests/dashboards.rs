@@ -1,8 +1,9 @@
-//! What `deploy/observe` ships, held against real nodes and a real Prometheus: every query of every dashboard and alert is asked,
-//! and must be answered of what there is. `REWRITE=1 cargo test --test dashboards` writes the table of metrics in
-//! docs/observability.md anew.
+//! Tests `deploy/observe` against real nodes and a real Prometheus. Every dashboard and alert query
+//! must use existing metrics.
+//!
+//! `REWRITE=1 cargo test --test dashboards` regenerates the metrics table in docs/observability.md.
 
-#[allow(dead_code)] // each test uses its part
+#[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 mod prometheus;
 
@@ -20,9 +21,10 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 
-/// A minute of the log must end before replicas can be compared, and nodes measure their distance for a while.
-const PATIENCE: Duration = Duration::from_secs(120);
-/// What Grafana puts in place of its variables.
+/// Replicas are compared only after a full minute of log, and round-trip measurements also take
+/// time.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Values for Grafana's variables.
 const VARIABLES: [(&str, &str); 3] = [
     ("$__rate_interval", "10s"),
     ("$cluster", "meridian"),
@@ -33,31 +35,31 @@ fn project() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-fn read(path: impl AsRef<Path>) -> String {
+fn read_project_file(path: impl AsRef<Path>) -> String {
     let path = project().join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
 /// A query of a panel, and the labels that name its lines.
 struct Query {
-    place: String,
+    panel: String,
     expression: String,
     legend: Vec<String>,
 }
 
-/// Every query of every dashboard; panels must say what they show, and in what.
-fn panels() -> Vec<Query> {
+/// Returns all dashboard queries. Asserts that each panel has a description and a unit.
+fn panel_queries() -> Vec<Query> {
     let mut queries = Vec::new();
     let files = std::fs::read_dir(project().join("deploy/observe/dashboards")).expect("dashboards");
     for file in files {
         let path = file.expect("a file").path();
-        let board: Value = serde_json::from_str(&read(&path)).expect("JSON");
+        let board: Value = serde_json::from_str(&read_project_file(&path)).expect("JSON");
         for panel in board["panels"].as_array().expect("panels") {
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             let place = format!("{}: {}", text(&board["title"]), text(&panel["title"]));
             assert!(
                 text(&panel["description"]).len() > 5,
-                "{place} says nothing"
+                "{place} has no description"
             );
             let unit = &panel["fieldConfig"]["defaults"]["unit"];
             assert!(!text(unit).is_empty(), "{place} has no unit");
@@ -70,7 +72,7 @@ fn panels() -> Vec<Query> {
                 let labels = legend.split("{{").skip(1);
                 let labels = labels.filter_map(|rest| Some(rest.split_once("}}")?.0.to_owned()));
                 queries.push(Query {
-                    place: place.clone(),
+                    panel: place.clone(),
                     expression,
                     legend: labels.collect(),
                 });
@@ -80,14 +82,14 @@ fn panels() -> Vec<Query> {
     queries
 }
 
-/// A visitor who comes by another node each time.
-async fn arrives(
+/// Starts a chat, on a different node each time.
+async fn start_next_chat(
     nodes: &[Channel],
     number: &mut usize,
     language: &str,
 ) -> (VisitorServiceClient<Channel>, String) {
     *number += 1;
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         request_id: format!("c{number}"),
         visitor_id: format!("c{number}"),
         queue_id: "support".into(),
@@ -95,30 +97,30 @@ async fn arrives(
         ..Default::default()
     };
     let mut visitor = VisitorServiceClient::new(nodes[*number % nodes.len()].clone());
-    let started = visitor.start_chat(ask).await.expect("a chat").into_inner();
-    (visitor, started.chat.expect("it").chat_id)
+    let started = visitor.start_chat(request).await.expect("a chat").into_inner();
+    (visitor, started.chat.expect("present").chat_id)
 }
 
-async fn ends(anna: &mut Desktop, chat_id: String) {
+async fn end_chat(anna: &mut Desktop, chat_id: String) {
     anna.act(Action::EndChat(EndChat { chat_id })).await;
     assert_eq!(anna.reply().await.code, 0);
 }
 
-/// Visitors come and go and are answered, until it is aborted.
-async fn traffic(nodes: Vec<Channel>, mut anna: Desktop) {
+/// Starts, answers and abandons chats until aborted.
+async fn generate_traffic(nodes: Vec<Channel>, mut anna: Desktop) {
     let mut number = 0;
     anna.be_available().await;
-    // Nobody speaks it: this one waits on.
-    arrives(&nodes, &mut number, "fi").await;
+    // No agent speaks Finnish, so this chat keeps waiting.
+    start_next_chat(&nodes, &mut number, "fi").await;
     loop {
-        arrives(&nodes, &mut number, "en-GB").await;
+        start_next_chat(&nodes, &mut number, "en-GB").await;
         let first = anna.accept_next().await;
-        // The second waits for the end of the first, and is told how long.
-        arrives(&nodes, &mut number, "en").await;
-        ends(&mut anna, first).await;
+        // The second chat waits for the first to end, and gets an estimated wait.
+        start_next_chat(&nodes, &mut number, "en").await;
+        end_chat(&mut anna, first).await;
         let second = anna.accept_next().await;
-        ends(&mut anna, second).await;
-        let (mut visitor, chat_id) = arrives(&nodes, &mut number, "fi").await;
+        end_chat(&mut anna, second).await;
+        let (mut visitor, chat_id) = start_next_chat(&nodes, &mut number, "fi").await;
         let leave = LeaveChatRequest {
             request_id: format!("leave {chat_id}"),
             chat_id,
@@ -129,7 +131,7 @@ async fn traffic(nodes: Vec<Channel>, mut anna: Desktop) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_panel_and_alert_asks_for_what_there_is() {
+async fn panels_and_alerts_query_existing_metrics() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_cluster::free_ports(4).expect("ports");
     let metrics = |id: u64| {
@@ -146,20 +148,20 @@ async fn every_panel_and_alert_asks_for_what_there_is() {
     let anna = world::agent("anna", "r1", "en", 1);
     world::put(&nodes, world::always_open(queue, vec![anna])).await;
     let anna = Desktop::open_at(&nodes, 0).await;
-    let ways = nodes.iter().map(|n: &Process| n.channel.clone()).collect();
-    let mut traffic = tokio::spawn(traffic(ways, anna));
+    let channels = nodes.iter().map(|n: &Process| n.channel.clone()).collect();
+    let mut traffic = tokio::spawn(generate_traffic(channels, anna));
     let prometheus = Prometheus::start(dir.path(), ports[0], &ports[1..]).await;
 
-    // Until every panel shows something.
+    // Poll until every panel has data.
     let began = Instant::now();
-    let mut left = panels();
+    let mut left = panel_queries();
     assert!(left.len() > 50, "{} queries", left.len());
     while !left.is_empty() {
         let mut empty = Vec::new();
         for query in left {
             let series = prometheus.query(&query.expression).await;
             let series =
-                series.unwrap_or_else(|e| panic!("{}: {e}: {}", query.place, query.expression));
+                series.unwrap_or_else(|e| panic!("{}: {e}: {}", query.panel, query.expression));
             match series.iter().find(|s| s.value.is_finite()) {
                 None => empty.push(query),
                 Some(shown) => {
@@ -167,17 +169,17 @@ async fn every_panel_and_alert_asks_for_what_there_is() {
                         .legend
                         .iter()
                         .find(|label| !shown.labels.contains_key(*label));
-                    assert_eq!(lacks, None, "{}: no such label in {shown:?}", query.place);
+                    assert_eq!(lacks, None, "{}: no such label in {shown:?}", query.panel);
                 }
             }
         }
         left = empty;
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             let left: Vec<_> = left
                 .iter()
-                .map(|q| format!("{}: {}", q.place, q.expression))
+                .map(|q| format!("{}: {}", q.panel, q.expression))
                 .collect();
-            panic!("nothing is shown by\n{}", left.join("\n"));
+            panic!("no data for\n{}", left.join("\n"));
         }
         tokio::select! {
             ended = &mut traffic => panic!("traffic ended: {ended:?}"),
@@ -185,7 +187,7 @@ async fn every_panel_and_alert_asks_for_what_there_is() {
         }
     }
 
-    let tested = read("deploy/observe/alerts_test.yml");
+    let tested = read_project_file("deploy/observe/alerts_test.yml");
     for alert in prometheus.alerts().await {
         let name = alert["name"].as_str().expect("a name");
         assert_eq!(alert["health"], "ok", "{name}: {alert}");
@@ -197,72 +199,73 @@ async fn every_panel_and_alert_asks_for_what_there_is() {
         assert!(alert["annotations"]["summary"].is_string(), "{name}");
         let runbook = alert["annotations"]["runbook_url"].as_str().expect(name);
         assert!(
-            read(runbook).starts_with(&format!("# {name}\n")),
+            read_project_file(runbook).starts_with(&format!("# {name}\n")),
             "{runbook}"
         );
         let cases = tested.matches(&format!("alertname: {name}\n")).count();
         assert_eq!(cases, 1, "{name} has no test that it fires");
-        // Where all is well it is silent, so each of its metrics is asked for by itself, with all its labels.
+        // An alert returns nothing on a healthy cluster, so query each of its metrics and labels
+        // separately.
         for selector in selectors(alert["query"].as_str().expect("a query")) {
-            // These nodes have no certificates; `cli/tests/tls.rs` reads it of one that has.
+            // These nodes have no certificates. `cli/tests/tls.rs` covers this metric.
             if selector.starts_with("meridian_certificate_left_seconds") {
                 continue;
             }
-            until_told(&prometheus, &selector, began).await;
+            wait_for_series(&prometheus, &selector, began).await;
         }
         assert_ne!(alert["state"], "firing", "{alert}");
     }
-    documented(&prometheus, &ports[1..]).await;
+    check_metrics_documented(&prometheus, &ports[1..]).await;
     traffic.abort();
 }
 
-async fn until_told(prometheus: &Prometheus, selector: &str, began: Instant) {
+async fn wait_for_series(prometheus: &Prometheus, selector: &str, began: Instant) {
     while prometheus
         .query(selector)
         .await
         .expect("a query")
         .is_empty()
     {
-        assert!(began.elapsed() < PATIENCE, "there is no {selector}");
+        assert!(began.elapsed() < TIMEOUT, "there is no {selector}");
         sleep(Duration::from_millis(500)).await;
     }
 }
 
 const TABLE: (&str, &str) = ("<!-- metrics -->\n", "<!-- end of metrics -->\n");
 
-/// Kind, help and labels of every metric by name, as seen so far: some are told only after something happened.
-type Metrics = BTreeMap<String, (String, String, BTreeSet<String>)>;
+/// Type, help and labels of each metric seen so far, by name. Some appear only after an event.
+type MetricCatalog = BTreeMap<String, (String, String, BTreeSet<String>)>;
 
-/// The table in docs/observability.md tells every metric, as nodes do.
-async fn documented(prometheus: &Prometheus, nodes: &[std::net::SocketAddr]) {
+/// Checks that the table in docs/observability.md matches the metrics that nodes export.
+async fn check_metrics_documented(prometheus: &Prometheus, nodes: &[std::net::SocketAddr]) {
     let began = Instant::now();
     let path = "docs/observability.md";
-    let text = read(path);
+    let text = read_project_file(path);
     let (before, rest) = text.split_once(TABLE.0).expect("where the table begins");
     let (written, after) = rest.split_once(TABLE.1).expect("where the table ends");
     let written: BTreeSet<_> = written.lines().map(str::to_owned).collect();
-    let mut metrics = Metrics::new();
+    let mut metrics = MetricCatalog::new();
     loop {
-        look(&mut metrics, prometheus, nodes).await;
-        let told = table(&metrics);
-        let lines: BTreeSet<_> = told.lines().map(str::to_owned).collect();
+        scrape_catalog(&mut metrics, prometheus, nodes).await;
+        let generated = render_metrics_table(&metrics);
+        let lines: BTreeSet<_> = generated.lines().map(str::to_owned).collect();
         if lines == written {
             return;
         }
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             if std::env::var_os("REWRITE").is_some() {
-                let text = format!("{before}{}{told}{}{after}", TABLE.0, TABLE.1);
+                let text = format!("{before}{}{generated}{}{after}", TABLE.0, TABLE.1);
                 std::fs::write(project().join(path), text).expect("written");
                 return;
             }
             let differ: Vec<_> = lines.symmetric_difference(&written).collect();
-            panic!("REWRITE=1 writes the table in {path} anew: {differ:#?}");
+            panic!("the table in {path} is out of date; regenerate it with REWRITE=1: {differ:#?}");
         }
         sleep(Duration::from_millis(500)).await;
     }
 }
 
-async fn look(metrics: &mut Metrics, prometheus: &Prometheus, nodes: &[std::net::SocketAddr]) {
+async fn scrape_catalog(metrics: &mut MetricCatalog, prometheus: &Prometheus, nodes: &[std::net::SocketAddr]) {
     for node in nodes {
         let page = prometheus::get(*node, "/metrics").await;
         for line in page.lines() {
@@ -278,8 +281,8 @@ async fn look(metrics: &mut Metrics, prometheus: &Prometheus, nodes: &[std::net:
             }
         }
     }
-    // On every metric.
-    let who = [
+    // Labels common to all metrics.
+    let common = [
         "__name__",
         "instance",
         "job",
@@ -293,13 +296,13 @@ async fn look(metrics: &mut Metrics, prometheus: &Prometheus, nodes: &[std::net:
         let series = prometheus.query(&format!("{name}{suffix}")).await;
         for series in series.expect("a query") {
             let own = series.labels.into_keys();
-            labels.extend(own.filter(|label| !who.contains(&label.as_str())));
+            labels.extend(own.filter(|label| !common.contains(&label.as_str())));
         }
     }
 }
 
-fn table(metrics: &Metrics) -> String {
-    let mut table = String::from("| metric | kind | labels | what it tells |\n|---|---|---|---|\n");
+fn render_metrics_table(metrics: &MetricCatalog) -> String {
+    let mut table = String::from("| metric | kind | labels | description |\n|---|---|---|---|\n");
     for (name, (kind, help, labels)) in metrics {
         let labels: Vec<_> = labels.iter().map(|label| format!("`{label}`")).collect();
         table += &format!("| `{name}` | {kind} | {} | {help} |\n", labels.join(", "));
@@ -313,11 +316,11 @@ fn every_alert_fires_when_it_should_and_not_before() {
     promtool(&["test", "rules", "deploy/observe/alerts_test.yml"]);
 }
 
-/// No collector can be had here, so what it would refuse first is looked for: pipelines of what is not there, and the reverse.
+/// No real collector is available, so check only that pipelines use exactly the defined components.
 #[test]
-fn the_collectors_pipelines_are_of_what_it_has() {
+fn collector_pipelines_match_its_components() {
     let config: Value =
-        serde_saphyr::from_str(&read("deploy/observe/collector.yaml")).expect("YAML");
+        serde_saphyr::from_str(&read_project_file("deploy/observe/collector.yaml")).expect("YAML");
     let names = |value: &Value| -> BTreeSet<String> {
         let map = value.as_object().expect("a map");
         map.keys().cloned().collect()

@@ -1,4 +1,4 @@
-//! A real node as its operators see it: what Prometheus scrapes, health, reflection, and the administration calls.
+//! Tests a real node's metrics, health checks, reflection and admin calls.
 
 use std::time::Duration;
 
@@ -19,21 +19,21 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 use tonic_types::StatusExt as _;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-struct Alone {
+struct SingleNodeFixture {
     node: Node,
     channel: Channel,
     dir: tempfile::TempDir,
-    _turn: MutexGuard<'static, ()>,
+    _guard: MutexGuard<'static, ()>,
 }
 
-/// Metrics are counted by process, so the tests here run one after the other.
-static TURN: Mutex<()> = Mutex::const_new(());
+/// Serializes these tests, because metrics are global to the process.
+static TEST_LOCK: Mutex<()> = Mutex::const_new(());
 
-impl Alone {
+impl SingleNodeFixture {
     async fn start() -> Self {
-        let turn = TURN.lock().await;
+        let guard = TEST_LOCK.lock().await;
         let dir = tempfile::tempdir().expect("a directory");
         let settings = NodeSettings {
             node_id: 1,
@@ -55,7 +55,7 @@ impl Alone {
             node,
             channel,
             dir,
-            _turn: turn,
+            _guard: guard,
         }
     }
 
@@ -67,38 +67,38 @@ impl Alone {
         SupervisorServiceClient::new(self.channel.clone())
     }
 
-    /// Forms a cluster of one and waits until agents are let in.
-    async fn form(&self) {
+    /// Initializes a single-node cluster and waits until it accepts agents.
+    async fn initialize(&self) {
         let member = Member {
             node_id: 1,
             region_id: "eu".into(),
             peer_address: self.node.peer_listen.to_string(),
             ..Default::default()
         };
-        let ask = InitializeClusterRequest {
+        let request = InitializeClusterRequest {
             members: vec![member],
         };
         self.admin()
-            .initialize_cluster(ask)
+            .initialize_cluster(request)
             .await
             .expect("a cluster");
         let mut ready = self.node.driver().readiness();
-        let joined = timeout(PATIENCE, ready.wait_for(|ready| *ready)).await;
+        let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
         joined.expect("in time").expect("a driver");
     }
 
-    async fn page(&self, path: &str) -> String {
+    async fn http_get(&self, path: &str) -> String {
         let at = self.node.metrics_listen.expect("an address");
         let mut stream = tokio::net::TcpStream::connect(at).await.expect("HTTP");
-        let ask = format!("GET {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n");
-        stream.write_all(ask.as_bytes()).await.expect("asked");
+        let request = format!("GET {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.expect("sent");
         let mut page = String::new();
         stream.read_to_string(&mut page).await.expect("a page");
         page
     }
 }
 
-fn world() -> Configuration {
+fn minimal_config() -> Configuration {
     Configuration {
         workspace: Some(Workspace {
             name: "test".into(),
@@ -130,7 +130,7 @@ fn world() -> Configuration {
     }
 }
 
-fn apply(request_id: &str, put: Configuration) -> ApplyRequest {
+fn apply_request(request_id: &str, put: Configuration) -> ApplyRequest {
     ApplyRequest {
         request_id: request_id.into(),
         actor: "test".into(),
@@ -154,18 +154,18 @@ fn field(status: &Status) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_is_measured_under_the_names_dashboards_use() {
-    let alone = Alone::start().await;
-    let why = alone.page("/readyz").await;
+async fn exports_the_metrics_that_dashboards_use() {
+    let fixture = SingleNodeFixture::start().await;
+    let why = fixture.http_get("/readyz").await;
     assert!(why.starts_with("HTTP/1.1 503"), "{why}");
     assert!(
         why.contains("not ready: it belongs to no cluster yet: `meridian cluster init`"),
         "{why}"
     );
-    alone.form().await;
-    alone
+    fixture.initialize().await;
+    fixture
         .admin()
-        .apply(apply("a", world()))
+        .apply(apply_request("a", minimal_config()))
         .await
         .expect("applied");
     let chat = StartChatRequest {
@@ -175,7 +175,7 @@ async fn everything_is_measured_under_the_names_dashboards_use() {
         languages: vec!["en".into()],
         ..Default::default()
     };
-    let mut visitor = VisitorServiceClient::new(alone.channel.clone());
+    let mut visitor = VisitorServiceClient::new(fixture.channel.clone());
     let given_up = StartChatRequest {
         request_id: "d".into(),
         ..chat.clone()
@@ -183,12 +183,12 @@ async fn everything_is_measured_under_the_names_dashboards_use() {
     let given_up = visitor.start_chat(given_up).await.expect("a chat");
     let leave = LeaveChatRequest {
         request_id: "e".into(),
-        chat_id: given_up.into_inner().chat.expect("it").chat_id,
+        chat_id: given_up.into_inner().chat.expect("present").chat_id,
     };
     visitor.leave_chat(leave).await.expect("the visitor leaves");
     let chat = visitor.start_chat(chat).await.expect("a chat").into_inner();
     let watch = WatchChatRequest {
-        chat_id: chat.chat.expect("it").chat_id,
+        chat_id: chat.chat.expect("present").chat_id,
     };
     let mut stream = visitor.watch_chat(watch).await.expect("open").into_inner();
     stream
@@ -197,10 +197,10 @@ async fn everything_is_measured_under_the_names_dashboards_use() {
         .expect("a message")
         .expect("the chat");
 
-    assert!(alone.page("/readyz").await.starts_with("HTTP/1.1 200"));
-    let page = alone.page("/metrics").await;
-    // Every line tells which node speaks.
-    let who = r#"meridian_cluster="test",meridian_node="1",meridian_region="eu"}"#;
+    assert!(fixture.http_get("/readyz").await.starts_with("HTTP/1.1 200"));
+    let page = fixture.http_get("/metrics").await;
+    // Every series has labels that identify the node.
+    let node_labels = r#"meridian_cluster="test",meridian_node="1",meridian_region="eu"}"#;
     for line in [
         r#"meridian_chats{phase="waiting",queue="q",} 1"#,
         r#"meridian_chats{phase="tracked",queue="q",} 0"#,
@@ -219,17 +219,17 @@ async fn everything_is_measured_under_the_names_dashboards_use() {
         r#"meridian_sessions{} 0"#,
         r#"meridian_chats_accepted_total{} 2"#,
     ] {
-        let line = line.replace('}', who);
+        let line = line.replace('}', node_labels);
         assert!(page.lines().any(|l| l == line), "no '{line}' in\n{page}");
     }
     for (method, calls) in [("AdminService/Apply", 1), ("VisitorService/StartChat", 2)] {
         let labels = format!(
-            r#"rpc_method="livechat.v1.{method}",rpc_response_status_code="OK",rpc_system_name="grpc",{who} {calls}"#
+            r#"rpc_method="livechat.v1.{method}",rpc_response_status_code="OK",rpc_system_name="grpc",{node_labels} {calls}"#
         );
         let line = format!("rpc_server_call_duration_seconds_count{{{labels}");
         assert!(page.lines().any(|l| l == line), "no '{line}' in\n{page}");
     }
-    // How many entries there are is Raft's business.
+    // The number of entries depends on Raft, so do not check it.
     assert!(
         page.contains("\nmeridian_apply_duration_seconds_count{"),
         "{page}"
@@ -237,20 +237,20 @@ async fn everything_is_measured_under_the_names_dashboards_use() {
 
     drop(stream);
     let unwatched = async {
-        while alone.node.driver().subscriptions().counts().0 > 0 {
+        while fixture.node.driver().subscriptions().counts().0 > 0 {
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, unwatched)
+    timeout(TIMEOUT, unwatched)
         .await
-        .expect("the stream is let go");
-    alone.node.stop().await;
+        .expect("the stream is released");
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_follows_readiness_service_by_service() {
-    let alone = Alone::start().await;
-    let mut health = HealthClient::new(alone.channel.clone());
+    let fixture = SingleNodeFixture::start().await;
+    let mut health = HealthClient::new(fixture.channel.clone());
     let mut check = async |service: &str| {
         let service = service.to_owned();
         let answer = health.check(HealthCheckRequest { service }).await;
@@ -269,39 +269,39 @@ async fn health_follows_readiness_service_by_service() {
             .code(),
         Code::NotFound
     );
-    let ask = HealthCheckRequest {
+    let request = HealthCheckRequest {
         service: "livechat.v1.SupervisorService".into(),
     };
-    let mut watch = HealthClient::new(alone.channel.clone())
-        .watch(ask)
+    let mut watch = HealthClient::new(fixture.channel.clone())
+        .watch(request)
         .await
         .expect("a watch")
         .into_inner();
     let mut next = async || {
-        let told = timeout(PATIENCE, watch.message()).await.expect("in time");
-        told.expect("a message").expect("a status").status()
+        let response = timeout(TIMEOUT, watch.message()).await.expect("in time");
+        response.expect("a message").expect("a status").status()
     };
     assert_eq!(next().await, ServingStatus::NotServing);
-    alone.form().await;
+    fixture.initialize().await;
     assert_eq!(next().await, ServingStatus::Serving);
-    // Raft has ended, or the node was cut off.
-    alone.node.driver().set_not_ready();
+    // Simulate a Raft shutdown or an isolated node.
+    fixture.node.driver().set_not_ready();
     assert_eq!(next().await, ServingStatus::NotServing);
-    alone.node.stop().await;
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reflection_tells_the_public_api_and_nothing_else() {
-    let alone = Alone::start().await;
+async fn reflection_lists_only_the_public_api() {
+    let fixture = SingleNodeFixture::start().await;
     let services = ["grpc.reflection.v1", "grpc.reflection.v1alpha"];
-    let told = (
-        reflected::v1(alone.channel.clone()).await,
-        reflected::v1alpha(alone.channel.clone()).await,
+    let response = (
+        reflected::v1(fixture.channel.clone()).await,
+        reflected::v1alpha(fixture.channel.clone()).await,
     );
-    for (told, own) in [told.0, told.1].into_iter().zip(services) {
+    for (response, own) in [response.0, response.1].into_iter().zip(services) {
         let own = format!("{own}.ServerReflection");
         assert_eq!(
-            told,
+            response,
             [
                 own.as_str(),
                 "grpc.health.v1.Health",
@@ -317,10 +317,10 @@ async fn reflection_tells_the_public_api_and_nothing_else() {
             .collect::<Vec<_>>()
         );
     }
-    alone.node.stop().await;
+    fixture.node.stop().await;
 }
 
-/// Asks for the list of services, in each version.
+/// Lists the services with each version of the reflection API.
 mod reflected {
     use super::*;
 
@@ -355,33 +355,33 @@ mod reflected {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeated_apply_tells_where_it_took_effect() {
-    let alone = Alone::start().await;
-    alone.form().await;
-    let mut admin = alone.admin();
-    let first = admin.apply(apply("one", world())).await.expect("applied");
+async fn retried_apply_returns_the_original_index() {
+    let fixture = SingleNodeFixture::start().await;
+    fixture.initialize().await;
+    let mut admin = fixture.admin();
+    let first = admin.apply(apply_request("one", minimal_config())).await.expect("applied");
     let first = first.into_inner();
     assert!(!first.already_applied && first.log_index > 0 && !first.changes.is_empty());
-    let mut changed = world();
+    let mut changed = minimal_config();
     changed.queues[0].offer_timeout_ms = 30_000;
-    let second = admin.apply(apply("two", changed.clone())).await;
+    let second = admin.apply(apply_request("two", changed.clone())).await;
     let second = second.expect("applied").into_inner();
     assert_eq!(second.changes[0].fields, ["offer_timeout: 20s -> 30s"]);
-    // The first again, its answer lost: it must not undo the second.
-    let again = admin.apply(apply("one", world())).await.expect("answered");
+    // A retry of the first request must not undo the second.
+    let again = admin.apply(apply_request("one", minimal_config())).await.expect("answered");
     let again = again.into_inner();
     assert!(again.already_applied && again.changes.is_empty());
     assert_eq!(again.log_index, first.log_index);
     let mut pages = Vec::new();
     let mut page_token = String::new();
     loop {
-        let ask = GetConfigurationRequest {
+        let request = GetConfigurationRequest {
             page_size: 2,
             page_token,
             ..Default::default()
         };
         let page = admin
-            .get_configuration(ask)
+            .get_configuration(request)
             .await
             .expect("a page")
             .into_inner();
@@ -402,24 +402,24 @@ async fn a_repeated_apply_tells_where_it_took_effect() {
     assert_eq!(whole.regions, pages[0].regions);
     assert_eq!(whole.schedules, pages[1].schedules);
 
-    let refused = admin.apply(apply("one", Configuration::default())).await;
-    assert_eq!(reason(&refused.expect_err("another request")), "CONFLICT");
+    let rejected = admin.apply(apply_request("one", Configuration::default())).await;
+    assert_eq!(reason(&rejected.expect_err("another request")), "CONFLICT");
     let prune = ApplyRequest {
         request_id: "three".into(),
         prune: true,
         ..Default::default()
     };
-    let refused = admin.apply(prune).await.expect_err("no put");
-    assert_eq!(field(&refused), "prune");
-    alone.node.stop().await;
+    let rejected = admin.apply(prune).await.expect_err("no put");
+    assert_eq!(field(&rejected), "prune");
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_there_is_told_by_its_field() {
-    let alone = Alone::start().await;
-    alone.form().await;
-    let (mut admin, mut supervisor) = (alone.admin(), alone.supervisor());
-    admin.apply(apply("a", world())).await.expect("applied");
+async fn errors_name_the_unknown_or_invalid_field() {
+    let fixture = SingleNodeFixture::start().await;
+    fixture.initialize().await;
+    let (mut admin, mut supervisor) = (fixture.admin(), fixture.supervisor());
+    admin.apply(apply_request("a", minimal_config())).await.expect("applied");
 
     let unknown = [
         admin.promote(PromoteRequest { node_id: 9 }).await.map(drop),
@@ -451,13 +451,13 @@ async fn what_is_not_there_is_told_by_its_field() {
     ];
     let fields: Vec<_> = unknown
         .into_iter()
-        .map(|refused| {
-            let refused = refused.expect_err("unknown");
+        .map(|rejected| {
+            let rejected = rejected.expect_err("unknown");
             assert_eq!(
-                (refused.code(), reason(&refused)),
+                (rejected.code(), reason(&rejected)),
                 (Code::NotFound, "UNKNOWN".into())
             );
-            field(&refused)
+            field(&rejected)
         })
         .collect();
     assert_eq!(
@@ -497,15 +497,15 @@ async fn what_is_not_there_is_told_by_its_field() {
     ];
     let fields: Vec<_> = wrong
         .into_iter()
-        .map(|refused| {
-            let refused = refused.expect_err("wrong");
-            assert_eq!(refused.code(), Code::InvalidArgument);
-            field(&refused)
+        .map(|rejected| {
+            let rejected = rejected.expect_err("wrong");
+            assert_eq!(rejected.code(), Code::InvalidArgument);
+            field(&rejected)
         })
         .collect();
     assert_eq!(fields, ["presence", "phase", "consistency", "page_token"]);
 
-    // Out already, so a repeat succeeds.
+    // Removing a non-member succeeds, so that retries are safe.
     let gone = admin
         .remove_member(RemoveMemberRequest { node_id: 9 })
         .await;
@@ -514,24 +514,24 @@ async fn what_is_not_there_is_told_by_its_field() {
         .remove_member(RemoveMemberRequest { node_id: 1 })
         .await;
     assert_eq!(reason(&last.expect_err("the last voter")), "CONFLICT");
-    alone.node.stop().await;
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_tells_what_is_removed() {
-    let alone = Alone::start().await;
-    alone.form().await;
-    let mut admin = alone.admin();
-    admin.apply(apply("a", world())).await.expect("applied");
-    let mut watch = alone
+async fn watch_reports_removals() {
+    let fixture = SingleNodeFixture::start().await;
+    fixture.initialize().await;
+    let mut admin = fixture.admin();
+    admin.apply(apply_request("a", minimal_config())).await.expect("applied");
+    let mut watch = fixture
         .supervisor()
         .watch_queues(WatchQueuesRequest::default())
         .await
         .expect("a watch")
         .into_inner();
     let mut next = async || {
-        let told = timeout(PATIENCE, watch.message()).await.expect("in time");
-        told.expect("a message").expect("a queue")
+        let response = timeout(TIMEOUT, watch.message()).await.expect("in time");
+        response.expect("a message").expect("a queue")
     };
     let first = next().await;
     assert!(first.queue_id == "q" && !first.removed && first.log_index > 0);
@@ -544,21 +544,21 @@ async fn a_watch_tells_what_is_removed() {
     let gone = next().await;
     assert!(gone.queue_id == "q" && gone.removed, "{gone:?}");
     assert!(gone.log_index >= removed.log_index);
-    alone.node.stop().await;
+    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_that_finds_a_full_disk_fails_at_once_with_the_reason() {
-    let alone = Alone::start().await;
-    alone.form().await;
+async fn snapshot_fails_fast_on_a_full_disk() {
+    let fixture = SingleNodeFixture::start().await;
+    fixture.initialize().await;
     let file = "data/snapshots/1-incoming-0.tmp";
-    std::os::unix::fs::symlink("/dev/full", alone.dir.path().join(file)).expect("a link");
-    let mut admin = alone.admin();
-    let refused = timeout(PATIENCE, admin.snapshot(SnapshotRequest {})).await;
-    let refused = refused.expect("at once").expect_err("the disk is full");
-    assert!(refused.message().contains("No space left"), "{refused}");
-    assert_eq!(reason(&refused), "INTERNAL");
-    // There is room again.
+    std::os::unix::fs::symlink("/dev/full", fixture.dir.path().join(file)).expect("a link");
+    let mut admin = fixture.admin();
+    let rejected = timeout(TIMEOUT, admin.snapshot(SnapshotRequest {})).await;
+    let rejected = rejected.expect("at once").expect_err("the disk is full");
+    assert!(rejected.message().contains("No space left"), "{rejected}");
+    assert_eq!(reason(&rejected), "INTERNAL");
+    // The disk has space again.
     let written = admin.snapshot(SnapshotRequest {}).await.expect("written");
     assert!(written.into_inner().log_index > 0);
 }
