@@ -5,8 +5,8 @@ mod cluster;
 
 use std::time::{Duration, Instant};
 
-use cluster::world::{agent, always_open, put};
-use cluster::{Process, persist, start, until};
+use cluster::world::{support_agent, always_open, apply_config};
+use cluster::{Process, retry_on_nodes, start_cluster, wait_until};
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -38,11 +38,11 @@ async fn start_chat(node: &Process, request_id: &str) -> Result<StartChatRespons
 #[tokio::test]
 async fn isolated_node_reports_staleness_and_rejects_writes() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
-    let anna = agent("anna", "r1", "en", 1);
-    put(&nodes, always_open(Queue::default(), vec![anna])).await;
+    let mut nodes = start_cluster(dir.path()).await;
+    let anna = support_agent("anna", "r1", "en", 1);
+    apply_config(&nodes, always_open(Queue::default(), vec![anna])).await;
     let channels = [nodes[0].channel.clone()];
-    let first = persist(&channels, 0, async |_| start_chat(&nodes[0], "first").await);
+    let first = retry_on_nodes(&channels, 0, async |_| start_chat(&nodes[0], "first").await);
     let first = first.await.expect("the chat starts");
     assert_eq!(stale_ms(&list_local_chats(&nodes[0]).await), None);
 
@@ -64,7 +64,7 @@ async fn isolated_node_reports_staleness_and_rejects_writes() {
         "{:?}",
         began.elapsed()
     );
-    until("the node detects its isolation", async || {
+    wait_until("the node detects its isolation", async || {
         stale_ms(&list_local_chats(&nodes[0]).await).is_some()
     })
     .await;
@@ -98,11 +98,11 @@ async fn isolated_node_reports_staleness_and_rejects_writes() {
     );
 
     nodes[1].restart();
-    until("writes commit again", async || {
+    wait_until("writes commit again", async || {
         start_chat(&nodes[0], "second").await.is_ok()
     })
     .await;
-    until("the node is no longer isolated", async || {
+    wait_until("the node is no longer isolated", async || {
         stale_ms(&list_local_chats(&nodes[0]).await).is_none()
     })
     .await;

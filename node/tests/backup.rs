@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use cluster::world::{agent, always_open, put};
-use cluster::{Process, node, persist, start, until};
+use cluster::world::{support_agent, always_open, apply_config};
+use cluster::{Process, spawn_node, retry_on_nodes, start_cluster, wait_until};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::backup_request::Then;
 use meridian_proto::livechat::v1::backup_response::Part;
@@ -26,7 +26,7 @@ async fn start_chat(nodes: &[Process], request_id: &str) -> Chat {
         ..Default::default()
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
-    let started = persist(&channels, 0, async |channel| {
+    let started = retry_on_nodes(&channels, 0, async |channel| {
         VisitorServiceClient::new(channel).start_chat(request.clone()).await
     });
     let chat = started.await.expect("the chat starts").into_inner().chat;
@@ -34,7 +34,7 @@ async fn start_chat(nodes: &[Process], request_id: &str) -> Chat {
         consistency: Consistency::Linearizable.into(),
         chat_id: chat.expect("the chat").chat_id,
     };
-    let shown = persist(&channels, 0, async |channel| {
+    let shown = retry_on_nodes(&channels, 0, async |channel| {
         SupervisorServiceClient::new(channel)
             .get_chat(request.clone())
             .await
@@ -48,7 +48,7 @@ async fn leave_chat(nodes: &[Process], chat_id: &str) {
         request_id: format!("leave {chat_id}"),
         chat_id: chat_id.to_owned(),
     };
-    let left = persist(std::slice::from_ref(&nodes[0].channel), 0, async |channel| {
+    let left = retry_on_nodes(std::slice::from_ref(&nodes[0].channel), 0, async |channel| {
         VisitorServiceClient::new(channel).leave_chat(request.clone()).await
     });
     left.await.expect("the visitor leaves");
@@ -61,7 +61,7 @@ async fn phase(node: &Process, chat_id: &str) -> Option<ChatPhase> {
         chat_id: chat_id.to_owned(),
         then: None,
     };
-    let response = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+    let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         let mut client = SupervisorServiceClient::new(channel);
         client.explain_chat(request.clone()).await
     });
@@ -75,7 +75,7 @@ async fn phase(node: &Process, chat_id: &str) -> Option<ChatPhase> {
 /// Waits until a node reports `count` cluster origins, and returns them.
 async fn wait_for_origins(node: &Process, count: usize) -> Vec<Founding> {
     let fetch = async || node.status().await.map_or(vec![], |s| s.foundings);
-    until("the node reports its cluster origins", async || {
+    wait_until("the node reports its cluster origins", async || {
         fetch().await.len() == count
     })
     .await;
@@ -129,16 +129,16 @@ fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketAddr)
     let again = run_offline(&[how, first.as_flattened()].concat());
     assert!(!again.status.success());
     assert!(output_text(&again).contains("is not empty"), "{}", output_text(&again));
-    (node(dir, id, ports[0], ports[1], &[]), ports[1])
+    (spawn_node(dir, id, ports[0], ports[1], &[]), ports[1])
 }
 
 #[tokio::test]
 async fn restores_current_and_past_backups_as_new_clusters() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
-    let nodes = start(dir).await;
-    let anna = agent("anna", "r1", "en", 1);
-    put(&nodes, always_open(Queue::default(), vec![anna])).await;
+    let nodes = start_cluster(dir).await;
+    let anna = support_agent("anna", "r1", "en", 1);
+    apply_config(&nodes, always_open(Queue::default(), vec![anna])).await;
     let early = start_chat(&nodes, "early").await;
     let gone = start_chat(&nodes, "gone").await;
     leave_chat(&nodes, &gone.chat_id).await;
@@ -152,7 +152,7 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     let late = start_chat(&nodes, "late").await;
 
     let (now, then) = (dir.join("now.backup"), dir.join("then.backup"));
-    until("a follower has caught up", async || {
+    wait_until("a follower has caught up", async || {
         let status = nodes[2].status().await;
         status.is_some_and(|s| s.applied_index >= late.log_index)
     })
@@ -214,7 +214,7 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     let next = start_chat(std::slice::from_ref(&one), "next").await;
     assert_eq!(next.position, 3);
     let ports = meridian_cluster::free_ports(2).expect("ports");
-    let three = node(dir, 13, ports[0], ports[1], &[]);
+    let three = spawn_node(dir, 13, ports[0], ports[1], &[]);
     let add = async |id: u64, address: SocketAddr| {
         let member = Member {
             node_id: id,
@@ -233,12 +233,12 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     let old = before.members.iter().find(|m| m.node_id == 2);
     let old = old.expect("itself").peer_address.parse();
     add(2, old.expect("an address")).await;
-    until("the new node follows", async || {
+    wait_until("the new node follows", async || {
         let mut admin = AdminServiceClient::new(one.channel.clone());
         admin.promote(PromoteRequest { node_id: 13 }).await.is_ok()
     })
     .await;
-    until("the old node rejects the new cluster", async || {
+    wait_until("the old node rejects the new cluster", async || {
         let log = std::fs::read_to_string(dir.join("11.log")).unwrap_or_default();
         log.contains("belongs to another cluster of that name")
     })
@@ -265,15 +265,15 @@ async fn restores_current_and_past_backups_as_new_clusters() {
 async fn recovers_from_one_node_after_losing_the_majority() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
-    let mut nodes = start(dir).await;
-    let anna = agent("anna", "r1", "en", 1);
-    put(&nodes, always_open(Queue::default(), vec![anna])).await;
+    let mut nodes = start_cluster(dir).await;
+    let anna = support_agent("anna", "r1", "en", 1);
+    apply_config(&nodes, always_open(Queue::default(), vec![anna])).await;
     let mut chats = Vec::new();
     for n in 0..40 {
         chats.push(start_chat(&nodes, &format!("visit {n}")).await.chat_id);
     }
     leave_chat(&nodes, &chats[0]).await;
-    until("the survivor has caught up", async || {
+    wait_until("the survivor has caught up", async || {
         let ahead = nodes[0].status().await.map(|s| s.applied_index);
         let last = nodes[2].status().await.map(|s| s.last_log_index);
         ahead.is_some() && ahead <= last
@@ -303,7 +303,7 @@ async fn recovers_from_one_node_after_losing_the_majority() {
     assert_eq!(next.position, 40);
     // Recovery leaves the source data intact.
     nodes[2].restart();
-    until("the survivor still starts", async || {
+    wait_until("the survivor still starts", async || {
         nodes[2].status().await.is_some()
     })
     .await;

@@ -5,8 +5,8 @@ mod cluster;
 
 use std::path::{Path, PathBuf};
 
-use cluster::world::{agent, always_open, put};
-use cluster::{Process, start};
+use cluster::world::{support_agent, always_open, apply_config};
+use cluster::{Process, start_cluster};
 use meridian_proto::livechat::v1::Queue;
 use tokio::process::Command;
 
@@ -43,9 +43,9 @@ async fn shell(dir: &Path, script: &str) -> String {
 
 /// Starts a cluster with offline agents who speak the language of the examples.
 async fn start_example_cluster(dir: &Path) -> Vec<Process> {
-    let nodes = start(dir).await;
-    let agents = ["anna", "bruno"].map(|id| agent(id, "r1", "pt-BR", 1));
-    put(&nodes, always_open(Queue::default(), agents.into())).await;
+    let nodes = start_cluster(dir).await;
+    let agents = ["anna", "bruno"].map(|id| support_agent(id, "r1", "pt-BR", 1));
+    apply_config(&nodes, always_open(Queue::default(), agents.into())).await;
     nodes
 }
 

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::desktop::Desktop;
-use cluster::{Process, start_each, world};
+use cluster::{Process, start_cluster_with_each, world};
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -102,14 +102,14 @@ async fn start_next_chat(
 }
 
 async fn end_chat(anna: &mut Desktop, chat_id: String) {
-    anna.act(Action::EndChat(EndChat { chat_id })).await;
+    anna.send_action(Action::EndChat(EndChat { chat_id })).await;
     assert_eq!(anna.reply().await.code, 0);
 }
 
 /// Starts, answers and abandons chats until aborted.
 async fn generate_traffic(nodes: Vec<Channel>, mut anna: Desktop) {
     let mut number = 0;
-    anna.be_available().await;
+    anna.set_available().await;
     // No agent speaks Finnish, so this chat keeps waiting.
     start_next_chat(&nodes, &mut number, "fi").await;
     loop {
@@ -140,14 +140,14 @@ async fn panels_and_alerts_query_existing_metrics() {
             ports[id as usize].to_string(),
         ]
     };
-    let nodes = start_each(dir.path(), metrics).await;
+    let nodes = start_cluster_with_each(dir.path(), metrics).await;
     let queue = Queue {
         service_level: 80,
         ..Default::default()
     };
-    let anna = world::agent("anna", "r1", "en", 1);
-    world::put(&nodes, world::always_open(queue, vec![anna])).await;
-    let anna = Desktop::open_at(&nodes, 0).await;
+    let anna = world::support_agent("anna", "r1", "en", 1);
+    world::apply_config(&nodes, world::always_open(queue, vec![anna])).await;
+    let anna = Desktop::open_on_any(&nodes, 0).await;
     let channels = nodes.iter().map(|n: &Process| n.channel.clone()).collect();
     let mut traffic = tokio::spawn(generate_traffic(channels, anna));
     let prometheus = Prometheus::start(dir.path(), ports[0], &ports[1..]).await;
@@ -267,7 +267,7 @@ async fn check_metrics_documented(prometheus: &Prometheus, nodes: &[std::net::So
 
 async fn scrape_catalog(metrics: &mut MetricCatalog, prometheus: &Prometheus, nodes: &[std::net::SocketAddr]) {
     for node in nodes {
-        let page = prometheus::get(*node, "/metrics").await;
+        let page = prometheus::http_get(*node, "/metrics").await;
         for line in page.lines() {
             let mut words = line.splitn(4, ' ');
             match (words.next(), words.next(), words.next(), words.next()) {

@@ -9,8 +9,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::desktop::Desktop;
-use cluster::world::{anna, annas};
-use cluster::{Process, start, start_with, until};
+use cluster::world::{anna_state, apply_anna_config};
+use cluster::{Process, start_cluster, start_cluster_with, wait_until};
 use futures::future::join_all;
 use h2::RecvStream;
 use h2::client::SendRequest;
@@ -94,8 +94,8 @@ fn is_overloaded(status: &Status) -> bool {
 async fn write_flood_does_not_starve_other_clients() {
     const FLOOD: usize = 20_000;
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start(dir.path()).await;
-    annas(&nodes).await;
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
     let before = nodes[0].memory_kib();
     // Exceed the in-flight and queue limits, over enough connections to stay below HTTP/2's own
     // limits.
@@ -135,9 +135,9 @@ async fn write_flood_does_not_starve_other_clients() {
     }
     // An agent is served even from the flood's address, because agents have priority over visitors.
     let office = connect_from(2, &nodes[0], 1).await;
-    let desktop = Desktop::of("anna", &office[0], 0, 60_000).await;
+    let desktop = Desktop::open_as("anna", &office[0], 0, 60_000).await;
     let mut desktop = desktop.expect("the session opens despite the flood");
-    desktop.be_available().await;
+    desktop.set_available().await;
     desktop.accept_next().await;
     stop.send_replace(true);
     let statuses = timeout(TIMEOUT, join_all(flooding)).await.expect("it ends");
@@ -175,8 +175,8 @@ async fn idle_streams_and_slow_readers_cost_little() {
     const CHANGES: usize = 6;
     let dir = tempfile::tempdir().expect("a directory");
     // One address gets half the limit: enough for the streams, but not for twice as many.
-    let nodes = start_with(dir.path(), &["--calls-max", "9000"]).await;
-    annas(&nodes).await;
+    let nodes = start_cluster_with(dir.path(), &["--calls-max", "9000"]).await;
+    apply_anna_config(&nodes).await;
     let others = connect_from(3, &nodes[0], 1).await;
     let mut ahead = Vec::new();
     for n in 0..CHANGES {
@@ -217,7 +217,7 @@ async fn idle_streams_and_slow_readers_cost_little() {
     let max = GROWTH_KIB_MAX + STREAMS * CALL_KIB_MAX;
     assert!(grown < max, "{grown} KiB");
     drop(idle);
-    until("the streams are released", async || {
+    wait_until("the streams are released", async || {
         let again = (0..1_000).map(|n| watch_chat(&channels[n % channels.len()], &chat.chat_id));
         join_all(again).await.iter().all(Result::is_ok)
     })
@@ -227,8 +227,8 @@ async fn idle_streams_and_slow_readers_cost_little() {
 #[tokio::test]
 async fn rejects_an_oversized_message() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start(dir.path()).await;
-    annas(&nodes).await;
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
     let request = StartChatRequest {
         request_id: "large".into(),
         queue_id: "support".into(),
@@ -282,8 +282,8 @@ async fn send_partial_request(client: SendRequest<Bytes>, topic: usize, missing:
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partial_requests_time_out_with_bounded_memory() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start(dir.path()).await;
-    annas(&nodes).await;
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
     let to = nodes[0].listen;
 
     // Connect and send nothing.
@@ -346,8 +346,8 @@ async fn request_unknown_path(client: &SendRequest<Bytes>) -> Response<RecvStrea
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unread_responses_count_until_dropped() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_with(dir.path(), &["--calls-max", "20"]).await;
-    annas(&nodes).await;
+    let nodes = start_cluster_with(dir.path(), &["--calls-max", "20"]).await;
+    apply_anna_config(&nodes).await;
     let before = nodes[0].memory_kib();
     // With a zero window, the server can only send response headers.
     let mut greedy = h2::client::Builder::new();
@@ -373,7 +373,7 @@ async fn unread_responses_count_until_dropped() {
         .await
         .expect("served");
     drop(unread);
-    until("dropped responses free capacity", async || {
+    wait_until("dropped responses free capacity", async || {
         request_unknown_path(&client).await.status() != StatusCode::SERVICE_UNAVAILABLE
     })
     .await;
@@ -383,8 +383,8 @@ async fn unread_responses_count_until_dropped() {
 async fn one_address_gets_half_of_the_connections_and_of_the_calls() {
     let dir = tempfile::tempdir().expect("a directory");
     let limits = ["--connections-max", "40", "--calls-max", "20"];
-    let nodes = start_with(dir.path(), &limits).await;
-    annas(&nodes).await;
+    let nodes = start_cluster_with(dir.path(), &limits).await;
+    apply_anna_config(&nodes).await;
     let to = nodes[0].listen;
 
     let mut open = 0;
@@ -414,7 +414,7 @@ async fn one_address_gets_half_of_the_connections_and_of_the_calls() {
         .await
         .expect("served");
     drop(streams);
-    until("closed streams free capacity", async || {
+    wait_until("closed streams free capacity", async || {
         start_chat(&channels[0], "again".into()).await.is_ok()
     })
     .await;
@@ -470,8 +470,8 @@ async fn dead_connections_release_their_resources() {
     let dir = tempfile::tempdir().expect("a directory");
     // This address gets six calls and two connections, including the test's own.
     let limits = ["--connections-max", "4", "--calls-max", "12"];
-    let nodes = start_with(dir.path(), &limits).await;
-    annas(&nodes).await;
+    let nodes = start_cluster_with(dir.path(), &limits).await;
+    apply_anna_config(&nodes).await;
     let snapshots = dir.path().join("1/snapshots");
     tokio::join!(
         check_dead_client(&nodes),
@@ -482,9 +482,9 @@ async fn dead_connections_release_their_resources() {
 /// Blackholes a connection that carries an agent session and chat watches.
 async fn check_dead_client(nodes: &[Process]) {
     let link = BlackholeLink::connect(nodes[0].listen).await;
-    let desktop = Desktop::of("anna", &link.channel, 0, 60_000).await;
+    let desktop = Desktop::open_as("anna", &link.channel, 0, 60_000).await;
     let mut desktop = desktop.expect("a session");
-    let chat = desktop.take_a_chat(&nodes[1]).await;
+    let chat = desktop.start_and_accept_chat(&nodes[1]).await;
     let mut streams = Vec::new();
     while let Ok(stream) = watch_chat(&link.channel, &chat).await {
         streams.push(stream);
@@ -497,20 +497,20 @@ async fn check_dead_client(nodes: &[Process]) {
     );
 
     let vanished = link.blackhole();
-    until("the session is lost", async || {
-        anna(&nodes[1]).await.presence == i32::from(Presence::Lost)
+    wait_until("the session is lost", async || {
+        anna_state(&nodes[1]).await.presence == i32::from(Presence::Lost)
     })
     .await;
-    until("the calls are released", async || {
+    wait_until("the calls are released", async || {
         watch_chat(&nodes[0].channel, &chat).await.is_ok()
     })
     .await;
-    until("the connection is released", async || accepts_connection(&nodes[0]).await).await;
+    wait_until("the connection is released", async || accepts_connection(&nodes[0]).await).await;
     let took = vanished.elapsed();
     println!("detected a dead client after {took:?}");
     assert!(took < DETECTION_TIME_MAX, "{took:?}");
     // Retry, because a busy machine may have caused an election.
-    let back = Desktop::open_at(&nodes[1..], desktop.epoch).await;
+    let back = Desktop::open_on_any(&nodes[1..], desktop.epoch).await;
     assert_eq!(back.chats.len(), 1, "the chat waited");
 }
 
@@ -555,10 +555,10 @@ async fn check_dead_peer(node: &Process, snapshots: &Path) {
     request.metadata_mut().insert("meridian-cluster", cluster);
     let mut client = PeerClient::new(link.channel.clone());
     let sending = tokio::spawn(async move { client.snapshot(request).await });
-    until("the snapshot transfer starts", async || unfinished() == 1).await;
+    wait_until("the snapshot transfer starts", async || unfinished() == 1).await;
 
     let vanished = link.blackhole();
-    until("the partial snapshot is deleted", async || unfinished() == 0).await;
+    wait_until("the partial snapshot is deleted", async || unfinished() == 0).await;
     let took = vanished.elapsed();
     println!("detected a dead peer after {took:?}");
     assert!(took < DETECTION_TIME_MAX, "{took:?}");

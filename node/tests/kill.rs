@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use cluster::{Process, persist, start, until, world};
+use cluster::{Process, retry_on_nodes, start_cluster, wait_until, world};
 use meridian_node::env::{Random as _, SeededRandom};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_message::Action;
@@ -38,7 +38,7 @@ const VISITORS: u64 = 8;
 fn kill_test_config() -> Configuration {
     let agents = (0..AGENTS).map(|n| {
         let language = if n.is_multiple_of(2) { "en" } else { "pt" };
-        world::agent(
+        world::support_agent(
             &format!("a{n}"),
             &format!("r{}", n % 3 + 1),
             language,
@@ -115,7 +115,7 @@ async fn run_visitor(
             ..Default::default()
         };
         let from = ((number + n) % 3) as usize;
-        let chat = persist(&nodes, from, async |channel| {
+        let chat = retry_on_nodes(&nodes, from, async |channel| {
             VisitorServiceClient::new(channel).start_chat(request.clone()).await
         })
         .await;
@@ -127,7 +127,7 @@ async fn run_visitor(
                 request_id: "leave".into(),
                 chat_id: id.clone(),
             };
-            let left = persist(&nodes, from, async |channel| {
+            let left = retry_on_nodes(&nodes, from, async |channel| {
                 VisitorServiceClient::new(channel)
                     .leave_chat(leave.clone())
                     .await
@@ -151,7 +151,7 @@ async fn rate(nodes: &[Channel], from: usize, id: &str, acked: &AckedActions) {
         stars: 4,
         comment: "thanks".into(),
     };
-    let rated = persist(nodes, from, async |channel| {
+    let rated = retry_on_nodes(nodes, from, async |channel| {
         VisitorServiceClient::new(channel).rate_chat(rate.clone()).await
     })
     .await;
@@ -300,14 +300,14 @@ async fn kill_twenty_times() {
         .unwrap_or(1);
     let random = SeededRandom::new(seed);
     eprintln!("MERIDIAN_SEED={seed}");
-    let mut nodes = start(dir.path()).await;
+    let mut nodes = start_cluster(dir.path()).await;
     let channels: Vec<Channel> = nodes.iter().map(|n| n.channel.clone()).collect();
     let apply = ApplyRequest {
         request_id: "world".into(),
         put: Some(kill_test_config()),
         ..Default::default()
     };
-    persist(&channels, 0, async |channel| {
+    retry_on_nodes(&channels, 0, async |channel| {
         AdminServiceClient::new(channel).apply(apply.clone()).await
     })
     .await
@@ -336,14 +336,14 @@ async fn kill_twenty_times() {
         let before = acked.chat_count();
         nodes[victim].kill();
         // The remaining two nodes keep committing.
-        until(
+        wait_until(
             &format!("commits after kill {kill} of node {}", nodes[victim].id),
             async || acked.chat_count() > before + 3,
         )
         .await;
         nodes[victim].restart();
         // Let the node catch up before the next kill, or a majority could be lagging.
-        until(
+        wait_until(
             &format!("node {} is back after kill {kill}", nodes[victim].id),
             async || {
                 let (back, other) = (
@@ -401,7 +401,7 @@ async fn assert_nothing_lost(node: &Process, acked: &AckedActions) {
             page_token,
             ..Default::default()
         };
-        let page = persist(channels, 0, async |channel| {
+        let page = retry_on_nodes(channels, 0, async |channel| {
             SupervisorServiceClient::new(channel)
                 .list_chats(request.clone())
                 .await
@@ -425,7 +425,7 @@ async fn assert_nothing_lost(node: &Process, acked: &AckedActions) {
             chat_id: id.clone(),
             then: None,
         };
-        let timeline = persist(channels, 0, async |channel| {
+        let timeline = retry_on_nodes(channels, 0, async |channel| {
             SupervisorServiceClient::new(channel)
                 .explain_chat(request.clone())
                 .await
@@ -451,7 +451,7 @@ async fn assert_nothing_lost(node: &Process, acked: &AckedActions) {
 }
 
 async fn assert_replicas_converge(nodes: &[Process]) {
-    until("all replicas at one index with one state", async || {
+    wait_until("all replicas at one index with one state", async || {
         let mut seen = BTreeMap::new();
         for node in nodes {
             if let Some(s) = node.status().await {

@@ -4,7 +4,7 @@
 #[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
-use cluster::{Process, persist, start, until, world};
+use cluster::{Process, retry_on_nodes, start_cluster, wait_until, world};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -18,7 +18,7 @@ async fn pin(nodes: &[Process], id: &str, region: Option<&str>) -> Result<Leader
         unpin: region.is_none(),
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
-    let pinned = persist(&channels, 0, async |channel| {
+    let pinned = retry_on_nodes(&channels, 0, async |channel| {
         AdminServiceClient::new(channel).pin_leader(request.clone()).await
     });
     Ok(pinned.await?.into_inner().leadership.expect("the leadership"))
@@ -38,7 +38,7 @@ async fn pinned_to(node: &Process) -> Option<String> {
 #[tokio::test]
 async fn pin_moves_leadership_and_survives_restarts() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
+    let mut nodes = start_cluster(dir.path()).await;
     let rejected = pin(&nodes, "mars", Some("mars")).await;
     let rejected = rejected.expect_err("the region has no node");
     assert_eq!(rejected.code(), Code::InvalidArgument, "{rejected:?}");
@@ -51,7 +51,7 @@ async fn pin_moves_leadership_and_survives_restarts() {
     let now = pin(&nodes, "there", Some(&region)).await.expect("pinned");
     let by = now.pin.expect("a pin").by;
     assert_eq!(by, "operator:ann");
-    until("it leads there", async || {
+    wait_until("it leads there", async || {
         leader_id(&nodes[0]).await == Some(nodes[there].id)
     })
     .await;
@@ -59,14 +59,14 @@ async fn pin_moves_leadership_and_survives_restarts() {
     // Leadership moves away while the pinned node is down, and then returns.
     nodes[there].kill();
     let other = (there + 1) % 3;
-    until("another leads", async || {
+    wait_until("another leads", async || {
         leader_id(&nodes[other])
             .await
             .is_some_and(|id| id != nodes[there].id)
     })
     .await;
     nodes[there].restart();
-    until("it leads there again", async || {
+    wait_until("it leads there again", async || {
         leader_id(&nodes[other]).await == Some(nodes[there].id)
     })
     .await;
@@ -74,7 +74,7 @@ async fn pin_moves_leadership_and_survives_restarts() {
     // The pin survives a restart of all nodes.
     nodes.iter_mut().for_each(Process::kill);
     nodes.iter_mut().for_each(Process::restart);
-    until("it leads there after all", async || {
+    wait_until("it leads there after all", async || {
         leader_id(&nodes[other]).await == Some(nodes[there].id)
     })
     .await;
@@ -97,7 +97,7 @@ async fn time_ahead(nodes: &[Process], first: usize, id: &str) -> i64 {
         ..Default::default()
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
-    let started = persist(&channels, first, async |channel| {
+    let started = retry_on_nodes(&channels, first, async |channel| {
         VisitorServiceClient::new(channel).start_chat(request.clone()).await
     });
     let chat = started.await.expect("a chat").into_inner().chat;
@@ -121,8 +121,8 @@ async fn clock_findings(node: &Process) -> Vec<String> {
 #[tokio::test]
 async fn cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
-    world::annas(&nodes).await;
+    let mut nodes = start_cluster(dir.path()).await;
+    world::apply_anna_config(&nodes).await;
     assert!(time_ahead(&nodes, 0, "right").await.abs() < 5_000);
 
     // All clocks are 8 hours ahead, which the cluster cannot detect.
@@ -142,7 +142,7 @@ async fn cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
     }
     let ahead = time_ahead(&nodes, 0, "still-wrong").await;
     assert!((ahead - 8 * HOUR_MS).abs() < 60_000, "{ahead}");
-    until("both wrong times are found", async || {
+    wait_until("both wrong times are found", async || {
         let found = clock_findings(&nodes[0]).await;
         let any = |what: &str| found.iter().any(|f| f.starts_with(what));
         any("time : the cluster's time is 8h ahead") && any("node 3: its clock is 8h ahead")
@@ -154,7 +154,7 @@ async fn cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
         to_ms: None,
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
-    let corrected = persist(&channels, 0, async |channel| {
+    let corrected = retry_on_nodes(&channels, 0, async |channel| {
         AdminServiceClient::new(channel).set_time(request.clone()).await
     });
     let corrected = corrected.await.expect("corrected").into_inner();
@@ -163,20 +163,20 @@ async fn cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
     assert!(time_ahead(&nodes, 0, "corrected").await.abs() < 5_000);
 
     // With equal logs the highest node id campaigns first, so node 3 is elected.
-    until("a node whose clock is right leads", async || {
+    wait_until("a node whose clock is right leads", async || {
         leader_id(&nodes[2]).await.is_some_and(|id| id != 3)
     })
     .await;
     let leader = leader_id(&nodes[2]).await.expect("a leader") as usize - 1;
     let other = 1 - leader;
     nodes[leader].kill();
-    until("another leads", async || {
+    wait_until("another leads", async || {
         let now = leader_id(&nodes[other]).await;
         now.is_some_and(|id| id as usize != leader + 1)
     })
     .await;
     assert!(time_ahead(&nodes, other, "led").await.abs() < 5_000);
-    until("a node whose clock is right leads again", async || {
+    wait_until("a node whose clock is right leads again", async || {
         leader_id(&nodes[other]).await == Some(nodes[other].id)
     })
     .await;

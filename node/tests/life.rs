@@ -6,8 +6,8 @@ mod cluster;
 use std::time::Duration;
 
 use cluster::desktop::{Desktop, start_chat};
-use cluster::world::{anna, annas};
-use cluster::{Process, node, persist, start, start_each, until};
+use cluster::world::{anna_state, apply_anna_config};
+use cluster::{Process, spawn_node, retry_on_nodes, start_cluster, start_cluster_with_each, wait_until};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::drain_nodes_request::What;
@@ -30,7 +30,7 @@ async fn invite(channels: &[Channel], node_id: u64, replaces_node_id: u64) {
         secret_sha256: vec![7; 32],
         undo: false,
     };
-    let invited = persist(channels, 0, async |channel| {
+    let invited = retry_on_nodes(channels, 0, async |channel| {
         AdminServiceClient::new(channel).invite_node(request.clone()).await
     });
     invited.await.expect("it is invited");
@@ -47,7 +47,7 @@ fn drain_request(node_id: u64) -> DrainNodesRequest {
 }
 
 async fn send_drain(channels: &[Channel], request: DrainNodesRequest) -> Result<Member, Status> {
-    let answer = persist(channels, 0, async |channel| {
+    let answer = retry_on_nodes(channels, 0, async |channel| {
         AdminServiceClient::new(channel).drain_nodes(request.clone()).await
     });
     let mut members = answer.await?.into_inner().members;
@@ -89,8 +89,8 @@ fn join_arguments(nodes: &[Process]) -> [String; 2] {
 #[tokio::test]
 async fn chats_survive_node_replacement_and_drain() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
-    annas(&nodes).await;
+    let mut nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
 
     // One node is lost permanently, and an invited node replaces it automatically.
     nodes[2].kill();
@@ -100,12 +100,12 @@ async fn chats_survive_node_replacement_and_drain() {
     let joining: Vec<&str> = joining.iter().map(String::as_str).collect();
     // Reuse the addresses of the lost node, as its machine would with a new disk.
     let (listen, peer_listen) = (nodes[2].listen, nodes[2].peer_listen);
-    let mut new = node(dir.path(), 4, listen, peer_listen, &joining);
-    until("the new node votes in place of the lost one", async || {
+    let mut new = spawn_node(dir.path(), 4, listen, peer_listen, &joining);
+    wait_until("the new node votes in place of the lost one", async || {
         voter_ids(&nodes[0]).await == [1, 2, 4]
     })
     .await;
-    until("no invitation is pending", async || {
+    wait_until("no invitation is pending", async || {
         let status = nodes[0].status().await;
         status.is_some_and(|status| status.invited.is_empty())
     })
@@ -116,10 +116,10 @@ async fn chats_survive_node_replacement_and_drain() {
     assert!(status.invited.is_empty(), "{status:?}");
 
     // An agent has a chat, and another on offer, when their node is drained.
-    let mut desktop = Desktop::open_at(&nodes[..1], 0).await;
-    let first = desktop.take_a_chat(&nodes[0]).await;
+    let mut desktop = Desktop::open_on_any(&nodes[..1], 0).await;
+    let first = desktop.start_and_accept_chat(&nodes[0]).await;
     start_chat(&nodes[0], "second").await;
-    let offer = desktop.next(|event| match event {
+    let offer = desktop.next_event(|event| match event {
         Event::Offer(offer) => Some(offer.clone()),
         _ => None,
     });
@@ -127,7 +127,7 @@ async fn chats_survive_node_replacement_and_drain() {
     let second = offer.chat.expect("of a chat").chat_id;
     let marked = send_drain(&channels, drain_request(1)).await.expect("a majority is left");
     assert_eq!(marked.drain.expect("it is").by, "operator:ann");
-    until("the node knows", async || {
+    wait_until("the node knows", async || {
         let status = nodes[0].status().await;
         status.is_some_and(|status| status.not_ready.contains("--undo"))
     })
@@ -135,16 +135,16 @@ async fn chats_survive_node_replacement_and_drain() {
     let message = expect_session_error(&nodes[0], desktop.epoch).await;
     assert!(message.contains("this node is drained; use another node"), "{message}");
     // The session is due to move within two seconds, but the agent may answer the offer first.
-    let goes = timeout(Duration::from_secs(3), desktop.next(|_| None::<()>));
+    let goes = timeout(Duration::from_secs(3), desktop.next_event(|_| None::<()>));
     assert!(goes.await.is_err(), "an offer is open");
     desktop
-        .act(Action::AcceptOffer(AcceptOffer {
+        .send_action(Action::AcceptOffer(AcceptOffer {
             chat_id: second.clone(),
             assignment: offer.assignment,
         }))
         .await;
     assert_eq!(desktop.reply().await.code, 0);
-    let gone = desktop.next(|_| None::<()>).await.expect_err("they go");
+    let gone = desktop.next_event(|_| None::<()>).await.expect_err("they go");
     assert_eq!(gone.code(), Code::Unavailable, "{gone:?}");
     assert!(gone.message().contains("is drained"), "{gone:?}");
 
@@ -155,8 +155,8 @@ async fn chats_survive_node_replacement_and_drain() {
     let mut both = vec![first, second];
     both.sort();
     assert_eq!(chats, both);
-    assert_eq!(anna(&nodes[1]).await.presence(), Presence::Available);
-    until(
+    assert_eq!(anna_state(&nodes[1]).await.presence(), Presence::Available);
+    wait_until(
         "the node has no agents and is not the leader",
         async || {
             let response = send_drain(&channels, drain_dry_run(1)).await;
@@ -173,7 +173,7 @@ async fn chats_survive_node_replacement_and_drain() {
     // The drain persists across restarts until it is undone.
     nodes[0].kill();
     nodes[0].restart();
-    until("it is back, and knows", async || {
+    wait_until("it is back, and knows", async || {
         let status = nodes[0].status().await;
         status.is_some_and(|status| status.not_ready.contains("--undo"))
     })
@@ -185,18 +185,18 @@ async fn chats_survive_node_replacement_and_drain() {
         ..drain_request(1)
     };
     send_drain(&channels, undo).await.expect("undone");
-    until("the node accepts agents again", async || {
+    wait_until("the node accepts agents again", async || {
         Desktop::open(&nodes[0], moved.epoch).await.is_ok()
     })
     .await;
 
     // With one node down, no other can be drained or removed.
     new.kill();
-    until("the node is detected as down", async || {
+    wait_until("the node is detected as down", async || {
         send_drain(&channels, drain_dry_run(2)).await.is_err()
     })
     .await;
-    let remove = persist(&channels, 0, async |channel| {
+    let remove = retry_on_nodes(&channels, 0, async |channel| {
         let request = RemoveMemberRequest { node_id: 2 };
         AdminServiceClient::new(channel).remove_member(request).await
     });
@@ -210,25 +210,25 @@ async fn chats_survive_node_replacement_and_drain() {
 async fn invited_node_keeps_its_id_until_removed() {
     let (dir, other_dir) = (tempfile::tempdir(), tempfile::tempdir());
     let (dir, other_dir) = (dir.expect("a directory"), other_dir.expect("a directory"));
-    let nodes = start(dir.path()).await;
-    annas(&nodes).await;
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
     let channels: Vec<Channel> = nodes.iter().map(|node| node.channel.clone()).collect();
     invite(&channels, 4, 0).await;
     let ports = meridian_cluster::free_ports(4).expect("ports");
     let joining = join_arguments(&nodes);
     let joining: Vec<&str> = joining.iter().map(String::as_str).collect();
-    let invited = node(dir.path(), 4, ports[0], ports[1], &joining);
-    until("the invited node is ready", async || {
+    let invited = spawn_node(dir.path(), 4, ports[0], ports[1], &joining);
+    wait_until("the invited node is ready", async || {
         let status = invited.status().await;
         status.is_some_and(|status| !status.founded.is_empty() && status.not_ready.is_empty())
     })
     .await;
 
     // Another machine with the same invitation cannot displace it.
-    let second = node(other_dir.path(), 4, ports[2], ports[3], &joining);
-    until(
+    let second = spawn_node(other_dir.path(), 4, ports[2], ports[3], &joining);
+    wait_until(
         "the second node logs why it cannot join",
-        async || second.last_words().contains("is already running at"),
+        async || second.log_tail().contains("is already running at"),
     )
     .await;
     drop(second);
@@ -238,7 +238,7 @@ async fn invited_node_keeps_its_id_until_removed() {
     assert_eq!(address, Some(ports[1].to_string()));
 
     // A voter's address cannot change to one where it is unreachable.
-    let moved = persist(&channels, 0, async |channel| {
+    let moved = retry_on_nodes(&channels, 0, async |channel| {
         let member = Some(Member {
             node_id: 2,
             region_id: "r2".into(),
@@ -255,12 +255,12 @@ async fn invited_node_keeps_its_id_until_removed() {
         "{rejected:?}"
     );
 
-    let removed = persist(&channels, 0, async |channel| {
+    let removed = retry_on_nodes(&channels, 0, async |channel| {
         let request = RemoveMemberRequest { node_id: 4 };
         AdminServiceClient::new(channel).remove_member(request).await
     });
     removed.await.expect("it is removed");
-    until("the removed node is not ready", async || {
+    wait_until("the removed node is not ready", async || {
         let status = invited.status().await;
         status.is_some_and(|status| !status.not_ready.is_empty())
     })
@@ -287,7 +287,7 @@ async fn the_feature_level_rises_once_every_node_supports_it() {
     let now = meridian_routing::feature_level::SUPPORTED;
     let next = now + 1;
     let version = |id| if id == 3 { now } else { next };
-    let mut nodes = start_each(dir.path(), |id| vec![feature_level_argument(version(id))]).await;
+    let mut nodes = start_cluster_with_each(dir.path(), |id| vec![feature_level_argument(version(id))]).await;
     // Wait longer than the leader's check interval. There is no event to wait for.
     sleep(Duration::from_secs(4)).await;
     for node in &nodes {
@@ -304,7 +304,7 @@ async fn the_feature_level_rises_once_every_node_supports_it() {
         .retain(|argument| *argument != feature_level_argument(now));
     nodes[2].restart();
     for node in &nodes {
-        until("the level rises", async || {
+        wait_until("the level rises", async || {
             let status = node.status().await;
             status.is_some_and(|status| status.feature_level == next)
         })
@@ -316,6 +316,6 @@ async fn the_feature_level_rises_once_every_node_supports_it() {
     nodes[2].arguments = old;
     nodes[2].restart();
     assert!(!nodes[2].exit().await.success());
-    let words = nodes[2].last_words();
+    let words = nodes[2].log_tail();
     assert!(words.contains("start a newer version"), "{words}");
 }

@@ -3,7 +3,7 @@
 #[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
 
-use cluster::{node, until};
+use cluster::{spawn_node, wait_until};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
 use tonic::Code;
@@ -23,13 +23,13 @@ async fn set_filter(admin: &mut AdminServiceClient<Channel>, filter: &str, for_m
 async fn log_filter_changes_at_runtime_and_reverts() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_cluster::free_ports(2).expect("ports");
-    let node = node(dir.path(), 1, ports[0], ports[1], &[]);
+    let node = spawn_node(dir.path(), 1, ports[0], ports[1], &[]);
     let admin = AdminServiceClient::new(node.channel.clone());
     let now = async || {
         let result = admin.clone().get_log_filter(GetLogFilterRequest {}).await;
         result.ok().and_then(|response| response.into_inner().logged)
     };
-    until("the node answers", async || now().await.is_some()).await;
+    wait_until("the node answers", async || now().await.is_some()).await;
     let usual = now().await.expect("a filter");
     assert_eq!(usual.for_ms, 0);
     let mut admin = admin.clone();
@@ -41,11 +41,11 @@ async fn log_filter_changes_at_runtime_and_reverts() {
     assert!((1..=60_000).contains(&off.for_ms), "{off:?}");
     assert_eq!(count_logged(), 0, "logging was off during the change");
     assert_eq!(set_filter(&mut admin, "", 0).await, usual);
-    until("the change is logged", async || count_logged() == 1).await;
+    wait_until("the change is logged", async || count_logged() == 1).await;
 
     let more = set_filter(&mut admin, "meridian_node=debug", 1).await;
     assert!(more.filter.ends_with("meridian_node=debug"), "{more:?}");
-    until("the filter reverts", async || {
+    wait_until("the filter reverts", async || {
         now().await.as_ref() == Some(&usual)
     })
     .await;

@@ -5,8 +5,8 @@
 mod cluster;
 
 use cluster::desktop::{Desktop, start_chat};
-use cluster::world::{agent, always_open, put};
-use cluster::{Process, persist, start, until};
+use cluster::world::{support_agent, always_open, apply_config};
+use cluster::{Process, retry_on_nodes, start_cluster, wait_until};
 use futures::StreamExt as _;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::explain_chat_request::Then;
@@ -28,7 +28,7 @@ async fn explain_at(
         chat_id: chat_id.into(),
         then,
     };
-    let response = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+    let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         let mut client = SupervisorServiceClient::new(channel);
         client.explain_chat(request.clone()).await
     });
@@ -43,7 +43,7 @@ async fn generate_traffic(node: &Process, chats: usize) {
             request_id: format!("leave {n}"),
             chat_id,
         };
-        let left = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+        let left = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
             VisitorServiceClient::new(channel)
                 .leave_chat(leave.clone())
                 .await
@@ -56,16 +56,16 @@ async fn generate_traffic(node: &Process, chats: usize) {
 #[tokio::test]
 async fn replay_explains_a_past_decision_with_all_candidates() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
-    let mut agents = vec![agent("anna", "r1", "en", 2)];
+    let mut nodes = start_cluster(dir.path()).await;
+    let mut agents = vec![support_agent("anna", "r1", "en", 2)];
     agents.extend((1..AGENTS).map(|n| {
         let language = if n % 2 == 0 { "en" } else { "de" };
-        agent(&format!("b{n}"), "r2", language, 1)
+        support_agent(&format!("b{n}"), "r2", language, 1)
     }));
-    put(&nodes, always_open(Queue::default(), agents)).await;
+    apply_config(&nodes, always_open(Queue::default(), agents)).await;
     let early = start_chat(&nodes[0], "early").await.chat_id;
-    let mut anna = Desktop::open_at(&nodes, 0).await;
-    anna.be_available().await;
+    let mut anna = Desktop::open_on_any(&nodes, 0).await;
+    anna.set_available().await;
     assert_eq!(anna.accept_next().await, early);
     let now = explain_at(&nodes[0], &early, None).await.expect("a timeline");
     let offered = now.events.iter().find(|e| e.what == "offered");
@@ -75,7 +75,7 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
 
     generate_traffic(&nodes[1], 700).await;
     for node in &nodes {
-        until("two snapshots are taken", async || {
+        wait_until("two snapshots are taken", async || {
             let status = node.status().await;
             status.is_some_and(|s| s.snapshot_index > 900)
         })

@@ -7,8 +7,8 @@ mod cluster;
 use std::time::Duration;
 
 use cluster::desktop::{Desktop, start_chat};
-use cluster::world::{agent, always_open, anna, annas, known, leader, line, put};
-use cluster::{start, until};
+use cluster::world::{support_agent, always_open, anna_state, apply_anna_config, agent_state, leader_index, waiting_chats, apply_config};
+use cluster::{start_cluster, wait_until};
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -21,16 +21,16 @@ use tonic_types::StatusExt as _;
 #[tokio::test]
 async fn sessions_of_a_frozen_node_resume_elsewhere() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start(dir.path()).await;
-    annas(&nodes).await;
-    let frozen = (leader(&nodes).await + 1) % 3;
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    let frozen = (leader_index(&nodes).await + 1) % 3;
     let mut there = Desktop::open(&nodes[frozen], 0).await.expect("a session");
-    let chat = there.take_a_chat(&nodes[frozen]).await;
+    let chat = there.start_and_accept_chat(&nodes[frozen]).await;
 
     nodes[frozen].signal("STOP");
     let other = &nodes[(frozen + 1) % 3];
-    until("the session is declared lost", async || {
-        anna(other).await.presence == i32::from(Presence::Lost)
+    wait_until("the session is declared lost", async || {
+        anna_state(other).await.presence == i32::from(Presence::Lost)
     })
     .await;
     let here = Desktop::open(other, there.epoch).await.expect("resumed");
@@ -44,7 +44,7 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
 
     nodes[frozen].signal("CONT");
     // The node first sees either its loss or the newer session. Both end the old stream.
-    let response = there.next(|event| match event {
+    let response = there.next_event(|event| match event {
         Event::Fenced(fenced) => Some(fenced.epoch),
         _ => None,
     });
@@ -52,38 +52,38 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
         Ok(epoch) => assert_eq!(epoch, here.epoch),
         Err(ended) => assert_eq!(ended.code(), Code::Unavailable, "{ended}"),
     }
-    assert_eq!(anna(other).await.presence, i32::from(Presence::Available));
+    assert_eq!(anna_state(other).await.presence, i32::from(Presence::Available));
 }
 
 #[tokio::test]
 async fn region_loss_keeps_resumed_chats_and_requeues_the_rest()
  {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
+    let mut nodes = start_cluster(dir.path()).await;
     let queue = Queue {
         offer_timeout_ms: 600_000,
         ..Default::default()
     };
     let agents = [("anna", 2), ("bela", 2), ("carl", 1)];
-    let agents = agents.map(|(id, capacity)| agent(id, "r1", "en", capacity));
-    put(&nodes, always_open(queue, agents.into())).await;
+    let agents = agents.map(|(id, capacity)| support_agent(id, "r1", "en", capacity));
+    apply_config(&nodes, always_open(queue, agents.into())).await;
     // Lose the leader's region, so that the leader and the agents fail over together.
-    let lost = leader(&nodes).await;
+    let lost = leader_index(&nodes).await;
     let (here, there) = ((lost + 1) % 3, (lost + 2) % 3);
 
     // Each agent has a chat and an open offer. Later chats find no free agent.
     let channel = nodes[lost].channel.clone();
     let mut anna_was = Desktop::open(&nodes[lost], 0).await.expect("a session");
-    let mut bela_was = Desktop::of("bela", &channel, 0, 2_000)
+    let mut bela_was = Desktop::open_as("bela", &channel, 0, 2_000)
         .await
         .expect("a session");
     let mut chats = Vec::new();
     for (n, desktop) in [&mut anna_was, &mut bela_was].into_iter().enumerate() {
-        desktop.be_available().await;
+        desktop.set_available().await;
         chats.push(start_chat(&nodes[here], &format!("held-{n}")).await);
         assert_eq!(desktop.accept_next().await, chats[2 * n].chat_id);
         chats.push(start_chat(&nodes[here], &format!("offered-{n}")).await);
-        let offered = desktop.next(|event| match event {
+        let offered = desktop.next_event(|event| match event {
             Event::Offer(offer) => offer.chat.clone(),
             _ => None,
         });
@@ -94,11 +94,11 @@ async fn region_loss_keeps_resumed_chats_and_requeues_the_rest()
         chats.push(start_chat(&nodes[here], &format!("late-{n}")).await);
     }
     let place = |n: usize| (chats[n].chat_id.clone(), chats[n].arrived_ms);
-    assert_eq!(line(&nodes[here]).await, [4, 5].map(place));
+    assert_eq!(waiting_chats(&nodes[here]).await, [4, 5].map(place));
 
     nodes[lost].kill();
-    until("their sessions are lost", async || {
-        known(&nodes[here], "anna").await.presence == i32::from(Presence::Lost)
+    wait_until("their sessions are lost", async || {
+        agent_state(&nodes[here], "anna").await.presence == i32::from(Presence::Lost)
     })
     .await;
     // Anna resumes in time and keeps her chat. The chat she was offered is first in the queue
@@ -111,24 +111,24 @@ async fn region_loss_keeps_resumed_chats_and_requeues_the_rest()
     assert_eq!(held, [&chats[0].chat_id]);
     assert_eq!(anna_is.accept_next().await, chats[1].chat_id);
     // Bela does not.
-    until("bela's grace period expires", async || {
-        known(&nodes[here], "bela").await.presence == i32::from(Presence::Offline)
+    wait_until("bela's grace period expires", async || {
+        agent_state(&nodes[here], "bela").await.presence == i32::from(Presence::Offline)
     })
     .await;
-    assert_eq!(line(&nodes[here]).await, [2, 3, 4, 5].map(place));
+    assert_eq!(waiting_chats(&nodes[here]).await, [2, 3, 4, 5].map(place));
     let channel = nodes[there].channel.clone();
-    let mut carl = Desktop::of("carl", &channel, 0, 20_000)
+    let mut carl = Desktop::open_as("carl", &channel, 0, 20_000)
         .await
         .expect("a session");
-    carl.be_available().await;
+    carl.set_available().await;
     assert_eq!(carl.accept_next().await, chats[2].chat_id);
 
     // The node restarts and reports its sessions lost. Bela tries to resume the old session.
     nodes[lost].restart();
     let channel = nodes[lost].channel.clone();
     let again = Mutex::new(None);
-    until("the region accepts agents again", async || {
-        let open = Desktop::of("bela", &channel, bela_was.epoch, 20_000).await;
+    wait_until("the region accepts agents again", async || {
+        let open = Desktop::open_as("bela", &channel, bela_was.epoch, 20_000).await;
         open.is_ok_and(|open| again.lock().replace(open).is_none())
     })
     .await;
@@ -137,13 +137,13 @@ async fn region_loss_keeps_resumed_chats_and_requeues_the_rest()
         bela_is.chats.is_empty(),
         "the chat has been reassigned"
     );
-    bela_is.act(end_chat_action(&chats[2])).await;
+    bela_is.send_action(end_chat_action(&chats[2])).await;
     assert_ne!(bela_is.reply().await.code, 0, "bela must not end the chat");
-    assert_eq!(line(&nodes[here]).await, [3, 4, 5].map(place));
-    let (anna_now, carl_now) = (anna(&nodes[here]).await, known(&nodes[here], "carl").await);
+    assert_eq!(waiting_chats(&nodes[here]).await, [3, 4, 5].map(place));
+    let (anna_now, carl_now) = (anna_state(&nodes[here]).await, agent_state(&nodes[here], "carl").await);
     assert_eq!((anna_now.load, carl_now.load), (2, 1));
     for (desktop, chat) in [(&mut anna_is, &chats[0]), (&mut carl, &chats[2])] {
-        desktop.act(end_chat_action(chat)).await;
+        desktop.send_action(end_chat_action(chat)).await;
         assert_eq!(desktop.reply().await.code, 0, "the session goes on");
     }
 }
@@ -157,11 +157,11 @@ fn end_chat_action(chat: &VisitorChat) -> Action {
 #[tokio::test]
 async fn isolated_node_disconnects_agents_until_it_rejoins() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
-    annas(&nodes).await;
-    let alone = (leader(&nodes).await + 1) % 3;
+    let mut nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    let alone = (leader_index(&nodes).await + 1) % 3;
     let mut desktop = Desktop::open(&nodes[alone], 0).await.expect("a session");
-    let chat = desktop.take_a_chat(&nodes[alone]).await;
+    let chat = desktop.start_and_accept_chat(&nodes[alone]).await;
     // The majority will consider the visitor gone, so the visitor must reconnect to another node.
     let live = StartChatRequest {
         request_id: "live".into(),
@@ -181,7 +181,7 @@ async fn isolated_node_disconnects_agents_until_it_rejoins() {
     for other in [(alone + 1) % 3, (alone + 2) % 3] {
         nodes[other].kill();
     }
-    let response = desktop.next(|_| None::<()>).await.expect_err("redirected");
+    let response = desktop.next_event(|_| None::<()>).await.expect_err("redirected");
     assert_eq!(response.code(), Code::Unavailable, "{response}");
     let details = response.get_error_details();
     assert_eq!(
@@ -212,7 +212,7 @@ async fn isolated_node_disconnects_agents_until_it_rejoins() {
     for other in [(alone + 1) % 3, (alone + 2) % 3] {
         nodes[other].restart();
     }
-    let back = Desktop::open_at(&nodes[alone..=alone], desktop.epoch).await;
+    let back = Desktop::open_on_any(&nodes[alone..=alone], desktop.epoch).await;
     let held: Vec<_> = back.chats.iter().map(|c| c.chat_id.as_str()).collect();
     assert_eq!(
         held,
@@ -224,19 +224,19 @@ async fn isolated_node_disconnects_agents_until_it_rejoins() {
 #[tokio::test]
 async fn graceful_shutdown_moves_agents_and_leadership() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
-    annas(&nodes).await;
-    let stops = leader(&nodes).await;
+    let mut nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    let stops = leader_index(&nodes).await;
     let mut desktop = Desktop::open(&nodes[stops], 0).await.expect("a session");
-    let chat = desktop.take_a_chat(&nodes[stops]).await;
+    let chat = desktop.start_and_accept_chat(&nodes[stops]).await;
 
     nodes[stops].signal("TERM");
-    let response = desktop.next(|_| None::<()>).await.expect_err("redirected");
+    let response = desktop.next_event(|_| None::<()>).await.expect_err("redirected");
     assert_eq!(response.code(), Code::Unavailable, "{response}");
     let other = (stops + 1) % 3;
-    let mut here = Desktop::open_at(&nodes[other..=other], desktop.epoch).await;
+    let mut here = Desktop::open_on_any(&nodes[other..=other], desktop.epoch).await;
     assert_eq!(here.chats.len(), 1, "the chat stays with its agent");
-    here.act(Action::EndChat(EndChat { chat_id: chat })).await;
+    here.send_action(Action::EndChat(EndChat { chat_id: chat })).await;
     assert_eq!(here.reply().await.code, 0);
     assert!(nodes[stops].exit().await.success(), "the node exits cleanly");
     let now = nodes[other].status().await.expect("a status").leader_id;
@@ -246,15 +246,15 @@ async fn graceful_shutdown_moves_agents_and_leadership() {
 #[tokio::test]
 async fn disconnect_during_hello_leaks_no_session() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start(dir.path()).await;
-    annas(&nodes).await;
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
     for _ in 0..20 {
         // Cancel at some point between the first byte and the welcome.
         let opening = Desktop::open(&nodes[0], 0);
         let _ = timeout(Duration::from_millis(1), opening).await;
     }
-    until("every session is over", async || {
-        let now = anna(&nodes[1]).await.presence;
+    wait_until("every session is over", async || {
+        let now = anna_state(&nodes[1]).await.presence;
         [Presence::Lost, Presence::Offline]
             .map(i32::from)
             .contains(&now)

@@ -7,8 +7,8 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use axum::Router;
 use axum::routing::get;
-use cluster::world::{agent, always_open};
-use cluster::{Process, node, persist, until};
+use cluster::world::{support_agent, always_open};
+use cluster::{Process, spawn_node, retry_on_nodes, wait_until};
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, get_current_timestamp};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
@@ -100,7 +100,7 @@ async fn oidc_token_is_the_only_credential_needed() {
         "--sign-on-domain=example.com",
         "--sign-on-role=helpers=agent,admins=operator",
     ];
-    let node = node(dir.path(), 1, ports[0], ports[1], &more);
+    let node = spawn_node(dir.path(), 1, ports[0], ports[1], &more);
     let claims_for = |name: &str, group: &str| {
         json!({
             "iss": url,
@@ -113,7 +113,7 @@ async fn oidc_token_is_the_only_credential_needed() {
 
     let operator = first.sign(&claims_for("olga", "admins"));
     let way = [node.channel.clone()];
-    let formed = persist(&way, 0, async |way| {
+    let formed = retry_on_nodes(&way, 0, async |way| {
         let member = Member {
             node_id: 1,
             region_id: "r1".into(),
@@ -125,20 +125,20 @@ async fn oidc_token_is_the_only_credential_needed() {
         AdminServiceClient::new(way).initialize_cluster(request).await
     });
     formed.await.expect("a cluster");
-    let anna = agent("anna", "r1", "en", 1);
+    let anna = support_agent("anna", "r1", "en", 1);
     let apply = ApplyRequest {
         request_id: "world".into(),
         put: Some(always_open(Queue::default(), vec![anna])),
         ..Default::default()
     };
-    let applied = persist(&way, 0, async |way| {
+    let applied = retry_on_nodes(&way, 0, async |way| {
         let request = with_token(apply.clone(), &operator);
         AdminServiceClient::new(way).apply(request).await
     });
     applied.await.expect("a configuration");
 
     let anna = first.sign(&claims_for("anna", "helpers"));
-    until("Anna works", async || try_open_session(&node, &anna).await == Code::Ok).await;
+    wait_until("Anna works", async || try_open_session(&node, &anna).await == Code::Ok).await;
     let token_with = |claim: &str, value: Value| {
         let mut claims = claims_for("anna", "helpers");
         claims[claim] = value;
@@ -161,7 +161,7 @@ async fn oidc_token_is_the_only_credential_needed() {
 
     publish.send_replace(second.jwks());
     let later = second.sign(&claims_for("anna", "helpers"));
-    until("the new key is known", async || {
+    wait_until("the new key is known", async || {
         try_open_session(&node, &later).await == Code::Ok
     })
     .await;

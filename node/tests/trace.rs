@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cluster::desktop::{Desktop, start_chat};
-use cluster::world::{annas, leader};
-use cluster::{persist, until};
-use otlp::{Collector, hex, otlp, spans, tell};
+use cluster::world::{apply_anna_config, leader_index};
+use cluster::{retry_on_nodes, wait_until};
+use otlp::{Collector, hex, otlp, spans, nodes_reporting};
 use curl::curl;
 use meridian_node::env::Environment;
 use meridian_node::node::Node;
@@ -35,7 +35,7 @@ const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const PAGE: &str = "b7ad6b7169203331";
 
 /// Renders the descendants of `parent` as an indented tree, one span per line.
-fn render_span_tree(spans: &[(&str, otlp::Span)], parent: &str, depth: usize) -> String {
+fn render_span_tree(spans: &[(&str, otlp::OtlpSpan)], parent: &str, depth: usize) -> String {
     let beneath = spans.iter().filter(|(_, span)| hex(&span.parent) == parent);
     let lines = beneath.map(|(region, span)| {
         let command = otlp::value(&span.attributes, "command");
@@ -61,12 +61,12 @@ fn documented_tree() -> &'static str {
 async fn exports_metrics_and_one_trace_per_chat() {
     let mut collector = Collector::start(None).await;
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = cluster::start_with(dir.path(), &["--otlp", &collector.address]).await;
-    annas(&nodes).await;
-    let leads = leader(&nodes).await;
+    let nodes = cluster::start_cluster_with(dir.path(), &["--otlp", &collector.address]).await;
+    apply_anna_config(&nodes).await;
+    let leads = leader_index(&nodes).await;
     let (visitor_node, agent_node) = ((leads + 1) % 3, (leads + 2) % 3);
-    let mut anna = Desktop::open_at(&nodes[agent_node..=agent_node], 0).await;
-    anna.be_available().await;
+    let mut anna = Desktop::open_on_any(&nodes[agent_node..=agent_node], 0).await;
+    anna.set_available().await;
 
     let mut request = Request::new(StartChatRequest {
         request_id: "traced".into(),
@@ -108,8 +108,8 @@ async fn exports_metrics_and_one_trace_per_chat() {
     // Nodes flush their telemetry on shutdown.
     nodes.iter().for_each(|node| node.signal("TERM"));
     let all = collector
-        .figures
-        .wait_for(|exports| tell(exports, "meridian.apply.duration") == [1, 2, 3]);
+        .metrics
+        .wait_for(|exports| nodes_reporting(exports, "meridian.apply.duration") == [1, 2, 3]);
     let all = timeout(TIMEOUT, all).await;
     all.expect("metrics from all three nodes").expect("the collector");
 }
@@ -143,7 +143,7 @@ async fn exports_over_mutual_tls() {
     };
     let node = Node::start(&settings, Environment::real()).await;
     node.expect("a node").stop().await;
-    let senders = tell(&collector.figures.borrow(), "process.uptime");
+    let senders = nodes_reporting(&collector.metrics.borrow(), "process.uptime");
     assert_eq!(senders, [1]);
 }
 
@@ -166,7 +166,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_cluster::free_ports(2).expect("ports");
     let more = ["--otlp", &collector.address];
-    let mut node = cluster::node(dir.path(), 1, ports[0], ports[1], &more);
+    let mut node = cluster::spawn_node(dir.path(), 1, ports[0], ports[1], &more);
     let channels = [node.channel.clone()];
     let mut admin = AdminServiceClient::new(node.channel.clone());
     let member = |node_id, peer_address: String| Member {
@@ -176,13 +176,13 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
         ..Default::default()
     };
     let members = vec![member(1, ports[1].to_string())];
-    until("there is a cluster", async || {
+    wait_until("there is a cluster", async || {
         let members = members.clone();
         let request = InitializeClusterRequest { members };
         admin.clone().initialize_cluster(request).await.is_ok()
     })
     .await;
-    annas(std::slice::from_ref(&node)).await;
+    apply_anna_config(std::slice::from_ref(&node)).await;
     let chat_id = start_chat(&node, "chat").await.chat_id;
     let create = CreateApiKeyRequest {
         request_id: "key".into(),
@@ -194,7 +194,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
         secret_sha256: Sha256::digest(KEY).to_vec(),
         ..Default::default()
     };
-    until("keys can be made", async || {
+    wait_until("keys can be made", async || {
         let mut access = AccessServiceClient::new(node.channel.clone());
         access.create_api_key(create.clone()).await.is_ok()
     })
@@ -205,14 +205,14 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     node.restart();
 
     let site = format!("mkey.site.{KEY}");
-    until("everything is logged", async || {
+    wait_until("everything is logged", async || {
         let filter = EVERYTHING.into();
         let request = SetLogFilterRequest { filter, for_ms: 0 };
         let set = admin.clone().set_log_filter(with_token(request, &site)).await;
         set.is_ok()
     })
     .await;
-    let issued = persist(&channels, 0, async |channel| {
+    let issued = retry_on_nodes(&channels, 0, async |channel| {
         let chat_id = chat_id.clone();
         let request = with_token(IssueTokenRequest { chat_id }, &site);
         VisitorServiceClient::new(channel).issue_token(request).await
@@ -222,13 +222,13 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
         request_id: "leave".into(),
         chat_id: chat_id.clone(),
     };
-    let left = persist(&channels, 0, async |channel| {
+    let left = retry_on_nodes(&channels, 0, async |channel| {
         let request = with_token(leave.clone(), &token);
         VisitorServiceClient::new(channel).leave_chat(request).await
     });
     left.await.expect("it is theirs");
     let mistyped = format!("mkey.site.{MISTYPED}");
-    until("an invalid key is rejected", async || {
+    wait_until("an invalid key is rejected", async || {
         let request = with_token(leave.clone(), &mistyped);
         let mut visitor = VisitorServiceClient::new(node.channel.clone());
         let rejected = visitor.leave_chat(request).await;
@@ -265,15 +265,15 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     // The node flushes its telemetry on shutdown.
     node.signal("TERM");
     let ended = node.exit().await;
-    assert!(ended.success(), "{}", node.last_words());
+    assert!(ended.success(), "{}", node.log_tail());
     let sent = |exports: &[Vec<u8>]| String::from_utf8_lossy(&exports.concat()).into_owned();
     let log = node.log();
     let (traces, metrics) = (
         sent(&collector.traces.borrow()),
-        sent(&collector.figures.borrow()),
+        sent(&collector.metrics.borrow()),
     );
     // Make sure that there is output to search.
-    assert!(log.contains("h2::codec"), "{}", node.last_words());
+    assert!(log.contains("h2::codec"), "{}", node.log_tail());
     for export in [&traces, &metrics] {
         assert!(export.contains("livechat.v1.AdminService/Join"));
     }

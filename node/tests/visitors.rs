@@ -7,8 +7,8 @@ mod cluster;
 use std::time::Duration;
 
 use cluster::desktop::Desktop;
-use cluster::world::{annas, leader};
-use cluster::{Process, persist, start, until};
+use cluster::world::{apply_anna_config, leader_index};
+use cluster::{Process, retry_on_nodes, start_cluster, wait_until};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -33,7 +33,7 @@ fn chat_request(request_id: &str, lease_ms: u32) -> StartChatRequest {
 
 async fn start_chat(node: &Process, request_id: &str, lease_ms: u32) -> String {
     let request = chat_request(request_id, lease_ms);
-    let started = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+    let started = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         VisitorServiceClient::new(channel).start_chat(request.clone()).await
     });
     let chat = started.await.expect("the chat starts").into_inner().chat;
@@ -45,7 +45,7 @@ async fn open_page(node: &Process, chat_id: &str) -> Streaming<VisitorChat> {
     let request = WatchChatRequest {
         chat_id: chat_id.into(),
     };
-    let opened = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+    let opened = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         let mut page = VisitorServiceClient::new(channel)
             .watch_chat(request.clone())
             .await?
@@ -82,7 +82,7 @@ async fn chat_at(node: &Process, chat_id: &str) -> Chat {
         consistency: Consistency::Linearizable.into(),
         chat_id: chat_id.into(),
     };
-    let got = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+    let got = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         SupervisorServiceClient::new(channel)
             .get_chat(request.clone())
             .await
@@ -99,7 +99,7 @@ async fn phase(node: &Process, chat_id: &str) -> ChatPhase {
 /// expired too.
 async fn wait_one_lease(node: &Process, request_id: &str) {
     let alone = start_chat(node, request_id, LEASE_MS).await;
-    until("the lease of a chat without a page ends", async || {
+    wait_until("the lease of a chat without a page ends", async || {
         phase(node, &alone).await == ChatPhase::Closed
     })
     .await;
@@ -108,8 +108,8 @@ async fn wait_one_lease(node: &Process, request_id: &str) {
 #[tokio::test]
 async fn live_chat_expires_one_lease_after_its_last_watcher() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start(dir.path()).await;
-    annas(&nodes).await;
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
     let chat = start_chat(&nodes[0], "followed", LEASE_MS).await;
     let old = open_page(&nodes[1], &chat).await;
     let other_device = open_page(&nodes[2], &chat).await;
@@ -120,7 +120,7 @@ async fn live_chat_expires_one_lease_after_its_last_watcher() {
     assert_eq!(phase(&nodes[0], &chat).await, ChatPhase::Waiting);
 
     drop(new);
-    until("the lease ends", async || {
+    wait_until("the lease ends", async || {
         phase(&nodes[0], &chat).await == ChatPhase::Closed
     })
     .await;
@@ -130,9 +130,9 @@ async fn live_chat_expires_one_lease_after_its_last_watcher() {
 async fn live_chat_survives_killed_and_frozen_nodes()
  {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start(dir.path()).await;
-    annas(&nodes).await;
-    let lost = (leader(&nodes).await + 1) % 3;
+    let mut nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    let lost = (leader_index(&nodes).await + 1) % 3;
     let (there, third) = ((lost + 1) % 3, (lost + 2) % 3);
     let back = start_chat(&nodes[there], "back", LEASE_MS).await;
     let gone = start_chat(&nodes[there], "gone", LEASE_MS).await;
@@ -144,7 +144,7 @@ async fn live_chat_survives_killed_and_frozen_nodes()
     nodes[lost].kill();
     drop(pages);
     let page = open_page(&nodes[there], &back).await;
-    until("the chat whose page stays away ends", async || {
+    wait_until("the chat whose page stays away ends", async || {
         phase(&nodes[there], &gone).await == ChatPhase::Closed
     })
     .await;
@@ -160,25 +160,25 @@ async fn live_chat_survives_killed_and_frozen_nodes()
         assert_eq!(chat.phase(), ChatPhase::Waiting);
         (chat.lease_ends_ms == 0) == expected
     };
-    until("the page is recorded", async || is_followed(true).await).await;
+    wait_until("the page is recorded", async || is_followed(true).await).await;
     nodes[third].signal("STOP");
-    until("the page is gone", async || is_followed(false).await).await;
+    wait_until("the page is gone", async || is_followed(false).await).await;
     nodes[third].signal("CONT");
-    until("the page is back", async || is_followed(true).await).await;
+    wait_until("the page is back", async || is_followed(true).await).await;
 }
 
 #[tokio::test]
 async fn wait_estimate_matches_routing_and_emergency_closes() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start(dir.path()).await;
-    annas(&nodes).await;
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
     let node = &nodes[0];
     let estimate = async || {
         let request = GetOutlookRequest {
             chat: Some(chat_request("", 0)),
             zone: "Asia/Kolkata".into(),
         };
-        let response = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+        let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
             VisitorServiceClient::new(channel)
                 .get_outlook(request.clone())
                 .await
@@ -186,7 +186,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
         response.await.expect("an estimate").into_inner()
     };
     let chance = async || estimate().await.chance();
-    until("the queue is unstaffed", async || {
+    wait_until("the queue is unstaffed", async || {
         chance().await == Chance::Unstaffed
     })
     .await;
@@ -196,7 +196,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
         overtime: false,
     };
     let waits = start_chat(node, "waits", 0).await;
-    let would = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+    let would = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         let mut client = SupervisorServiceClient::new(channel);
         client.what_if(what_if.clone()).await
     });
@@ -217,7 +217,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
         }),
         zone: "Etc/Unknown".into(),
     };
-    let response = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+    let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         VisitorServiceClient::new(channel)
             .get_outlook(unreadable.clone())
             .await
@@ -226,7 +226,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
     assert_eq!(response.chance(), Chance::Unstaffed);
 
     let mut anna = Desktop::open(node, 0).await.expect("a session");
-    anna.be_available().await;
+    anna.set_available().await;
     assert_eq!(anna.accept_next().await, waits, "as predicted");
     assert_eq!(chance().await, Chance::Open);
     let second = start_chat(node, "second", 0).await;
@@ -242,7 +242,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
             why: "a flood".into(),
             ..Default::default()
         };
-        let done = persist(std::slice::from_ref(&node.channel), 0, async |channel| {
+        let done = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
             AdminServiceClient::new(channel).close_now(request.clone()).await
         });
         done.await.expect("done").into_inner().closed.len()

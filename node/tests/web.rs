@@ -6,9 +6,9 @@ mod curl;
 
 use std::process::Stdio;
 
-use cluster::world::annas;
-use cluster::{Process, node, start_with, until};
-use curl::{Answer, curl};
+use cluster::world::apply_anna_config;
+use cluster::{Process, spawn_node, start_cluster_with, wait_until};
+use curl::{CurlResponse, curl};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
@@ -20,7 +20,7 @@ fn method_url(node: &Process, method: &str) -> String {
     format!("http://{}/livechat.v1.{method}", node.listen)
 }
 
-async fn post(node: &Process, method: &str, message: &Value, more: &[&str]) -> Answer {
+async fn post(node: &Process, method: &str, message: &Value, more: &[&str]) -> CurlResponse {
     let (address, message) = (method_url(node, method), message.to_string());
     curl(&[&["-H", JSON, "-d", &message, &address], more].concat()).await
 }
@@ -30,7 +30,7 @@ fn chat_json(request_id: &str) -> Value {
 }
 
 /// Returns the human-readable form of the error detail of type `name`.
-fn detail(answer: &Answer, name: &str) -> Value {
+fn detail(answer: &CurlResponse, name: &str) -> Value {
     let body = answer.json();
     let mut details = body["details"].as_array().expect("details").iter();
     let detail = details.find(|detail| detail["type"] == name);
@@ -40,8 +40,8 @@ fn detail(answer: &Answer, name: &str) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn curl_can_do_what_grpc_can() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_with(dir.path(), &[]).await;
-    annas(&nodes).await;
+    let nodes = start_cluster_with(dir.path(), &[]).await;
+    apply_anna_config(&nodes).await;
     let node = &nodes[0];
 
     let started = post(node, "VisitorService/StartChat", &chat_json("a"), &[]).await;
@@ -163,8 +163,8 @@ impl CurlSession {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_can_work_by_curl_and_act_at_any_node() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_with(dir.path(), &[]).await;
-    annas(&nodes).await;
+    let nodes = start_cluster_with(dir.path(), &[]).await;
+    apply_anna_config(&nodes).await;
     let link = method_url(&nodes[0], "AgentService/Attend?message=%7B%7D");
     let got = curl(&[&link]).await;
     assert_eq!(got.status, 501, "a link must open no session: {got:?}");
@@ -217,8 +217,8 @@ async fn an_agent_can_work_by_curl_and_act_at_any_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_allowed_origins_may_call() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_with(dir.path(), &["--web-origins", PAGE]).await;
-    annas(&nodes).await;
+    let nodes = start_cluster_with(dir.path(), &["--web-origins", PAGE]).await;
+    apply_anna_config(&nodes).await;
     let node = &nodes[0];
     let method = "SupervisorService/ListQueues";
     let preflight = |origin: &str| {
@@ -270,8 +270,8 @@ async fn only_allowed_origins_may_call() {
 async fn rejected_request_gets_a_response() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_cluster::free_ports(2).expect("ports");
-    let node = node(dir.path(), 1, ports[0], ports[1], &[]);
-    until("the node answers", async || node.status().await.is_some()).await;
+    let node = spawn_node(dir.path(), 1, ports[0], ports[1], &[]);
+    wait_until("the node answers", async || node.status().await.is_some()).await;
     let message = json!({"requestId": "x".repeat(30_000)});
     for round in 0..60 {
         let version = ["--http1.1", "--http2-prior-knowledge"][round % 2];

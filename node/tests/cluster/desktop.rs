@@ -1,4 +1,4 @@
-//! An agent at work.
+//! An agent client for tests.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,9 +15,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use super::{Process, persist};
+use super::{Process, retry_on_nodes};
 
-/// How long chats wait for the session of a desktop that names nothing else, in ms.
+/// Default grace period of a session, in ms.
 const GRACE_MS: u32 = 20_000;
 
 static HELLOS: AtomicU64 = AtomicU64::new(0);
@@ -29,18 +29,18 @@ pub struct Desktop {
     pub epoch: u64,
     sent: u64,
     pub chats: Vec<Chat>,
-    /// Told, and not asked for yet.
-    kept: VecDeque<Event>,
+    /// Events received but not consumed yet.
+    buffered: VecDeque<Event>,
 }
 
 impl Desktop {
-    /// That of agent `anna`.
+    /// Opens a session for agent `anna`.
     pub async fn open(node: &Process, resume: u64) -> Result<Self, Status> {
-        Self::of("anna", &node.channel, resume, GRACE_MS).await
+        Self::open_as("anna", &node.channel, resume, GRACE_MS).await
     }
 
-    /// That of any agent, over any way to a node.
-    pub async fn of(
+    /// Opens a session for any agent on any channel.
+    pub async fn open_as(
         agent: &str,
         way: &Channel,
         resume: u64,
@@ -52,7 +52,7 @@ impl Desktop {
             resume_epoch: resume,
             grace_ms,
         };
-        // Each opens a session of its own, whatever became of the one before, or of those a fixture remembers.
+        // Use a unique request id, so that this is not a retry of an earlier or fixture session.
         let number = HELLOS.fetch_add(1, Ordering::Relaxed);
         let process = std::process::id();
         let first = AgentMessage {
@@ -70,10 +70,10 @@ impl Desktop {
             epoch: 0,
             sent: 0,
             chats: Vec::new(),
-            kept: VecDeque::new(),
+            buffered: VecDeque::new(),
         };
         let welcome = desktop
-            .next(|event| match event {
+            .next_event(|event| match event {
                 Event::Welcome(welcome) => Some(welcome.clone()),
                 _ => None,
             })
@@ -82,18 +82,18 @@ impl Desktop {
         Ok(desktop)
     }
 
-    /// Opens at whichever node will have it.
-    pub async fn open_at(nodes: &[Process], resume: u64) -> Self {
+    /// Opens a session on the first node that accepts it.
+    pub async fn open_on_any(nodes: &[Process], resume: u64) -> Self {
         for node in nodes.iter().cycle().take(1_000) {
             if let Ok(Ok(open)) = timeout(Duration::from_secs(5), Self::open(node, resume)).await {
                 return open;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        panic!("no node takes the agent");
+        panic!("no node accepts the agent");
     }
 
-    pub async fn act(&mut self, action: Action) {
+    pub async fn send_action(&mut self, action: Action) {
         self.sent += 1;
         let message = AgentMessage {
             request_id: self.sent.to_string(),
@@ -102,11 +102,11 @@ impl Desktop {
         self.send.send(message).await.expect("an open stream");
     }
 
-    /// The first event of a kind that was not asked for yet; the others are kept.
-    pub async fn next<T>(&mut self, pick: impl Fn(&Event) -> Option<T>) -> Result<T, Status> {
-        for (at, event) in self.kept.iter().enumerate() {
+    /// Returns the first unconsumed event that `pick` matches. Buffers the other events.
+    pub async fn next_event<T>(&mut self, pick: impl Fn(&Event) -> Option<T>) -> Result<T, Status> {
+        for (at, event) in self.buffered.iter().enumerate() {
             if let Some(found) = pick(event) {
-                self.kept.remove(at);
+                self.buffered.remove(at);
                 return Ok(found);
             }
         }
@@ -118,25 +118,25 @@ impl Desktop {
                 if let Some(found) = pick(&event) {
                     return Ok(found);
                 }
-                self.kept.push_back(event);
+                self.buffered.push_back(event);
             }
         };
         timeout(Duration::from_secs(30), found)
             .await
-            .expect("something is told within half a minute")
+            .expect("an event within 30 s")
     }
 
     pub async fn reply(&mut self) -> ActionReply {
-        let reply = self.next(|event| match event {
+        let reply = self.next_event(|event| match event {
             Event::Reply(reply) => Some(reply.clone()),
             _ => None,
         });
         reply.await.expect("a reply")
     }
 
-    /// Goes to work.
-    pub async fn be_available(&mut self) {
-        self.act(Action::SetPresence(SetPresence {
+    /// Sets the agent's presence to available.
+    pub async fn set_available(&mut self) {
+        self.send_action(Action::SetPresence(SetPresence {
             presence: Presence::Available.into(),
             ..Default::default()
         }))
@@ -144,15 +144,15 @@ impl Desktop {
         assert_eq!(self.reply().await.code, 0);
     }
 
-    /// Takes the chat that is offered next.
+    /// Accepts the next offer and returns its chat id.
     pub async fn accept_next(&mut self) -> String {
-        let offer = self.next(|event| match event {
+        let offer = self.next_event(|event| match event {
             Event::Offer(offer) => Some(offer.clone()),
             _ => None,
         });
         let offer = offer.await.expect("an offer");
         let chat_id = offer.chat.expect("of a chat").chat_id;
-        self.act(Action::AcceptOffer(AcceptOffer {
+        self.send_action(Action::AcceptOffer(AcceptOffer {
             chat_id: chat_id.clone(),
             assignment: offer.assignment,
         }))
@@ -161,26 +161,26 @@ impl Desktop {
         chat_id
     }
 
-    /// Signs on, and takes the chat a visitor starts.
-    pub async fn take_a_chat(&mut self, node: &Process) -> String {
-        self.be_available().await;
+    /// Becomes available, starts a chat as a visitor, and accepts it.
+    pub async fn start_and_accept_chat(&mut self, node: &Process) -> String {
+        self.set_available().await;
         start_chat(node, "chat").await;
         self.accept_next().await
     }
 }
 
-/// A visitor starts a chat.
+/// Starts a chat as a visitor.
 pub async fn start_chat(node: &Process, request_id: &str) -> VisitorChat {
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         request_id: request_id.into(),
         visitor_id: request_id.into(),
         queue_id: "support".into(),
         languages: vec!["en".into()],
         ..Default::default()
     };
-    let started = persist(std::slice::from_ref(&node.channel), 0, async |way| {
-        VisitorServiceClient::new(way).start_chat(ask.clone()).await
+    let started = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
+        VisitorServiceClient::new(channel).start_chat(request.clone()).await
     });
-    let started = started.await.expect("a chat is taken in").into_inner();
-    started.chat.expect("and named")
+    let started = started.await.expect("the chat starts").into_inner();
+    started.chat.expect("the chat")
 }

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-/// The node's program.
+/// Path of the node binary.
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_meridian-node");
 
 /// A node's process.
@@ -57,7 +57,7 @@ impl Process {
         self.child = Self::spawn(&self.arguments, self.environment.clone(), &self.log);
     }
 
-    /// From the next start on, its clock is so many hours ahead; 0 = it is right.
+    /// Sets the clock offset for the next start. Zero restores the real clock.
     pub fn set_clock_ahead(&mut self, hours: u32) {
         let library = format!(
             "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
@@ -91,21 +91,21 @@ impl Process {
             }
             sleep(Duration::from_millis(20)).await;
         }
-        panic!("node {} does not end: {}", self.id, self.last_words());
+        panic!("node {} did not exit: {}", self.id, self.log_tail());
     }
 
-    /// Panics with the last of its log if the process has ended.
+    /// Panics with the log tail if the process has exited.
     pub fn assert_alive(&mut self) {
         if let Some(status) = self.child.try_wait().expect("a child") {
             panic!(
                 "node {} ended with {status}: {}",
                 self.id,
-                self.last_words()
+                self.log_tail()
             );
         }
     }
 
-    /// What it holds in memory now.
+    /// Returns the resident memory in KiB.
     pub fn memory_kib(&self) -> u64 {
         let path = format!("/proc/{}/status", self.child.id());
         let status = std::fs::read_to_string(path).expect("a process that runs");
@@ -114,12 +114,12 @@ impl Process {
         kib.and_then(|kib| kib.parse().ok()).expect("a number")
     }
 
-    /// What it has logged, in all its lives.
+    /// Returns the node's log across all restarts.
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    pub fn last_words(&self) -> String {
+    pub fn log_tail(&self) -> String {
         let log = self.log();
         let last: Vec<&str> = log.lines().rev().take(5).collect();
         last.into_iter().rev().collect::<Vec<_>>().join("\n")
@@ -127,12 +127,12 @@ impl Process {
 
     pub async fn status(&self) -> Option<ClusterStatusResponse> {
         let mut admin = AdminServiceClient::new(self.channel.clone());
-        let asked = timeout(
+        let result = timeout(
             Duration::from_secs(2),
             admin.cluster_status(ClusterStatusRequest {}),
         )
         .await;
-        Some(asked.ok()?.ok()?.into_inner())
+        Some(result.ok()?.ok()?.into_inner())
     }
 }
 
@@ -145,7 +145,7 @@ impl Drop for Process {
 }
 
 /// Starts a node on `dir/ID`.
-pub fn node(
+pub fn spawn_node(
     dir: &Path,
     id: u64,
     listen: SocketAddr,
@@ -159,7 +159,7 @@ pub fn node(
         ("--data", data.display().to_string()),
         ("--listen", listen.to_string()),
         ("--peer-listen", peer_listen.to_string()),
-        // Small, so that restarts also meet snapshots and a purged log.
+        // Small, so that restarts exercise snapshots and log purging.
         ("--snapshot-every", "300".to_owned()),
     ];
     let pairs = pairs.into_iter();
@@ -186,24 +186,24 @@ pub fn node(
     }
 }
 
-pub async fn start(dir: &Path) -> Vec<Process> {
-    start_with(dir, &[]).await
+pub async fn start_cluster(dir: &Path) -> Vec<Process> {
+    start_cluster_with(dir, &[]).await
 }
 
-/// Starts a cluster of three whose nodes have these arguments, too.
-pub async fn start_with(dir: &Path, more: &[&str]) -> Vec<Process> {
-    start_each(dir, |_| more.iter().map(|m| (*m).to_owned()).collect()).await
+/// Starts a three-node cluster with extra arguments for all nodes.
+pub async fn start_cluster_with(dir: &Path, more: &[&str]) -> Vec<Process> {
+    start_cluster_with_each(dir, |_| more.iter().map(|m| (*m).to_owned()).collect()).await
 }
 
-/// The same, each with arguments of its own.
-pub async fn start_each(dir: &Path, more: impl Fn(u64) -> Vec<String>) -> Vec<Process> {
+/// Starts a three-node cluster with extra arguments per node id.
+pub async fn start_cluster_with_each(dir: &Path, more: impl Fn(u64) -> Vec<String>) -> Vec<Process> {
     let ports = meridian_cluster::free_ports(6).expect("ports");
     let mut nodes = Vec::new();
     for id in 1..=3_u64 {
         let at = id as usize - 1;
         let more = more(id);
         let more: Vec<&str> = more.iter().map(String::as_str).collect();
-        nodes.push(node(dir, id, ports[at], ports[at + 3], &more));
+        nodes.push(spawn_node(dir, id, ports[at], ports[at + 3], &more));
     }
     let members: Vec<Member> = (0..3)
         .map(|at| Member {
@@ -213,7 +213,7 @@ pub async fn start_each(dir: &Path, more: impl Fn(u64) -> Vec<String>) -> Vec<Pr
             ..Default::default()
         })
         .collect();
-    let mut told = String::new();
+    let mut last_error = String::new();
     for _ in 0..1_200 {
         let mut admin = AdminServiceClient::new(nodes[0].channel.clone());
         let members = members.clone();
@@ -222,36 +222,36 @@ pub async fn start_each(dir: &Path, more: impl Fn(u64) -> Vec<String>) -> Vec<Pr
             .await
         {
             Ok(_) => return nodes,
-            Err(refusal) => told = refusal.to_string(),
+            Err(refusal) => last_error = refusal.to_string(),
         }
         nodes.iter_mut().for_each(Process::assert_alive);
         sleep(Duration::from_millis(50)).await;
     }
     panic!(
-        "the cluster does not form: {told}; {}",
-        nodes[0].last_words()
+        "the cluster did not initialize: {last_error}; {}",
+        nodes[0].log_tail()
     );
 }
 
-pub async fn until(what: &str, ask: impl AsyncFn() -> bool) {
-    let asked = async {
-        while !ask().await {
+pub async fn wait_until(what: &str, condition: impl AsyncFn() -> bool) {
+    let polling = async {
+        while !condition().await {
             sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(Duration::from_secs(60), asked)
+    timeout(Duration::from_secs(60), polling)
         .await
-        .unwrap_or_else(|_| panic!("waited a minute in vain: {what}"));
+        .unwrap_or_else(|_| panic!("timed out after 60 s waiting until: {what}"));
 }
 
-/// Calls until some node answers, with the same request id throughout.
-pub async fn persist<T>(
+/// Retries a call on each node in turn until one responds. The request id stays the same.
+pub async fn retry_on_nodes<T>(
     nodes: &[Channel],
     first: usize,
-    ask: impl AsyncFn(Channel) -> Result<T, tonic::Status>,
+    call: impl AsyncFn(Channel) -> Result<T, tonic::Status>,
 ) -> Result<T, tonic::Status> {
-    for way in nodes.iter().cycle().skip(first) {
-        match timeout(Duration::from_secs(20), ask(way.clone())).await {
+    for channel in nodes.iter().cycle().skip(first) {
+        match timeout(Duration::from_secs(20), call(channel.clone())).await {
             Ok(Err(s))
                 if matches!(
                     s.code(),
@@ -262,5 +262,5 @@ pub async fn persist<T>(
         }
         sleep(Duration::from_millis(50)).await;
     }
-    unreachable!("the ways never end")
+    unreachable!("the cycle of nodes is endless")
 }

@@ -1,14 +1,14 @@
-//! A small world that never sleeps.
+//! A small, always-open configuration, and queries for cluster state.
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
 
 use super::desktop::Desktop;
-use super::{Process, persist, until};
+use super::{Process, retry_on_nodes, wait_until};
 
-/// An agent of the world: speaks one language natively and serves queue `support`.
-pub fn agent(id: &str, region: &str, language: &str, capacity: u32) -> Agent {
+/// Returns an agent who speaks one language natively and serves queue `support`.
+pub fn support_agent(id: &str, region: &str, language: &str, capacity: u32) -> Agent {
     Agent {
         id: id.into(),
         name: id.into(),
@@ -23,7 +23,7 @@ pub fn agent(id: &str, region: &str, language: &str, capacity: u32) -> Agent {
     }
 }
 
-/// Three regions `r1` to `r3`, always open, the agents and one queue, `support`.
+/// Returns a configuration with always-open regions `r1` to `r3`, the agents and queue `support`.
 pub fn always_open(queue: Queue, agents: Vec<Agent>) -> Configuration {
     let region = |n| Region {
         id: format!("r{n}"),
@@ -54,52 +54,52 @@ pub fn always_open(queue: Queue, agents: Vec<Agent>) -> Configuration {
     }
 }
 
-/// Puts a world and waits until every node takes agents.
-pub async fn put(nodes: &[Process], world: Configuration) {
+/// Applies a configuration and waits until every node accepts agents.
+pub async fn apply_config(nodes: &[Process], config: Configuration) {
     let apply = ApplyRequest {
         request_id: "world".into(),
-        put: Some(world),
+        put: Some(config),
         ..Default::default()
     };
-    let ways: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
-    let applied = persist(&ways, 0, async |way| {
-        AdminServiceClient::new(way).apply(apply.clone()).await
+    let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
+    let applied = retry_on_nodes(&channels, 0, async |channel| {
+        AdminServiceClient::new(channel).apply(apply.clone()).await
     });
-    applied.await.expect("the world is applied");
+    applied.await.expect("the configuration is applied");
     for node in nodes {
-        until("the node is ready", async || {
+        wait_until("the node is ready", async || {
             Desktop::open(node, 0).await.is_ok()
         })
         .await;
     }
 }
 
-/// The world of one agent, `anna`.
-pub async fn annas(nodes: &[Process]) {
-    let world = always_open(Queue::default(), vec![agent("anna", "r1", "en", 2)]);
-    put(nodes, world).await;
+/// Applies a configuration with a single agent, `anna`.
+pub async fn apply_anna_config(nodes: &[Process]) {
+    let config = always_open(Queue::default(), vec![support_agent("anna", "r1", "en", 2)]);
+    apply_config(nodes, config).await;
 }
 
-/// The node that leads.
-pub async fn leader(nodes: &[Process]) -> usize {
+/// Returns the leader's index in `nodes`.
+pub async fn leader_index(nodes: &[Process]) -> usize {
     let leader = nodes[0].status().await.expect("a status").leader_id;
     nodes.iter().position(|n| n.id == leader).expect("a leader")
 }
 
-/// How agent `anna` stands.
-pub async fn anna(node: &Process) -> AgentState {
-    known(node, "anna").await
+/// Returns the state of agent `anna`.
+pub async fn anna_state(node: &Process) -> AgentState {
+    agent_state(node, "anna").await
 }
 
-/// How an agent stands.
-pub async fn known(node: &Process, agent: &str) -> AgentState {
-    let ask = ListAgentsRequest {
+/// Returns an agent's state, using a linearizable read.
+pub async fn agent_state(node: &Process, agent: &str) -> AgentState {
+    let request = ListAgentsRequest {
         consistency: Consistency::Linearizable.into(),
         ..Default::default()
     };
-    let listed = persist(std::slice::from_ref(&node.channel), 0, async |way| {
-        SupervisorServiceClient::new(way)
-            .list_agents(ask.clone())
+    let listed = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
+        SupervisorServiceClient::new(channel)
+            .list_agents(request.clone())
             .await
     });
     let mut agents = listed
@@ -111,16 +111,16 @@ pub async fn known(node: &Process, agent: &str) -> AgentState {
     agents.find(|a| a.agent_id == agent).expect("the agent")
 }
 
-/// The chats that wait, in the order of the line: their ids, and when each arrived.
-pub async fn line(node: &Process) -> Vec<(String, i64)> {
-    let ask = ListChatsRequest {
+/// Returns the id and arrival time of each waiting chat, in queue order.
+pub async fn waiting_chats(node: &Process) -> Vec<(String, i64)> {
+    let request = ListChatsRequest {
         phase: ChatPhase::Waiting.into(),
         consistency: Consistency::Linearizable.into(),
         ..Default::default()
     };
-    let listed = persist(std::slice::from_ref(&node.channel), 0, async |way| {
-        SupervisorServiceClient::new(way)
-            .list_chats(ask.clone())
+    let listed = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
+        SupervisorServiceClient::new(channel)
+            .list_chats(request.clone())
             .await
     });
     let mut chats = listed.await.expect("a list").into_inner().chats;

@@ -1,4 +1,4 @@
-//! A stand-in for an OTLP collector: keeps whatever nodes send it, as it came.
+//! A mock OTLP collector that stores the raw messages it receives.
 
 use std::convert::Infallible;
 use std::future::{Future, Ready, ready};
@@ -21,15 +21,15 @@ use tonic::server::{Grpc, NamedService, UnaryService};
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
-/// The parts of OTLP's messages that are looked at.
+/// The subset of the OTLP messages that tests inspect.
 pub mod otlp {
     #[derive(Clone, PartialEq, prost::Message)]
-    pub struct Spans {
+    pub struct TraceExport {
         #[prost(message, repeated, tag = "1")]
-        pub of: Vec<SpansOf>,
+        pub resources: Vec<ResourceSpans>,
     }
     #[derive(Clone, PartialEq, prost::Message)]
-    pub struct SpansOf {
+    pub struct ResourceSpans {
         #[prost(message, optional, tag = "1")]
         pub resource: Option<Resource>,
         #[prost(message, repeated, tag = "2")]
@@ -38,10 +38,10 @@ pub mod otlp {
     #[derive(Clone, PartialEq, prost::Message)]
     pub struct SpanScope {
         #[prost(message, repeated, tag = "2")]
-        pub spans: Vec<Span>,
+        pub spans: Vec<OtlpSpan>,
     }
     #[derive(Clone, PartialEq, prost::Message)]
-    pub struct Span {
+    pub struct OtlpSpan {
         #[prost(bytes = "vec", tag = "1")]
         pub trace: Vec<u8>,
         #[prost(bytes = "vec", tag = "2")]
@@ -56,12 +56,12 @@ pub mod otlp {
         pub attributes: Vec<Attribute>,
     }
     #[derive(Clone, PartialEq, prost::Message)]
-    pub struct Metrics {
+    pub struct MetricsExport {
         #[prost(message, repeated, tag = "1")]
-        pub of: Vec<MetricsOf>,
+        pub resources: Vec<ResourceMetrics>,
     }
     #[derive(Clone, PartialEq, prost::Message)]
-    pub struct MetricsOf {
+    pub struct ResourceMetrics {
         #[prost(message, optional, tag = "1")]
         pub resource: Option<Resource>,
         #[prost(message, repeated, tag = "2")]
@@ -87,44 +87,44 @@ pub mod otlp {
         #[prost(string, tag = "1")]
         pub key: String,
         #[prost(message, optional, tag = "2")]
-        pub value: Option<Value>,
+        pub value: Option<AttributeValue>,
     }
     #[derive(Clone, PartialEq, prost::Message)]
-    pub struct Value {
+    pub struct AttributeValue {
         #[prost(string, tag = "1")]
         pub text: String,
         #[prost(int64, tag = "3")]
         pub number: i64,
     }
 
-    /// The value of that name.
-    pub fn value(attributes: &[Attribute], key: &str) -> Option<Value> {
+    /// Returns the value of the attribute `key`.
+    pub fn value(attributes: &[Attribute], key: &str) -> Option<AttributeValue> {
         let found = attributes.iter().find(|a| a.key == key);
         found.and_then(|a| a.value.clone())
     }
 
-    /// The node that speaks.
-    pub fn node(resource: Option<&Resource>) -> i64 {
+    /// Returns the id of the sending node.
+    pub fn sender_id(resource: Option<&Resource>) -> i64 {
         let value = resource.and_then(|r| value(&r.attributes, "meridian.node"));
         value.map_or(0, |v| v.number)
     }
 }
 
-/// Messages, each as it came.
-pub type Kept = Vec<Vec<u8>>;
+/// Received messages, still encoded.
+pub type RawExports = Vec<Vec<u8>>;
 
 pub struct Collector {
-    /// What `--otlp` is to say.
+    /// The value for `--otlp`.
     pub address: String,
-    pub traces: watch::Receiver<Kept>,
-    pub figures: watch::Receiver<Kept>,
+    pub traces: watch::Receiver<RawExports>,
+    pub metrics: watch::Receiver<RawExports>,
 }
 
 impl Collector {
-    /// Listens on this machine, over TLS if that is given.
+    /// Listens on loopback, optionally with TLS.
     pub async fn start(tls: Option<Arc<ServerConfig>>) -> Self {
-        let (keep_traces, traces) = watch::channel(Kept::new());
-        let (keep_figures, figures) = watch::channel(Kept::new());
+        let (keep_traces, traces) = watch::channel(RawExports::new());
+        let (keep_metrics, metrics) = watch::channel(RawExports::new());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let scheme = if tls.is_some() { "https" } else { "http" };
@@ -143,24 +143,24 @@ impl Collector {
         });
         let server = Server::builder()
             .add_service(Export::<true>(keep_traces))
-            .add_service(Export::<false>(keep_figures))
+            .add_service(Export::<false>(keep_metrics))
             .serve_with_incoming(incoming);
         tokio::spawn(server);
         Self {
             address: format!("{scheme}://{address}"),
             traces,
-            figures,
+            metrics,
         }
     }
 }
 
-/// The spans of a trace, each with the node that sent it.
-pub fn spans(kept: &[Vec<u8>], trace: &str) -> Vec<(i64, otlp::Span)> {
+/// Returns the spans of a trace, each with the node that sent it.
+pub fn spans(exports: &[Vec<u8>], trace: &str) -> Vec<(i64, otlp::OtlpSpan)> {
     let mut found = Vec::new();
-    for message in kept {
-        let sent = otlp::Spans::decode(&message[..]).expect("spans");
-        for of in sent.of {
-            let node = otlp::node(of.resource.as_ref());
+    for message in exports {
+        let sent = otlp::TraceExport::decode(&message[..]).expect("spans");
+        for of in sent.resources {
+            let node = otlp::sender_id(of.resource.as_ref());
             let spans = of.scopes.into_iter().flat_map(|s| s.spans);
             let ours = spans.filter(|s| hex(&s.trace) == trace);
             found.extend(ours.map(|s| (node, s)));
@@ -169,16 +169,16 @@ pub fn spans(kept: &[Vec<u8>], trace: &str) -> Vec<(i64, otlp::Span)> {
     found
 }
 
-/// The nodes that sent a metric.
-pub fn tell(kept: &[Vec<u8>], metric: &str) -> Vec<i64> {
-    let sent = kept
+/// Returns the nodes that sent a metric.
+pub fn nodes_reporting(exports: &[Vec<u8>], metric: &str) -> Vec<i64> {
+    let sent = exports
         .iter()
-        .flat_map(|message| otlp::Metrics::decode(&message[..]).expect("metrics").of);
-    let tells = sent.filter(|of| {
+        .flat_map(|message| otlp::MetricsExport::decode(&message[..]).expect("metrics").resources);
+    let matching = sent.filter(|of| {
         let mut metrics = of.scopes.iter().flat_map(|s| &s.metrics);
         metrics.any(|m| m.name == metric)
     });
-    let mut nodes: Vec<_> = tells.map(|of| otlp::node(of.resource.as_ref())).collect();
+    let mut nodes: Vec<_> = matching.map(|of| otlp::sender_id(of.resource.as_ref())).collect();
     nodes.sort_unstable();
     nodes.dedup();
     nodes
@@ -190,7 +190,7 @@ pub fn hex(bytes: &[u8]) -> String {
 
 /// One of a collector's services: for traces, or for metrics.
 #[derive(Clone)]
-struct Export<const TRACES: bool>(watch::Sender<Kept>);
+struct Export<const TRACES: bool>(watch::Sender<RawExports>);
 
 impl NamedService for Export<true> {
     const NAME: &'static str = "opentelemetry.proto.collector.trace.v1.TraceService";
@@ -208,14 +208,14 @@ impl<const TRACES: bool> tower::Service<http::Request<Body>> for Export<TRACES> 
         Poll::Ready(Ok(()))
     }
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let keep = Keep(self.0.clone());
-        Box::pin(async move { Ok(Grpc::new(Plain).unary(keep, request).await) })
+        let keep = ExportRecorder(self.0.clone());
+        Box::pin(async move { Ok(Grpc::new(RawExportCodec).unary(keep, request).await) })
     }
 }
 
-struct Keep(watch::Sender<Kept>);
+struct ExportRecorder(watch::Sender<RawExports>);
 
-impl UnaryService<Vec<u8>> for Keep {
+impl UnaryService<Vec<u8>> for ExportRecorder {
     type Response = ();
     type Future = Ready<Result<Response<()>, Status>>;
     fn call(&mut self, request: Request<Vec<u8>>) -> Self::Future {
@@ -224,10 +224,10 @@ impl UnaryService<Vec<u8>> for Keep {
     }
 }
 
-/// Takes a message as it is; answers with an empty one.
-struct Plain;
+/// A codec that reads raw bytes and writes empty responses.
+struct RawExportCodec;
 
-impl Codec for Plain {
+impl Codec for RawExportCodec {
     type Encode = ();
     type Decode = Vec<u8>;
     type Encoder = Self;
@@ -240,7 +240,7 @@ impl Codec for Plain {
     }
 }
 
-impl Encoder for Plain {
+impl Encoder for RawExportCodec {
     type Item = ();
     type Error = Status;
     fn encode(&mut self, (): (), _: &mut EncodeBuf<'_>) -> Result<(), Status> {
@@ -248,7 +248,7 @@ impl Encoder for Plain {
     }
 }
 
-impl Decoder for Plain {
+impl Decoder for RawExportCodec {
     type Item = Vec<u8>;
     type Error = Status;
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Vec<u8>>, Status> {

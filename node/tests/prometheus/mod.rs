@@ -1,4 +1,4 @@
-//! A real Prometheus that scrapes real nodes, as `deploy/observe/prometheus.yml` says.
+//! A real Prometheus that scrapes real nodes, configured by `deploy/observe/prometheus.yml`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,10 +8,10 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::cluster::until;
+use crate::cluster::wait_until;
 
-/// A program of Debian's package, which deploy/prometheus.sh unpacks beside the build.
-fn program(name: &str) -> PathBuf {
+/// Returns the path of a binary that deploy/prometheus.sh unpacked from the Debian package.
+fn prometheus_binary(name: &str) -> PathBuf {
     let target = Path::new(env!("CARGO_BIN_EXE_meridian-node"))
         .ancestors()
         .nth(2);
@@ -27,29 +27,29 @@ fn program(name: &str) -> PathBuf {
     program
 }
 
-/// Has promtool look at something of the project; panics with what it says when that is wrong.
+/// Runs promtool in the project root. Panics with its output if it fails.
 pub fn promtool(arguments: &[&str]) {
-    let mut promtool = Command::new(program("promtool"));
+    let mut promtool = Command::new(prometheus_binary("promtool"));
     let project = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let said = promtool
+    let output = promtool
         .args(arguments)
         .current_dir(project)
         .output()
         .expect("promtool");
     let (out, err) = (
-        String::from_utf8_lossy(&said.stdout),
-        String::from_utf8_lossy(&said.stderr),
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
     );
-    assert!(said.status.success(), "{arguments:?}: {out}{err}");
+    assert!(output.status.success(), "{arguments:?}: {out}{err}");
 }
 
-/// One that runs; killed when dropped.
+/// A running Prometheus process, killed on drop.
 pub struct Prometheus {
     process: Child,
     at: SocketAddr,
 }
 
-/// One series of an answer.
+/// One series of a query result.
 #[derive(Debug)]
 pub struct Series {
     pub labels: BTreeMap<String, String>,
@@ -57,7 +57,7 @@ pub struct Series {
 }
 
 impl Prometheus {
-    /// Starts it on what is shipped, but for addresses and a shorter interval.
+    /// Starts Prometheus with the shipped configuration, changing only addresses and intervals.
     pub async fn start(dir: &Path, at: SocketAddr, nodes: &[SocketAddr]) -> Self {
         let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/observe");
         let config =
@@ -70,7 +70,7 @@ impl Prometheus {
         assert!(ours.contains(&targets.join(", ")), "{ours}");
         std::fs::write(dir.join("prometheus.yml"), ours).expect("written");
         std::fs::copy(shipped.join("alerts.yml"), dir.join("alerts.yml")).expect("copied");
-        let process = Command::new(program("prometheus"))
+        let process = Command::new(prometheus_binary("prometheus"))
             .arg(format!(
                 "--config.file={}",
                 dir.join("prometheus.yml").display()
@@ -86,16 +86,16 @@ impl Prometheus {
             .spawn()
             .expect("Prometheus starts");
         let started = Self { process, at };
-        until("Prometheus answers", async || {
+        wait_until("Prometheus answers", async || {
             tokio::net::TcpStream::connect(at).await.is_ok()
-                && get(at, "/-/ready").await.contains("Ready")
+                && http_get(at, "/-/ready").await.contains("Ready")
         })
         .await;
         started
     }
 
-    async fn ask(&self, path: &str) -> Result<Value, String> {
-        let page = get(self.at, path).await;
+    async fn call_api(&self, path: &str) -> Result<Value, String> {
+        let page = http_get(self.at, path).await;
         let answer: Value = serde_json::from_str(&page).map_err(|e| format!("{e}: {page}"))?;
         match answer["status"].as_str() {
             Some("success") => Ok(answer["data"].clone()),
@@ -103,10 +103,10 @@ impl Prometheus {
         }
     }
 
-    /// What a query gives now.
+    /// Evaluates an instant query.
     pub async fn query(&self, expression: &str) -> Result<Vec<Series>, String> {
         let escaped: String = expression.bytes().map(|b| format!("%{b:02X}")).collect();
-        let data = self.ask(&format!("/api/v1/query?query={escaped}")).await?;
+        let data = self.call_api(&format!("/api/v1/query?query={escaped}")).await?;
         let result = data["result"].as_array().ok_or("no result")?;
         let series = |found: &Value| {
             let labels = serde_json::from_value(found["metric"].clone());
@@ -120,9 +120,9 @@ impl Prometheus {
         all.ok_or_else(|| format!("not a vector: {data}"))
     }
 
-    /// Every alert it watches, as it was last looked at.
+    /// Returns every alert rule with its latest evaluation.
     pub async fn alerts(&self) -> Vec<Value> {
-        let data = self.ask("/api/v1/rules?type=alert").await.expect("rules");
+        let data = self.call_api("/api/v1/rules?type=alert").await.expect("rules");
         let groups = data["groups"].as_array().expect("groups");
         let rules = groups
             .iter()
@@ -139,21 +139,21 @@ impl Drop for Prometheus {
     }
 }
 
-/// The body of a page; HTTP/1.0, so that it comes in one piece.
-pub async fn get(at: SocketAddr, path: &str) -> String {
+/// Fetches a response body. Uses HTTP/1.0 to avoid chunked encoding.
+pub async fn http_get(at: SocketAddr, path: &str) -> String {
     let mut stream = tokio::net::TcpStream::connect(at)
         .await
         .expect("a connection");
-    let ask = format!("GET {path} HTTP/1.0\r\nHost: test\r\n\r\n");
-    stream.write_all(ask.as_bytes()).await.expect("asked");
+    let request = format!("GET {path} HTTP/1.0\r\nHost: test\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.expect("sent");
     let mut page = String::new();
     stream.read_to_string(&mut page).await.expect("a page");
     let (_, body) = page.split_once("\r\n\r\n").expect("a head");
     body.to_owned()
 }
 
-/// The metrics in an expression, each as a query of its own that asks for every label it is chosen by, whatever its value:
-/// `a{b="c"}` becomes `a{b!=""}`.
+/// Returns one query per metric in an expression. Each requires the selected labels to exist, with
+/// any value: `a{b="c"}` becomes `a{b!=""}`.
 pub fn selectors(expression: &str) -> Vec<String> {
     const LISTS: [&str; 6] = [
         "by",
@@ -190,7 +190,7 @@ pub fn selectors(expression: &str) -> Vec<String> {
 }
 
 #[test]
-fn selectors_are_found_beside_functions_and_lists_of_labels() {
+fn selectors_skip_functions_and_label_lists() {
     let found = selectors(
         "sum by (meridian_node) (rate(rpc_x{a=\"b\",c!~\"d|e\"}[5m])) > on (up) group_left () meridian_y",
     );
