@@ -240,7 +240,7 @@ impl Node {
             driver.clone(),
             (
                 admin::AdminHandler::new(driver.clone(), settings.cluster.clone(), dial),
-                visitor::Visitors::new(driver.clone(), places_max),
+                visitor::VisitorHandler::new(driver.clone(), places_max),
             ),
             (connections, response_limit),
             (web, CallLimitLayer::new(settings.calls_max), access),
@@ -469,7 +469,7 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 
 async fn serve_clients(
     driver: Arc<Driver>,
-    (admins, visitors): (admin::AdminHandler, visitor::Visitors),
+    (admins, visitors): (admin::AdminHandler, visitor::VisitorHandler),
     (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
     (web, call_limits, access): (WebLayer, CallLimitLayer, AccessLayer),
 ) {
@@ -489,7 +489,7 @@ async fn serve_clients(
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
-            SupervisorServiceServer::new(supervisor::Supervisors::new(driver.clone()))
+            SupervisorServiceServer::new(supervisor::SupervisorHandler::new(driver.clone()))
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(

@@ -1,4 +1,4 @@
-//! What supervisors read.
+//! The supervisor service: lists, watches, explanations and actions on chats.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,144 +26,144 @@ use crate::convert::{api, view};
 use crate::driver::{Driver, WriteOrigin};
 use crate::replay::ReplayPoint;
 
-/// Watchers of queues and agents are told at most this often.
-const WATCH_EVERY: Duration = Duration::from_secs(1);
-/// Chats of which is told why an agent would not have them.
+/// Minimum interval between updates to watchers of queues and agents.
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of chats for which a what-if query explains why the agent is ineligible.
 const REFUSALS_MAX: usize = 20;
 /// Longest name of a supervisor, in bytes.
-const WHO_BYTES_MAX: usize = limits::NAME_BYTES_MAX;
-/// Agents whose standing towards a waiting chat is told.
-const STANDING_MAX: usize = 100;
-/// The same as of a former moment, where everybody is asked for: about 10 MB.
-const EVERYBODY_MAX: usize = 100_000;
+const SUPERVISOR_ID_BYTES_MAX: usize = limits::NAME_BYTES_MAX;
+/// Maximum number of candidates listed for a waiting chat.
+const CANDIDATES_MAX: usize = 100;
+/// Maximum number of candidates in a replay, which lists all agents: about 10 MB.
+const REPLAY_CANDIDATES_MAX: usize = 100_000;
 
-/// Serves supervisors.
-pub struct Supervisors {
+/// Implements `SupervisorService`.
+pub struct SupervisorHandler {
     driver: Arc<Driver>,
 }
 
-/// What a watch sends: a whole object, or word that it is gone.
-trait Watched: Clone + PartialEq + Send + Sync + 'static {
-    /// That the object of this id was removed.
-    fn removed(id: &str) -> Self;
-    /// Where the replica stood; no difference by itself.
-    fn at(&mut self, log_index: u64);
+/// An item of a watch stream: a whole object, or a tombstone.
+trait WatchUpdate: Clone + PartialEq + Send + Sync + 'static {
+    /// Returns the item that reports the removal of `id`.
+    fn tombstone(id: &str) -> Self;
+    /// Sets the replica's log index. A new index alone does not count as a change.
+    fn set_log_index(&mut self, log_index: u64);
 }
 
-impl Watched for AgentState {
-    fn removed(id: &str) -> Self {
+impl WatchUpdate for AgentState {
+    fn tombstone(id: &str) -> Self {
         Self {
             agent_id: id.to_owned(),
             removed: true,
             ..Default::default()
         }
     }
-    fn at(&mut self, log_index: u64) {
+    fn set_log_index(&mut self, log_index: u64) {
         self.log_index = log_index;
     }
 }
 
-impl Watched for QueueState {
-    fn removed(id: &str) -> Self {
+impl WatchUpdate for QueueState {
+    fn tombstone(id: &str) -> Self {
         Self {
             queue_id: id.to_owned(),
             removed: true,
             ..Default::default()
         }
     }
-    fn at(&mut self, log_index: u64) {
+    fn set_log_index(&mut self, log_index: u64) {
         self.log_index = log_index;
     }
 }
 
-/// What to tell of the objects there are `now` to whoever was told what is in `shown`.
-fn news<T: Watched>(shown: &BTreeMap<String, T>, now: &BTreeMap<String, T>) -> Vec<T> {
-    let changed = now.iter().filter(|(id, item)| shown.get(*id) != Some(item));
-    let gone = shown.keys().filter(|id| !now.contains_key(*id));
-    let gone = gone.map(|id| T::removed(id));
+/// Returns the updates that bring a watcher from `sent` to `now`.
+fn watch_updates<T: WatchUpdate>(sent: &BTreeMap<String, T>, now: &BTreeMap<String, T>) -> Vec<T> {
+    let changed = now.iter().filter(|(id, item)| sent.get(*id) != Some(item));
+    let gone = sent.keys().filter(|id| !now.contains_key(*id));
+    let gone = gone.map(|id| T::tombstone(id));
     changed.map(|(_, item)| item.clone()).chain(gone).collect()
 }
 
-impl Supervisors {
-    /// Serves from this node's driver.
+impl SupervisorHandler {
+    /// Creates the service on this node's driver.
     pub fn new(driver: Arc<Driver>) -> Self {
         Self { driver }
     }
 
-    async fn at(&self, consistency: i32) -> Result<(), Status> {
+    async fn ensure_consistency(&self, consistency: i32) -> Result<(), Status> {
         if is_linearizable(consistency)? {
             self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         Ok(())
     }
 
-    /// Writes what a supervisor does to a chat; the chat afterwards.
-    async fn act(
+    /// Writes a supervisor's command and returns the updated chat.
+    async fn write_chat_command(
         &self,
         id: RequestKey,
-        who: &str,
+        supervisor: &str,
         origin: WriteOrigin,
         chat: ChatId,
         command: Command,
     ) -> Result<Chat, Status> {
-        if !(1..=WHO_BYTES_MAX).contains(&who.len()) {
-            let problem = format!("has {} bytes; give 1 to {WHO_BYTES_MAX}", who.len());
+        if !(1..=SUPERVISOR_ID_BYTES_MAX).contains(&supervisor.len()) {
+            let problem = format!("has {} bytes; give 1 to {SUPERVISOR_ID_BYTES_MAX}", supervisor.len());
             return Err(invalid("supervisor_id", &problem));
         }
-        let who = format_actor("supervisor", who);
-        let written = self.driver.write(id, who, origin, command).await;
+        let actor = format_actor("supervisor", supervisor);
+        let written = self.driver.write(id, actor, origin, command).await;
         written.map_err(|e| driver_status(&e))?;
-        chat_stream::chat(&self.driver, &chat, view::chat_to_api).await
+        chat_stream::load_chat(&self.driver, &chat, view::chat_to_api).await
     }
 
-    /// A chat, open or closed.
-    async fn known(&self, id: &ChatId) -> Result<Arc<meridian_routing::state::Chat>, Status> {
+    /// Returns an open or closed chat.
+    async fn find_chat(&self, id: &ChatId) -> Result<Arc<meridian_routing::state::Chat>, Status> {
         let known = self.driver.state().chats().get(id).cloned();
         match known {
             Some(chat) => Ok(chat),
-            None => self.past(id).await.map(Arc::new),
+            None => self.chat_from_history(id).await.map(Arc::new),
         }
     }
 
-    async fn past(&self, id: &ChatId) -> Result<meridian_routing::state::Chat, Status> {
+    async fn chat_from_history(&self, id: &ChatId) -> Result<meridian_routing::state::Chat, Status> {
         let past = self.driver.read_closed_chat(id).await.map_err(|e| driver_status(&e))?;
         past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
     }
 
-    /// Sends each item that differs from what was sent before, and word of those that are gone, whenever
-    /// something changes, at most every [`WATCH_EVERY`].
-    fn watch<T, F>(&self, look: F) -> ReceiverStream<Result<T, Status>>
+    /// Streams changed items and tombstones when the state changes, at most once per
+    /// [`WATCH_INTERVAL`].
+    fn stream_changes<T, F>(&self, read_items: F) -> ReceiverStream<Result<T, Status>>
     where
-        T: Watched,
+        T: WatchUpdate,
         F: Fn(&State) -> BTreeMap<String, T> + Send + 'static,
     {
         let (send, receive) = mpsc::channel(16);
         let driver = self.driver.clone();
         let mut changes = driver.subscriptions().subscribe_all();
         tokio::spawn(async move {
-            let mut shown = BTreeMap::new();
+            let mut sent = BTreeMap::new();
             loop {
                 changes.mark_unchanged();
                 let (index, now) = {
                     let state = driver.state();
-                    (state.meta().index, look(&state))
+                    (state.meta().index, read_items(&state))
                 };
-                for mut item in news(&shown, &now) {
-                    item.at(index);
+                for mut item in watch_updates(&sent, &now) {
+                    item.set_log_index(index);
                     if send.send(Ok(item)).await.is_err() {
                         return;
                     }
                 }
-                shown = now;
+                sent = now;
                 let next = async {
-                    tokio::time::sleep(WATCH_EVERY).await;
+                    tokio::time::sleep(WATCH_INTERVAL).await;
                     changes.changed().await
                 };
                 tokio::select! {
                     changed = next => if changed.is_err() { return },
                     () = send.closed() => return,
                     () = driver.stopped() => {
-                        let _ = send.send(Err(stream_ended("the node stops; watch on another"))).await;
+                        let _ = send.send(Err(stream_ended("the node is stopping; watch on another node"))).await;
                         return;
                     }
                 }
@@ -173,39 +173,39 @@ impl Supervisors {
     }
 }
 
-/// A chat's story, with how at most so many agents stand towards it in a state.
-fn explain(
+/// Returns a chat's timeline and up to `candidates_max` of its candidates in `state`.
+fn build_explanation(
     state: &State,
     chat: &meridian_routing::state::Chat,
-    standing_max: usize,
+    candidates_max: usize,
 ) -> ExplainChatResponse {
-    let standing = state.current_candidates(&chat.id);
+    let candidates = state.current_candidates(&chat.id);
     ExplainChatResponse {
         chat: Some(view::chat_to_api(state, chat)),
         events: chat.events.iter().map(view::event_to_api).collect(),
-        candidates: standing
+        candidates: candidates
             .iter()
-            .take(standing_max)
+            .take(candidates_max)
             .map(view::candidate_to_api)
             .collect(),
         log_index: state.meta().index,
         at_ms: state.meta().now,
-        waits: state.explain_wait(&chat.id, &standing).map(waits),
+        waits: state.explain_wait(&chat.id, &candidates).map(wait_reasons_to_api),
     }
 }
 
-/// Why a chat waits, for people and for programs.
-fn waits(w: WaitExplanation) -> WaitReasons {
+/// Converts the reasons that a chat waits to a summary and structured counts.
+fn wait_reasons_to_api(w: WaitExplanation) -> WaitReasons {
     let counts: Vec<String> = w
         .rules
         .iter()
         .map(|(rule, agents)| format!("{agents} by {}", view::rule_name(*rule)))
         .collect();
     let summary = if counts.is_empty() {
-        "no agent serves its queue, or one in its reach".to_owned()
+        "no agent serves its queue or an overflow queue".to_owned()
     } else {
         format!(
-            "of the agents in reach it is kept from {}",
+            "agents excluded: {}",
             counts.join(", ")
         )
     };
@@ -226,33 +226,33 @@ fn waits(w: WaitExplanation) -> WaitReasons {
     }
 }
 
-/// Refuses a filter that names what is not there; an empty one lets everything through.
-fn known(
+/// Rejects a filter that names an unknown object. An empty filter matches everything.
+fn check_filter(
     field: &str,
     kind: &'static str,
     id: &str,
-    there: impl FnOnce(&str) -> bool,
+    exists: impl FnOnce(&str) -> bool,
 ) -> Result<(), Status> {
-    if id.is_empty() || there(id) {
+    if id.is_empty() || exists(id) {
         return Ok(());
     }
     Err(not_found(field, kind, id))
 }
 
-fn known_region(state: &State, id: &str) -> Result<(), Status> {
-    known("region_id", "region", id, |id| {
+fn check_region_filter(state: &State, id: &str) -> Result<(), Status> {
+    check_filter("region_id", "region", id, |id| {
         state.regions().contains_key(&id.into())
     })
 }
 
-fn known_queue(state: &State, id: &str) -> Result<(), Status> {
-    known("queue_id", "queue", id, |id| {
+fn check_queue_filter(state: &State, id: &str) -> Result<(), Status> {
+    check_filter("queue_id", "queue", id, |id| {
         state.queues().contains_key(&id.into())
     })
 }
 
 #[tonic::async_trait]
-impl SupervisorService for Supervisors {
+impl SupervisorService for SupervisorHandler {
     async fn list_agents(
         &self,
         request: Request<ListAgentsRequest>,
@@ -261,21 +261,21 @@ impl SupervisorService for Supervisors {
         if Presence::try_from(ask.presence).is_err() {
             return Err(invalid(
                 "presence",
-                "is unknown; give one of the API's, or none",
+                "is unknown; use a Presence value, or omit it",
             ));
         }
         let filter = [ask.region_id.as_str(), &ask.presence.to_string()];
-        let listing = Paginator::new("agents", &filter, ask.page_size, &ask.page_token)?;
-        self.at(ask.consistency).await?;
+        let paginator = Paginator::new("agents", &filter, ask.page_size, &ask.page_token)?;
+        self.ensure_consistency(ask.consistency).await?;
         let state = self.driver.state();
-        known_region(&state, &ask.region_id)?;
+        check_region_filter(&state, &ask.region_id)?;
         let items = state
             .agents()
-            .range(listing.remaining_range::<AgentId>())
+            .range(paginator.remaining_range::<AgentId>())
             .map(|(_, a)| a)
             .filter(|a| ask.region_id.is_empty() || a.config.region.as_str() == ask.region_id)
             .filter(|a| ask.presence == 0 || i32::from(view::presence_to_api(a.presence)) == ask.presence);
-        let (agents, next_page_token) = listing.take_page(items, |a| a.config.id.as_str());
+        let (agents, next_page_token) = paginator.take_page(items, |a| a.config.id.as_str());
         Ok(Response::new(ListAgentsResponse {
             agents: agents.into_iter().map(|a| view::agent_state_to_api(&state, a)).collect(),
             next_page_token,
@@ -288,7 +288,7 @@ impl SupervisorService for Supervisors {
         request: Request<GetAgentRequest>,
     ) -> Result<Response<GetAgentResponse>, Status> {
         let ask = request.into_inner();
-        self.at(ask.consistency).await?;
+        self.ensure_consistency(ask.consistency).await?;
         let state = self.driver.state();
         let agent = state.agents().get(&AgentId::from(ask.agent_id.as_str()));
         let agent = agent.ok_or_else(|| not_found("agent_id", "agent", &ask.agent_id))?;
@@ -303,12 +303,12 @@ impl SupervisorService for Supervisors {
         request: Request<ListQueuesRequest>,
     ) -> Result<Response<ListQueuesResponse>, Status> {
         let ask = request.into_inner();
-        let listing = Paginator::new("queues", &[], ask.page_size, &ask.page_token)?;
-        self.at(ask.consistency).await?;
+        let paginator = Paginator::new("queues", &[], ask.page_size, &ask.page_token)?;
+        self.ensure_consistency(ask.consistency).await?;
         let now = self.driver.now();
         let state = self.driver.state();
-        let items = state.queues().range(listing.remaining_range::<QueueId>());
-        let (queues, next_page_token) = listing.take_page(items.map(|(_, q)| q), |q| q.id.as_str());
+        let items = state.queues().range(paginator.remaining_range::<QueueId>());
+        let (queues, next_page_token) = paginator.take_page(items.map(|(_, q)| q), |q| q.id.as_str());
         Ok(Response::new(ListQueuesResponse {
             queues: queues
                 .into_iter()
@@ -327,27 +327,27 @@ impl SupervisorService for Supervisors {
         if ChatPhase::try_from(ask.phase).is_err() {
             return Err(invalid(
                 "phase",
-                "is unknown; give one of the API's, or none",
+                "is unknown; use a ChatPhase value, or omit it",
             ));
         }
         let filter = [ask.queue_id.as_str(), &ask.agent_id, &ask.phase.to_string()];
-        let listing = Paginator::new("chats", &filter, ask.page_size, &ask.page_token)?;
-        self.at(ask.consistency).await?;
+        let paginator = Paginator::new("chats", &filter, ask.page_size, &ask.page_token)?;
+        self.ensure_consistency(ask.consistency).await?;
         let state = self.driver.state();
-        known_queue(&state, &ask.queue_id)?;
-        known("agent_id", "agent", &ask.agent_id, |id| {
+        check_queue_filter(&state, &ask.queue_id)?;
+        check_filter("agent_id", "agent", &ask.agent_id, |id| {
             state.agents().contains_key(&id.into())
         })?;
         let items = state
             .chats()
-            .range(listing.remaining_range::<ChatId>())
+            .range(paginator.remaining_range::<ChatId>())
             .map(|(_, c)| c)
             .filter(|c| ask.queue_id.is_empty() || c.queue.as_str() == ask.queue_id)
             .filter(|c| {
                 ask.agent_id.is_empty() || c.holders().iter().any(|a| a.as_str() == ask.agent_id)
             })
             .filter(|c| ask.phase == 0 || i32::from(view::phase_to_api(&c.phase)) == ask.phase);
-        let (chats, next_page_token) = listing.take_page(items, |c| c.id.as_str());
+        let (chats, next_page_token) = paginator.take_page(items, |c| c.id.as_str());
         Ok(Response::new(ListChatsResponse {
             chats: chats.into_iter().map(|c| view::chat_to_api(&state, c)).collect(),
             next_page_token,
@@ -360,12 +360,12 @@ impl SupervisorService for Supervisors {
         request: Request<GetChatRequest>,
     ) -> Result<Response<GetChatResponse>, Status> {
         let ask = request.into_inner();
-        self.at(ask.consistency).await?;
+        self.ensure_consistency(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
-        // First: what is shown is at least as new.
+        // Read the index first, so that the chat is at least as new.
         let log_index = self.driver.state().meta().index;
         Ok(Response::new(GetChatResponse {
-            chat: Some(chat_stream::chat(&self.driver, &id, view::chat_to_api).await?),
+            chat: Some(chat_stream::load_chat(&self.driver, &id, view::chat_to_api).await?),
             log_index,
         }))
     }
@@ -377,9 +377,9 @@ impl SupervisorService for Supervisors {
         request: Request<GetChatRequest>,
     ) -> Result<Response<Self::WatchChatStream>, Status> {
         let ask = request.into_inner();
-        self.at(ask.consistency).await?;
+        self.ensure_consistency(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
-        let stream = chat_stream::watch(&self.driver, None, id, view::chat_to_api).await?;
+        let stream = chat_stream::stream_chat(&self.driver, None, id, view::chat_to_api).await?;
         Ok(Response::new(stream))
     }
 
@@ -388,26 +388,26 @@ impl SupervisorService for Supervisors {
         request: Request<ExplainChatRequest>,
     ) -> Result<Response<ExplainChatResponse>, Status> {
         let ask = request.into_inner();
-        self.at(ask.consistency).await?;
+        self.ensure_consistency(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
         let moment = match ask.then {
             Some(explain_chat_request::Then::AtMs(at)) => ReplayPoint::At(at),
             Some(explain_chat_request::Then::AtIndex(index)) => ReplayPoint::Index(index),
             None => {
-                let chat = self.known(&id).await?;
+                let chat = self.find_chat(&id).await?;
                 let state = self.driver.state();
-                return Ok(Response::new(explain(&state, &chat, STANDING_MAX)));
+                return Ok(Response::new(build_explanation(&state, &chat, CANDIDATES_MAX)));
             }
         };
-        let chat = self.known(&id).await?;
-        let explained = self.driver.inspect_state_at(moment, id.clone(), move |then, told| {
+        let chat = self.find_chat(&id).await?;
+        let explained = self.driver.inspect_state_at(moment, id.clone(), move |then, complete_index| {
             let was = then.chats().get(&id);
-            // Closed so long before that it had left the state.
+            // A chat that closed long before that time was no longer in the state.
             let over = chat.closed != 0 && chat.closed <= then.meta().now;
             let chat = was.or(over.then_some(&chat)).ok_or(chat.arrived)?;
-            let mut explained = explain(then, chat, EVERYBODY_MAX);
+            let mut explained = build_explanation(then, chat, REPLAY_CANDIDATES_MAX);
             for event in &mut explained.events {
-                event.complete = Some(event.log_index) == told && !event.candidates.is_empty();
+                event.complete = Some(event.log_index) == complete_index && !event.candidates.is_empty();
             }
             Ok(explained)
         });
@@ -426,11 +426,11 @@ impl SupervisorService for Supervisors {
         &self,
         request: Request<SuperviseChatRequest>,
     ) -> Result<Response<SuperviseChatResponse>, Status> {
-        let (origin, who) = (origin_of(&request), principal_of(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let who = who.audit_name(ask.supervisor_id);
-        let how = match WatchMode::try_from(ask.mode) {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let supervisor = principal.audit_name(request.supervisor_id);
+        let how = match WatchMode::try_from(request.mode) {
             Ok(WatchMode::Unspecified) => None,
             Ok(WatchMode::Monitor) => Some(SupervisionMode::Monitor),
             Ok(WatchMode::Whisper) => Some(SupervisionMode::Whisper),
@@ -440,12 +440,12 @@ impl SupervisorService for Supervisors {
                 return Err(invalid("mode", problem));
             }
         };
-        let chat = ChatId::from(ask.chat_id);
+        let chat = ChatId::from(request.chat_id);
         let command = Command::Supervise {
             chat: chat.clone(),
             mode: how,
         };
-        let chat = self.act(id, &who, origin, chat, command).await?;
+        let chat = self.write_chat_command(id, &supervisor, origin, chat, command).await?;
         Ok(Response::new(SuperviseChatResponse { chat: Some(chat) }))
     }
 
@@ -453,17 +453,17 @@ impl SupervisorService for Supervisors {
         &self,
         request: Request<MoveChatRequest>,
     ) -> Result<Response<MoveChatResponse>, Status> {
-        let (origin, who) = (origin_of(&request), principal_of(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let who = who.audit_name(ask.supervisor_id);
-        let chat = ChatId::from(ask.chat_id);
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let supervisor = principal.audit_name(request.supervisor_id);
+        let chat = ChatId::from(request.chat_id);
         let command = Command::MoveChat {
             chat: chat.clone(),
-            to: api::destination_from_api(ask.to.as_ref()).map_err(|r| reject_status(&r))?,
-            note: ask.note,
+            to: api::destination_from_api(request.to.as_ref()).map_err(|r| reject_status(&r))?,
+            note: request.note,
         };
-        let chat = self.act(id, &who, origin, chat, command).await?;
+        let chat = self.write_chat_command(id, &supervisor, origin, chat, command).await?;
         Ok(Response::new(MoveChatResponse { chat: Some(chat) }))
     }
 
@@ -471,16 +471,16 @@ impl SupervisorService for Supervisors {
         &self,
         request: Request<CloseTrackedRequest>,
     ) -> Result<Response<CloseTrackedResponse>, Status> {
-        let (origin, who) = (origin_of(&request), principal_of(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let who = who.audit_name(ask.supervisor_id);
-        let chat = ChatId::from(ask.chat_id);
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let supervisor = principal.audit_name(request.supervisor_id);
+        let chat = ChatId::from(request.chat_id);
         let command = Command::CloseTracked {
             chat: chat.clone(),
-            outcome: ask.outcome,
+            outcome: request.outcome,
         };
-        let chat = self.act(id, &who, origin, chat, command).await?;
+        let chat = self.write_chat_command(id, &supervisor, origin, chat, command).await?;
         Ok(Response::new(CloseTrackedResponse { chat: Some(chat) }))
     }
 
@@ -492,8 +492,8 @@ impl SupervisorService for Supervisors {
         let agent = AgentId::from(ask.agent_id);
         let copy = self.driver.state().clone();
         let capacity = copy.agents().get(&agent).map_or(0, |a| a.config.capacity);
-        // The state is copied once more and played on, which may take a while where it is large.
-        let told = crate::blocking::spawn_blocking(move || {
+        // The query copies the state again and applies commands, which is slow for a large state.
+        let response = crate::blocking::spawn_blocking(move || {
             let what = copy.what_if(&agent, ask.overtime, REFUSALS_MAX)?;
             let refusal = |(chat, c): &(ChatId, Weighed)| Refusal {
                 chat_id: chat.to_string(),
@@ -507,8 +507,8 @@ impl SupervisorService for Supervisors {
                 log_index: copy.meta().index,
             })
         });
-        let told = told.await.map_err(|e| Status::internal(e.to_string()))?;
-        Ok(Response::new(told.map_err(|r| reject_status(&r))?))
+        let response = response.await.map_err(|e| Status::internal(e.to_string()))?;
+        Ok(Response::new(response.map_err(|r| reject_status(&r))?))
     }
 
     type WatchAgentsStream = ReceiverStream<Result<AgentState, Status>>;
@@ -518,8 +518,8 @@ impl SupervisorService for Supervisors {
         request: Request<WatchAgentsRequest>,
     ) -> Result<Response<Self::WatchAgentsStream>, Status> {
         let region = request.into_inner().region_id;
-        known_region(&self.driver.state(), &region)?;
-        Ok(Response::new(self.watch(move |state| {
+        check_region_filter(&self.driver.state(), &region)?;
+        Ok(Response::new(self.stream_changes(move |state| {
             let agents = state.agents().values();
             agents
                 .filter(|a| region.is_empty() || a.config.region.as_str() == region)
@@ -539,9 +539,9 @@ impl SupervisorService for Supervisors {
         request: Request<WatchQueuesRequest>,
     ) -> Result<Response<Self::WatchQueuesStream>, Status> {
         let queue = request.into_inner().queue_id;
-        known_queue(&self.driver.state(), &queue)?;
+        check_queue_filter(&self.driver.state(), &queue)?;
         let driver = self.driver.clone();
-        Ok(Response::new(self.watch(move |state| {
+        Ok(Response::new(self.stream_changes(move |state| {
             let queues = state.queues().values();
             queues
                 .filter(|q| queue.is_empty() || q.id.as_str() == queue)
@@ -560,7 +560,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watch_tells_what_changed_and_what_is_gone_once() {
+    fn watch_reports_changes_and_removals_once() {
         let agents = |agents: &[(&str, u32)]| -> BTreeMap<String, AgentState> {
             let agent = |(id, load): &(&str, u32)| {
                 let state = AgentState {
@@ -574,12 +574,12 @@ mod tests {
         };
         let before = agents(&[("a", 1), ("b", 1), ("c", 1)]);
         let now = agents(&[("a", 1), ("b", 2), ("d", 0)]);
-        let told = news(&before, &now);
-        let told: Vec<_> = told
+        let updates = watch_updates(&before, &now);
+        let updates: Vec<_> = updates
             .iter()
             .map(|a| (a.agent_id.as_str(), a.load, a.removed))
             .collect();
-        assert_eq!(told, [("b", 2, false), ("d", 0, false), ("c", 0, true)]);
-        assert!(news(&now, &now).is_empty());
+        assert_eq!(updates, [("b", 2, false), ("d", 0, false), ("c", 0, true)]);
+        assert!(watch_updates(&now, &now).is_empty());
     }
 }

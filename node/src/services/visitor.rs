@@ -1,4 +1,4 @@
-//! What a visitor's page calls.
+//! The visitor service: starts, watches, leaves and rates chats.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use meridian_routing::limits::CHAT_LANGUAGES_MAX;
 use meridian_routing::estimated_wait::Availability as Found;
 use tonic::{Request, Response, Status};
 
-use super::waiting_limit::{PlaceLimit, Reservation};
+use super::waiting_limit::{WaitingLimit, Reservation};
 use super::status::{conflict, driver_status, invalid, reject_status};
 use super::{UnboxingStream, format_actor, chat_stream, permission_denied, unauthenticated, overloaded, request_key, principal_of};
 use crate::access::{Scope, AccessRole, Principal, tokens};
@@ -22,58 +22,62 @@ use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::visitor_presence::VisitorPresence;
 use crate::{calendar, language, metrics};
 
-/// Shortest request id that cannot be guessed, and the fewest different characters in it.
+/// Minimum length and minimum number of distinct characters of an unguessable request id.
 const UNGUESSABLE: (usize, usize) = (32, 6);
 
-/// Actor of visitors, alone for one without a name.
+/// Actor kind of visitors, and the whole actor of a visitor without an id.
 const VISITOR: &str = "visitor";
 
-/// Where a visitor's write comes from.
-fn origin<T>(request: &Request<T>) -> WriteOrigin {
+/// Returns the origin of a visitor's write.
+fn visitor_origin<T>(request: &Request<T>) -> WriteOrigin {
     WriteOrigin {
         visitor: true,
         ..super::origin_of(request)
     }
 }
 
-/// Whoever is known by name asks in that name; of whom nothing is known decides nothing that only the company may.
-fn asked_by(who: &Principal, mut ask: StartChatRequest) -> Result<StartChatRequest, Status> {
-    match &who.scope {
-        Scope::One(name) if who.role == AccessRole::Visitor => ask.visitor_id.clone_from(name),
+/// Sets the id of an authenticated visitor. Rejects chat tokens, and privileged fields from
+/// anonymous visitors.
+fn authorize_start(principal: &Principal, mut request: StartChatRequest) -> Result<StartChatRequest, Status> {
+    match &principal.scope {
+        Scope::One(name) if principal.role == AccessRole::Visitor => request.visitor_id.clone_from(name),
         Scope::Chat(_) => {
             return Err(permission_denied(
-                "the token is for one chat, and starts no other",
+                "a chat token cannot start another chat",
             ));
         }
-        Scope::Anonymous => check_stranger(&ask)?,
+        Scope::Anonymous => check_anonymous_fields(&request)?,
         _ => {}
     }
-    Ok(ask)
+    Ok(request)
 }
 
-/// Rejects fields that let an unknown visitor pass others, or learn what agents can do.
-fn check_stranger(ask: &StartChatRequest) -> Result<(), Status> {
+/// Rejects fields that would let an anonymous visitor jump the queue or discover agents' skills.
+fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
     let given = [
-        ("priority", ask.priority != 0),
-        ("vip", ask.vip),
-        ("weight", ask.weight != 0),
-        ("channel", !ask.channel.is_empty()),
-        ("kind", !ask.kind.is_empty()),
-        ("skills", !ask.skills.is_empty()),
-        ("visitor_id", !ask.visitor_id.is_empty()),
-        ("owner_agent_id", !ask.owner_agent_id.is_empty()),
+        ("priority", request.priority != 0),
+        ("vip", request.vip),
+        ("weight", request.weight != 0),
+        ("channel", !request.channel.is_empty()),
+        ("kind", !request.kind.is_empty()),
+        ("skills", !request.skills.is_empty()),
+        ("visitor_id", !request.visitor_id.is_empty()),
+        ("owner_agent_id", !request.owner_agent_id.is_empty()),
     ];
     match given.into_iter().find(|(_, given)| *given) {
         Some((field, _)) => Err(invalid(
             field,
-            "is not for visitors of whom nothing is known to say; have the website's server start the chat, with an API key",
+            "cannot be set by anonymous visitors; start the chat from the website's server, with \
+             an API key",
         )),
         None => Ok(()),
     }
 }
 
-/// Checks the request id of a visitor without a name. A repeat gets the chat and its token, so the id is the only proof
-/// that it comes from the same page. An address proves nothing: phones change theirs, and offices share one.
+/// Validates the request id of a visitor without an id.
+///
+/// A retry returns the chat and its token, so the request id is the only proof of ownership. An
+/// address proves nothing: phones change theirs, and offices share one.
 fn check_unguessable(id: &str) -> Result<(), Status> {
     let (length, different) = UNGUESSABLE;
     let plain = |c: &u8| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_');
@@ -82,52 +86,55 @@ fn check_unguessable(id: &str) -> Result<(), Status> {
         return Ok(());
     }
     let problem = format!(
-        "can be guessed, and gives the chat to whoever repeats it; without a visitor_id give at least {length} random \
-         letters, digits, - and _, such as crypto.randomUUID() makes"
+        "can be guessed, which would expose the chat; without a visitor_id, use at least {length} \
+         random letters, digits, - and _, for example from crypto.randomUUID()"
     );
     Err(invalid("request_id", &problem))
 }
 
-/// Serves visitors.
-pub struct Visitors {
+/// Implements `VisitorService`.
+pub struct VisitorHandler {
     driver: Arc<Driver>,
-    pages: Arc<VisitorPresence>,
-    places: Arc<PlaceLimit>,
+    presence: Arc<VisitorPresence>,
+    waiting_limit: Arc<WaitingLimit>,
 }
 
-impl Visitors {
-    /// Serves from this node's driver. Visitors of whom nothing is known hold at most `places_max` places of a queue by address.
-    pub fn new(driver: Arc<Driver>, places_max: u32) -> Self {
+impl VisitorHandler {
+    /// Creates the service. Anonymous visitors may have `waiting_max` waiting chats per address and
+    /// queue.
+    pub fn new(driver: Arc<Driver>, waiting_max: u32) -> Self {
         Self {
             driver,
-            pages: Arc::default(),
-            places: PlaceLimit::new(places_max),
+            presence: Arc::default(),
+            waiting_limit: WaitingLimit::new(waiting_max),
         }
     }
 
-    /// Reserves the place of a visitor of whom nothing is known; `None` for others, and for a request that was answered.
-    fn reserve(
+    /// Reserves a slot for an anonymous visitor. Returns `None` for other callers and for completed
+    /// requests.
+    fn reserve_slot(
         &self,
-        who: &Principal,
+        principal: &Principal,
         (id, origin): (&RequestKey, &WriteOrigin),
         new: &NewChat,
     ) -> Result<Option<Reservation>, Status> {
         let state = self.driver.state();
-        if who.scope != Scope::Anonymous || state.cached_request(VISITOR, &id.id).is_some() {
+        if principal.scope != Scope::Anonymous || state.cached_request(VISITOR, &id.id).is_some() {
             return Ok(None);
         }
         let address = origin.source.and_then(|source| source.address);
         let reserved = self
-            .places
+            .waiting_limit
             .reserve(&state, address, (&new.queue, &new.chat));
         reserved.map(Some).ok_or_else(|| {
             metrics::observe_rejection("call", "places");
-            overloaded("too many chats from your address wait in this queue: wait until one is answered (--public-places-max)")
+            overloaded("too many chats from your address are waiting in this queue; retry when one is \
+                 answered (--public-places-max)")
         })
     }
 
-    /// Reads what a visitor asks for, and names the languages that cannot be read.
-    fn new_chat(&self, mut ask: StartChatRequest) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
+    /// Converts a request to a new chat. Also returns the languages that were ignored.
+    fn new_chat(&self, mut request: StartChatRequest) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
         let mut ignored = Vec::new();
         let mut ignore = |text: &String, reason: String| {
             ignored.push(UnmetPreference {
@@ -137,7 +144,7 @@ impl Visitors {
             });
         };
         let mut count = 0;
-        ask.languages.retain(|text| {
+        request.languages.retain(|text| {
             if meridian_language::visitor_languages(text).is_empty() {
                 ignore(text, "it is not a known language".to_owned());
                 return false;
@@ -148,94 +155,95 @@ impl Visitors {
             }
             count <= CHAT_LANGUAGES_MAX
         });
-        if ask.languages.is_empty() && ask.accept_language.is_empty() {
-            // None is known: any agent will do.
-            ask.accept_language = "*".to_owned();
+        if request.languages.is_empty() && request.accept_language.is_empty() {
+            // No language is known, so accept any.
+            request.accept_language = "*".to_owned();
         }
         let new = NewChat {
             chat: ChatId::from(self.driver.new_id()),
-            queue: QueueId::from(ask.queue_id),
-            languages: api::parse_visitor_languages(&ask.languages, &ask.accept_language)
+            queue: QueueId::from(request.queue_id),
+            languages: api::parse_visitor_languages(&request.languages, &request.accept_language)
                 .map_err(|r| reject_status(&r))?,
             resolved: Vec::new(),
-            region: (!ask.region_id.is_empty()).then_some(RegionId::from(ask.region_id)),
-            visitor: ask.visitor_id,
-            skills: api::skills_from_api(&ask.skills),
-            priority: ask.priority,
-            weight: ask.weight,
-            topic: ask.topic,
-            vip: ask.vip,
-            channel: ask.channel,
-            kind: ask.kind,
-            owner: (!ask.owner_agent_id.is_empty()).then_some(AgentId::from(ask.owner_agent_id)),
-            lease_ms: ask.lease_ms,
+            region: (!request.region_id.is_empty()).then_some(RegionId::from(request.region_id)),
+            visitor: request.visitor_id,
+            skills: api::skills_from_api(&request.skills),
+            priority: request.priority,
+            weight: request.weight,
+            topic: request.topic,
+            vip: request.vip,
+            channel: request.channel,
+            kind: request.kind,
+            owner: (!request.owner_agent_id.is_empty()).then_some(AgentId::from(request.owner_agent_id)),
+            lease_ms: request.lease_ms,
         };
         Ok((new, ignored))
     }
 
-    /// Rejects a caller that may not follow a chat, in the same words whether or not there is one.
-    async fn may(&self, who: &Principal, id: &ChatId) -> Result<(), Status> {
-        let may = match &who.scope {
+    /// Rejects a caller without access to a chat. The error does not reveal whether the chat
+    /// exists.
+    async fn authorize_chat(&self, principal: &Principal, id: &ChatId) -> Result<(), Status> {
+        let allowed = match &principal.scope {
             Scope::Any => true,
             Scope::Chat(own) if own != id => false,
-            // A chat's token is valid for as long as the cluster keeps the chat at hand.
+            // A chat token is valid while the chat is in the in-memory state.
             Scope::Chat(_) => {
-                let kept = self.visitor_of(id).await?.is_some();
-                return kept.then_some(()).ok_or_else(|| {
+                let exists = self.visitor_of(id).await?.is_some();
+                return exists.then_some(()).ok_or_else(|| {
                     unauthenticated("the chat of this token was closed more than ten minutes ago")
                 });
             }
-            Scope::One(visitor) if who.role == AccessRole::Visitor => {
+            Scope::One(visitor) if principal.role == AccessRole::Visitor => {
                 self.visitor_of(id).await?.as_ref() == Some(visitor)
             }
             Scope::One(_) => true,
             Scope::Anonymous => false,
         };
-        may.then_some(())
+        allowed.then_some(())
             .ok_or_else(|| permission_denied("this is not your chat"))
     }
 
-    /// The visitor of a chat that is open, or was closed within the last ten minutes.
+    /// Returns the visitor of a chat that is open or closed within the last ten minutes.
     async fn visitor_of(&self, id: &ChatId) -> Result<Option<String>, Status> {
         if !self.driver.state().chats().contains_key(id) {
-            // This replica may lag behind the one that took the chat.
+            // This replica may lag behind the one that accepted the chat.
             self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         let state = self.driver.state();
         Ok(state.chats().get(id).map(|c| c.visitor.clone()))
     }
 
-    async fn chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {
-        chat_stream::chat(&self.driver, id, view::visitor_chat_to_api).await
+    async fn load_visitor_chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {
+        chat_stream::load_chat(&self.driver, id, view::visitor_chat_to_api).await
     }
 }
 
 #[tonic::async_trait]
-impl VisitorService for Visitors {
+impl VisitorService for VisitorHandler {
     async fn get_outlook(
         &self,
         request: Request<GetOutlookRequest>,
     ) -> Result<Response<GetOutlookResponse>, Status> {
-        let who = principal_of(&request);
-        if let Scope::Chat(chat) = &who.scope {
-            self.may(&who, chat).await?;
+        let principal = principal_of(&request);
+        if let Scope::Chat(chat) = &principal.scope {
+            self.authorize_chat(&principal, chat).await?;
         }
-        let ask = request.into_inner();
+        let request = request.into_inner();
         // Browsers send Etc/Unknown, or zones newer than this node's data.
-        let zone = calendar::zone(&ask.zone).unwrap_or(jiff::tz::TimeZone::UTC);
-        let asked = ask.chat.unwrap_or_default();
-        if who.scope == Scope::Anonymous {
-            check_stranger(&asked)?;
+        let zone = calendar::zone(&request.zone).unwrap_or(jiff::tz::TimeZone::UTC);
+        let start = request.chat.unwrap_or_default();
+        if principal.scope == Scope::Anonymous {
+            check_anonymous_fields(&start)?;
         }
-        let (new, unreadable) = self.new_chat(asked)?;
+        let (new, unreadable) = self.new_chat(start)?;
         let command = Command::StartChat(new);
         command.validate().map_err(|r| reject_status(&r))?;
         let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command) else {
-            return Err(Status::internal("a question changed under way"));
+            return Err(Status::internal("language resolution changed the command type"));
         };
         let state = self.driver.state();
-        let outlook = state.estimate_new_chat(&new).map_err(|r| reject_status(&r))?;
-        let local = outlook.opens.and_then(|at| {
+        let estimate = state.estimate_new_chat(&new).map_err(|r| reject_status(&r))?;
+        let local = estimate.opens.and_then(|at| {
             let at = jiff::Timestamp::from_millisecond(at).ok()?;
             Some(
                 at.to_zoned_datetime(zone)
@@ -243,7 +251,7 @@ impl VisitorService for Visitors {
                     .to_string(),
             )
         });
-        let chance = match outlook.availability {
+        let chance = match estimate.availability {
             Found::Open => Chance::Open,
             Found::Busy => Chance::Busy,
             Found::Unstaffed => Chance::Unstaffed,
@@ -252,9 +260,9 @@ impl VisitorService for Visitors {
         };
         Ok(Response::new(GetOutlookResponse {
             chance: chance.into(),
-            position: outlook.place,
-            expected_wait: outlook.wait.map(view::wait_to_api),
-            opens_ms: outlook.opens.unwrap_or(0),
+            position: estimate.place,
+            expected_wait: estimate.wait.map(view::wait_to_api),
+            opens_ms: estimate.opens.unwrap_or(0),
             opens_local: local.unwrap_or_default(),
             ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
         }))
@@ -264,23 +272,23 @@ impl VisitorService for Visitors {
         &self,
         request: Request<LeaveMessageRequest>,
     ) -> Result<Response<LeaveMessageResponse>, Status> {
-        let (origin, who) = (origin(&request), principal_of(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let chat = ChatId::from(ask.chat_id);
-        self.may(&who, &chat).await?;
+        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
         let command = Command::LeaveMessage {
             chat: chat.clone(),
-            text: ask.text,
-            contact: ask.contact,
-            at: ask.call_back_at_ms,
+            text: request.text,
+            contact: request.contact,
+            at: request.call_back_at_ms,
         };
         self.driver
             .write(id, format_actor("chat", chat.as_str()), origin, command)
             .await
             .map_err(|e| driver_status(&e))?;
         Ok(Response::new(LeaveMessageResponse {
-            chat: Some(self.chat(&chat).await?),
+            chat: Some(self.load_visitor_chat(&chat).await?),
         }))
     }
 
@@ -288,14 +296,14 @@ impl VisitorService for Visitors {
         &self,
         request: Request<StartChatRequest>,
     ) -> Result<Response<StartChatResponse>, Status> {
-        let (origin, who) = (origin(&request), principal_of(&request));
-        let ask = asked_by(&who, request.into_inner())?;
-        let id = request_key(&ask.request_id, &ask)?;
-        if ask.visitor_id.is_empty() {
-            check_unguessable(&ask.request_id)?;
+        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let request = authorize_start(&principal, request.into_inner())?;
+        let id = request_key(&request.request_id, &request)?;
+        if request.visitor_id.is_empty() {
+            check_unguessable(&request.request_id)?;
         }
-        let (new, unreadable) = self.new_chat(ask)?;
-        let place = self.reserve(&who, (&id, &origin), &new)?;
+        let (new, unreadable) = self.new_chat(request)?;
+        let place = self.reserve_slot(&principal, (&id, &origin), &new)?;
         let written = self
             .driver
             .write(
@@ -307,15 +315,15 @@ impl VisitorService for Visitors {
             .await
             .map_err(|e| driver_status(&e))?;
         let Answer::Chat { chat, ignored, .. } = written.answer else {
-            return Err(Status::internal("a chat was started but not named"));
+            return Err(Status::internal("a chat was started without an id"));
         };
         if let Some(place) = place {
-            place.keep(&chat);
+            place.confirm(&chat);
         }
-        let shown = self.chat(&chat).await?;
+        let visitor_chat = self.load_visitor_chat(&chat).await?;
         let token = tokens::issue_chat_token(&chat, &self.driver.state());
         Ok(Response::new(StartChatResponse {
-            chat: Some(shown),
+            chat: Some(visitor_chat),
             token: token.unwrap_or_default(),
             ignored: unreadable
                 .into_iter()
@@ -331,11 +339,11 @@ impl VisitorService for Visitors {
         &self,
         request: Request<WatchChatRequest>,
     ) -> Result<Response<Self::WatchChatStream>, Status> {
-        let who = principal_of(&request);
+        let principal = principal_of(&request);
         let id = ChatId::from(request.into_inner().chat_id);
-        self.may(&who, &id).await?;
-        let pages = Some(&self.pages);
-        let stream = chat_stream::watch(&self.driver, pages, id, view::visitor_chat_to_api).await?;
+        self.authorize_chat(&principal, &id).await?;
+        let pages = Some(&self.presence);
+        let stream = chat_stream::stream_chat(&self.driver, pages, id, view::visitor_chat_to_api).await?;
         Ok(Response::new(stream))
     }
 
@@ -343,11 +351,11 @@ impl VisitorService for Visitors {
         &self,
         request: Request<LeaveChatRequest>,
     ) -> Result<Response<LeaveChatResponse>, Status> {
-        let (origin, who) = (origin(&request), principal_of(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let chat = ChatId::from(ask.chat_id);
-        self.may(&who, &chat).await?;
+        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
         self.driver
             .write(
                 id,
@@ -358,7 +366,7 @@ impl VisitorService for Visitors {
             .await
             .map_err(|e| driver_status(&e))?;
         Ok(Response::new(LeaveChatResponse {
-            chat: Some(self.chat(&chat).await?),
+            chat: Some(self.load_visitor_chat(&chat).await?),
         }))
     }
 
@@ -366,23 +374,23 @@ impl VisitorService for Visitors {
         &self,
         request: Request<RateChatRequest>,
     ) -> Result<Response<RateChatResponse>, Status> {
-        let (origin, who) = (origin(&request), principal_of(&request));
-        let ask = request.into_inner();
-        let id = request_key(&ask.request_id, &ask)?;
-        let chat = ChatId::from(ask.chat_id);
-        self.may(&who, &chat).await?;
-        let who = format_actor("chat", chat.as_str());
+        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+        let actor = format_actor("chat", chat.as_str());
         let command = Command::RateChat {
             chat: chat.clone(),
-            stars: ask.stars,
-            comment: ask.comment,
+            stars: request.stars,
+            comment: request.comment,
         };
         self.driver
-            .write(id, who, origin, command)
+            .write(id, actor, origin, command)
             .await
             .map_err(|e| driver_status(&e))?;
         Ok(Response::new(RateChatResponse {
-            chat: Some(self.chat(&chat).await?),
+            chat: Some(self.load_visitor_chat(&chat).await?),
         }))
     }
 
@@ -390,13 +398,13 @@ impl VisitorService for Visitors {
         &self,
         request: Request<IssueTokenRequest>,
     ) -> Result<Response<IssueTokenResponse>, Status> {
-        let who = principal_of(&request);
+        let principal = principal_of(&request);
         let chat = ChatId::from(request.into_inner().chat_id);
-        self.may(&who, &chat).await?;
-        self.chat(&chat).await?;
+        self.authorize_chat(&principal, &chat).await?;
+        self.load_visitor_chat(&chat).await?;
         if !self.driver.state().chats().contains_key(&chat) {
             return Err(conflict(
-                "the chat was closed more than ten minutes ago, so a token would open nothing",
+                "cannot issue a token: the chat was closed more than ten minutes ago",
             ));
         }
         let issued = tokens::issue_chat_token(&chat, &self.driver.state());
@@ -410,7 +418,7 @@ mod tests {
     use super::check_unguessable;
 
     #[test]
-    fn only_a_long_random_request_id_proves_whose_chat_it_is() {
+    fn rejects_guessable_request_ids() {
         for random in [
             "9b2f6c1e-53a7-4d08-b6e4-1f7c20ad95e3".to_owned(),
             uuid::Uuid::now_v7().to_string(),
@@ -427,8 +435,8 @@ mod tests {
             "00000000-0000-4000-8000-000000000001",
             "4b0a3f6e 7d1c 4c5f 9a8e 2b6d0f1e3c5a",
         ] {
-            let refused = check_unguessable(known).expect_err(known);
-            assert!(refused.message().contains("crypto.randomUUID()"));
+            let rejection = check_unguessable(known).expect_err(known);
+            assert!(rejection.message().contains("crypto.randomUUID()"));
         }
     }
 }

@@ -1,5 +1,6 @@
-//! Limits how many places in a queue visitors of whom nothing is known hold from one address. Their pace alone would let one
-//! client fill a queue in a few hours.
+//! Limits the waiting chats of anonymous visitors per address and queue.
+//!
+//! With only a rate limit, one client could fill a queue in a few hours.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -10,30 +11,30 @@ use meridian_routing::model::{PageState, Phase};
 use meridian_routing::state::{Chat, State};
 use parking_lot::Mutex;
 
-/// Addresses kept before those without a place are forgotten.
+/// Number of entries at which those without waiting chats are evicted.
 const ADDRESSES_MAX: usize = 10_000;
 
-/// Time after which a deferred live chat without a page keeps no others of its address out.
-const PAGE_GONE_MS: Millis = 3_600_000;
+/// A deferred live chat stops counting this long after its visitor's lease expired.
+const VISITOR_GONE_MS: Millis = 3_600_000;
 
 /// An address and a queue.
-type Key = (Option<IpAddr>, QueueId);
+type WaitingLimitKey = (Option<IpAddr>, QueueId);
 
-/// Places in queues by address, as far as this node gave them out.
-pub(super) struct PlaceLimit {
-    places_max: usize,
-    held: Mutex<HashMap<Key, Vec<Place>>>,
+/// Tracks the waiting chats started through this node, per address and queue.
+pub(super) struct WaitingLimit {
+    slots_max: usize,
+    held: Mutex<HashMap<WaitingLimitKey, Vec<WaitingSlot>>>,
 }
 
-/// A chat, and whether its start is answered yet.
+/// A chat that counts against the limit. `started` is false while its request is in flight.
 #[derive(Debug, PartialEq, Eq)]
-struct Place {
+struct WaitingSlot {
     chat: ChatId,
     started: bool,
 }
 
-impl Place {
-    /// Whether it still keeps others waiting.
+impl WaitingSlot {
+    /// True if the chat still counts against the limit.
     fn is_held(&self, state: &State) -> bool {
         let waits = |phase: &Phase| {
             matches!(
@@ -44,29 +45,30 @@ impl Place {
         let left = |chat: &Chat| {
             let deferred = matches!(chat.phase, Phase::Deferred { .. });
             deferred
-                && matches!(chat.page, PageState::Disconnected(until) if until + PAGE_GONE_MS < state.meta().now)
+                && matches!(chat.page, PageState::Disconnected(until) if until + VISITOR_GONE_MS < state.meta().now)
         };
         let chat = state.chats().get(&self.chat);
         !self.started || chat.is_some_and(|chat| waits(&chat.phase) && !left(chat))
     }
 }
 
-/// A place for a chat that is being started. Dropped without [`Reservation::keep`] it is free again.
+/// A slot for a chat that is being started. Dropping it without [`Reservation::confirm`] frees the
+/// slot.
 pub(super) struct Reservation {
-    limit: Arc<PlaceLimit>,
-    key: Key,
+    limit: Arc<WaitingLimit>,
+    key: WaitingLimitKey,
     chat: ChatId,
 }
 
-impl PlaceLimit {
-    pub(super) fn new(places_max: u32) -> Arc<Self> {
+impl WaitingLimit {
+    pub(super) fn new(slots_max: u32) -> Arc<Self> {
         Arc::new(Self {
-            places_max: places_max as usize,
+            slots_max: slots_max as usize,
             held: Mutex::default(),
         })
     }
 
-    /// Reserves a place for a new chat; `None` if the address has as many as it may.
+    /// Reserves a slot for a new chat. Returns `None` if the address is at its limit.
     pub(super) fn reserve(
         self: &Arc<Self>,
         state: &State,
@@ -78,12 +80,12 @@ impl PlaceLimit {
             held.retain(|_, places| places.iter().any(|place| place.is_held(state)));
         }
         let key = (address, queue.clone());
-        let places = held.entry(key.clone()).or_default();
-        places.retain(|place| place.is_held(state));
-        if places.len() >= self.places_max {
+        let slots = held.entry(key.clone()).or_default();
+        slots.retain(|place| place.is_held(state));
+        if slots.len() >= self.slots_max {
             return None;
         }
-        places.push(Place {
+        slots.push(WaitingSlot {
             chat: chat.clone(),
             started: false,
         });
@@ -96,15 +98,15 @@ impl PlaceLimit {
 }
 
 impl Reservation {
-    /// Keeps the place for as long as this chat waits.
-    pub(super) fn keep(self, chat: &ChatId) {
-        if let Some(places) = self.limit.held.lock().get_mut(&self.key) {
-            // A repeat of a request is answered with the chat that has a place already.
-            if !places
+    /// Keeps the slot for as long as the chat waits.
+    pub(super) fn confirm(self, chat: &ChatId) {
+        if let Some(slots) = self.limit.held.lock().get_mut(&self.key) {
+            // A retry returns a chat that already has a slot.
+            if !slots
                 .iter()
                 .any(|place| place.started && place.chat == *chat)
             {
-                places.push(Place {
+                slots.push(WaitingSlot {
                     chat: chat.clone(),
                     started: true,
                 });
@@ -115,8 +117,8 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        if let Some(places) = self.limit.held.lock().get_mut(&self.key) {
-            places.retain(|place| place.started || place.chat != self.chat);
+        if let Some(slots) = self.limit.held.lock().get_mut(&self.key) {
+            slots.retain(|place| place.started || place.chat != self.chat);
         }
     }
 }
@@ -127,7 +129,7 @@ mod tests {
     use crate::convert::tests::support::Play;
 
     #[test]
-    fn an_address_has_its_places_back_once_its_chats_wait_no_more() {
+    fn frees_slots_when_chats_stop_waiting() {
         let mut play = Play::default();
         for line in [
             "schedule always spans=0s-900h",
@@ -139,15 +141,15 @@ mod tests {
         ] {
             play.line(line);
         }
-        let limit = PlaceLimit::new(2);
+        let limit = WaitingLimit::new(2);
         let (one, other) = (Some([192, 0, 2, 1].into()), Some([192, 0, 2, 2].into()));
         let start = |state: &State, address, chat: &str| {
             let place = (&"q".into(), &chat.into());
             let reserved = limit.reserve(state, address, place);
-            reserved.map(|r| r.keep(&chat.into())).is_some()
+            reserved.map(|r| r.confirm(&chat.into())).is_some()
         };
         assert!(start(&play.state, one, "c1"));
-        // Given up before it was answered.
+        // A request that is cancelled before it completes.
         drop(limit.reserve(&play.state, one, (&"q".into(), &"lost".into())));
         assert!(start(&play.state, one, "c2"));
         assert!(!start(&play.state, one, "c3"));

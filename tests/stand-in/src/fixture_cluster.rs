@@ -240,7 +240,7 @@ fn fixture_explanation() -> ExplainChatResponse {
         candidate("dana", "language", no_language),
         candidate("hana", "language", no_language),
     ];
-    let summary = "of the agents in reach it is kept from 4 by presence, 2 by language, 1 by capacity, 1 by declined";
+    let summary = "agents excluded: 4 by presence, 2 by language, 1 by capacity, 1 by declined";
     ExplainChatResponse {
         chat: Some(catalan_chat()),
         events: vec![
