@@ -1,26 +1,26 @@
-//! What may fail.
+//! The faults of the chaos test.
 
 use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::ground::Kind;
+use crate::sandbox::SandboxKind;
 
-/// What may fail.
+/// A fault that the chaos test can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
-pub enum Fault {
+pub enum ChaosFault {
     /// The leader is killed.
     LeaderKilled,
-    /// Another than the leader is killed.
+    /// A follower is killed.
     FollowerKilled,
-    /// As many as the others can do without are killed, the leader among them.
+    /// The largest possible minority is killed, including the leader.
     MinorityKilled,
-    /// All are killed at once.
+    /// All nodes are killed at once.
     AllKilled,
-    /// The leader is asked to stop.
+    /// The leader shuts down gracefully.
     LeaderStops,
-    /// The leader is frozen, and thaws later.
+    /// The leader is paused and later resumed.
     LeaderFrozen,
-    /// Another is frozen, and thaws later.
+    /// A follower is paused and later resumed.
     FollowerFrozen,
     /// The leader's disk is full.
     LeaderDiskFull,
@@ -30,28 +30,28 @@ pub enum Fault {
     LeaderRegionLost,
     /// Every node of another region is killed.
     OtherRegionLost,
-    /// The leader's region and the rest of the world hear each other no more.
+    /// The leader's region is isolated.
     LeaderRegionCutOff,
-    /// The smaller side of a split has the leader.
+    /// A partition leaves the leader in the minority.
     LeaderInMinority,
-    /// A node is not heard any more, or hears nobody.
+    /// A node's inbound or outbound traffic is dropped.
     OneWayCut,
-    /// Two nodes hear each other no more.
+    /// The link between two nodes fails.
     PairCut,
-    /// Packets are lost, doubled, late and out of order.
+    /// Packets are lost, duplicated, delayed and reordered.
     BadWeather,
     /// A clock jumps.
     ClockWrong,
-    /// A node is killed, and a file of it is damaged before it comes back.
+    /// A node is killed, and one of its files is corrupted.
     Damaged,
-    /// A machine is lost for good, and another takes its place in the membership.
+    /// A node is lost permanently and replaced.
     Replaced,
 }
 
-impl Fault {
-    /// Whether it can be brought about there.
-    pub fn is_possible(self, on: Kind) -> bool {
-        let apart = matches!(
+impl ChaosFault {
+    /// Returns true if this kind of sandbox supports the fault.
+    pub fn is_possible(self, on: SandboxKind) -> bool {
+        let needs_namespaces = matches!(
             self,
             Self::LeaderDiskFull
                 | Self::AllDisksFull
@@ -61,27 +61,27 @@ impl Fault {
                 | Self::PairCut
                 | Self::BadWeather
         );
-        !apart || on == Kind::Namespaces
+        !needs_namespaces || on == SandboxKind::Namespaces
     }
 
-    /// From which moment on visitors are counted as waiting for it to be over.
-    pub fn since(self) -> Since {
+    /// Returns the event from which recovery time is measured.
+    pub fn recovery_start(self) -> RecoveryStart {
         match self {
-            Self::AllKilled | Self::AllDisksFull => Since::Restart,
-            Self::LeaderDiskFull => Since::End,
-            _ => Since::Loss,
+            Self::AllKilled | Self::AllDisksFull => RecoveryStart::Restart,
+            Self::LeaderDiskFull => RecoveryStart::End,
+            _ => RecoveryStart::Loss,
         }
     }
 }
 
-/// A moment from which on visitors wait.
+/// The event from which recovery time is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Since {
-    /// Something fails.
+pub enum RecoveryStart {
+    /// The fault is injected.
     Loss,
-    /// The node has ended over what failed.
+    /// The node exits because of the fault.
     End,
-    /// What failed is mended, and all nodes are started again: until then nobody could be taken in.
+    /// All nodes restart. No chat can be admitted before that.
     Restart,
 }

@@ -1,5 +1,6 @@
-//! What loads the log and the replicas while something fails: people leave a chat that there is not. Each time a majority
-//! decides it, it is refused, and nothing is left of it; so the ledger need not hear of it.
+//! Background write load: requests to leave a chat that does not exist.
+//!
+//! Each is committed, then rejected without effect, so the history checker need not track it.
 
 use std::time::Duration;
 
@@ -13,57 +14,58 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tonic::Code;
 use tonic::transport::Channel;
 
-/// So many ask each node, each for one thing at a time: whatever fails, no more than these wait in its line.
-const ASKERS: u32 = 10;
-/// How often each asks: five nodes are asked a hundred times a second.
-const EVERY: Duration = Duration::from_millis(500);
+/// Clients per node. Each has one request in flight, which bounds the node's queue.
+const CLIENTS_PER_NODE: u32 = 10;
+/// Interval between a client's requests. Five nodes receive 100 requests per second in total.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Loads nodes, told by their numbers and regions, until what this returns is dropped. It returns once some writes were
-/// answered: others are on their way then. Counts answers.
+/// Sends writes to `nodes` (id and region) until the result is dropped, and counts responses.
+///
+/// Returns after the first responses, so that writes are in flight.
 ///
 /// # Errors
-/// Nobody answers.
-pub async fn begin(
-    stage: &Stage,
+/// No node responds.
+pub async fn start_load(
+    harness: &Stage,
     nodes: &[(u64, usize)],
     answered: &watch::Sender<u64>,
 ) -> anyhow::Result<JoinSet<()>> {
-    let begun = *answered.borrow() + u64::from(ASKERS);
-    let mut askers = JoinSet::new();
+    let begun = *answered.borrow() + u64::from(CLIENTS_PER_NODE);
+    let mut clients = JoinSet::new();
     for &(node, region) in nodes {
-        let me = Person {
+        let host = Person {
             number: 7_600_000,
             region,
         };
-        let way = stage.ways.channel(me, node);
-        for n in 0..ASKERS {
-            let visitor = VisitorServiceClient::new(way.clone());
-            let from = Instant::now() + EVERY * n / ASKERS;
-            askers.spawn(ask(visitor, from, answered.clone()));
+        let channel = harness.ways.channel(host, node);
+        for n in 0..CLIENTS_PER_NODE {
+            let visitor = VisitorServiceClient::new(channel.clone());
+            let from = Instant::now() + REQUEST_INTERVAL * n / CLIENTS_PER_NODE;
+            clients.spawn(send_writes(visitor, from, answered.clone()));
         }
     }
     let mut count = answered.subscribe();
     let begins = timeout(ANSWER_WITHIN, count.wait_for(|count| *count >= begun));
     let begins = begins.await;
-    begins.context("5: all nodes agree, and writes are not answered")??;
-    Ok(askers)
+    begins.context("5: the nodes have converged, but writes time out")??;
+    Ok(clients)
 }
 
-async fn ask(
+async fn send_writes(
     mut visitor: VisitorServiceClient<Channel>,
     from: Instant,
     answered: watch::Sender<u64>,
 ) {
-    // The same each time: a refusal is not remembered, so it is decided anew.
-    let ask = LeaveChatRequest {
+    // Rejections are not cached, so the same request is committed each time.
+    let request = LeaveChatRequest {
         request_id: "load".to_owned(),
         chat_id: "nothing".to_owned(),
     };
-    let mut turns = interval_at(from, EVERY);
+    let mut turns = interval_at(from, REQUEST_INTERVAL);
     turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         turns.tick().await;
-        let left = visitor.leave_chat(ask.clone()).await;
+        let left = visitor.leave_chat(request.clone()).await;
         if left.is_err_and(|refused| refused.code() == Code::NotFound) {
             answered.send_modify(|count| *count += 1);
         }

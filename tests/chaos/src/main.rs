@@ -1,11 +1,12 @@
-//! `chaos`: five real nodes in three regions, each in a network and on a disk of its own, on which everything fails that
-//! may, round after round, while people use them; what they are told is checked against what was decided.
+//! `chaos`: injects faults into five real nodes in three regions while a workload runs.
+//!
+//! Each node has its own network and disk. Every response is checked against the committed log.
 
-mod cuts;
-mod evidence;
-mod fate;
+mod partitions;
+mod artifacts;
+mod nemesis;
 mod fault;
-mod ground;
+mod sandbox;
 mod load;
 mod minority;
 mod packets;
@@ -14,7 +15,7 @@ mod recovery;
 mod report;
 mod rounds;
 mod sessions;
-mod watch;
+mod trace_reader;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -24,50 +25,50 @@ use clap::{Parser, ValueEnum as _};
 use meridian_people::trace::Trace;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::fault::Fault;
-use crate::ground::Kind;
-use crate::report::Report;
-use crate::rounds::Plan;
+use crate::fault::ChaosFault;
+use crate::sandbox::SandboxKind;
+use crate::report::ChaosReport;
+use crate::rounds::ChaosPlan;
 
-/// Where Debian keeps the library that makes clocks wrong.
-const CLOCKS: &str = "faketime/libfaketimeMT.so.1";
+/// The path of libfaketime under Debian's library directory.
+const FAKETIME_LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 
-/// Lets everything fail, and prints a report.
+/// Inject faults into a real cluster and print a report.
 #[derive(Debug, Parser)]
 #[command(name = "chaos")]
-struct Options {
-    /// How many rounds; each lets one thing fail and mends it
+struct ChaosOptions {
+    /// Number of rounds; each injects and heals one fault
     #[arg(long, default_value_t = 500)]
     rounds: u32,
-    /// What decides what fails and when; without it, one that was never tried
+    /// Seed for the choice and timing of faults [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// What may fail; without it, everything
+    /// Faults to inject [default: all]
     #[arg(long, value_delimiter = ',')]
-    faults: Option<Vec<Fault>>,
-    /// The node's program; without it, the one beside this
+    faults: Option<Vec<ChaosFault>>,
+    /// Path of the node binary [default: next to this program]
     #[arg(long)]
     node: Option<PathBuf>,
-    /// Print what happens
+    /// Print events
     #[arg(long)]
     trace: bool,
-    /// Keep the nodes' logs, and what they came to, in a directory that is made for it
+    /// Keep the nodes' logs and apply traces in this new directory
     #[arg(long)]
     keep: Option<PathBuf>,
-    /// Write the report into this directory, too, as SEED.json; when something is broken, also what happened and the ends of
-    /// the nodes' logs, into SEED
+    /// Also write the report to SEED.json in this directory; on failure, save the trace and log
+    /// tails in SEED/
     #[arg(long)]
     out: Option<PathBuf>,
 }
 
 fn main() -> ExitCode {
-    let options = Options::parse();
+    let options = ChaosOptions::parse();
     let seed = options.seed.unwrap_or_else(|| rand::random::<u64>() >> 32);
-    match ground::enter().and_then(|ground| chaos(ground, seed, &options)) {
+    match sandbox::enter_namespaces().and_then(|sandbox| run_chaos(sandbox, seed, &options)) {
         Ok(report) => {
-            let told = serde_json::json!(report);
-            println!("{told}");
-            let unwritten = options.out.and_then(|dir| write(&dir, seed, &told).err());
+            let json = serde_json::json!(report);
+            println!("{json}");
+            let unwritten = options.out.and_then(|dir| write_report(&dir, seed, &json).err());
             let unwritten = unwritten.map(|error| format!("{error:#}"));
             let Some(broken) = report.broken.or(unwritten) else {
                 return ExitCode::SUCCESS;
@@ -77,31 +78,31 @@ fn main() -> ExitCode {
         }
         Err(broken) => {
             eprintln!("error: {broken:#} (seed {seed})");
-            let told = format!("{broken:#}");
-            println!("{}", serde_json::json!({ "seed": seed, "broken": told }));
+            let message = format!("{broken:#}");
+            println!("{}", serde_json::json!({ "seed": seed, "broken": message }));
             ExitCode::FAILURE
         }
     }
 }
 
-fn write(dir: &Path, seed: u64, report: &serde_json::Value) -> anyhow::Result<()> {
+fn write_report(dir: &Path, seed: u64, report: &serde_json::Value) -> anyhow::Result<()> {
     let path = dir.join(format!("{seed}.json"));
     let written =
         std::fs::create_dir_all(dir).and_then(|()| std::fs::write(&path, report.to_string()));
     written.with_context(|| path.display().to_string())
 }
 
-fn chaos(ground: Kind, seed: u64, options: &Options) -> anyhow::Result<Report> {
+fn run_chaos(sandbox: SandboxKind, seed: u64, options: &ChaosOptions) -> anyhow::Result<ChaosReport> {
     let node = match &options.node {
         Some(node) => node.clone(),
         None => std::env::current_exe()?.with_file_name("meridian-node"),
     };
     ensure!(
         node.is_file(),
-        "{} is not there: build it with cargo build --locked -p meridian-node, or name it with --node",
+        "{} not found; build it with cargo build --locked -p meridian-node, or pass --node",
         node.display()
     );
-    let library = |dir: &str| Path::new(dir).join(CLOCKS);
+    let library = |dir: &str| Path::new(dir).join(FAKETIME_LIBRARY);
     let arch = std::env::consts::ARCH;
     let dirs = [format!("/usr/lib/{arch}-linux-gnu"), "/usr/lib".to_owned()];
     let clocks = dirs
@@ -122,12 +123,12 @@ fn chaos(ground: Kind, seed: u64, options: &Options) -> anyhow::Result<Report> {
     };
     let mut faults = match &options.faults {
         Some(faults) => faults.clone(),
-        None => Fault::value_variants().to_vec(),
+        None => ChaosFault::value_variants().to_vec(),
     };
-    faults.retain(|fault| fault.is_possible(ground));
+    faults.retain(|fault| fault.is_possible(sandbox));
     ensure!(!faults.is_empty(), "none of these faults is possible here");
-    let plan = Plan {
-        ground,
+    let plan = ChaosPlan {
+        sandbox,
         seed,
         rounds: options.rounds,
         faults,
@@ -138,20 +139,20 @@ fn chaos(ground: Kind, seed: u64, options: &Options) -> anyhow::Result<Report> {
     let trace = Trace::new(options.trace);
     let gone = runtime.block_on(async {
         tokio::select! {
-            gone = rounds::go(plan, &dir, (&node, &clocks), trace.clone()) => gone,
+            gone = rounds::run_rounds(plan, &dir, (&node, &clocks), trace.clone()) => gone,
             stopped = stop_signal() => stopped,
         }
     });
-    // Whoever is still asking something may hang on for as long as they like.
+    // Do not wait for clients with requests in flight.
     runtime.shutdown_background();
-    ground::leave(ground, &dir);
-    let is_kept = gone.as_ref().is_ok_and(|report| report.broken.is_none());
-    if !is_kept && let Some(out) = &options.out {
+    sandbox::unmount_disks(sandbox, &dir);
+    let passed = gone.as_ref().is_ok_and(|report| report.broken.is_none());
+    if !passed && let Some(out) = &options.out {
         let to = out.join(seed.to_string());
-        match evidence::keep(&trace, &dir, &to) {
-            Ok(()) => eprintln!("chaos: what it leaves is in {}", to.display()),
+        match artifacts::save_artifacts(&trace, &dir, &to) {
+            Ok(()) => eprintln!("chaos: artifacts saved in {}", to.display()),
             Err(error) => eprintln!(
-                "chaos: what it leaves cannot be kept in {}: {error:#}",
+                "chaos: cannot save artifacts in {}: {error:#}",
                 to.display()
             ),
         }

@@ -1,4 +1,4 @@
-//! What the smaller side of a split says while it lasts: how old what it shows may be, and that it takes nothing.
+//! Checks that the minority of a partition rejects writes and reports the staleness of its reads.
 
 use std::time::Duration;
 
@@ -14,55 +14,55 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::recovery::Figures;
+use crate::recovery::DurationStats;
 
-/// After so many times the bound a node that still says nothing will not. A busy machine is late by a little; how often it was
-/// is in the report.
-const NEVER: u32 = 2;
-/// Before a node that refused for another reason is asked again.
-const AGAIN: Duration = Duration::from_millis(100);
-/// What a node answers that knows that it is cut off.
-const SAYS_SO: &str = "no leader with a majority answers this node";
-/// Where it tells how old is what it shows.
-const AGE: &str = "meridian-stale-ms";
+/// The run fails after this multiple of the bound. Smaller delays occur on busy machines and are
+/// only reported.
+const BOUND_FACTOR: u32 = 2;
+/// Pause before retrying after a rejection for another reason.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The error message of a node that knows it is isolated.
+const ISOLATED_MESSAGE: &str = "no leader with a majority answers this node";
+/// The header with the staleness of a read.
+const STALENESS_HEADER: &str = "meridian-stale-ms";
 
-/// How long the slowest node of a smaller side took to refuse.
+/// The times that the slowest minority node took to reject writes.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Refused {
-    /// A write that was asked for when the split began, or soon after.
+pub struct RejectionTimes {
+    /// For a write sent at the start of the partition.
     first: Duration,
-    /// One that was asked for once the node knew of it.
+    /// For a write sent after the node detected the partition.
     then: Duration,
 }
 
-/// The same of many splits.
+/// The rejection times of all partitions.
 #[derive(Debug, Default)]
-pub struct Refusals(Vec<Refused>);
+pub struct RejectionSamples(Vec<RejectionTimes>);
 
-/// The same in figures.
+/// Statistics of rejection times.
 #[derive(Debug, Serialize)]
-pub struct Told {
-    /// No later than so long after the split, in ms; a node that takes [`NEVER`] times as long ends everything.
+pub struct RejectionSummary {
+    /// The expected bound in ms. The run fails at [`BOUND_FACTOR`] times this value.
     pub bound_ms: u128,
-    /// From the split on.
-    pub first: Figures,
-    /// Each from when it was asked for, once the node knew.
-    pub then: Figures,
+    /// Time from the partition to the first rejection.
+    pub first: DurationStats,
+    /// Latency of a rejection after the node detected the partition.
+    pub then: DurationStats,
 }
 
-impl Refusals {
-    /// Adds one.
-    pub fn add(&mut self, refused: Refused) {
+impl RejectionSamples {
+    /// Adds a sample.
+    pub fn push(&mut self, refused: RejectionTimes) {
         self.0.push(refused);
     }
 
-    /// In figures, if there was a split.
-    pub fn figures(&self, bound: Duration) -> Option<Told> {
-        let figures = |of: fn(&Refused) -> Duration| {
+    /// Returns the statistics, or `None` if there was no partition.
+    pub fn summarize(&self, bound: Duration) -> Option<RejectionSummary> {
+        let figures = |of: fn(&RejectionTimes) -> Duration| {
             let took: Vec<_> = self.0.iter().map(of).collect();
-            Figures::of(&took, bound)
+            DurationStats::from_samples(&took, bound)
         };
-        (!self.0.is_empty()).then(|| Told {
+        (!self.0.is_empty()).then(|| RejectionSummary {
             bound_ms: bound.as_millis(),
             first: figures(|refused| refused.first),
             then: figures(|refused| refused.then),
@@ -70,52 +70,52 @@ impl Refusals {
     }
 }
 
-/// Asks every node of the smaller side of a split, from its own region, until it says that it is cut off.
+/// Sends writes to each minority node from its own region until it reports that it is isolated.
 ///
 /// # Errors
-/// One takes something, does not say no within [`NEVER`] times the bound from the split on, or does not tell how old is what it
-/// shows.
-pub async fn ask(
-    stage: &Stage,
+/// A node accepts a write, exceeds [`BOUND_FACTOR`] times the bound, or misreports its staleness.
+pub async fn probe_minority(
+    harness: &Stage,
     name: &str,
     smaller: &[(u64, usize)],
     (since, bound): (Instant, Duration),
-) -> anyhow::Result<Refused> {
+) -> anyhow::Result<RejectionTimes> {
     let split = Instant::now();
-    let mut asked = JoinSet::new();
+    let mut probes = JoinSet::new();
     for &(node, region) in smaller {
-        let me = Person {
+        let host = Person {
             number: 7_500_000,
             region,
         };
-        let channel = stage.ways.channel(me, node);
-        let (stage, name) = (stage.clone(), format!("{name}-alone-{node}"));
-        asked.spawn(async move {
-            let first = refusal(&channel, &name, since + bound * NEVER).await?;
+        let channel = harness.ways.channel(host, node);
+        let (harness, name) = (harness.clone(), format!("{name}-alone-{node}"));
+        probes.spawn(async move {
+            let first = wait_rejection(&channel, &name, since + bound * BOUND_FACTOR).await?;
             let first = first.saturating_duration_since(since);
             let began = Instant::now();
-            let then = refusal(&channel, &format!("{name}-then"), began + bound * NEVER).await?;
-            tells_age(&stage, channel, split).await?;
-            anyhow::Ok(Refused {
+            let then = wait_rejection(&channel, &format!("{name}-then"), began + bound * BOUND_FACTOR).await?;
+            check_staleness(&harness, channel, split).await?;
+            anyhow::Ok(RejectionTimes {
                 first,
                 then: then.saturating_duration_since(began),
             })
         });
     }
-    let mut slowest = Refused::default();
-    while let Some(told) = asked.join_next().await {
-        let told = told.context("who asks panicked")??;
-        slowest.first = slowest.first.max(told.first);
-        slowest.then = slowest.then.max(told.then);
+    let mut slowest = RejectionTimes::default();
+    while let Some(response) = probes.join_next().await {
+        let response = response.context("a probe panicked")??;
+        slowest.first = slowest.first.max(response.first);
+        slowest.then = slowest.then.max(response.then);
     }
     Ok(slowest)
 }
 
-/// Asks for a chat until the node says that it is cut off; when it did.
-async fn refusal(channel: &Channel, name: &str, until: Instant) -> anyhow::Result<Instant> {
+/// Tries to start a chat until the node reports that it is isolated. Returns the time of that
+/// response.
+async fn wait_rejection(channel: &Channel, name: &str, until: Instant) -> anyhow::Result<Instant> {
     let mut last = "nothing".to_owned();
     for attempt in 0.. {
-        let ask = StartChatRequest {
+        let request = StartChatRequest {
             request_id: format!("{name}-{attempt}"),
             visitor_id: name.to_owned(),
             queue_id: QUEUES[0].to_owned(),
@@ -123,38 +123,39 @@ async fn refusal(channel: &Channel, name: &str, until: Instant) -> anyhow::Resul
             ..Default::default()
         };
         let mut visitor = VisitorServiceClient::new(channel.clone());
-        match timeout_at(until, visitor.start_chat(ask)).await {
-            Ok(Ok(_)) => bail!("3: a node that is cut off takes {name}, which can be lost"),
-            Ok(Err(status)) if says_so(&status) => return Ok(Instant::now()),
+        match timeout_at(until, visitor.start_chat(request)).await {
+            Ok(Ok(_)) => bail!("3: an isolated node accepted {name}, which can be lost"),
+            Ok(Err(status)) if is_isolation_error(&status) => return Ok(Instant::now()),
             Ok(Err(status)) => last = status.to_string(),
             Err(_) => break,
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
-    bail!("a node that is cut off does not say so ({name}); the last it said: {last}")
+    bail!("an isolated node did not report its isolation ({name}); last response: {last}")
 }
 
-fn says_so(status: &Status) -> bool {
-    status.code() == Code::Unavailable && status.message().contains(SAYS_SO)
+fn is_isolation_error(status: &Status) -> bool {
+    status.code() == Code::Unavailable && status.message().contains(ISOLATED_MESSAGE)
 }
 
-/// What it shows has everything that anybody had been told of before the moment that it names, which is before the split.
-async fn tells_age(stage: &Stage, channel: Channel, split: Instant) -> anyhow::Result<()> {
-    let asked = Instant::now();
+/// Checks that a read is dated before the partition and includes all writes acknowledged by that
+/// date.
+async fn check_staleness(harness: &Stage, channel: Channel, split: Instant) -> anyhow::Result<()> {
+    let sent = Instant::now();
     let mut supervisor = SupervisorServiceClient::new(channel);
     let shown = supervisor.list_chats(ListChatsRequest::default()).await;
-    let shown = shown.context("a node that is cut off does not show what it has")?;
-    let age = shown.metadata().get(AGE);
+    let shown = shown.context("an isolated node failed a local read")?;
+    let age = shown.metadata().get(STALENESS_HEADER);
     let age: Option<u64> = age.and_then(|age| age.to_str().ok()?.parse().ok());
-    let age = age.context("a node that is cut off does not tell how old is what it shows")?;
-    let as_of = asked.checked_sub(Duration::from_millis(age + 1));
-    let as_of = as_of.with_context(|| format!("{age} ms is older than everything"))?;
+    let age = age.context("an isolated node did not report its staleness")?;
+    let as_of = sent.checked_sub(Duration::from_millis(age + 1));
+    let as_of = as_of.with_context(|| format!("a staleness of {age} ms is out of range"))?;
     ensure!(
         as_of <= split,
-        "a node cut off for {:?} calls what it shows {age} ms old",
-        asked - split
+        "a node isolated for {:?} reported a staleness of {age} ms",
+        sent - split
     );
-    let before = stage.ledger.asked_at(as_of);
-    stage.ledger.reads(before, shown.into_inner().log_index);
+    let before = harness.ledger.asked_at(as_of);
+    harness.ledger.reads(before, shown.into_inner().log_index);
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! The wires: packets between the namespaces, as late as the regions are apart, and lost, doubled or out of order when
-//! the weather is bad.
+//! Routes packets between namespaces with regional latency, and optionally loses, duplicates or
+//! reorders them.
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::net::Ipv4Addr;
@@ -13,79 +13,79 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use tun_rs::{AsyncDevice, DeviceBuilder};
 
-/// One way between regions, in ms: the round trip of the farthest two is 220 ms.
-const APART_MS: [[u64; 3]; 3] = [[0, 80, 110], [80, 0, 45], [110, 45, 0]];
-/// The round trip of the farthest two, without jitter.
-pub const ROUND_TRIP: Duration = Duration::from_millis(2 * APART_MS[0][2]);
-/// One way within a region.
-const NEAR: Duration = Duration::from_micros(250);
-/// What a packet takes longer at most, as a share of its way.
+/// One-way delay between regions, in ms.
+const DELAY_MS: [[u64; 3]; 3] = [[0, 80, 110], [80, 0, 45], [110, 45, 0]];
+/// The longest round trip, without jitter.
+pub const ROUND_TRIP: Duration = Duration::from_millis(2 * DELAY_MS[0][2]);
+/// One-way delay within a region.
+const LOCAL_DELAY: Duration = Duration::from_micros(250);
+/// Maximum jitter, as a fraction of the delay.
 const JITTER: f64 = 0.05;
 /// The longest packet.
 const MTU: u16 = 1_400;
 
-/// What happens to packets between regions.
+/// Faults applied to packets between regions.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
+pub struct PacketFaults {
     /// Share of packets lost.
     pub lost: f64,
-    /// Share of packets that come twice.
-    pub doubled: f64,
-    /// Share of packets that others overtake.
-    pub overtaken: f64,
-    /// How many times as long ways take.
-    pub slower: f64,
+    /// Share of packets duplicated.
+    pub duplicated: f64,
+    /// Share of packets reordered.
+    pub reordered: f64,
+    /// Multiplier of the delay.
+    pub delay_factor: f64,
 }
 
-impl Weather {
-    /// Nothing happens.
-    pub const FAIR: Self = Self {
+impl PacketFaults {
+    /// No faults.
+    pub const NONE: Self = Self {
         lost: 0.0,
-        doubled: 0.0,
-        overtaken: 0.0,
-        slower: 1.0,
+        duplicated: 0.0,
+        reordered: 0.0,
+        delay_factor: 1.0,
     };
 }
 
-/// All wires.
+/// Routes packets between TUN devices.
 #[derive(Clone)]
-pub struct Wires {
-    shared: Arc<Mutex<Shared>>,
-    sends: mpsc::UnboundedSender<Packet>,
+pub struct PacketRouter {
+    shared: Arc<Mutex<PacketRouterState>>,
+    sends: mpsc::UnboundedSender<IpPacket>,
 }
 
-struct Shared {
-    ends: BTreeMap<Ipv4Addr, End>,
-    weather: Weather,
+struct PacketRouterState {
+    interfaces: BTreeMap<Ipv4Addr, TunInterface>,
+    faults: PacketFaults,
     random: ChaCha8Rng,
-    /// When the newest packet of a way arrives: later ones come after it.
+    /// The arrival time of the newest packet on each path, which keeps packets in order.
     last: BTreeMap<(Ipv4Addr, Ipv4Addr), Instant>,
     count: u64,
 }
 
-/// Where a wire ends.
-struct End {
+/// The device and region of an address.
+struct TunInterface {
     region: usize,
     device: Arc<AsyncDevice>,
 }
 
-/// A packet on its way.
-struct Packet {
+/// A packet in flight.
+struct IpPacket {
     arrives: Instant,
-    /// Which of those that arrive at the same moment is first.
+    /// Breaks ties between equal arrival times.
     number: u64,
     to: Arc<AsyncDevice>,
     bytes: Arc<[u8]>,
 }
 
-impl Wires {
-    /// None yet.
+impl PacketRouter {
+    /// Creates a router without devices.
     pub fn new(seed: u64) -> Self {
         let (sends, receives) = mpsc::unbounded_channel();
         tokio::spawn(deliver(receives));
-        let shared = Shared {
-            ends: BTreeMap::new(),
-            weather: Weather::FAIR,
+        let shared = PacketRouterState {
+            interfaces: BTreeMap::new(),
+            faults: PacketFaults::NONE,
             random: ChaCha8Rng::seed_from_u64(seed),
             last: BTreeMap::new(),
             count: 0,
@@ -96,11 +96,11 @@ impl Wires {
         }
     }
 
-    /// Makes the device by which these addresses are reached, each in its region.
+    /// Creates a TUN device for these addresses, each with its region.
     ///
     /// # Errors
-    /// The system does not let it.
-    pub fn device(&self, name: &str, addresses: &[(Ipv4Addr, usize)]) -> std::io::Result<()> {
+    /// The device cannot be created.
+    pub fn add_device(&self, name: &str, addresses: &[(Ipv4Addr, usize)]) -> std::io::Result<()> {
         let device = DeviceBuilder::new()
             .name(name)
             .mtu(MTU)
@@ -108,25 +108,25 @@ impl Wires {
         let device = Arc::new(device.build_async()?);
         let mut shared = self.shared.lock();
         for (address, region) in addresses {
-            let end = End {
+            let end = TunInterface {
                 region: *region,
                 device: device.clone(),
             };
-            shared.ends.insert(*address, end);
+            shared.interfaces.insert(*address, end);
         }
         drop(shared);
-        tokio::spawn(read(self.clone(), device));
+        tokio::spawn(read_device(self.clone(), device));
         Ok(())
     }
 
-    /// Takes a device away again.
-    pub fn forget(&self, address: Ipv4Addr) {
-        self.shared.lock().ends.remove(&address);
+    /// Stops routing packets for an address.
+    pub fn remove_address(&self, address: Ipv4Addr) {
+        self.shared.lock().interfaces.remove(&address);
     }
 
-    /// Makes the weather.
-    pub fn weather(&self, weather: Weather) {
-        self.shared.lock().weather = weather;
+    /// Sets the packet faults between regions.
+    pub fn set_faults(&self, weather: PacketFaults) {
+        self.shared.lock().faults = weather;
     }
 
     fn send(&self, bytes: &[u8]) {
@@ -134,34 +134,34 @@ impl Wires {
             let bytes: [u8; 4] = bytes.get(at..at + 4)?.try_into().ok()?;
             Some(Ipv4Addr::from(bytes))
         };
-        // Whatever is not of version 4 is the system's own chatter.
+        // Ignore the system's own non-IPv4 traffic.
         if bytes.first().is_none_or(|first| first >> 4 != 4) {
             return;
         }
         let (Some(from), Some(to)) = (address(12), address(16)) else {
             return;
         };
-        for packet in self.shared.lock().packets(from, to, bytes) {
-            // Nobody takes them any more once everything is over.
+        for packet in self.shared.lock().schedule_packet(from, to, bytes) {
+            // The receiver is gone after the run.
             let _ = self.sends.send(packet);
         }
     }
 }
 
-impl Shared {
-    /// What becomes of a packet: none, one or two that arrive.
-    fn packets(&mut self, from: Ipv4Addr, to: Ipv4Addr, bytes: &[u8]) -> Vec<Packet> {
-        let (Some(source), Some(target)) = (self.ends.get(&from), self.ends.get(&to)) else {
+impl PacketRouterState {
+    /// Returns the zero, one or two copies of a packet that will arrive.
+    fn schedule_packet(&mut self, from: Ipv4Addr, to: Ipv4Addr, bytes: &[u8]) -> Vec<IpPacket> {
+        let (Some(source), Some(target)) = (self.interfaces.get(&from), self.interfaces.get(&to)) else {
             return Vec::new();
         };
         let (near, device) = (source.region == target.region, target.device.clone());
-        let apart = Duration::from_millis(APART_MS[source.region][target.region]);
-        let weather = if near { Weather::FAIR } else { self.weather };
-        let takes = NEAR + apart.mul_f64(weather.slower);
+        let apart = Duration::from_millis(DELAY_MS[source.region][target.region]);
+        let faults = if near { PacketFaults::NONE } else { self.faults };
+        let takes = LOCAL_DELAY + apart.mul_f64(faults.delay_factor);
         let bytes: Arc<[u8]> = bytes.into();
         let copies = match self.random.random::<f64>() {
-            chance if chance < weather.lost => 0,
-            chance if chance < weather.lost + weather.doubled => 2,
+            chance if chance < faults.lost => 0,
+            chance if chance < faults.lost + faults.duplicated => 2,
             _ => 1,
         };
         let mut packets = Vec::new();
@@ -169,14 +169,14 @@ impl Shared {
             let jitter = self.random.random_range(0.0..JITTER);
             let mut arrives = Instant::now() + takes.mul_f64(1.0 + jitter);
             let last = self.last.entry((from, to)).or_insert(arrives);
-            if self.random.random::<f64>() < weather.overtaken {
+            if self.random.random::<f64>() < faults.reordered {
                 arrives += takes.mul_f64(0.3);
             } else {
                 arrives = arrives.max(*last);
                 *last = arrives;
             }
             self.count += 1;
-            packets.push(Packet {
+            packets.push(IpPacket {
                 arrives,
                 number: self.count,
                 to: device.clone(),
@@ -187,53 +187,53 @@ impl Shared {
     }
 }
 
-/// Takes what a device sends.
-async fn read(wires: Wires, device: Arc<AsyncDevice>) {
+/// Routes the packets that a device sends.
+async fn read_device(router: PacketRouter, device: Arc<AsyncDevice>) {
     let mut buffer = vec![0; usize::from(MTU) + 64];
     // An error means that the device is gone with its namespace.
     while let Ok(length) = device.recv(&mut buffer).await {
-        wires.send(&buffer[..length]);
+        router.send(&buffer[..length]);
     }
 }
 
-/// Hands every packet over when it arrives.
-async fn deliver(mut receives: mpsc::UnboundedReceiver<Packet>) {
-    let mut under_way = BinaryHeap::new();
+/// Delivers each packet at its arrival time.
+async fn deliver(mut receives: mpsc::UnboundedReceiver<IpPacket>) {
+    let mut in_flight = BinaryHeap::new();
     loop {
-        let next = under_way.peek().map(|packet: &Packet| packet.arrives);
+        let next = in_flight.peek().map(|packet: &IpPacket| packet.arrives);
         tokio::select! {
             biased;
             () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {
-                if let Some(packet) = under_way.pop() {
-                    // A host that is gone, or has no room, loses its packets.
+                if let Some(packet) = in_flight.pop() {
+                    // The packet is lost if the host is gone or its buffer is full.
                     let _ = packet.to.try_send(&packet.bytes);
                 }
             }
             packet = receives.recv() => match packet {
-                Some(packet) => under_way.push(packet),
+                Some(packet) => in_flight.push(packet),
                 None => return,
             },
         }
     }
 }
 
-impl Ord for Packet {
+impl Ord for IpPacket {
     /// The first to arrive is the greatest.
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         (other.arrives, other.number).cmp(&(self.arrives, self.number))
     }
 }
 
-impl PartialOrd for Packet {
+impl PartialOrd for IpPacket {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Packet {
+impl PartialEq for IpPacket {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Packet {}
+impl Eq for IpPacket {}

@@ -1,4 +1,4 @@
-//! The nodes: real processes, each with a place, a disk and a clock of its own.
+//! Node processes, each with its own namespace, disk and clock.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -18,89 +18,89 @@ use meridian_proto::livechat::v1::*;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 
-use crate::ground::{CLIENT_PORT, CLUSTER, Ground, PEER_PORT};
-use crate::watch::Watch;
+use crate::sandbox::{CLIENT_PORT, CLUSTER, Sandbox, PEER_PORT};
+use crate::trace_reader::TraceReader;
 
-/// By so much is the worst round trip that nodes are told of longer than the longest there is: jitter.
-const WORST: f64 = 1.1;
-/// What nodes are told of their disks.
+/// Margin for jitter on the round trip configured in the nodes.
+const JITTER_MARGIN: f64 = 1.1;
+/// The worst fsync latency configured in the nodes.
 const SLOWEST_SYNC_MS: u64 = 50;
-/// What fills a disk up.
+/// The name of the file that fills a disk.
 const FILLER: &str = "filler";
-/// How long a node may take to end once it is asked to, or has reason to.
-const ENDS_WITHIN: Duration = Duration::from_secs(20);
+/// Time limit for an expected exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What all processes have in common.
+/// State shared by all node processes.
 #[derive(Clone)]
-pub struct Common {
-    /// What they stand on.
-    pub ground: Arc<Ground>,
-    /// Who reads what they come to.
-    pub watch: Arc<Watch>,
+pub struct ProcessContext {
+    /// The network and disks.
+    pub sandbox: Arc<Sandbox>,
+    /// Reads the nodes' apply traces.
+    pub trace_reader: Arc<TraceReader>,
     /// The program.
     pub program: PathBuf,
-    /// The library that makes clocks wrong.
-    pub clocks: PathBuf,
+    /// The path of libfaketime.
+    pub faketime: PathBuf,
 }
 
-/// One node, alive or not.
-pub struct Machine {
-    /// Its number.
+/// A node process, running or stopped.
+pub struct NodeProcess {
+    /// The node id.
     pub id: u64,
-    /// Where it stands.
+    /// The node's region.
     pub region: usize,
-    common: Common,
-    lives: u64,
+    context: ProcessContext,
+    incarnation: u64,
     child: Option<Child>,
-    /// Why it should end by itself, if it should.
-    ends: Option<Reason>,
+    /// The reason the node is expected to exit, if any.
+    expected_exit: Option<ExitReason>,
 }
 
-/// Why a node ends by itself.
+/// The reason a node is expected to exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    /// It was asked to.
-    Asked,
+pub enum ExitReason {
+    /// It received SIGTERM.
+    Terminated,
     /// Its disk is full.
-    Full,
+    DiskFull,
 }
 
-impl Machine {
-    /// A node with an empty disk that does not run yet.
+impl NodeProcess {
+    /// Creates a stopped node with an empty disk.
     ///
     /// # Errors
-    /// The system does not let us.
-    pub fn new(common: &Common, id: u64, region: usize) -> anyhow::Result<Self> {
-        common.ground.settle(id, region)?;
+    /// The sandbox cannot be set up.
+    pub fn new(context: &ProcessContext, id: u64, region: usize) -> anyhow::Result<Self> {
+        context.sandbox.add_node(id, region)?;
         let machine = Self {
             id,
             region,
-            common: common.clone(),
-            lives: 0,
+            context: context.clone(),
+            incarnation: 0,
             child: None,
-            ends: None,
+            expected_exit: None,
         };
-        machine.set_clock_wrong(0)?;
+        machine.set_clock_skew(0)?;
         Ok(machine)
     }
 
-    /// Starts it on what its disk holds.
+    /// Starts the node from the data on its disk.
     ///
     /// # Errors
     /// The program cannot be run.
     pub fn start(&mut self) -> anyhow::Result<()> {
-        self.lives += 1;
-        let at = |port: u16| format!("{}:{port}", self.common.ground.address(self.id));
-        let worst = worst_round_trip_ms(&self.common.ground);
-        let (ground, own) = (&self.common.ground, self.id.to_string());
-        let certificate = |whose, kind| ground.certificate(whose, kind).display().to_string();
-        let witness = self.file(&format!("life-{}", self.lives));
-        let mut command = self.common.ground.program(self.id, &self.common.program);
+        self.incarnation += 1;
+        let at = |port: u16| format!("{}:{port}", self.context.sandbox.node_address(self.id));
+        let worst = worst_round_trip_ms(&self.context.sandbox);
+        let (sandbox, own) = (&self.context.sandbox, self.id.to_string());
+        let certificate = |whose, kind| sandbox.certificate(whose, kind).display().to_string();
+        let apply_trace = self.file_path(&format!("life-{}", self.incarnation));
+        let mut command = self.context.sandbox.node_command(self.id, &self.context.program);
         for (flag, value) in [
             ("--node-id", self.id.to_string()),
             ("--region", region_name(self.region)),
             ("--cluster", CLUSTER.to_owned()),
-            ("--data", self.data().display().to_string()),
+            ("--data", self.data_dir().display().to_string()),
             ("--listen", at(CLIENT_PORT)),
             ("--peer-listen", at(PEER_PORT)),
             ("--ca", certificate("ca", "pem")),
@@ -108,92 +108,92 @@ impl Machine {
             ("--key", certificate(&own, "key")),
             ("--round-trip-ms", worst.to_string()),
             ("--slowest-sync-ms", SLOWEST_SYNC_MS.to_string()),
-            // Often, so that nodes that come back meet snapshots, too.
+            // Snapshot often, so that restarted nodes receive snapshots too.
             ("--snapshot-every", "500".to_owned()),
             ("--past-mib", "4".to_owned()),
-            ("--witness", witness.display().to_string()),
+            ("--witness", apply_trace.display().to_string()),
         ] {
             command.arg(flag).arg(value);
         }
-        let log = self.log();
+        let log = self.log_path();
         let log = File::options().create(true).append(true).open(&log);
         command
-            .env("LD_PRELOAD", &self.common.clocks)
-            .env("FAKETIME_TIMESTAMP_FILE", self.file("clock"))
+            .env("LD_PRELOAD", &self.context.faketime)
+            .env("FAKETIME_TIMESTAMP_FILE", self.file_path("clock"))
             .env("FAKETIME_CACHE_DURATION", "1")
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log.context("a log")?);
-        // Before it can have told anybody anything.
-        self.common.watch.follow(self.id, witness);
-        // A signal to everybody in the terminal is for `chaos` alone.
+        // Register the trace before the node can respond to any client.
+        self.context.trace_reader.add_file(self.id, apply_trace);
+        // Use a separate process group, so that terminal signals reach only `chaos`.
         let child = command.process_group(0).spawn();
         self.child = Some(child.with_context(|| format!("node {} cannot be started", self.id))?);
         Ok(())
     }
 
-    /// Whether it runs.
-    pub fn runs(&mut self) -> bool {
+    /// Returns true if the process is running.
+    pub fn is_running(&mut self) -> bool {
         self.child
             .as_mut()
             .is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
-    /// Why it ended by itself, if it did: its status, and its last words.
-    pub fn ended(&mut self) -> Option<(ExitStatus, String)> {
+    /// Returns the exit status and the last log lines if the node has exited.
+    pub fn exit_status(&mut self) -> Option<(ExitStatus, String)> {
         let status = self.child.as_mut()?.try_wait().ok()??;
-        Some((status, self.last_words()))
+        Some((status, self.log_tail()))
     }
 
-    /// Nothing, as long as nothing in it panicked: a task that does so ends alone, and a node seems well without it.
+    /// Checks the log for panics. A panic ends only its task and would otherwise go unnoticed.
     ///
     /// # Errors
-    /// Something did, in any of its lives.
-    pub fn panics_nowhere(&self) -> anyhow::Result<()> {
-        let log = std::fs::read_to_string(self.log()).unwrap_or_default();
+    /// The node panicked, now or before a restart.
+    pub fn check_no_panic(&self) -> anyhow::Result<()> {
+        let log = std::fs::read_to_string(self.log_path()).unwrap_or_default();
         match log.lines().find(|line| line.contains(" panicked at ")) {
             None => Ok(()),
             Some(panicked) => bail!("node {}: {panicked}", self.id),
         }
     }
 
-    /// Nothing, as long as it has not ended by itself.
+    /// Checks that the node has not exited by itself.
     ///
     /// # Errors
-    /// It has.
-    pub fn lives_on(&mut self) -> anyhow::Result<()> {
-        match self.ended() {
+    /// The node has exited.
+    pub fn check_not_exited(&mut self) -> anyhow::Result<()> {
+        match self.exit_status() {
             None => Ok(()),
             Some((status, words)) => {
-                bail!("node {} ended by itself, with {status}: {words}", self.id)
+                bail!("node {} exited unexpectedly with {status}: {words}", self.id)
             }
         }
     }
 
-    /// Whether it was started and nobody has ended it since.
+    /// Returns true if the node was started and not stopped by the test since.
     pub fn is_started(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Kills it.
+    /// Kills the process and frees its disk space.
     ///
     /// # Errors
-    /// The system does not let us.
+    /// The signal cannot be sent.
     pub fn kill(&mut self) -> anyhow::Result<()> {
         if let Some(mut child) = self.child.take() {
             child.kill().and_then(|()| child.wait().map(drop))?;
-            self.common.watch.is_over(self.id);
+            self.context.trace_reader.mark_finished(self.id);
         }
-        self.ends = None;
+        self.expected_exit = None;
         self.free_disk();
         Ok(())
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the process.
     ///
     /// # Errors
-    /// The system does not let us.
+    /// The signal cannot be sent.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         let Some(child) = &self.child else {
             return Ok(());
@@ -202,22 +202,22 @@ impl Machine {
         kill_process(pid, signal).with_context(|| format!("{signal:?} to node {}", self.id))
     }
 
-    /// Asks it to stop.
+    /// Requests a graceful shutdown.
     ///
     /// # Errors
-    /// The system does not let us.
+    /// The signal cannot be sent.
     pub fn terminate(&mut self) -> anyhow::Result<()> {
-        self.ends = Some(Reason::Asked);
+        self.expected_exit = Some(ExitReason::Terminated);
         self.signal(Signal::TERM)
     }
 
-    /// Waits until it has ended, if it has reason to, and takes the reason away.
+    /// Waits for an expected exit, if any, and then frees the disk space.
     ///
     /// # Errors
-    /// It runs on, or ended as it should not.
-    pub async fn ends(&mut self) -> anyhow::Result<()> {
+    /// The node keeps running or exits with the wrong status.
+    pub async fn wait_expected_exit(&mut self) -> anyhow::Result<()> {
         let filler = self.filler();
-        let (Some(why), Some(child)) = (self.ends.take(), self.child.as_mut()) else {
+        let (Some(why), Some(child)) = (self.expected_exit.take(), self.child.as_mut()) else {
             return Ok(());
         };
         let ended = async {
@@ -225,33 +225,33 @@ impl Machine {
                 if let Some(status) = child.try_wait()? {
                     return anyhow::Ok(status);
                 }
-                if why == Reason::Full {
-                    // What the database gave back meanwhile.
+                if why == ExitReason::DiskFull {
+                    // Fill any space that the database has freed meanwhile.
                     fill(&filler)?;
                 }
                 sleep(Duration::from_millis(5)).await;
             }
         };
-        let status = timeout(ENDS_WITHIN, ended).await;
-        let told = || format!("node {}, {why:?}: {}", self.id, self.last_words());
-        let status = status.with_context(|| format!("runs on: {}", told()))??;
+        let status = timeout(EXIT_TIMEOUT, ended).await;
+        let describe = || format!("node {}, {why:?}: {}", self.id, self.log_tail());
+        let status = status.with_context(|| format!("still running: {}", describe()))??;
         ensure!(
-            status.success() == (why == Reason::Asked),
-            "ends with {status}: {}",
-            told()
+            status.success() == (why == ExitReason::Terminated),
+            "exited with {status}: {}",
+            describe()
         );
         self.child = None;
-        self.common.watch.is_over(self.id);
+        self.context.trace_reader.mark_finished(self.id);
         self.free_disk();
         Ok(())
     }
 
-    /// Fills its disk up to the last byte.
+    /// Fills the node's disk completely.
     ///
     /// # Errors
-    /// What is not a full disk.
+    /// The filler file cannot be opened.
     pub fn fill_disk(&mut self) -> anyhow::Result<()> {
-        self.ends = Some(Reason::Full);
+        self.expected_exit = Some(ExitReason::DiskFull);
         fill(&self.filler())
     }
 
@@ -260,75 +260,75 @@ impl Machine {
         let _ = std::fs::remove_file(self.filler());
     }
 
-    /// Sets its clock wrong by so many ms.
+    /// Sets the offset of the node's clock, in ms.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn set_clock_wrong(&self, ms: i64) -> anyhow::Result<()> {
-        let (clock, new) = (self.file("clock"), self.file("clock-new"));
+    pub fn set_clock_skew(&self, ms: i64) -> anyhow::Result<()> {
+        let (clock, new) = (self.file_path("clock"), self.file_path("clock-new"));
         let (sign, ms) = (if ms < 0 { '-' } else { '+' }, ms.unsigned_abs());
         std::fs::write(&new, format!("{sign}{}.{:03}", ms / 1_000, ms % 1_000))?;
         std::fs::rename(new, clock).context("a clock")
     }
 
-    /// What it tells of the cluster, if it answers.
+    /// Returns the node's cluster status, if it responds.
     pub async fn status(&self) -> Option<ClusterStatusResponse> {
         let region = self.region;
         let near = Person { region, ..OPERATOR };
-        let mut admin = AdminServiceClient::new(self.common.ground.channel(near, self.id));
+        let mut admin = AdminServiceClient::new(self.context.sandbox.channel(near, self.id));
         let asks = admin.cluster_status(ClusterStatusRequest {});
-        let told = timeout(Duration::from_secs(2), asks).await;
-        Some(told.ok()?.ok()?.into_inner())
+        let response = timeout(Duration::from_secs(2), asks).await;
+        Some(response.ok()?.ok()?.into_inner())
     }
 
-    /// It as a member.
+    /// Returns the node's membership entry.
     pub fn member(&self) -> Member {
         Member {
             node_id: self.id,
             region_id: region_name(self.region),
-            peer_address: format!("{}:{PEER_PORT}", self.common.ground.address(self.id)),
+            peer_address: format!("{}:{PEER_PORT}", self.context.sandbox.node_address(self.id)),
             ..Default::default()
         }
     }
 
-    /// What it keeps.
-    pub fn data(&self) -> PathBuf {
-        self.common.ground.disk(self.id).join("data")
+    /// Returns the data directory.
+    pub fn data_dir(&self) -> PathBuf {
+        self.context.sandbox.disk(self.id).join("data")
     }
 
-    /// The last it said.
-    pub fn last_words(&self) -> String {
-        let log = std::fs::read_to_string(self.log()).unwrap_or_default();
+    /// Returns the last three lines of the log.
+    pub fn log_tail(&self) -> String {
+        let log = std::fs::read_to_string(self.log_path()).unwrap_or_default();
         let last: Vec<&str> = log.lines().rev().take(3).collect();
         last.into_iter().rev().collect::<Vec<_>>().join("\n")
     }
 
-    fn log(&self) -> PathBuf {
-        self.file("log")
+    fn log_path(&self) -> PathBuf {
+        self.file_path("log")
     }
 
     fn filler(&self) -> PathBuf {
-        self.common.ground.disk(self.id).join(FILLER)
+        self.context.sandbox.disk(self.id).join(FILLER)
     }
 
-    fn file(&self, name: &str) -> PathBuf {
-        self.common.ground.dir.join(format!("{}.{name}", self.id))
+    fn file_path(&self, name: &str) -> PathBuf {
+        self.context.sandbox.dir.join(format!("{}.{name}", self.id))
     }
 }
 
-fn worst_round_trip_ms(ground: &Ground) -> u64 {
-    ground.round_trip().mul_f64(WORST).as_millis() as u64
+fn worst_round_trip_ms(sandbox: &Sandbox) -> u64 {
+    sandbox.round_trip().mul_f64(JITTER_MARGIN).as_millis() as u64
 }
 
-/// The times that nodes on this ground go by.
+/// Returns the Raft timing of nodes in this sandbox.
 ///
 /// # Errors
-/// They are too far apart.
-pub fn timing(ground: &Ground) -> Result<Timing, TimingError> {
-    Timing::derive(worst_round_trip_ms(ground), SLOWEST_SYNC_MS)
+/// The round trip is too long.
+pub fn timing(sandbox: &Sandbox) -> Result<Timing, TimingError> {
+    Timing::derive(worst_round_trip_ms(sandbox), SLOWEST_SYNC_MS)
 }
 
-/// Fills the disk up on which a file stands.
+/// Appends to a file until its disk is full.
 fn fill(path: &Path) -> anyhow::Result<()> {
     let file = File::options().create(true).append(true).open(path);
     let mut file = file.with_context(|| path.display().to_string())?;
@@ -339,7 +339,7 @@ fn fill(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-impl Drop for Machine {
+impl Drop for NodeProcess {
     fn drop(&mut self) {
         // It may have ended already.
         let _ = self.kill();

@@ -1,4 +1,4 @@
-//! How long nobody is taken in after something is lost.
+//! Measures the time from a fault until the cluster admits a chat again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,56 +12,56 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::fault::{Fault, Since};
+use crate::fault::{ChaosFault, RecoveryStart};
 use crate::report::Spread;
 
-/// How often a survivor is asked.
-const EVERY: Duration = Duration::from_millis(20);
-/// How long is waited for one answer: no longer than a call that was sent into nothing may hang.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
-/// Longer, and it counts as not coming back.
-const BACK_WITHIN: Duration = Duration::from_secs(60);
+/// Interval between probes of a surviving node.
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
+/// Time limit for one probe, which may have been sent into a black hole.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The run fails if recovery takes longer than this.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long it took, by what was lost.
+/// Recovery times, by fault.
 #[derive(Debug, Default)]
-pub struct Recoveries(BTreeMap<Fault, Vec<Duration>>);
+pub struct Recoveries(BTreeMap<ChaosFault, Vec<Duration>>);
 
-/// How long it took after one kind of loss.
+/// Recovery statistics for one kind of fault.
 #[derive(Debug, Serialize)]
 pub struct Recovery {
-    /// From when on.
-    pub since: Since,
-    /// How long.
+    /// The event from which the time is measured.
+    pub since: RecoveryStart,
+    /// The recovery times.
     #[serde(flatten)]
-    pub figures: Figures,
-    /// How many took longer than the bound with one election lost.
+    pub figures: DurationStats,
+    /// The number of samples above the bound that allows for one failed election.
     pub over_bound_one_lost: usize,
 }
 
-/// Lengths of time in figures.
+/// Statistics of durations.
 #[derive(Debug, Serialize)]
-pub struct Figures {
-    /// How often it was measured.
+pub struct DurationStats {
+    /// The number of samples.
     pub rounds: usize,
-    /// How long, in ms.
+    /// The durations, in ms.
     pub ms: Spread,
-    /// How many took longer than the bound.
+    /// The number of samples above the bound.
     pub over_bound: usize,
 }
 
 impl Recoveries {
-    /// Adds one.
-    pub fn add(&mut self, fault: Fault, took: Duration) {
+    /// Adds a sample.
+    pub fn push(&mut self, fault: ChaosFault, took: Duration) {
         self.0.entry(fault).or_default().push(took);
     }
 
-    /// In figures, against a bound, and the one with one election lost.
-    pub fn figures(&self, bound: Duration, one_lost: Duration) -> BTreeMap<String, Recovery> {
+    /// Returns statistics against the bounds without and with one failed election.
+    pub fn summarize(&self, bound: Duration, one_lost: Duration) -> BTreeMap<String, Recovery> {
         let figures = self.0.iter().map(|(fault, took)| {
             let recovery = Recovery {
-                since: fault.since(),
-                figures: Figures::of(took, bound),
-                over_bound_one_lost: over(took, one_lost),
+                since: fault.recovery_start(),
+                figures: DurationStats::from_samples(took, bound),
+                over_bound_one_lost: count_over(took, one_lost),
             };
             (format!("{fault:?}"), recovery)
         });
@@ -69,67 +69,68 @@ impl Recoveries {
     }
 }
 
-impl Figures {
-    /// Of lengths of time, against a bound.
-    pub fn of(took: &[Duration], bound: Duration) -> Self {
+impl DurationStats {
+    /// Computes statistics against a bound.
+    pub fn from_samples(took: &[Duration], bound: Duration) -> Self {
         let ms = |took: &Duration| took.as_millis() as u64;
         Self {
             rounds: took.len(),
-            ms: Spread::of(took.iter().map(ms)),
-            over_bound: over(took, bound),
+            ms: Spread::from_samples(took.iter().map(ms)),
+            over_bound: count_over(took, bound),
         }
     }
 }
 
-fn over(took: &[Duration], bound: Duration) -> usize {
+fn count_over(took: &[Duration], bound: Duration) -> usize {
     took.iter().filter(|took| **took > bound).count()
 }
 
-/// Asks every survivor from its own region to take in one and the same chat, until one has; how long that took since a
-/// moment.
+/// Starts the same chat on every survivor, from its own region, until one admits it. Returns the
+/// time since `since`.
 ///
 /// # Errors
-/// Nobody takes it in.
-pub async fn measure(
-    stage: &Stage,
+/// No node admits the chat in time.
+pub async fn measure_recovery(
+    harness: &Stage,
     name: &str,
     survivors: &[(u64, usize)],
     since: Instant,
 ) -> anyhow::Result<Duration> {
-    let asked = stage.ledger.asks();
-    let ask = StartChatRequest {
+    let asked = harness.ledger.asks();
+    let request = StartChatRequest {
         request_id: name.to_owned(),
         queue_id: QUEUES[0].to_owned(),
         languages: vec!["en".to_owned()],
         visitor_id: name.to_owned(),
         ..Default::default()
     };
-    let mut under_way = JoinSet::new();
+    let mut in_flight = JoinSet::new();
     let clients: Vec<_> = survivors
         .iter()
         .map(|&(node, region)| {
-            let me = Person {
+            let host = Person {
                 number: 7_000_000,
                 region,
             };
-            VisitorServiceClient::new(stage.ways.channel(me, node))
+            VisitorServiceClient::new(harness.ways.channel(host, node))
         })
         .collect();
     let chat = loop {
         anyhow::ensure!(
-            since.elapsed() < BACK_WITHIN,
-            "5: nobody is taken in {BACK_WITHIN:?} after the loss ({name}, asked of {survivors:?})"
+            since.elapsed() < RECOVERY_TIMEOUT,
+            "5: no chat admitted within {RECOVERY_TIMEOUT:?} after the fault ({name}, sent to \
+             {survivors:?})"
         );
         for client in &clients {
-            let (mut client, ask) = (client.clone(), ask.clone());
-            under_way.spawn(timeout(ANSWER_WITHIN, async move {
-                client.start_chat(ask).await
+            let (mut client, request) = (client.clone(), request.clone());
+            in_flight.spawn(timeout(PROBE_TIMEOUT, async move {
+                client.start_chat(request).await
             }));
         }
         let answered = async {
-            while let Some(answer) = under_way.join_next().await {
-                if let Ok(Ok(Ok(told))) = answer
-                    && let Some(chat) = told.into_inner().chat
+            while let Some(answer) = in_flight.join_next().await {
+                if let Ok(Ok(Ok(response))) = answer
+                    && let Some(chat) = response.into_inner().chat
                 {
                     return chat;
                 }
@@ -139,17 +140,17 @@ pub async fn measure(
         tokio::select! {
             biased;
             chat = answered => break chat,
-            () = sleep(EVERY) => {}
+            () = sleep(PROBE_INTERVAL) => {}
         }
     };
     let took = since.elapsed();
     let (id, who) = (chat.chat_id, format!("visitor:{name}"));
-    stage.ledger.answers(&who, name, asked, true, None);
-    stage.ledger.answers_with(&who, name, &id);
-    stage.takes_in(name, &id);
-    // Agents have enough to do. Whoever is not told so has left, or is served.
+    harness.ledger.answers(&who, name, asked, true, None);
+    harness.ledger.answers_with(&who, name, &id);
+    harness.takes_in(name, &id);
+    // Spare the agents this chat. If leaving fails, they serve it.
     if let Some(client) = clients.first() {
-        visitors::leave(stage, &mut client.clone(), &id).await;
+        visitors::leave(harness, &mut client.clone(), &id).await;
     }
     Ok(took)
 }

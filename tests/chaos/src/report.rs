@@ -1,94 +1,93 @@
-//! What came of it.
+//! The report of a chaos run.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::ground::Kind;
-use crate::minority::Told;
+use crate::sandbox::SandboxKind;
+use crate::minority::RejectionSummary;
 use crate::recovery::Recovery;
 use crate::sessions;
 
-/// What came of it. The first promise that is broken ends everything; then, too, everything is counted that was promised
+/// The results of a chaos run. The first violation ends the run, and the counts cover the time
 /// until then.
 #[derive(Debug, Serialize)]
-pub struct Report {
-    /// Where the nodes stood.
-    pub ground: Kind,
+pub struct ChaosReport {
+    /// The kind of sandbox.
+    pub ground: SandboxKind,
     /// The seed.
     pub seed: u64,
-    /// Rounds of faults that were gone through.
+    /// Completed rounds.
     pub rounds: u32,
-    /// How long it took.
+    /// The duration of the run.
     pub seconds: u64,
-    /// The promise that was broken, if one was.
+    /// The violation, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broken: Option<String>,
-    /// Commands of which somebody was told that they were carried out.
+    /// Acknowledged commands.
     pub acknowledged: usize,
-    /// Of these, how many were not, or are known no more.
+    /// Acknowledged commands that were not applied or were lost.
     pub acknowledged_lost: usize,
-    /// Chats taken in.
+    /// Admitted chats.
     pub chats: usize,
-    /// Chats of which no order of what people asked and were told makes one agent at a time the owner.
+    /// Chats whose history cannot be ordered with one owner at a time.
     pub double_owners: usize,
     /// Agents who had chats.
     pub agents: usize,
-    /// Of these, how many carried more than they can.
+    /// Agents that exceeded their capacity.
     pub over_capacity: usize,
-    /// Requests of which nobody knows what became.
+    /// Requests with an unknown outcome.
     pub unknown: u64,
-    /// Times an agent was told that a chat is theirs.
+    /// Assignments that agents saw.
     pub accepted: usize,
     /// Chats open when a round began.
     pub open: Spread,
-    /// Commands a second that somebody was told of, by round.
+    /// Acknowledged commands per second, across rounds.
     pub answered_a_second: Spread,
-    /// Writes that loaded the nodes in every other round and were decided; they change nothing, and count nowhere else but
-    /// among `commands`.
+    /// Committed writes of the background load. They have no effect and otherwise count only in
+    /// `commands`.
     pub load_answered: u64,
-    /// What failed, by kind.
+    /// Injected faults, by kind.
     pub faults: BTreeMap<String, u32>,
     /// Damaged nodes that refused to start.
     pub damaged_refused: u32,
     /// Damaged nodes that started, as they did not need what was damaged.
     pub damaged_unharmed: u32,
-    /// Commands carried out, by kind.
+    /// Applied commands, by kind.
     pub commands: BTreeMap<&'static str, u64>,
     /// Longest round trip between nodes, in ms.
     pub round_trip_ms: u128,
-    /// How long the nodes expect to be without a leader at most, and a command to be committed after, when the first election
-    /// is won, in ms.
+    /// The bound on failover plus one commit if the first election succeeds, in ms.
     pub bound_ms: u128,
-    /// The same when one election is lost before.
+    /// The bound on failover plus one commit if one election fails, in ms.
     pub bound_one_lost_ms: u128,
-    /// How long nobody was taken in after each kind of loss.
+    /// Recovery times, by fault.
     pub recovery: BTreeMap<String, Recovery>,
-    /// How long the smaller side of a split took to say no to writes.
+    /// Times until the minority of a partition rejected writes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub refusals: Option<Told>,
-    /// How long it took to give up the agents of a region that stayed away, of every other region that was lost.
+    pub refusals: Option<RejectionSummary>,
+    /// Times until the sessions of a lost region expired, measured in every other region outage.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub given_up: Option<sessions::Told>,
+    pub given_up: Option<sessions::ExpirySummary>,
     /// Log index at the end, and the hash of the state, the same on every node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rest: Option<(u64, String)>,
 }
 
-/// How far numbers lie apart.
+/// The range and median of a set of numbers.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Spread {
-    /// The least.
+    /// The minimum.
     pub min: u64,
-    /// The one in the middle.
+    /// The median.
     pub median: u64,
-    /// The most.
+    /// The maximum.
     pub max: u64,
 }
 
 impl Spread {
-    /// Of any numbers; of none, nothing.
-    pub fn of(numbers: impl IntoIterator<Item = u64>) -> Self {
+    /// Computes the spread. All fields are zero if there are no numbers.
+    pub fn from_samples(numbers: impl IntoIterator<Item = u64>) -> Self {
         let mut numbers: Vec<u64> = numbers.into_iter().collect();
         numbers.sort_unstable();
         let last = numbers.len().saturating_sub(1);

@@ -1,5 +1,5 @@
-//! All of it: people come and go while machines fail, round after round; then everything is mended, what is open is
-//! finished, and what was promised is compared with what is there.
+//! One chaos run: runs the workload under faults, heals the cluster, finishes open chats and checks
+//! the invariants.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,71 +20,71 @@ use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::fate::Fate;
-use crate::fault::Fault;
-use crate::ground::{Ground, Kind};
-use crate::process::{Common, Machine, timing};
-use crate::report::{Report, Spread};
+use crate::nemesis::ChaosNemesis;
+use crate::fault::ChaosFault;
+use crate::sandbox::{Sandbox, SandboxKind};
+use crate::process::{ProcessContext, NodeProcess, timing};
+use crate::report::{ChaosReport, Spread};
 use crate::sessions;
-use crate::watch::Watch;
+use crate::trace_reader::TraceReader;
 
-/// Nodes there are, in three regions.
+/// The number of nodes, spread over three regions.
 const NODES: u64 = 5;
-/// How long a day takes.
+/// The length of a compressed day of shifts.
 const DAY: Duration = Duration::from_secs(90);
-/// A round takes no longer, on the average.
+/// An upper bound on the average length of a round.
 const ROUND: Duration = Duration::from_secs(30);
-/// How often a visitor comes.
+/// The mean interval between visitors.
 const VISITOR_EVERY: Duration = Duration::from_millis(1_500);
-/// Agents there are; somewhat more than a third of them work at any time, and have room for one and a half chats each.
+/// The number of agents. Just over a third work at any time, with an average capacity of 1.5 chats.
 const AGENTS: u64 = 45;
-/// How often what nodes came to is read, whether anybody was answered or not.
+/// Interval between background reads of the apply traces.
 const READ_EVERY: Duration = Duration::from_millis(200);
 
-/// What is to be done.
-pub struct Plan {
-    /// Where.
-    pub ground: Kind,
-    /// What decides what fails, and when.
+/// The parameters of a chaos run.
+pub struct ChaosPlan {
+    /// The kind of sandbox.
+    pub sandbox: SandboxKind,
+    /// The seed for the choice and timing of faults.
     pub seed: u64,
-    /// How many rounds.
+    /// The number of rounds.
     pub rounds: u32,
-    /// What may fail.
-    pub faults: Vec<Fault>,
+    /// The faults to inject.
+    pub faults: Vec<ChaosFault>,
 }
 
-/// Goes through all rounds, or until a promise is broken.
+/// Runs all rounds, stopping at the first violation.
 ///
 /// # Errors
-/// There is no cluster to begin with.
-pub async fn go(
-    plan: Plan,
+/// The cluster cannot be set up.
+pub async fn run_rounds(
+    plan: ChaosPlan,
     dir: &Path,
     paths: (&Path, &Path),
     trace: Trace,
-) -> anyhow::Result<Report> {
+) -> anyhow::Result<ChaosReport> {
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     let began = Instant::now();
-    let ground = Ground::new(plan.ground, dir, random.random())?;
-    let watch = Arc::new(Watch::default());
+    let sandbox = Sandbox::new(plan.sandbox, dir, random.random())?;
+    let watch = Arc::new(TraceReader::default());
     let reader = watch.clone();
-    let ledger = Ledger::reading(trace.clone(), Box::new(move || reader.catch_up()));
-    let ledger = Arc::new(ledger);
-    watch.tells(ledger.clone());
-    let common = Common {
-        ground: ground.clone(),
-        watch: watch.clone(),
+    let checker = Ledger::reading(trace.clone(), Box::new(move || reader.catch_up()));
+    let checker = Arc::new(checker);
+    watch.set_checker(checker.clone());
+    let context = ProcessContext {
+        sandbox: sandbox.clone(),
+        trace_reader: watch.clone(),
         program: paths.0.to_owned(),
-        clocks: paths.1.to_owned(),
+        faketime: paths.1.to_owned(),
     };
     let mut machines = Vec::new();
     for id in 1..=NODES {
-        let mut machine = Machine::new(&common, id, id as usize % 3)?;
+        let mut machine = NodeProcess::new(&context, id, id as usize % 3)?;
         machine.start()?;
         machines.push(machine);
     }
-    let members = machines.iter().map(Machine::member).collect();
-    operator::form(&*ground, members).await?;
+    let members = machines.iter().map(NodeProcess::member).collect();
+    operator::form(&*sandbox, members).await?;
     trace.tell("the cluster is formed");
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let begins = Instant::now();
@@ -95,36 +95,36 @@ pub async fn go(
         lasts: DAY,
         ends: begins + ROUND * plan.rounds.max(1),
     };
-    let (turn, turns) = watch::channel(Turn::Day);
-    let stage = Stage {
-        ways: ground.clone(),
+    let (phase, phases) = watch::channel(Turn::Day);
+    let harness = Stage {
+        ways: sandbox.clone(),
         trace: trace.clone(),
         promises: Arc::new(Mutex::new(Promises::default())),
-        ledger: ledger.clone(),
+        ledger: checker.clone(),
         nodes: Arc::new(Mutex::new((1..=NODES).collect())),
         agents: AGENTS,
         day,
-        turn: turns,
+        turn: phases,
     };
     let handover = random.random_bool(0.5);
-    operator::apply(&stage, "world", &day, handover).await?;
-    let mut everybody = Vec::new();
+    operator::apply(&harness, "world", &day, handover).await?;
+    let mut clients = Vec::new();
     for number in 0..AGENTS {
-        let agent = agents::agent(stage.clone(), number, random.random());
-        everybody.push(tokio::spawn(agent));
+        let agent = agents::agent(harness.clone(), number, random.random());
+        clients.push(tokio::spawn(agent));
     }
-    let come = visitors::come(stage.clone(), random.random(), VISITOR_EVERY);
+    let come = visitors::come(harness.clone(), random.random(), VISITOR_EVERY);
     let come = tokio::spawn(come);
-    everybody.extend(onlookers::come(&stage, &mut random));
-    everybody.push(tokio::spawn(read(stage.clone(), watch.clone())));
+    clients.extend(onlookers::come(&harness, &mut random));
+    clients.push(tokio::spawn(poll_traces(harness.clone(), watch.clone())));
 
     let chance = ChaCha8Rng::seed_from_u64(random.random());
-    let mut fate = Fate::new(machines, common, stage.clone(), chance)?;
-    let bound = fate.bound().await? + ground.round_trip();
-    let bound_one_lost = bound + timing(&ground)?.election_retry_bound();
+    let mut nemesis = ChaosNemesis::new(machines, context, harness.clone(), chance)?;
+    let bound = nemesis.failover_bound().await? + sandbox.round_trip();
+    let bound_one_lost = bound + timing(&sandbox)?.election_retry_bound();
     let mut failed = BTreeMap::new();
     let (mut open, mut answered) = (Vec::new(), Vec::new());
-    let lived = async {
+    let outcome = async {
         let mut bag = Vec::new();
         for number in 1..=plan.rounds {
             if bag.is_empty() {
@@ -132,84 +132,84 @@ pub async fn go(
                 bag.shuffle(&mut random);
             }
             let Some(fault) = bag.pop() else { break };
-            let (before, since) = (ledger.acknowledged(), Instant::now());
-            open.push(ledger.open().len() as u64);
-            let round = fate.round(number, fault).await;
+            let (before, since) = (checker.acknowledged(), Instant::now());
+            open.push(checker.open().len() as u64);
+            let round = nemesis.run_round(number, fault).await;
             round.with_context(|| format!("round {number}, {fault:?}"))?;
-            let more = (ledger.acknowledged() - before) as f64;
+            let more = (checker.acknowledged() - before) as f64;
             answered.push((more / since.elapsed().as_secs_f64()).round() as u64);
             *failed.entry(format!("{fault:?}")).or_default() += 1;
         }
-        fate.mend().await?;
-        fate.settled().await?;
-        trace.tell("everything is mended");
+        nemesis.heal_all().await?;
+        nemesis.wait_converged().await?;
+        trace.tell("all faults are healed");
         let over = Day {
             ends: Instant::now(),
             ..day
         };
-        operator::apply(&stage, "evening", &over, handover).await?;
-        turn.send_replace(Turn::Evening);
+        operator::apply(&harness, "evening", &over, handover).await?;
+        phase.send_replace(Turn::Evening);
         come.await.context("a visitor panicked")?;
         watch.catch_up();
-        audit::finished(&stage).await?;
-        turn.send_replace(Turn::Over);
-        for person in everybody {
-            person.await.context("somebody panicked")?;
+        audit::finished(&harness).await?;
+        phase.send_replace(Turn::Over);
+        for person in clients {
+            person.await.context("a client panicked")?;
         }
         let state = |status: Option<ClusterStatusResponse>| {
-            status.map(|told| (told.applied_index, told.state_hash))
+            status.map(|response| (response.applied_index, response.state_hash))
         };
-        let states = async || fate.statuses().await.into_iter().map(state).collect();
+        let states = async || nemesis.statuses().await.into_iter().map(state).collect();
         let rest = audit::rest(&trace, states).await?;
         watch.catch_up();
-        audit::stories(&stage).await?;
-        trace.tell("every node tells of every chat");
+        audit::stories(&harness).await?;
+        trace.tell("every node knows every chat");
         anyhow::Ok(rest)
     };
-    let lived = lived.await;
-    let tally = ledger.tally();
-    trace.tell("everything is counted");
-    let broken = match &lived {
+    let outcome = outcome.await;
+    let tally = checker.tally();
+    trace.tell("the history is checked");
+    let broken = match &outcome {
         Err(broken) => Some(format!("{broken:#}")),
-        Ok(_) => ledger.broken().or(tally.unexplained),
+        Ok(_) => checker.broken().or(tally.unexplained),
     };
-    let promises = stage.promises.lock();
-    Ok(Report {
-        ground: plan.ground,
+    let results = harness.promises.lock();
+    Ok(ChaosReport {
+        ground: plan.sandbox,
         seed: plan.seed,
         rounds: failed.values().sum(),
         seconds: began.elapsed().as_secs(),
         broken,
         acknowledged: tally.acknowledged,
         acknowledged_lost: tally.acknowledged_lost,
-        chats: promises.chats.len(),
+        chats: results.chats.len(),
         double_owners: tally.double_owners,
         agents: tally.agents,
         over_capacity: tally.over_capacity,
-        unknown: promises.unknown,
-        accepted: promises.accepted.values().map(Vec::len).sum(),
-        open: Spread::of(open),
-        answered_a_second: Spread::of(answered),
-        load_answered: *fate.load_answered.borrow(),
+        unknown: results.unknown,
+        accepted: results.accepted.values().map(Vec::len).sum(),
+        open: Spread::from_samples(open),
+        answered_a_second: Spread::from_samples(answered),
+        load_answered: *nemesis.load_answered.borrow(),
         faults: failed,
-        damaged_refused: fate.refused,
-        damaged_unharmed: fate.unharmed,
-        commands: ledger.kinds(),
-        round_trip_ms: ground.round_trip().as_millis(),
+        damaged_refused: nemesis.corrupt_refused,
+        damaged_unharmed: nemesis.corrupt_started,
+        commands: checker.kinds(),
+        round_trip_ms: sandbox.round_trip().as_millis(),
         bound_ms: bound.as_millis(),
         bound_one_lost_ms: bound_one_lost.as_millis(),
-        recovery: fate.recoveries.figures(bound, bound_one_lost),
-        refusals: fate.refusals.figures(fate.refused_within),
-        given_up: sessions::Told::of(&fate.given_up),
-        rest: lived
+        recovery: nemesis.recoveries.summarize(bound, bound_one_lost),
+        refusals: nemesis.rejections.summarize(nemesis.rejection_bound),
+        given_up: sessions::ExpirySummary::from_samples(&nemesis.expiries),
+        rest: outcome
             .ok()
             .map(|(index, hash)| (index, format!("{hash:016x}"))),
     })
 }
 
-/// Reads what nodes come to, until everything is over.
-async fn read(stage: Stage, watch: Arc<Watch>) {
-    while !stage.rests(READ_EVERY, Turn::Over).await {
+/// Reads the apply traces periodically until the run ends.
+async fn poll_traces(harness: Stage, watch: Arc<TraceReader>) {
+    while !harness.rests(READ_EVERY, Turn::Over).await {
         watch.catch_up();
     }
 }

@@ -1,5 +1,5 @@
-//! What becomes of agents whose region stays away: its nodes are taken for lost, then the agents are waited for, and then
-//! their chats go to others.
+//! Checks a long region outage: its nodes are declared lost, the grace period expires, and the
+//! chats are reassigned.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,70 +15,70 @@ use tonic::transport::Channel;
 
 use crate::report::Spread;
 
-/// How often a survivor is asked.
-const EVERY: Duration = Duration::from_millis(200);
-/// Longer, and it counts as never. An election, the time after which nodes are lost, and that for which agents are waited
-/// for come to a quarter of it.
-const GIVEN_UP_WITHIN: Duration = Duration::from_secs(60);
-/// As many as a page may have.
+/// Interval between polls of a surviving node.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Time limit for expiry. An election, the node timeout and the grace period add up to a quarter of
+/// it.
+const EXPIRY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum page size.
 const PAGE: u32 = 1_000;
 
-/// What became of one region.
+/// The expiry of one region's sessions.
 #[derive(Clone, Copy, Debug)]
-pub struct GivenUp {
-    /// From the loss on, until nobody was taken to be there and their chats were free.
+pub struct SessionExpiry {
+    /// Time from the outage until all sessions had expired and their chats were released.
     pub after: Duration,
     /// Chats that its agents had, or were offered.
     pub chats: usize,
 }
 
-/// The same of all regions that stayed away.
+/// Statistics of all long region outages.
 #[derive(Debug, Serialize)]
-pub struct Told {
-    /// How many.
+pub struct ExpirySummary {
+    /// The number of outages.
     pub rounds: usize,
-    /// From the loss on, in ms, until no session was left on the lost nodes, every agent who had one was offline or back
-    /// elsewhere, and their chats were with others, in line or over.
+    /// Time in ms until all affected agents were offline or reconnected, and the offline agents'
+    /// chats were released.
     pub ms: Spread,
     /// Chats that their agents had, or were offered. Each kept its arrival time.
     pub chats: usize,
 }
 
-impl Told {
-    /// In figures, if a region stayed away.
-    pub fn of(regions: &[GivenUp]) -> Option<Self> {
+impl ExpirySummary {
+    /// Returns the statistics, or `None` if there was no long outage.
+    pub fn from_samples(regions: &[SessionExpiry]) -> Option<Self> {
         (!regions.is_empty()).then(|| Self {
             rounds: regions.len(),
-            ms: Spread::of(regions.iter().map(|region| region.after.as_millis() as u64)),
+            ms: Spread::from_samples(regions.iter().map(|region| region.after.as_millis() as u64)),
             chats: regions.iter().map(|region| region.chats).sum(),
         })
     }
 }
 
-/// Asks a survivor until lost nodes have no session any more and the chats of their agents are free. To be called before the
-/// nodes are taken for lost.
+/// Polls a survivor until the lost nodes have no sessions and their chats are released. Call it
+/// before they are declared lost.
 ///
 /// # Errors
-/// That does not come to be, or a chat loses its arrival time.
-pub async fn given_up(
-    stage: &Stage,
+/// The wait times out, or a chat loses its arrival time.
+pub async fn wait_sessions_expired(
+    harness: &Stage,
     (survivor, region): (u64, usize),
     lost: &[(u64, usize)],
     since: Instant,
-) -> anyhow::Result<GivenUp> {
-    let me = Person {
+) -> anyhow::Result<SessionExpiry> {
+    let host = Person {
         number: 7_700_000,
         region,
     };
-    let mut supervisor = SupervisorServiceClient::new(stage.ways.channel(me, survivor));
-    let mut there: Option<There> = None;
+    let mut supervisor = SupervisorServiceClient::new(harness.ways.channel(host, survivor));
+    let mut there: Option<StrandedSessions> = None;
     loop {
-        let left = match Seen::now(&mut supervisor).await {
+        let left = match AgentsAndChats::fetch(&mut supervisor).await {
             Ok(now) => {
-                let there = there.get_or_insert_with(|| There::of(lost, &now));
-                let left = there.left(&now)?;
+                let there = there.get_or_insert_with(|| StrandedSessions::on_nodes(lost, &now));
+                let left = there.remaining(&now)?;
                 if left.is_empty() {
-                    return Ok(GivenUp {
+                    return Ok(SessionExpiry {
                         after: since.elapsed(),
                         chats: there.chats.len(),
                     });
@@ -88,40 +88,40 @@ pub async fn given_up(
             Err(status) => vec![status.to_string()],
         };
         ensure!(
-            since.elapsed() < GIVEN_UP_WITHIN,
-            "5: {GIVEN_UP_WITHIN:?} after the nodes {lost:?} were lost, agents and chats are still there: {left:?}"
+            since.elapsed() < EXPIRY_TIMEOUT,
+            "5: {EXPIRY_TIMEOUT:?} after the nodes {lost:?} were lost, agents and chats are still there: {left:?}"
         );
-        sleep(EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// What the cluster knows at a moment.
-struct Seen {
+/// The agents and chats of the cluster at one time.
+struct AgentsAndChats {
     agents: BTreeMap<String, AgentState>,
-    /// Those that are open, and those closed of late.
+    /// Open and recently closed chats.
     chats: BTreeMap<String, Chat>,
 }
 
-impl Seen {
-    async fn now(supervisor: &mut SupervisorServiceClient<Channel>) -> Result<Self, Status> {
+impl AgentsAndChats {
+    async fn fetch(supervisor: &mut SupervisorServiceClient<Channel>) -> Result<Self, Status> {
         let consistency = Consistency::Linearizable.into();
-        let ask = ListAgentsRequest {
+        let request = ListAgentsRequest {
             consistency,
             page_size: PAGE,
             ..Default::default()
         };
-        let agents = answered(supervisor.list_agents(ask)).await?.agents;
-        let mut ask = ListChatsRequest {
+        let agents = answered(supervisor.list_agents(request)).await?.agents;
+        let mut request = ListChatsRequest {
             consistency,
             page_size: PAGE,
             ..Default::default()
         };
         let mut chats = BTreeMap::new();
         loop {
-            let page = answered(supervisor.list_chats(ask.clone())).await?;
+            let page = answered(supervisor.list_chats(request.clone())).await?;
             chats.extend(page.chats.into_iter().map(|c| (c.chat_id.clone(), c)));
-            ask.page_token = page.next_page_token;
-            if ask.page_token.is_empty() {
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
                 break;
             }
         }
@@ -135,8 +135,8 @@ impl Seen {
     }
 }
 
-/// What there was on the lost nodes.
-struct There {
+/// The sessions and chats on the lost nodes at the start of the outage.
+struct StrandedSessions {
     nodes: Vec<u64>,
     /// Agents' sessions.
     epochs: BTreeMap<String, u64>,
@@ -144,8 +144,8 @@ struct There {
     chats: Vec<Chat>,
 }
 
-impl There {
-    fn of(lost: &[(u64, usize)], then: &Seen) -> Self {
+impl StrandedSessions {
+    fn on_nodes(lost: &[(u64, usize)], then: &AgentsAndChats) -> Self {
         let nodes: Vec<u64> = lost.iter().map(|(node, _)| *node).collect();
         let there = then.agents.iter();
         let there = there.filter(|(_, agent)| nodes.contains(&agent.node_id));
@@ -159,12 +159,12 @@ impl There {
         }
     }
 
-    /// Agents and chats that are still taken to be there.
+    /// Returns the agents and chats that are not released yet.
     ///
     /// # Errors
-    /// 4: a chat lost its arrival time.
-    fn left(&self, now: &Seen) -> anyhow::Result<Vec<String>> {
-        // Whoever has a newer session is back, on another node.
+    /// A chat lost its arrival time (invariant 4).
+    fn remaining(&self, now: &AgentsAndChats) -> anyhow::Result<Vec<String>> {
+        // An agent with a newer session has reconnected to another node.
         let is_back = |id: &str| {
             let epoch = now.agents.get(id).map(|agent| agent.epoch);
             epoch > self.epochs.get(id).copied()

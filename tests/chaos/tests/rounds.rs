@@ -4,22 +4,22 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
-fn nothing_that_was_promised_is_lost_whatever_fails() {
+fn invariants_hold_under_every_fault() {
     let run = Command::new(env!("CARGO_BIN_EXE_chaos"))
         .args(["--rounds", "19", "--out"])
         .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("chaos"))
         .output()
         .expect("chaos runs");
-    let told = String::from_utf8_lossy(&run.stdout);
+    let stdout = String::from_utf8_lossy(&run.stdout);
     let why = String::from_utf8_lossy(&run.stderr);
-    assert!(run.status.success(), "{why}{told}");
-    let report: serde_json::Value = serde_json::from_str(&told).expect("a report");
+    assert!(run.status.success(), "{why}{stdout}");
+    let report: serde_json::Value = serde_json::from_str(&stdout).expect("a report");
     let count = |field: &str| {
         let counts = report[field].as_object().into_iter().flatten();
         counts.filter_map(|(_, n)| n.as_u64()).sum::<u64>()
     };
     assert_eq!(count("faults"), 19, "{report}");
-    // So that a run in which nobody is served does not pass for one that went well.
+    // A run that serves no chats must not pass.
     assert!(report["chats"].as_u64() > Some(50), "{report}");
     assert!(report["accepted"].as_u64() > Some(40), "{report}");
     assert!(report["acknowledged"].as_u64() > Some(300), "{report}");
@@ -43,17 +43,17 @@ fn nothing_that_was_promised_is_lost_whatever_fails() {
 }
 
 #[test]
-fn a_run_that_fails_leaves_what_its_nodes_said() {
+fn failed_run_saves_node_logs() {
     let out = tempfile::tempdir().expect("a directory");
-    // No node, and it says so of what nodes are told.
+    // `cat` is not a node, and logs an error about the node's flags.
     let run = Command::new(env!("CARGO_BIN_EXE_chaos"))
         .args(["--seed", "7", "--node", "/bin/cat", "--out"])
         .arg(out.path())
         .output()
         .expect("chaos runs");
     assert!(!run.status.success(), "there is no cluster");
-    let told: serde_json::Value = serde_json::from_slice(&run.stdout).expect("a report");
-    assert_eq!(told["seed"], 7, "{told}");
+    let report: serde_json::Value = serde_json::from_slice(&run.stdout).expect("a report");
+    assert_eq!(report["seed"], 7, "{report}");
     let left = out.path().join("7");
     let why = String::from_utf8_lossy(&run.stderr);
     assert!(why.contains(&left.display().to_string()), "{why}");
