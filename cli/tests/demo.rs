@@ -126,7 +126,7 @@ async fn the_logs_are_kept_when_a_node_does_not_start() {
     let output = run(demo).await;
     assert_eq!(output.status.code(), Some(1));
     let told = err(&output);
-    assert!(told.contains("ended by itself (exit status: 1)"), "{told}");
+    assert!(told.contains("exited unexpectedly (exit status: 1)"), "{told}");
     let kept = std::fs::read_dir(place.path())
         .unwrap()
         .next()

@@ -28,7 +28,7 @@ fn the_reference_has_every_field_and_so_has_the_example() {
         text: String::new(),
     };
     reference.tell("", &whole.unwrap());
-    meridian_cluster::hold_page("settings.md", "world", &reference.text);
+    meridian_cluster::assert_doc_section("settings.md", "world", &reference.text);
 }
 
 struct Reference {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_cluster::Nodes;
+use meridian_cluster::LocalCluster;
 use meridian_load::people::agent::Agent;
 use meridian_load::people::notes::Notes as _;
 use meridian_load::people::visitor::Visitor;
@@ -54,7 +54,7 @@ impl Day<'_> {
     ///
     /// # Errors
     /// [`DemoError::Refused`].
-    pub async fn configure(&self, nodes: &Nodes) -> Result<(), DemoError> {
+    pub async fn configure(&self, nodes: &LocalCluster) -> Result<(), DemoError> {
         let request = api::ApplyRequest {
             request_id: "demo-world".into(),
             actor: "demo".into(),
@@ -76,7 +76,7 @@ impl Day<'_> {
     /// The cluster does not answer any more.
     pub async fn play(
         &self,
-        nodes: &mut Nodes,
+        nodes: &mut LocalCluster,
         live: &Live,
     ) -> Result<(Report, Evidence), DemoError> {
         let ledger = Arc::new(Ledger::default());
@@ -106,7 +106,7 @@ impl Day<'_> {
         };
         let (failure, ()) = tokio::join!(lost, going);
         let failure = failure?;
-        nodes.watch()?;
+        nodes.check_running()?;
 
         // Talks go on past midnight; nobody new comes. Who was told to come back later is not waited for.
         sleep_until(over).await;
@@ -142,7 +142,7 @@ impl Day<'_> {
         Instant::now() + Duration::from_millis(ahead)
     }
 
-    fn agents(&self, nodes: &Nodes, evening: &Evening, ledger: &Arc<Ledger>) -> JoinSet<()> {
+    fn agents(&self, nodes: &LocalCluster, evening: &Evening, ledger: &Arc<Ledger>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let (now, habits) = (now_ms(), Arc::new(self.plan.habits(self.seed)));
         for (number, agent) in self.plan.organisation.agents.iter().enumerate() {
@@ -166,7 +166,7 @@ impl Day<'_> {
         tasks
     }
 
-    fn visitors(&self, nodes: &Nodes, evening: &Evening, ledger: &Arc<Ledger>) -> JoinSet<()> {
+    fn visitors(&self, nodes: &LocalCluster, evening: &Evening, ledger: &Arc<Ledger>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let habits = Arc::new(self.plan.habits(self.seed));
         for (number, arrival) in self.plan.arrivals.iter().cloned().enumerate() {
@@ -200,7 +200,7 @@ impl Day<'_> {
 }
 
 /// Nearest node first, then the others.
-fn ways(nodes: &Nodes, region: &str, number: usize) -> Ways {
+fn ways(nodes: &LocalCluster, region: &str, number: usize) -> Ways {
     let (near, far): (Vec<_>, Vec<_>) = nodes.nodes.iter().partition(|n| n.region == region);
     let all = near.into_iter().chain(far);
     Ways(all.map(|n| n.channel(number)).collect())

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_cluster::{ClusterError, Nodes};
+use meridian_cluster::{ClusterError, LocalCluster};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tokio::time::{Instant, sleep};
@@ -44,7 +44,7 @@ pub struct Evidence {
 ///
 /// # Errors
 /// [`ClusterError::Vain`] when the cluster does not answer.
-pub async fn gather(nodes: &Nodes, told: &Entries, took: Duration) -> Result<Evidence, DemoError> {
+pub async fn gather(nodes: &LocalCluster, told: &Entries, took: Duration) -> Result<Evidence, DemoError> {
     let mut supervisor =
         SupervisorServiceClient::new(nodes.nodes[0].channel(0)).max_decoding_message_size(64 << 20);
     let listed = list(&mut supervisor).await?;
@@ -120,7 +120,7 @@ async fn patiently<T>(
         match ask().await {
             Ok(answer) => return Ok(answer),
             Err(status) if began.elapsed() > PATIENCE => {
-                return Err(DemoError::from(ClusterError::Vain {
+                return Err(DemoError::from(ClusterError::Timeout {
                     what: what.to_owned(),
                     seconds: PATIENCE.as_secs(),
                     last: status.message().to_owned(),
@@ -132,7 +132,7 @@ async fn patiently<T>(
 }
 
 /// Replicas that stand at the same index must have the same state.
-async fn disagreement(nodes: &Nodes) -> Option<String> {
+async fn disagreement(nodes: &LocalCluster) -> Option<String> {
     let began = Instant::now();
     let mut seen = BTreeMap::new();
     while began.elapsed() < PATIENCE {

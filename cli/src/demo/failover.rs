@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meridian_cluster::{ClusterError, Node, Nodes};
+use meridian_cluster::{ClusterError, LocalNode, LocalCluster};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -27,7 +27,7 @@ const BEHIND: u64 = 20;
 /// # Errors
 /// Nothing is committed any more, or the region does not come back.
 pub async fn lose(
-    nodes: &mut Nodes,
+    nodes: &mut LocalCluster,
     region: &str,
     at: Instant,
     target_ms: Option<u64>,
@@ -67,7 +67,7 @@ pub async fn lose(
     let began = Instant::now();
     live.note(&format!("{region} starts again"));
     nodes
-        .until("the killed node to catch up", PATIENCE, async |nodes| {
+        .wait_until("the killed node to catch up", PATIENCE, async |nodes| {
             let back = nodes[i].status().await?;
             let other = nodes[survivor].status().await?;
             let (has, wants) = (back.applied_index, other.applied_index);
@@ -85,7 +85,7 @@ pub async fn lose(
 }
 
 /// Hands leadership to the victim, again and again until it leads or its time has come; why not, at last.
-async fn make_leader(nodes: &Nodes, victim: u64, survivor: usize, at: Instant) -> Option<String> {
+async fn make_leader(nodes: &LocalCluster, victim: u64, survivor: usize, at: Instant) -> Option<String> {
     let mut why = None;
     while Instant::now() + Duration::from_millis(300) < at {
         if nodes.leader().await == Some(victim) {
@@ -107,7 +107,7 @@ async fn make_leader(nodes: &Nodes, victim: u64, survivor: usize, at: Instant) -
 }
 
 /// Waits for a command to be committed that changes nothing: leaving a chat that does not exist.
-async fn first_commit(survivor: &Node, killed: Instant) -> Result<(), DemoError> {
+async fn first_commit(survivor: &LocalNode, killed: Instant) -> Result<(), DemoError> {
     let mut probe = VisitorServiceClient::new(survivor.channel(1));
     let mut last = "none".to_owned();
     while killed.elapsed() < PATIENCE {
@@ -124,7 +124,7 @@ async fn first_commit(survivor: &Node, killed: Instant) -> Result<(), DemoError>
         }
         sleep(Duration::from_millis(20)).await;
     }
-    Err(DemoError::from(ClusterError::Vain {
+    Err(DemoError::from(ClusterError::Timeout {
         what: "a commit after the kill".to_owned(),
         seconds: PATIENCE.as_secs(),
         last,

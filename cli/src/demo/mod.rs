@@ -16,7 +16,7 @@ mod report;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use meridian_cluster::{Distance, Nodes, Seat};
+use meridian_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use tempfile::TempDir;
 
@@ -113,14 +113,14 @@ async fn play(
     command: &DemoCommand,
     setting: &Setting,
     ground: &Ground,
-    running: &mut Option<Nodes>,
+    running: &mut Option<LocalCluster>,
 ) -> Result<(), CliError> {
     for line in setting.told(command) {
         output.print_note(&line);
     }
-    let seats: Vec<Seat> = setting.regions.iter().map(|r| Seat::new(r, r)).collect();
+    let seats: Vec<NodePlacement> = setting.regions.iter().map(|r| NodePlacement::new(r, r)).collect();
     let arguments = ["--cluster".to_owned(), "demo".to_owned()];
-    let laid_out = Nodes::lay_out(
+    let laid_out = LocalCluster::prepare(
         setting.binary.clone(),
         &ground.root,
         &seats,

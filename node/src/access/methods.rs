@@ -209,6 +209,6 @@ mod tests {
                 table += &format!("| {service}.{method} | {} |\n", marks.join(" | "));
             }
         }
-        meridian_cluster::hold_page("security.md", "methods", &table);
+        meridian_cluster::assert_doc_section("security.md", "methods", &table);
     }
 }

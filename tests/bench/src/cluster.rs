@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_cluster::{Distance, Nodes, Seat};
+use meridian_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tempfile::TempDir;
@@ -25,7 +25,7 @@ const CONNECT: Duration = Duration::from_secs(5);
 /// Nodes that form a cluster and have a queue, killed when dropped.
 pub struct Cluster {
     /// The nodes.
-    pub nodes: Nodes,
+    pub nodes: LocalCluster,
     // Kept: what nodes keep goes with it.
     _dir: TempDir,
 }
@@ -47,8 +47,8 @@ impl Cluster {
     /// # Errors
     /// A node does not start, or the cluster does not form.
     pub async fn near(bench: &Bench, nodes: usize, arguments: &[String]) -> anyhow::Result<Self> {
-        let seats: Vec<Seat> = (1..=nodes)
-            .map(|n| Seat::new(format!("node{n}"), "here"))
+        let seats: Vec<NodePlacement> = (1..=nodes)
+            .map(|n| NodePlacement::new(format!("node{n}"), "here"))
             .collect();
         Self::start(bench, &seats, Distance::None, arguments).await
     }
@@ -59,13 +59,13 @@ impl Cluster {
     /// A node does not start, or the cluster does not form.
     pub async fn start(
         bench: &Bench,
-        seats: &[Seat],
+        seats: &[NodePlacement],
         distance: Distance<'_>,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
         let dir = bench.ground()?;
         let node = bench.node.clone();
-        let mut nodes = Nodes::lay_out(node, dir.path(), seats, distance, arguments).await?;
+        let mut nodes = LocalCluster::prepare(node, dir.path(), seats, distance, arguments).await?;
         nodes.start().await?;
         let cluster = Self { nodes, _dir: dir };
         let queue = api::Queue {

@@ -1,49 +1,49 @@
-//! Why a cluster of processes could not be had.
+//! Errors of a local cluster.
 
 use std::path::PathBuf;
 
-/// Why a cluster of processes could not be had.
+/// An error in starting or running a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// A file, a port or a process could not be had.
+    /// An operation on a file, port or process failed.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The failed operation.
         what: String,
-        /// What the system said.
+        /// The cause.
         source: std::io::Error,
     },
-    /// The regions cannot be joined.
+    /// The links between regions could not be set up.
     #[error("the network between the regions: {0}")]
     Network(String),
-    /// A node ended by itself.
-    #[error("node {node} in {region} ended by itself ({status}); its last line in {}: {line}", log.display())]
-    Ended {
-        /// Its number.
+    /// A node exited unexpectedly.
+    #[error("node {node} in {region} exited unexpectedly ({status}); last line of {}: {line}", log.display())]
+    NodeExited {
+        /// The node id.
         node: u64,
         /// Its region.
         region: String,
-        /// How it ended.
+        /// The exit status.
         status: String,
         /// Its log.
         log: PathBuf,
-        /// The last line there.
+        /// The last line of the log.
         line: String,
     },
-    /// Something did not come about in time.
-    #[error("waited {seconds} s for {what} in vain; last answer: {last}")]
-    Vain {
-        /// What was waited for.
+    /// A condition was not met in time.
+    #[error("timed out after {seconds} s waiting for {what}; last response: {last}")]
+    Timeout {
+        /// The condition.
         what: String,
-        /// How long.
+        /// The time limit.
         seconds: u64,
-        /// What was answered last.
+        /// The last response.
         last: String,
     },
 }
 
 impl ClusterError {
-    /// For errors of the system.
+    /// Returns a function that adds context to an I/O error.
     pub fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let what = what.into();
         move |source| Self::Io { what, source }

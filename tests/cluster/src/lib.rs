@@ -1,4 +1,4 @@
-//! Real nodes as processes on this machine, and the distance between them: for the demo and for benchmarks.
+//! Runs nodes as local processes with simulated network latency, for the demo and benchmarks.
 
 mod error;
 mod network;
@@ -8,22 +8,24 @@ mod ports;
 use std::path::Path;
 
 pub use error::ClusterError;
-pub use nodes::{Distance, Node, Nodes, Seat};
+pub use nodes::{Distance, LocalNode, LocalCluster, NodePlacement};
 pub use ports::free_ports;
 
-/// What a page of the documentation has for a shell, block by block: for tests that do what it says.
+/// Returns the shell code blocks of a documentation page, so that tests can run them.
 pub fn shell_blocks(page: &str) -> impl Iterator<Item = &str> {
     let blocks = page.split("```sh\n").skip(1);
     blocks.filter_map(|rest| rest.split("```").next())
 }
 
-/// Holds a part of a page in docs/ to what the program makes of it; `REWRITE=1` writes it anew. The part stands between `<!-- PART -->` and
-/// `<!-- end of PART -->`.
+/// Asserts that a section of a page in docs/ equals the generated text. `REWRITE=1` updates the
+/// page instead.
+///
+/// The section lies between `<!-- PART -->` and `<!-- end of PART -->`.
 ///
 /// # Panics
-/// When the page says something else, or has no such part.
-pub fn hold_page(page: &str, part: &str, made: &str) {
-    // Where the tests run, which is not always where this was compiled.
+/// If the section differs or is missing.
+pub fn assert_doc_section(page: &str, part: &str, generated: &str) {
+    // Read at run time, because tests may run in a different directory than they were built in.
     let here = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the test");
     let mut pages = Path::new(&here)
         .ancestors()
@@ -32,11 +34,11 @@ pub fn hold_page(page: &str, part: &str, made: &str) {
     let text = std::fs::read_to_string(&path).expect("the page");
     let begin = format!("<!-- {part} -->\n");
     let end = format!("<!-- end of {part} -->\n");
-    let (before, rest) = text.split_once(&begin).expect("where the part begins");
-    let (written, after) = rest.split_once(&end).expect("where the part ends");
+    let (before, rest) = text.split_once(&begin).expect("the section's start marker");
+    let (written, after) = rest.split_once(&end).expect("the section's end marker");
     if std::env::var_os("REWRITE").is_some() {
-        let text = format!("{before}{begin}{made}{end}{after}");
+        let text = format!("{before}{begin}{generated}{end}{after}");
         return std::fs::write(path, text).expect("written");
     }
-    assert_eq!(written, made, "REWRITE=1 writes it into docs/{page} anew");
+    assert_eq!(written, generated, "run with REWRITE=1 to update docs/{page}");
 }

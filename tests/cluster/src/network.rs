@@ -1,4 +1,4 @@
-//! The distance between the regions. It has a thread of its own, so that a busy client thread adds none.
+//! Simulates latency between regions. Runs on its own thread, so that busy clients add no delay.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,16 +11,16 @@ use tokio::sync::oneshot;
 use crate::error::ClusterError;
 
 /// The links, forwarding until this is dropped.
-pub struct Network {
-    farthest: Duration,
+pub struct WanThread {
+    max_round_trip: Duration,
     addresses: BTreeMap<LinkId, SocketAddr>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-type Ready = Result<BTreeMap<LinkId, SocketAddr>, String>;
+type LinkSetupResult = Result<BTreeMap<LinkId, SocketAddr>, String>;
 
-impl Network {
+impl WanThread {
     /// Opens the links and forwards from then on.
     ///
     /// # Errors
@@ -31,7 +31,7 @@ impl Network {
         let (ready, started) = oneshot::channel();
         let thread = std::thread::Builder::new()
             .name("wan".to_owned())
-            .spawn(move || forward(links, seed, ready, stopped))
+            .spawn(move || run_links(links, seed, ready, stopped))
             .map_err(ClusterError::io("a thread for the network"))?;
         let addresses = started
             .await
@@ -39,7 +39,7 @@ impl Network {
             .map_err(ClusterError::Network)?;
         Ok(Self {
             // Jitter comes on top.
-            farthest: farthest.unwrap_or_default().mul_f64(1.05),
+            max_round_trip: farthest.unwrap_or_default().mul_f64(1.05),
             addresses,
             stop: Some(stop),
             thread: Some(thread),
@@ -47,25 +47,25 @@ impl Network {
     }
 
     /// The longest round trip between two nodes.
-    pub fn farthest(&self) -> Duration {
-        self.farthest
+    pub fn max_round_trip(&self) -> Duration {
+        self.max_round_trip
     }
 
-    /// Where to connect to go from one region to another.
+    /// Returns the address of the link from one node to another.
     ///
     /// # Errors
-    /// [`ClusterError::Network`] when there is no such link.
-    pub fn address(&self, from: &str, to: &str) -> Result<SocketAddr, ClusterError> {
+    /// [`ClusterError::Network`] if there is no such link.
+    pub fn link_address(&self, from: &str, to: &str) -> Result<SocketAddr, ClusterError> {
         let id = LinkId::new(from, to);
         let address = self.addresses.get(&id).copied();
         address.ok_or_else(|| ClusterError::Network(format!("there is no link {id}")))
     }
 }
 
-fn forward(
+fn run_links(
     links: Vec<LinkSpec>,
     seed: u64,
-    ready: oneshot::Sender<Ready>,
+    ready: oneshot::Sender<LinkSetupResult>,
     stopped: oneshot::Receiver<()>,
 ) {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -74,7 +74,7 @@ fn forward(
     let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => {
-            // Whoever started this may be gone.
+            // The caller may be gone.
             let _ = ready.send(Err(error.to_string()));
             return;
         }
@@ -101,11 +101,11 @@ fn forward(
     });
 }
 
-impl Drop for Network {
+impl Drop for WanThread {
     fn drop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take() {
-            // It has nothing to tell any more.
+            // The thread's result no longer matters.
             let _ = thread.join();
         }
     }

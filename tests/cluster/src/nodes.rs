@@ -1,4 +1,4 @@
-//! Nodes as processes on this machine, with distance in between where it is asked for.
+//! Starts and controls local node processes, optionally with latency between them.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -16,27 +16,27 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use crate::error::ClusterError;
-use crate::network::Network;
+use crate::network::WanThread;
 use crate::ports::free_ports;
 
 /// Connections kept to each node, so that no one of them carries all streams.
 const CHANNELS: usize = 8;
 /// Longest time for the cluster to come up.
-const START: Duration = Duration::from_secs(30);
-/// Pause between two looks.
-const LOOK: Duration = Duration::from_millis(50);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval between polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest time for one node's status.
-const STATUS: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// One region's node.
-pub struct Node {
-    /// Its number.
+/// A node of a local cluster.
+pub struct LocalNode {
+    /// The node id.
     pub id: u64,
     /// Its region.
     pub region: String,
-    /// Where clients connect.
+    /// The client endpoint.
     pub client: String,
-    /// Where it keeps everything.
+    /// The data directory.
     pub data: PathBuf,
     peer: SocketAddr,
     channels: Vec<Channel>,
@@ -46,26 +46,26 @@ pub struct Node {
     child: Option<Child>,
 }
 
-/// All of them, and the distance between.
-pub struct Nodes {
-    /// By number, from 1.
-    pub nodes: Vec<Node>,
+/// A cluster of local processes.
+pub struct LocalCluster {
+    /// The nodes in order of id. Ids start at 1.
+    pub nodes: Vec<LocalNode>,
     binary: PathBuf,
-    // Kept: the links end with it.
-    _network: Option<Network>,
+    // Dropping this closes the links.
+    _network: Option<WanThread>,
 }
 
-/// Where a node is to stand.
+/// The name and region of a node.
 #[derive(Clone, Debug)]
-pub struct Seat {
-    /// Its name, which its directory and its log bear.
+pub struct NodePlacement {
+    /// The name of the node's directory and log.
     pub name: String,
     /// Its region.
     pub region: String,
 }
 
-impl Seat {
-    /// One of this name in this region.
+impl NodePlacement {
+    /// Creates a placement.
     pub fn new(name: impl Into<String>, region: impl Into<String>) -> Self {
         Self {
             name: name.into(),
@@ -74,78 +74,78 @@ impl Seat {
     }
 }
 
-/// What lies between nodes.
+/// The simulated distance between nodes.
 #[derive(Clone, Copy, Debug)]
 pub enum Distance<'a> {
-    /// Nothing: they talk over loopback.
+    /// No added latency: nodes connect over loopback.
     None,
-    /// As far as their regions are apart, with a jitter drawn from the seed.
+    /// The latency between their regions, with jitter from the seed.
     Of(&'a Geography, u64),
 }
 
-impl Nodes {
-    /// Lays out a node a seat under `dir`, and the network between them; nothing runs yet. Each is given `arguments`
-    /// besides its own.
+impl LocalCluster {
+    /// Prepares one node per placement under `dir`, and the network, without starting the nodes.
+    /// Each also gets `arguments`.
     ///
     /// # Errors
-    /// There is no port, or no way between two regions.
-    pub async fn lay_out(
+    /// There are too few free ports, or two regions have no link.
+    pub async fn prepare(
         binary: PathBuf,
         dir: &Path,
-        seats: &[Seat],
+        placements: &[NodePlacement],
         distance: Distance<'_>,
         arguments: &[String],
     ) -> Result<Self, ClusterError> {
-        let ports = free_ports(seats.len() * 2);
+        let ports = free_ports(placements.len() * 2);
         let ports = ports.map_err(ClusterError::io("a port on 127.0.0.1"))?;
-        let (clients, peers) = ports.split_at(seats.len());
+        let (clients, peers) = ports.split_at(placements.len());
         let network = match distance {
             Distance::None => None,
             Distance::Of(geography, seed) => {
-                let place = |(seat, address): (&Seat, &SocketAddr)| Place {
-                    node: seat.name.clone(),
-                    region: seat.region.clone(),
+                let place = |(placement, address): (&NodePlacement, &SocketAddr)| Place {
+                    node: placement.name.clone(),
+                    region: placement.region.clone(),
                     address: *address,
                 };
-                let places: Vec<Place> = seats.iter().zip(peers).map(place).collect();
+                let places: Vec<Place> = placements.iter().zip(peers).map(place).collect();
                 let unknown =
                     |e: meridian_wan::GeographyError| ClusterError::Network(e.to_string());
                 let links = geography.links(&places).map_err(unknown)?;
-                Some(Network::start(links, seed).await?)
+                Some(WanThread::start(links, seed).await?)
             }
         };
         let mut nodes = Vec::new();
-        for (i, seat) in seats.iter().enumerate() {
+        for (i, placement) in placements.iter().enumerate() {
             let id = i as u64 + 1;
             let mut own = arguments.to_vec();
             for (flag, value) in [
                 ("--node-id", id.to_string()),
-                ("--region", seat.region.clone()),
-                ("--data", dir.join(&seat.name).display().to_string()),
+                ("--region", placement.region.clone()),
+                ("--data", dir.join(&placement.name).display().to_string()),
                 ("--listen", clients[i].to_string()),
                 ("--peer-listen", peers[i].to_string()),
             ] {
                 own.extend([flag.to_owned(), value]);
             }
             if let Some(network) = &network {
-                let worst = network.farthest().as_millis().to_string();
+                let worst = network.max_round_trip().as_millis().to_string();
                 own.extend(["--round-trip-ms".to_owned(), worst]);
-                for (j, other) in seats.iter().enumerate().filter(|(j, _)| *j != i) {
-                    let through = network.address(&seat.name, &other.name)?;
+                for (j, other) in placements.iter().enumerate().filter(|(j, _)| *j != i) {
+                    let through = network.link_address(&placement.name, &other.name)?;
                     own.extend(["--dial".to_owned(), format!("{}={through}", j + 1)]);
                 }
             }
             let client = format!("http://{}", clients[i]);
-            let channels = (0..CHANNELS).map(|_| channel(&client));
-            nodes.push(Node {
+            let channels = (0..CHANNELS).map(|_| lazy_channel(&client));
+            nodes.push(LocalNode {
                 id,
-                region: seat.region.clone(),
+                region: placement.region.clone(),
                 channels: channels.collect::<Result<_, _>>()?,
                 client,
-                data: dir.join(&seat.name),
+                data: dir.join(&placement.name),
                 peer: peers[i],
                 arguments: own,
-                log: dir.join(format!("{}.log", seat.name)),
+                log: dir.join(format!("{}.log", placement.name)),
                 child: None,
             });
         }
@@ -164,32 +164,32 @@ impl Nodes {
         for i in 0..self.nodes.len() {
             self.launch(i)?;
         }
-        let member = |n: &Node| api::Member {
+        let member = |n: &LocalNode| api::Member {
             node_id: n.id,
             region_id: n.region.clone(),
             peer_address: n.peer.to_string(),
             ..Default::default()
         };
         let members: Vec<_> = self.nodes.iter().map(member).collect();
-        self.until("the cluster to form", START, async |nodes| {
+        self.wait_until("the cluster to form", START_TIMEOUT, async |nodes| {
             let mut admin = AdminServiceClient::new(nodes[0].channel(0));
             let members = members.clone();
-            let asked = admin.initialize_cluster(api::InitializeClusterRequest { members });
-            let formed = asked.await.map_err(|s| s.message().to_owned())?;
+            let call = admin.initialize_cluster(api::InitializeClusterRequest { members });
+            let formed = call.await.map_err(|s| s.message().to_owned())?;
             let is_led = formed.into_inner().leader_id != 0;
-            is_led.then_some(()).ok_or("nobody leads it yet".to_owned())
+            is_led.then_some(()).ok_or("no leader yet".to_owned())
         })
         .await?;
-        self.until("every node to take agents", START, async |nodes| {
+        self.wait_until("every node to accept agents", START_TIMEOUT, async |nodes| {
             for node in nodes {
-                node.healthy().await?;
+                node.check_health().await?;
             }
             Ok(())
         })
         .await
     }
 
-    /// Starts a node's process, anew where it was killed.
+    /// Starts or restarts a node's process.
     ///
     /// # Errors
     /// [`ClusterError::Io`].
@@ -217,7 +217,8 @@ impl Nodes {
         self.nodes[i].child.as_ref().and_then(Child::id)
     }
 
-    /// Sends a node's process SIGKILL; gives the instant before, and returns once it is gone.
+    /// Kills a node with SIGKILL and waits for its exit. Returns the instant just before the
+    /// signal.
     ///
     /// # Errors
     /// [`ClusterError::Io`].
@@ -250,11 +251,11 @@ impl Nodes {
         None
     }
 
-    /// Notices a node that ended by itself.
+    /// Checks that no node has exited unexpectedly.
     ///
     /// # Errors
-    /// [`ClusterError::Ended`] with the last line of its log.
-    pub fn watch(&mut self) -> Result<(), ClusterError> {
+    /// [`ClusterError::NodeExited`] with the last line of its log.
+    pub fn check_running(&mut self) -> Result<(), ClusterError> {
         for node in &mut self.nodes {
             let Some(child) = &mut node.child else {
                 continue;
@@ -262,7 +263,7 @@ impl Nodes {
             if let Ok(Some(status)) = child.try_wait() {
                 let text = std::fs::read_to_string(&node.log).unwrap_or_default();
                 let line = text.lines().rfind(|l| !l.trim().is_empty());
-                return Err(ClusterError::Ended {
+                return Err(ClusterError::NodeExited {
                     node: node.id,
                     region: node.region.clone(),
                     status: status.to_string(),
@@ -274,45 +275,45 @@ impl Nodes {
         Ok(())
     }
 
-    /// Asks again every few milliseconds until the answer is yes.
+    /// Polls `condition` until it succeeds.
     ///
     /// # Errors
-    /// [`ClusterError::Vain`] with the last answer, [`ClusterError::Ended`] when a node ends meanwhile.
-    pub async fn until(
+    /// [`ClusterError::Timeout`] with the last error, or [`ClusterError::NodeExited`].
+    pub async fn wait_until(
         &mut self,
         what: &str,
-        patience: Duration,
-        ask: impl AsyncFn(&[Node]) -> Result<(), String>,
+        limit: Duration,
+        condition: impl AsyncFn(&[LocalNode]) -> Result<(), String>,
     ) -> Result<(), ClusterError> {
         let began = Instant::now();
         let mut last = "none".to_owned();
-        while began.elapsed() < patience {
-            self.watch()?;
-            match timeout(patience, ask(&self.nodes)).await {
+        while began.elapsed() < limit {
+            self.check_running()?;
+            match timeout(limit, condition(&self.nodes)).await {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err(why)) => last = why,
                 Err(_) => last = "no answer".to_owned(),
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
-        Err(ClusterError::Vain {
+        Err(ClusterError::Timeout {
             what: what.to_owned(),
-            seconds: patience.as_secs(),
+            seconds: limit.as_secs(),
             last,
         })
     }
 }
 
-impl Node {
-    /// One of its connections; the same number gives the same one.
+impl LocalNode {
+    /// Returns one of the node's connections, selected by `number`.
     pub fn channel(&self, number: usize) -> Channel {
         self.channels[number % self.channels.len()].clone()
     }
 
-    async fn healthy(&self) -> Result<(), String> {
+    async fn check_health(&self) -> Result<(), String> {
         let mut health = HealthClient::new(self.channel(0));
-        let asked = health.check(HealthCheckRequest::default());
-        let answer = timeout(STATUS, asked).await;
+        let call = health.check(HealthCheckRequest::default());
+        let answer = timeout(STATUS_TIMEOUT, call).await;
         let answer = answer.map_err(|_| format!("node {} does not answer", self.id))?;
         let status = answer.map_err(|s| format!("node {}: {}", self.id, s.message()))?;
         match status.into_inner().status() {
@@ -321,14 +322,14 @@ impl Node {
         }
     }
 
-    /// What it says of the cluster.
+    /// Returns the cluster status as this node sees it.
     ///
     /// # Errors
-    /// Why it does not answer, in words.
+    /// A description of the failure.
     pub async fn status(&self) -> Result<api::ClusterStatusResponse, String> {
         let mut admin = AdminServiceClient::new(self.channel(0));
-        let asked = admin.cluster_status(api::ClusterStatusRequest {});
-        match timeout(STATUS, asked).await {
+        let call = admin.cluster_status(api::ClusterStatusRequest {});
+        match timeout(STATUS_TIMEOUT, call).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(status)) => Err(format!("node {}: {}", self.id, status.message())),
             Err(_) => Err(format!("node {} does not answer", self.id)),
@@ -336,7 +337,7 @@ impl Node {
     }
 }
 
-fn channel(uri: &str) -> Result<Channel, ClusterError> {
+fn lazy_channel(uri: &str) -> Result<Channel, ClusterError> {
     let endpoint = Endpoint::from_shared(uri.to_owned());
     let endpoint = endpoint.map_err(|e| ClusterError::Network(format!("{uri}: {e}")))?;
     Ok(endpoint
@@ -350,20 +351,20 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_that_ends_by_itself_is_noticed_with_its_last_word() {
+    async fn reports_node_exit_with_last_log_line() {
         let dir = tempfile::tempdir().expect("a directory");
         let binary = dir.path().join("node");
         std::fs::write(&binary, "#!/bin/sh\necho no such flag >&2\nexit 3\n").expect("written");
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(&binary, mode).expect("executable");
-        let seats = [Seat::new("one", "eu"), Seat::new("two", "us")];
+        let placements = [NodePlacement::new("one", "eu"), NodePlacement::new("two", "us")];
         let geography = Geography::default();
         let distance = Distance::Of(&geography, 1);
-        let nodes = Nodes::lay_out(binary, dir.path(), &seats, distance, &[]).await;
+        let nodes = LocalCluster::prepare(binary, dir.path(), &placements, distance, &[]).await;
         let started = nodes.expect("a network").start().await;
         let error = started.expect_err("it ends").to_string();
         assert!(
-            error.contains("ended by itself (exit status: 3)"),
+            error.contains("exited unexpectedly (exit status: 3)"),
             "{error}"
         );
         assert!(error.ends_with("no such flag"), "{error}");

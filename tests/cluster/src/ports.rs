@@ -6,24 +6,26 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-/// Below those that the system gives to whoever connects to somebody (`ip_local_port_range`), so that no connection
-/// takes one between being found free here and being listened on there.
+/// Below the ephemeral range (`ip_local_port_range`), so that no outgoing connection takes a port
+/// before its node listens.
 const RANGE: Range<u16> = 12_000..32_000;
 
-/// Those that this process was given. Nobody listens on one before its node has started, and tests start many at once.
-static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+/// Ports already allocated in this process. They look free until their node starts, and tests start
+/// many nodes at once.
+static ALLOCATED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
-/// Addresses on 127.0.0.1 that nobody listens on, and that this process was never given before. The search begins anywhere, so
-/// that two processes at once hardly meet.
+/// Returns free addresses on 127.0.0.1 that this process has not allocated before.
+///
+/// The search starts at a random port, so that concurrent processes rarely collide.
 ///
 /// # Errors
-/// There are not so many.
+/// There are too few free ports.
 pub fn free_ports(count: usize) -> std::io::Result<Vec<SocketAddr>> {
-    // A panic elsewhere leaves it as it is, which is right.
-    let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
+    // The set stays valid after a panic in another thread.
+    let mut given = ALLOCATED.lock().unwrap_or_else(PoisonError::into_inner);
     let from = RandomState::new().hash_one(std::process::id()) % RANGE.len() as u64;
     let all = RANGE.cycle().skip(from as usize).take(RANGE.len());
-    // All are held together before any is let go, so that none is given twice.
+    // Bind all ports before releasing any, so that none is returned twice.
     let held: Vec<TcpListener> = all
         .filter(|port| !given.contains(port))
         .filter_map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok())
@@ -43,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_differ_and_are_not_those_that_connections_take() {
+    fn ports_are_unique_and_not_ephemeral() {
         let each = (0..400).flat_map(|_| free_ports(25).expect("ports"));
         let different: BTreeSet<u16> = each.map(|address| address.port()).collect();
         assert_eq!(different.len(), 10_000);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_cluster::{Distance, Seat};
+use meridian_cluster::{Distance, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_wan::Geography;
@@ -140,8 +140,8 @@ impl Place {
 /// Each region leads in turn, and clients everywhere commit.
 async fn round(bench: &Bench) -> anyhow::Result<Vec<Place>> {
     let geography = Geography::default();
-    let seat = |(n, region): (usize, &&str)| Seat::new(format!("node{}", n + 1), *region);
-    let seats: Vec<Seat> = SEATS.iter().enumerate().map(seat).collect();
+    let seat = |(n, region): (usize, &&str)| NodePlacement::new(format!("node{}", n + 1), *region);
+    let seats: Vec<NodePlacement> = SEATS.iter().enumerate().map(seat).collect();
     let stay = ["--leadership".to_owned(), "stay".to_owned()];
     let distance = Distance::Of(&geography, SEED);
     let mut cluster = Cluster::start(bench, &seats, distance, &stay).await?;
@@ -190,7 +190,7 @@ fn is_first(n: usize) -> bool {
 /// Hands leadership to a node.
 async fn lead(cluster: &mut Cluster, leader: usize) -> anyhow::Result<()> {
     let what = format!("leadership in {}", SEATS[leader]);
-    let led = cluster.nodes.until(&what, LEADS_WITHIN, async |nodes| {
+    let led = cluster.nodes.wait_until(&what, LEADS_WITHIN, async |nodes| {
         let mut admin = AdminServiceClient::new(nodes[leader].channel(0));
         let node_id = nodes[leader].id;
         let asked = admin.transfer_leader(api::TransferLeaderRequest { node_id });

@@ -85,7 +85,7 @@ async fn launch(cluster: &mut Cluster, time: usize) -> anyhow::Result<Duration> 
     cluster.nodes.launch(0)?;
     let mut last = String::new();
     while began.elapsed() < PATIENCE {
-        cluster.nodes.watch()?;
+        cluster.nodes.check_running()?;
         match connect(&uri).await {
             Ok(channel) => {
                 let ask = start(format!("start-{time}"), String::new());
