@@ -1,5 +1,7 @@
-//! Writes the seeds of the binary targets anew, from the configuration that the command line's tests read:
-//! `cargo run -p meridian-fuzz --example seeds`. Those of texts are written by hand.
+//! Regenerates the seeds of the binary targets from the sample configurations. Text seeds are
+//! written by hand.
+//!
+//! Run it with `cargo run -p meridian-fuzz --example seeds`.
 
 use std::path::Path;
 

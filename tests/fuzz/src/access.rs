@@ -1,5 +1,4 @@
-//! What callers show of themselves, which anybody may make up: certificates, tokens of the cluster's own, and those of a
-//! company's sign-on.
+//! Fuzzes credentials: certificates, cluster tokens and OIDC tokens.
 
 use std::sync::Arc;
 
@@ -20,10 +19,10 @@ use meridian_tls::identity::{Identity, client_uri, node_name};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::names;
-use crate::source::Source;
+use crate::assert_names_field;
+use crate::source::FuzzInput;
 
-/// A certificate of any bytes: whoever it is said to speak of is named in it, as we name them.
+/// Fuzzes certificates. Any parsed identity must appear in the certificate in its canonical form.
 pub fn certificate(data: &[u8]) {
     let Ok(who) = Identity::from_certificate(data, "chat") else {
         return;
@@ -42,29 +41,29 @@ pub fn certificate(data: &[u8]) {
     }
 }
 
-/// Until when the cluster's tokens are good: a day after the first moment.
-const UNTIL: Millis = 86_400_000;
+/// The expiry of the cluster tokens: one day after time 0.
+const EXPIRES_AT: Millis = 86_400_000;
 
 thread_local! {
-    /// A state, and a token of each kind that it knows, with what it shows.
-    static MADE: (State, [(String, Credential); 3]) = made();
-    static COMPANY: Company = Company::new();
+    /// A state with one valid token of each kind, and the credential of each token.
+    static MADE: (State, [(String, Credential); 3]) = token_fixture();
+    static COMPANY: FuzzIssuer = FuzzIssuer::new();
 }
 
-fn made() -> (State, [(String, Credential); 3]) {
+fn token_fixture() -> (State, [(String, Credential); 3]) {
     let secret: Digest = Sha256::digest("s3cret").into();
     let key = ApiKey {
         id: "web.site".to_owned(),
         role: "visitor".to_owned(),
         acts_for: String::new(),
         secret,
-        until: UNTIL,
+        until: EXPIRES_AT,
         by: String::new(),
         at: 0,
     };
     let invitation = Invitation {
         secret,
-        until: UNTIL,
+        until: EXPIRES_AT,
         replaces: None,
         by: String::new(),
         at: 0,
@@ -90,7 +89,7 @@ fn made() -> (State, [(String, Credential); 3]) {
             actor: "operator".to_owned(),
             command,
         };
-        state.apply(&stamped).result.expect("carried out");
+        state.apply(&stamped).result.expect("the command succeeds");
     }
     let chat = tokens::issue_chat_token(&ChatId::from("c1"), &state).expect("a secret");
     let all = [
@@ -105,10 +104,9 @@ fn made() -> (State, [(String, Credential); 3]) {
     (state, all)
 }
 
-/// Tokens of the cluster's own with a piece of them changed, and any others: one that is believed shows what the cluster made one
-/// for, and no longer than it meant to.
+/// Fuzzes cluster tokens. An accepted token must yield an issued credential and respect its expiry.
 pub fn shown(data: &[u8]) {
-    let mut source = Source::new(data);
+    let mut source = FuzzInput::new(data);
     MADE.with(|(state, good)| {
         let (token, _) = &good[source.below(good.len())];
         let from = source.below(token.len() + 1);
@@ -116,11 +114,11 @@ pub fn shown(data: &[u8]) {
         let foreign = String::from_utf8_lossy(source.bytes(200));
         let changed = [&token[..from], &foreign, &token[to..]].concat();
         for token in [&changed[..], &foreign[..]] {
-            if let Some(told) = tokens::verify_token(token, state, 0) {
-                assert!(good.iter().any(|(_, shows)| *shows == told), "{token}");
+            if let Some(credential) = tokens::verify_token(token, state, 0) {
+                assert!(good.iter().any(|(_, shows)| *shows == credential), "{token}");
                 assert!(tokens::is_cluster_token(token), "{token}");
             }
-            let late = tokens::verify_token(token, state, UNTIL);
+            let late = tokens::verify_token(token, state, EXPIRES_AT);
             assert!(late.is_none() || tokens::is_chat_token(token), "{token}");
         }
     });
@@ -129,23 +127,23 @@ pub fn shown(data: &[u8]) {
 const ISSUER: &str = "https://login.example.com/";
 const NOW: Millis = 1_800_000_000_000;
 
-/// What it signs with: the first key of RFC 8032, 7.1, as PKCS #8.
+/// The signing key: the first key of RFC 8032, 7.1, as PKCS #8.
 const KEY: [u8; 48] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
     0x9d, 0x61, 0xb1, 0x9d, 0xef, 0xfd, 0x5a, 0x60, 0xba, 0x84, 0x4a, 0xf4, 0x92, 0xec, 0x2c, 0xc4,
     0x44, 0x49, 0xc5, 0x69, 0x7b, 0x32, 0x69, 0x19, 0x70, 0x3b, 0xac, 0x03, 0x1c, 0xae, 0x7f, 0x60,
 ];
 
-/// A company with a sign-on.
-struct Company {
-    sign_on: Arc<OidcProvider>,
+/// An OIDC provider and a verifier that trusts it.
+struct FuzzIssuer {
+    verifier: Arc<OidcProvider>,
     key: EncodingKey,
 }
 
-impl Company {
+impl FuzzIssuer {
     fn new() -> Self {
         let key = EncodingKey::from_ed_der(&KEY);
-        let published = Jwk::from_encoding_key(&key, Algorithm::EdDSA).expect("a public half");
+        let published = Jwk::from_encoding_key(&key, Algorithm::EdDSA).expect("a public key");
         let keys = JwkSet {
             keys: vec![published],
         };
@@ -163,28 +161,28 @@ impl Company {
         let network = Environment::with_storage(Arc::new(MemoryStorage::new())).network;
         let sign_on = OidcProvider::open(&settings, network, true).expect("good settings");
         Self {
-            sign_on: sign_on.expect("a sign-on"),
+            verifier: sign_on.expect("OIDC is enabled"),
             key,
         }
     }
 
-    fn signs(&self, claims: &Value) -> String {
+    fn sign_claims(&self, claims: &Value) -> String {
         encode(&Header::new(Algorithm::EdDSA), claims, &self.key).expect("a token")
     }
 }
 
-/// Tokens of a company's sign-on. Nobody else can make one, nor change a part of one; and what the sign-on says itself, whatever
-/// it is, gives a role to those alone whom it names with one.
+/// Fuzzes OIDC tokens. Forged or modified tokens are rejected, and signed claims grant only a role
+/// that they name.
 pub fn sign_on(data: &[u8]) {
     COMPANY.with(|company| {
-        let good = company.signs(&json!({
+        let good = company.sign_claims(&json!({
             "iss": ISSUER,
             "aud": "chat",
             "exp": NOW / 1_000,
             "email": "anna@example.com",
             "realm": { "groups": "agent" },
         }));
-        let who = |token: &str| company.sign_on.authenticate(token, NOW);
+        let who = |token: &str| company.verifier.authenticate(token, NOW);
         assert!(who(&good).is_ok());
         let text = String::from_utf8_lossy(data);
         let mut forged = vec![text.to_string()];
@@ -199,7 +197,7 @@ pub fn sign_on(data: &[u8]) {
         let Ok(claims @ Value::Object(_)) = serde_json::from_slice::<Value>(data) else {
             return;
         };
-        match who(&company.signs(&claims)) {
+        match who(&company.sign_claims(&claims)) {
             Ok(who) => {
                 assert!(who.role >= AccessRole::Agent && !who.name.is_empty(), "{who:?}");
                 assert!(claims.to_string().contains(who.role.as_str()), "{who:?}");
@@ -207,7 +205,7 @@ pub fn sign_on(data: &[u8]) {
             }
             Err(refusal) => {
                 if let OidcError::ClaimMismatch { claim, .. } | OidcError::MissingClaim(claim) = &refusal {
-                    names(claim, &refusal);
+                    assert_names_field(claim, &refusal);
                 }
             }
         }

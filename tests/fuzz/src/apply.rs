@@ -1,6 +1,7 @@
-//! The routing core under commands of the fuzzer's: valid ones as a rule, since what is refused at the door reaches
-//! nothing, and then whatever a command can hold. After each, every invariant; and a second replica, which reads each
-//! command as the log holds it and begins now and then anew from what it wrote, comes to the same bytes.
+//! Fuzzes the routing core and checks all invariants after each command.
+//!
+//! Most commands are valid, because invalid ones reach little code. A second replica decodes each
+//! command and sometimes restarts from its stored state. It must produce the same bytes.
 
 use std::collections::BTreeMap;
 use std::convert::identity;
@@ -16,72 +17,72 @@ use meridian_routing::model::*;
 use meridian_routing::nodes::Invitation;
 use meridian_routing::state::{Chat, EntityKey, State};
 
-use crate::objects::*;
-use crate::source::Source;
+use crate::generators::*;
+use crate::source::FuzzInput;
 
-/// Most commands of one input.
+/// Maximum number of commands per input.
 const COMMANDS_MAX: usize = 160;
 
-/// Gives the core what the bytes say.
+/// Applies commands generated from the input.
 pub fn apply(data: &[u8]) {
-    let mut source = Source::new(data);
-    let mut play = Play::new();
-    // A start from which agents and chats meet at once; with `once_in` an empty state is one of the choices.
+    let mut source = FuzzInput::new(data);
+    let mut fuzzer = ApplyFuzzer::new();
+    // Usually start with agents that can take chats at once, and sometimes with an empty state.
     if !source.once_in(16) {
-        let world = world();
-        play.give(&mut source, "operator", Command::Configure(world));
+        let world = initial_configuration();
+        fuzzer.submit_command(&mut source, "operator", Command::Configure(world));
         for agent in ["a1", "a2", "a4"] {
-            play.opens(&mut source, agent);
+            fuzzer.open_session(&mut source, agent);
         }
     }
-    while !source.is_empty() && play.index < COMMANDS_MAX as u64 {
-        play.passes(&mut source);
+    while !source.is_empty() && fuzzer.index < COMMANDS_MAX as u64 {
+        fuzzer.advance_time(&mut source);
         let command = match source.below(64) {
-            // Whatever the log may hold.
+            // Any command that decodes.
             63 => match commands::decode(1, source.bytes(64)) {
                 Ok((stamped, _)) => stamped.command,
                 Err(_) => continue,
             },
-            60..63 => Command::Configure(source.some(3, change)),
-            n => play.command(n, &mut source),
+            60..63 => Command::Configure(source.vec_of(3, gen_change)),
+            n => fuzzer.gen_command(n, &mut source),
         };
-        let actor = source.of(&["", "v1", "v2", "sup", "agent a1"]);
-        play.give(&mut source, actor, command);
+        let actor = source.choose(&["", "v1", "v2", "sup", "agent a1"]);
+        fuzzer.submit_command(&mut source, actor, command);
     }
-    play.asked(&mut source);
-    play.second.restart();
-    play.compare("the end");
+    fuzzer.run_queries(&mut source);
+    fuzzer.replica.restart();
+    fuzzer.compare_replicas("the end");
 }
 
-struct Play {
+struct ApplyFuzzer {
     state: State,
     seen: TransitionChecker,
-    second: Second,
+    replica: DurableReplica,
     now: Millis,
     index: u64,
 }
 
-/// The other replica.
+/// The second replica, which encodes and stores its state.
 #[derive(Default)]
-struct Second {
+struct DurableReplica {
     state: State,
     disk: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-impl Second {
-    /// Whether it is carried out.
+impl DurableReplica {
+    /// Applies a command. Returns true if it succeeded.
     fn apply(&mut self, stamped: &StampedCommand) -> bool {
-        let read = logged(stamped);
-        assert_eq!(&read, stamped, "the log holds another command");
+        let read = round_trip_command(stamped);
+        assert_eq!(&read, stamped, "the command does not round-trip");
         let outcome = self.state.apply(&read);
-        written(&outcome);
+        check_outcome_round_trip(&outcome);
         for key in &outcome.dirty {
             let name = entity::encode_key(key);
             match self.state.entity(key) {
                 Some(part) => {
                     let bytes = entity::encode(&part);
                     let read = entity::decode(&bytes);
-                    assert_eq!(read.as_ref(), Ok(&part), "{key:?} reads back otherwise");
+                    assert_eq!(read.as_ref(), Ok(&part), "{key:?} does not round-trip");
                     self.disk.insert(name, bytes);
                 }
                 None => drop(self.disk.remove(&name)),
@@ -90,26 +91,27 @@ impl Second {
         outcome.result.is_ok()
     }
 
-    /// Begins anew from what it wrote.
+    /// Restores the state from the stored entities.
     fn restart(&mut self) {
         let parts = self.disk.values().map(|bytes| entity::decode(bytes));
         let parts: Result<Vec<_>, _> = parts.collect();
-        self.state = State::restore(parts.expect("what is written is read"));
+        self.state = State::restore(parts.expect("stored entities decode"));
     }
 }
 
-/// A command as the log holds it: what may be left out there, such as a rank of 0, has taken the value it stands for.
-fn logged(stamped: &StampedCommand) -> StampedCommand {
+/// Passes a command through the log encoding, which replaces omitted values, such as rank 0, with
+/// defaults.
+fn round_trip_command(stamped: &StampedCommand) -> StampedCommand {
     let request = commands::RequestKey {
         id: stamped.request_id.clone(),
         digest: stamped.request_digest,
     };
     let bytes = commands::encode(0, &request, &stamped.actor, "", &stamped.command);
-    // What does not read back is refused before it is proposed.
+    // A command that does not decode is rejected before it is proposed.
     match commands::stamp(&bytes, stamped.at, identity) {
         Ok(bytes) => {
             let read = commands::decode(stamped.index, &bytes);
-            read.expect("what is stamped is read").0
+            read.expect("a stamped command decodes").0
         }
         Err(_) => StampedCommand {
             command: Command::Tick,
@@ -118,8 +120,8 @@ fn logged(stamped: &StampedCommand) -> StampedCommand {
     }
 }
 
-/// What leaves the state is written as it is.
-fn written(outcome: &Outcome) {
+/// Checks that the reply and history records round-trip.
+fn check_outcome_round_trip(outcome: &Outcome) {
     let reply = commands::encode_reply(&outcome.result);
     assert_eq!(commands::decode_reply(&reply).as_ref(), Ok(&outcome.result));
     for chat in &outcome.history {
@@ -136,42 +138,42 @@ fn written(outcome: &Outcome) {
     }
 }
 
-impl Play {
+impl ApplyFuzzer {
     fn new() -> Self {
         Self {
             state: State::default(),
             seen: TransitionChecker::default(),
-            second: Second::default(),
+            replica: DurableReplica::default(),
             now: 3_600_000,
             index: 0,
         }
     }
 
-    /// Time goes by: in small steps, to the next deadline, by an outage, or back.
-    fn passes(&mut self, source: &mut Source<'_>) {
+    /// Moves time by a small step, to the next deadline, across an outage, or backwards.
+    fn advance_time(&mut self, source: &mut FuzzInput<'_>) {
         match source.below(32) {
             0..16 => {}
-            16..22 => self.now += i64::from(source.of(&TIMES[..8])),
+            16..22 => self.now += i64::from(source.choose(&TIMES[..8])),
             22..26 => self.now = self.next_deadline().unwrap_or(self.now).max(self.now),
-            26 => self.now += i64::from(source.of(&TIMES)) * source.below(100) as i64,
-            27 => self.now -= i64::from(source.of(&TIMES)),
-            28 if source.once_in(64) => self.now = source.of(&[TIME_MAX, i64::MAX, i64::MIN, -1]),
+            26 => self.now += i64::from(source.choose(&TIMES)) * source.below(100) as i64,
+            27 => self.now -= i64::from(source.choose(&TIMES)),
+            28 if source.once_in(64) => self.now = source.choose(&[TIME_MAX, i64::MAX, i64::MIN, -1]),
             _ => self.now += 1,
         }
-        // Beyond, nothing moves any more.
+        // Times outside this range have no further effect.
         self.now = self.now.clamp(-TIME_MAX, TIME_MAX + 1);
-        // As a leader does it; otherwise the next command is the first to notice.
+        // Usually tick, as a leader does. Otherwise the next command fires the deadline.
         let due = self.next_deadline().is_some_and(|due| due <= self.now);
         if due && !source.once_in(8) {
             self.apply("", "", Command::Tick);
         }
         if source.once_in(32) {
-            self.compare("a while");
-            self.second.restart();
+            self.compare_replicas("a while");
+            self.replica.restart();
         }
     }
 
-    fn give(&mut self, source: &mut Source<'_>, actor: &str, command: Command) {
+    fn submit_command(&mut self, source: &mut FuzzInput<'_>, actor: &str, command: Command) {
         let request = match source.below(12) {
             9 => "r1",
             10 => "r2",
@@ -192,9 +194,9 @@ impl Play {
             actor: actor.to_owned(),
             command,
         };
-        let stamped = logged(&stamped);
-        // A state is dear to copy: only where it must be the same afterwards.
-        let before = match self.second.apply(&stamped) {
+        let stamped = round_trip_command(&stamped);
+        // Cloning is expensive, so clone only if the command is rejected.
+        let before = match self.replica.apply(&stamped) {
             true => None,
             false => Some(self.state.clone()),
         };
@@ -216,28 +218,29 @@ impl Play {
                     must(invariants::check_unchanged_by_rejection(before, &self.state));
                 }
             }
-            _ => panic!("one replica refuses {stamped:?}, the other does not"),
+            _ => panic!("only one replica rejects {stamped:?}"),
         }
-        // What any other command makes due at once, such as a shorter wait, is the next one's to fire.
+        // Commands other than a tick may leave a deadline due, for example by shortening a wait.
         let left = self.state.next_deadline().is_some_and(|due| due <= now);
         let tick = matches!(stamped.command, Command::Tick);
         assert!(
             !(left && tick),
-            "a tick leaves something that is due: the leader would have no rest"
+            "a tick left a deadline due, so the leader would tick forever"
         );
         if self.index.is_multiple_of(8) {
-            self.compare(stamped.command.name());
+            self.compare_replicas(stamped.command.name());
         }
     }
 
-    /// The other replica has come to the same.
-    fn compare(&self, after: &str) {
+    /// Asserts that both replicas have the same state.
+    fn compare_replicas(&self, after: &str) {
         let mut parts = 0;
         for key in self.state.keys() {
             let name = entity::encode_key(&key);
             let here = self.state.entity(&key).map(|part| entity::encode(&part));
-            let there = self.second.disk.get(&name);
-            // Not written yet: the settings of an organisation that has none, and all before the first command.
+            let there = self.replica.disk.get(&name);
+            // The workspace is not stored until it is configured, nor the metadata before the first
+            // command.
             if there.is_none() && matches!(key, EntityKey::Workspace | EntityKey::Meta) {
                 continue;
             }
@@ -246,24 +249,24 @@ impl Play {
         }
         assert_eq!(
             parts,
-            self.second.disk.len(),
+            self.replica.disk.len(),
             "something stays on disk after {after}"
         );
         let (here, there) = (
             self.state.next_deadline(),
-            self.second.state.next_deadline(),
+            self.replica.state.next_deadline(),
         );
         assert_eq!(here, there, "the next deadline differs after {after}");
     }
 
-    fn opens(&mut self, source: &mut Source<'_>, agent: &str) {
+    fn open_session(&mut self, source: &mut FuzzInput<'_>, agent: &str) {
         let open = Command::OpenSession {
             agent: agent.into(),
             node: 1,
             resume: 0,
             grace_ms: 5_000,
         };
-        self.give(source, "", open);
+        self.submit_command(source, "", open);
         let epoch = self.epoch(&agent.into());
         let presence = Command::SetPresence {
             agent: agent.into(),
@@ -271,15 +274,15 @@ impl Play {
             presence: Presence::Available,
             overtime: false,
         };
-        self.give(source, "", presence);
+        self.submit_command(source, "", presence);
     }
 
     fn epoch(&self, agent: &AgentId) -> Epoch {
         self.state.agents().get(agent).map_or(0, |a| a.epoch)
     }
 
-    /// Questions change nothing and find an answer, whatever the state.
-    fn asked(&self, source: &mut Source<'_>) {
+    /// Runs the read-only queries, which must not panic in any state.
+    fn run_queries(&self, source: &mut FuzzInput<'_>) {
         for (id, chat) in self.state.chats() {
             let standing = self.state.current_candidates(id);
             let _ = self.state.explain_wait(id, &standing);
@@ -291,12 +294,12 @@ impl Play {
         for queue in self.state.queues().keys() {
             let _ = self.state.recent_stats(queue).service_level();
         }
-        let _ = self.state.estimate_new_chat(&new_chat(source));
+        let _ = self.state.estimate_new_chat(&gen_new_chat(source));
     }
 
-    /// What somebody does: mostly the agent who has something to do, about what they have.
-    fn command(&self, kind: usize, source: &mut Source<'_>) -> Command {
-        let agent: AgentId = source.of(&AGENTS).into();
+    /// Generates a command, usually for a chat that the chosen agent holds.
+    fn gen_command(&self, kind: usize, source: &mut FuzzInput<'_>) -> Command {
+        let agent: AgentId = source.choose(&AGENTS).into();
         let epoch = match source.below(16) {
             15 => source.below(8) as u64,
             _ => self.epoch(&agent),
@@ -307,17 +310,17 @@ impl Play {
                 let place = source.below(self.state.chats().len().max(1));
                 self.state.chats().values().nth(place).map(|chat| &**chat)
             }
-            false => Some(source.of(&held)),
+            false => Some(source.choose(&held)),
         };
-        let chat = known.map_or_else(|| chat_id(source), |c| c.id.clone());
+        let chat = known.map_or_else(|| gen_chat_id(source), |c| c.id.clone());
         let assignment = known.map_or(0, |c| c.assignment);
         match kind {
-            0..14 => Command::StartChat(new_chat(source)),
+            0..14 => Command::StartChat(gen_new_chat(source)),
             14..18 => Command::OpenSession {
                 agent,
-                node: node(source),
+                node: gen_node_id(source),
                 resume: if source.once_in(2) { epoch } else { 0 },
-                grace_ms: source.of(&TIMES),
+                grace_ms: source.choose(&TIMES),
             },
             18..24 => Command::SetPresence {
                 agent,
@@ -327,7 +330,7 @@ impl Play {
                     4 => Presence::Break,
                     5 => Presence::Draining,
                     6 => Presence::Offline,
-                    _ => source.of(&[Presence::NotResponding, Presence::Lost]),
+                    _ => source.choose(&[Presence::NotResponding, Presence::Lost]),
                 },
                 overtime: source.once_in(3),
             },
@@ -342,7 +345,7 @@ impl Play {
                 epoch,
                 chat,
                 assignment,
-                reason: source.of(&["", "busy", "lunch"]).to_owned(),
+                reason: source.choose(&["", "busy", "lunch"]).to_owned(),
             },
             33..37 => Command::EndChat { agent, epoch, chat },
             37..39 => Command::FinishWrapUp { agent, epoch, chat },
@@ -350,105 +353,105 @@ impl Play {
                 agent,
                 epoch,
                 chat,
-                to: to(source),
-                note: text(source),
+                to: gen_destination(source),
+                note: gen_text(source),
                 take_back: source.once_in(2),
             },
             41..43 => Command::RequestAssist {
                 agent,
                 epoch,
                 chat,
-                purpose: source.of(&Purpose::ALL),
-                to: to(source),
-                patience_ms: source.of(&TIMES),
-                note: text(source),
+                purpose: source.choose(&Purpose::ALL),
+                to: gen_destination(source),
+                patience_ms: source.choose(&TIMES),
+                note: gen_text(source),
             },
             43 => Command::LoseSession { agent, epoch },
             44 => Command::CloseSession { agent, epoch },
-            45 => Command::NodeLost { node: node(source) },
+            45 => Command::NodeLost { node: gen_node_id(source) },
             46 => Command::LeaveChat { chat },
             47 => match source.below(7) {
                 0 => Command::PutApiKey(ApiKey {
-                    id: source.of(&["k1", "k2", "", "K"]).into(),
-                    role: source.of(&["visitor", "agent", ""]).into(),
-                    acts_for: source.of(&["", "a1"]).into(),
+                    id: source.choose(&["k1", "k2", "", "K"]).into(),
+                    role: source.choose(&["visitor", "agent", ""]).into(),
+                    acts_for: source.choose(&["", "a1"]).into(),
                     secret: [source.below(3) as u8; 32],
-                    until: self.moment(source),
-                    by: text(source),
-                    at: self.moment(source),
+                    until: self.gen_timestamp(source),
+                    by: gen_text(source),
+                    at: self.gen_timestamp(source),
                 }),
                 1 => Command::RemoveApiKey {
-                    id: source.of(&["k1", "k2", ""]).into(),
+                    id: source.choose(&["k1", "k2", ""]).into(),
                 },
                 2 => Command::SignTokens {
                     secret: Secret([source.below(3) as u8; 32]),
                     replace: source.once_in(2),
                 },
                 3 => Command::DrainNodes {
-                    nodes: source.some(3, node),
-                    within_ms: source.once_in(2).then(|| source.of(&TIMES)),
+                    nodes: source.vec_of(3, gen_node_id),
+                    within_ms: source.once_in(2).then(|| source.choose(&TIMES)),
                 },
                 4 => Command::InviteNode {
-                    node: node(source),
+                    node: gen_node_id(source),
                     invitation: Invitation {
                         secret: [source.below(3) as u8; 32],
-                        until: self.moment(source),
-                        replaces: source.once_in(2).then(|| node(source)),
-                        by: text(source),
-                        at: self.moment(source),
+                        until: self.gen_timestamp(source),
+                        replaces: source.once_in(2).then(|| gen_node_id(source)),
+                        by: gen_text(source),
+                        at: self.gen_timestamp(source),
                     },
                 },
                 5 => Command::EndInvitation {
-                    node: node(source),
-                    why: text(source),
+                    node: gen_node_id(source),
+                    why: gen_text(source),
                 },
-                _ => Command::Record { what: text(source) },
+                _ => Command::Record { what: gen_text(source) },
             },
             48 => Command::RateChat {
                 chat,
-                stars: source.of(&SMALL),
-                comment: text(source),
+                stars: source.choose(&SMALL),
+                comment: gen_text(source),
             },
             49 => Command::VisitorSeen {
                 chat,
-                node: node(source),
+                node: gen_node_id(source),
             },
             50 => Command::VisitorGone {
                 chat,
-                node: node(source),
+                node: gen_node_id(source),
             },
             51 => Command::LeaveMessage {
                 chat,
-                text: text(source),
-                contact: source.of(&["x", ""]).to_owned(),
-                at: self.moment(source),
+                text: gen_text(source),
+                contact: source.choose(&["x", ""]).to_owned(),
+                at: self.gen_timestamp(source),
             },
             52 => Command::Escalate {
                 agent,
                 epoch,
                 chat,
                 track: Tracking {
-                    channel: source.of(&["phone", "", "E mail"]).to_owned(),
+                    channel: source.choose(&["phone", "", "E mail"]).to_owned(),
                     reference: "T".to_owned(),
-                    due_ms: source.of(&TIMES),
-                    note: text(source),
+                    due_ms: source.choose(&TIMES),
+                    note: gen_text(source),
                 },
             },
             53 => Command::CloseTracked {
                 chat,
-                outcome: text(source),
+                outcome: gen_text(source),
             },
             54..56 => Command::EmergencyClose {
                 target: match source.once_in(2) {
-                    true => CloseTarget::Region(source.of(&REGIONS).into()),
-                    false => CloseTarget::Queue(source.of(&QUEUES).into()),
+                    true => CloseTarget::Region(source.choose(&REGIONS).into()),
+                    false => CloseTarget::Queue(source.choose(&QUEUES).into()),
                 },
-                until: self.moment(source),
-                why: text(source),
+                until: self.gen_timestamp(source),
+                why: gen_text(source),
             },
             56 => Command::Supervise {
                 chat,
-                mode: source.of(&[
+                mode: source.choose(&[
                     None,
                     Some(SupervisionMode::Monitor),
                     Some(SupervisionMode::Whisper),
@@ -457,8 +460,8 @@ impl Play {
             },
             57 => Command::MoveChat {
                 chat,
-                to: to(source),
-                note: text(source),
+                to: gen_destination(source),
+                note: gen_text(source),
             },
             58 => Command::SetFeatureLevel {
                 level: source.below(6) as u32,
@@ -466,26 +469,26 @@ impl Play {
             59 => Command::PinLeader {
                 region: match source.once_in(3) {
                     true => None,
-                    false => Some(source.of(&REGIONS).into()),
+                    false => Some(source.choose(&REGIONS).into()),
                 },
             },
             60 => Command::SetTime {
-                to: self.moment(source),
+                to: self.gen_timestamp(source),
             },
             _ => Command::Tick,
         }
     }
 
-    /// When the earliest deadline falls due, by the leader's clock.
+    /// Returns the earliest deadline on the leader's clock.
     fn next_deadline(&self) -> Option<Millis> {
         let due = self.state.next_deadline()?;
         Some(self.state.meta().stamp_of(due))
     }
 
-    fn moment(&self, source: &mut Source<'_>) -> Millis {
+    fn gen_timestamp(&self, source: &mut FuzzInput<'_>) -> Millis {
         match source.below(8) {
-            0..6 => self.now.saturating_add(source.of(&TIMES).into()),
-            6 => source.of(&[0, TIME_MAX, TIME_MAX + 1, -1]),
+            0..6 => self.now.saturating_add(source.choose(&TIMES).into()),
+            6 => source.choose(&[0, TIME_MAX, TIME_MAX + 1, -1]),
             _ => source.u64() as i64,
         }
     }

@@ -1,4 +1,4 @@
-//! Working hours: OpenStreetMap's and iCalendar's, and plans in every zone.
+//! Fuzzes working hours: OpenStreetMap syntax, iCalendar files and plans in unusual time zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,11 @@ use meridian_calendar::{
     CLOSURES_MAX, CalendarError, Closure, Finding, Hours, Plan, Span, WeeklyShift, lint, zone,
 };
 
-use crate::names;
-use crate::source::Source;
+use crate::assert_names_field;
+use crate::source::FuzzInput;
 
-/// Zones of every kind: none, half and three quarters of an hour, a change of the clock at midnight, of half an hour, a
-/// skipped date, negative summer time.
+/// Unusual zones: fractional offsets, a midnight or half-hour clock change, a skipped date and
+/// negative daylight saving time.
 const ZONES: [&str; 8] = [
     "UTC",
     "Europe/Lisbon",
@@ -27,25 +27,25 @@ const ZONES: [&str; 8] = [
     "no/such",
 ];
 
-fn refused(error: &CalendarError) {
+fn check_calendar_error(error: &CalendarError) {
     let (field, problem) = error.at_fault();
-    names(&field, error);
+    assert_names_field(&field, error);
     assert!(!problem.is_empty(), "{error}");
 }
 
-fn found(findings: &[Finding]) {
+fn check_findings(findings: &[Finding]) {
     for finding in findings {
-        names(&finding.at, &finding.problem);
+        assert_names_field(&finding.at, &finding.problem);
         assert!(!finding.fix.is_empty(), "{}", finding.problem);
     }
 }
 
-fn ordered(spans: &[Span]) {
+fn check_ordered(spans: &[Span]) {
     assert!(spans.iter().all(|s| s.start < s.end), "{spans:?}");
     assert!(spans.is_sorted_by(|a, b| a.end < b.start), "{spans:?}");
 }
 
-fn date(source: &mut Source<'_>) -> Date {
+fn gen_date(source: &mut FuzzInput<'_>) -> Date {
     let start = match source.below(16) {
         13 => Date::MAX,
         14 => Date::MIN,
@@ -56,39 +56,39 @@ fn date(source: &mut Source<'_>) -> Date {
     start.saturating_add(days.days())
 }
 
-/// A text of `opening_hours`, in some zone, with or without holidays.
+/// Fuzzes `opening_hours` text in various zones, with and without holidays.
 pub fn opening_hours(data: &[u8]) {
     let (head, text) = data.split_at(data.len().min(4));
     let Ok(text) = std::str::from_utf8(text) else {
         return;
     };
-    let mut source = Source::new(head);
-    let zone = source.of(&ZONES);
-    let from = date(&mut source);
+    let mut source = FuzzInput::new(head);
+    let zone = source.choose(&ZONES);
+    let from = gen_date(&mut source);
     let holiday = from.saturating_add(3.days());
     let known = Known {
         holidays: source.once_in(2).then_some(holiday).into_iter().collect(),
         from,
         days: 40,
     };
-    found(&osm::lint(text, &known));
+    check_findings(&osm::lint(text, &known));
     match osm::import(text, zone, &known) {
         Ok(plan) => {
             let today = from.saturating_sub(1.day());
             let hours = Hours::from(plan);
-            found(&lint::lint(&hours, today));
-            written(&hours.plan, &known);
-            spans(&hours, from);
+            check_findings(&lint::lint(&hours, today));
+            check_osm_round_trip(&hours.plan, &known);
+            check_spans(&hours, from);
         }
-        Err(OsmError::Syntax { at, problem, .. }) => names(&at, &problem),
-        Err(OsmError::NotRepresentable { at, part, .. }) => names(&at, &part),
-        Err(OsmError::HolidaysUnknown { at }) => names(&at, &"unknown holidays"),
-        Err(OsmError::Plan(error)) => refused(&error),
+        Err(OsmError::Syntax { at, problem, .. }) => assert_names_field(&at, &problem),
+        Err(OsmError::NotRepresentable { at, part, .. }) => assert_names_field(&at, &part),
+        Err(OsmError::HolidaysUnknown { at }) => assert_names_field(&at, &"unknown holidays"),
+        Err(OsmError::Plan(error)) => check_calendar_error(&error),
     }
 }
 
-/// A plan written as a text reads back as the same hours, day by day.
-fn written(plan: &Plan, known: &Known) {
+/// Checks that exporting and importing a plan preserves the hours of every day.
+fn check_osm_round_trip(plan: &Plan, known: &Known) {
     let text = osm::export(plan);
     let known = Known {
         holidays: BTreeSet::new(),
@@ -97,7 +97,7 @@ fn written(plan: &Plan, known: &Known) {
     let again = match osm::import(&text, &plan.zone, &known) {
         Ok(again) => again,
         Err(OsmError::Plan(CalendarError::OutOfRange)) => return,
-        Err(error) => panic!("'{text}' is written, and not read: {error}"),
+        Err(error) => panic!("the exported '{text}' cannot be imported: {error}"),
     };
     let day = |plan: &Plan, date: Date| {
         let week = plan.week.iter().filter(|s| s.day == date.weekday());
@@ -110,7 +110,7 @@ fn written(plan: &Plan, known: &Known) {
         hours
     };
     for n in 0..i64::from(known.days) {
-        // The format has no words for dates before 1900.
+        // The format cannot express dates before 1900.
         let date = known.from.checked_add(n.days());
         if let Some(date) = date.ok().filter(|date| date.year() >= 1900) {
             assert_eq!(
@@ -122,8 +122,8 @@ fn written(plan: &Plan, known: &Known) {
     }
 }
 
-/// What a plan comes to is in order, however it is asked.
-fn spans(hours: &Hours, from: Date) {
+/// Checks that all resolved spans are ordered and consistent.
+fn check_spans(hours: &Hours, from: Date) {
     let at = from.to_zoned_datetime(jiff::tz::TimeZone::UTC);
     let from_ms = at.map_or(i64::MAX, |at| at.timestamp().as_millisecond());
     let all = [
@@ -134,8 +134,8 @@ fn spans(hours: &Hours, from: Date) {
     ];
     for spans in &all {
         match spans {
-            Ok(spans) => ordered(spans),
-            Err(error) => refused(error),
+            Ok(spans) => check_ordered(spans),
+            Err(error) => check_calendar_error(error),
         }
     }
     if let [Ok(open), Ok(shifts), Ok(breaks), _] = &all {
@@ -147,20 +147,20 @@ fn spans(hours: &Hours, from: Date) {
         let within = |s: &Span| shifts.iter().any(|w| w.start <= s.start && s.end <= w.end);
         assert!(
             open.iter().chain(breaks).all(within),
-            "time comes from nowhere"
+            "a span lies outside all shifts"
         );
     }
     match outlook(hours, from, 14) {
         Ok(days) => assert!((0..=15 * 24 * 3_600_000 + 86_400_000).contains(&total(&days))),
-        Err(error) => refused(&error),
+        Err(error) => check_calendar_error(&error),
     }
 }
 
-/// A calendar file, for a year, in some zone.
+/// Fuzzes the import of one year from an iCalendar file.
 pub fn ical(data: &[u8]) {
     let (head, file) = data.split_at(data.len().min(2));
-    let mut source = Source::new(head);
-    let zone = source.of(&ZONES);
+    let mut source = FuzzInput::new(head);
+    let zone = source.choose(&ZONES);
     let from = match source.below(8) {
         6 => Date::MAX,
         7 => Date::MIN,
@@ -184,71 +184,71 @@ pub fn ical(data: &[u8]) {
                 closures: imported.closures,
                 ..Hours::default()
             };
-            // What is imported is a schedule's to keep.
+            // Imported hours must form a valid schedule.
             hours
                 .validate()
-                .unwrap_or_else(|e| panic!("imported, and refused: {e}"));
+                .unwrap_or_else(|e| panic!("imported hours are invalid: {e}"));
         }
         Err(IcalError::Syntax { line, problem, .. }) => assert!(line > 0, "{problem}"),
         Err(IcalError::TooMany { given, max, .. }) => assert!(given > max),
-        Err(IcalError::Calendar(error)) => refused(&error),
+        Err(IcalError::Calendar(error)) => check_calendar_error(&error),
     }
 }
 
-fn time(source: &mut Source<'_>) -> Time {
-    let minute = source.of(&[0, 30, 15, 59]);
+fn gen_time(source: &mut FuzzInput<'_>) -> Time {
+    let minute = source.choose(&[0, 30, 15, 59]);
     Time::constant(source.below(24) as i8, minute, 0, 0)
 }
 
-fn shift(source: &mut Source<'_>) -> WeeklyShift {
+fn gen_shift(source: &mut FuzzInput<'_>) -> WeeklyShift {
     let day = Weekday::Monday.wrapping_add(source.below(7) as i64);
     WeeklyShift {
         day,
-        start: time(source),
-        end: time(source),
+        start: gen_time(source),
+        end: gen_time(source),
     }
 }
 
-fn closure(source: &mut Source<'_>) -> Closure {
-    let from = date(source).to_datetime(time(source));
+fn gen_closure(source: &mut FuzzInput<'_>) -> Closure {
+    let from = gen_date(source).to_datetime(gen_time(source));
     let to = match source.once_in(8) {
-        true => date(source).to_datetime(time(source)),
+        true => gen_date(source).to_datetime(gen_time(source)),
         false => from.saturating_add((1 + source.below(100) as i64).hours()),
     };
     Closure {
         from,
         to,
-        reason: "x".repeat(source.of(&[0, 1, 200, 201])),
+        reason: "x".repeat(source.choose(&[0, 1, 200, 201])),
     }
 }
 
-/// A plan with breaks, exceptions and closures, and what it comes to around some date.
+/// Fuzzes the resolution of a plan with breaks, exceptions and closures.
 pub fn plan(data: &[u8]) {
-    let mut source = Source::new(data);
-    let from = date(&mut source);
+    let mut source = FuzzInput::new(data);
+    let from = gen_date(&mut source);
     let plan = Plan {
-        zone: source.of(&ZONES).to_owned(),
-        week: source.some(10, shift),
-        holidays: source.some(4, date).into_iter().collect(),
+        zone: source.choose(&ZONES).to_owned(),
+        week: source.vec_of(10, gen_shift),
+        holidays: source.vec_of(4, gen_date).into_iter().collect(),
         exceptions: source
-            .some(4, |s| (date(s), s.some(3, |s| (time(s), time(s)))))
+            .vec_of(4, |s| (gen_date(s), s.vec_of(3, |s| (gen_time(s), gen_time(s)))))
             .into_iter()
             .collect::<BTreeMap<_, _>>(),
     };
     let hours = Hours {
         plan,
-        breaks: source.some(4, shift),
-        closures: source.some(4, closure),
+        breaks: source.vec_of(4, gen_shift),
+        closures: source.vec_of(4, gen_closure),
     };
-    spans(&hours, from);
-    found(&lint::lint(&hours, from));
+    check_spans(&hours, from);
+    check_findings(&lint::lint(&hours, from));
     let known = Known {
         holidays: BTreeSet::new(),
         from,
         days: 40,
     };
     if hours.plan.validate().is_ok() {
-        written(&hours.plan, &known);
+        check_osm_round_trip(&hours.plan, &known);
     }
     if let Ok(zone) = zone(&hours.plan.zone) {
         match clock_changes(&zone, from, 400) {
@@ -256,18 +256,18 @@ pub fn plan(data: &[u8]) {
                 assert!(changes.is_sorted_by(|a, b| a.at < b.at));
                 assert!(changes.iter().all(|c| c.from != c.to));
             }
-            Err(error) => refused(&error),
+            Err(error) => check_calendar_error(&error),
         }
     }
     let schedule = meridian_cli::config_file::calendar::write("s", &hours);
     let read = meridian_cli::config_file::calendar::read(&schedule);
     // A local time in the API has four digits for the year, and minutes.
-    let told = |c: &Closure| {
+    let representable = |c: &Closure| {
         let (from, to) = (c.from.year(), c.to.year());
         from >= 0 && to >= 0 && c.to.second() == 0
     };
-    if hours.validate().is_ok() && hours.closures.iter().all(told) {
-        let read = read.expect("what is written of valid hours is read");
+    if hours.validate().is_ok() && hours.closures.iter().all(representable) {
+        let read = read.expect("valid hours round-trip");
         let (mut again, mut hours) = (read.hours, hours);
         for week in [
             &mut again.plan.week,

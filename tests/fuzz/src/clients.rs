@@ -1,5 +1,5 @@
-//! What any client of the API may send beside messages: page tokens of lists, contexts of traces, the frames that messages come in,
-//! JSON in their place, and addresses that ask for a stream.
+//! Fuzzes client input other than protobuf messages: page tokens, trace contexts, gRPC frames, JSON
+//! and stream URLs.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -29,58 +29,58 @@ use tower::{Layer as _, Service as _, service_fn};
 use tracing::Dispatch;
 use tracing_subscriber::layer::SubscriberExt as _;
 
-use crate::names;
-use crate::source::Source;
+use crate::assert_names_field;
+use crate::source::FuzzInput;
 
-fn text(source: &mut Source<'_>, most: usize) -> String {
+fn gen_string(source: &mut FuzzInput<'_>, most: usize) -> String {
     String::from_utf8_lossy(source.bytes(most)).into_owned()
 }
 
-fn refused(field: &str, status: &Status) {
+fn assert_invalid_argument(field: &str, status: &Status) {
     assert_eq!(status.code(), Code::InvalidArgument, "{status}");
     assert!(status.message().starts_with(field), "{status}");
 }
 
-/// Lists of anything in pages: each object is on one of them, and a token is good where it comes from alone. One that somebody
-/// made up is refused, or leads to a place in the list.
+/// Fuzzes pagination. Each object appears once, and a token is valid only for its own query. A
+/// forged token is rejected or points into the list.
 pub fn tokens(data: &[u8]) {
-    let mut source = Source::new(data);
+    let mut source = FuzzInput::new(data);
     let calls = ["agents", "queues", "chats", "versions", "configuration"];
-    let (call, size) = (source.of(&calls), 1 + source.below(4) as u32);
-    let filter = source.some(3, |s| text(s, 8));
+    let (call, size) = (source.choose(&calls), 1 + source.below(4) as u32);
+    let filter = source.vec_of(3, |s| gen_string(s, 8));
     let filter: Vec<&str> = filter.iter().map(String::as_str).collect();
-    let ids = source.some(12, |s| text(s, 12));
+    let ids = source.vec_of(12, |s| gen_string(s, 12));
     let ids: BTreeSet<String> = ids.into_iter().filter(|id| !id.is_empty()).collect();
 
-    let (mut told, mut token, mut last) = (Vec::new(), String::new(), String::new());
+    let (mut listed, mut token, mut last) = (Vec::new(), String::new(), String::new());
     loop {
         let listing = Paginator::new(call, &filter, size, &token).expect("a token of its own");
         let rest = ids.range(listing.remaining_range::<String>());
         let (page, next) = listing.take_page(rest, |id| id.as_str());
         assert!(page.len() <= size as usize);
-        told.extend(page);
+        listed.extend(page);
         if next.is_empty() {
             break;
         }
         (last, token) = (next.clone(), next);
     }
-    assert!(told.iter().copied().eq(&ids), "{told:?} of {ids:?}");
+    assert!(listed.iter().copied().eq(&ids), "{listed:?} of {ids:?}");
 
-    let foreign = text(&mut source, 64);
+    let foreign = gen_string(&mut source, 64);
     let at = source.below(last.len() + 1);
     let changed = [last.get(..at).unwrap_or(&last), &foreign].concat();
     for token in [&foreign, &changed] {
         match Paginator::new(call, &filter, size, token) {
             Ok(listing) => assert!(token.ends_with(listing.after())),
-            Err(status) => refused("page_token: ", &status),
+            Err(status) => assert_invalid_argument("page_token: ", &status),
         }
     }
     if !last.is_empty() {
         let other = [&filter[..], &["more"]].concat();
         let elsewhere = Paginator::new(call, &other, size, &last).err();
-        refused("page_token: ", &elsewhere.expect("it has another filter"));
+        assert_invalid_argument("page_token: ", &elsewhere.expect("it has another filter"));
     }
-    STATE.with(|state| configuration(state, size, &foreign));
+    STATE.with(|state| check_configuration_pages(state, size, &foreign));
 }
 
 thread_local! {
@@ -100,25 +100,25 @@ thread_local! {
     );
 }
 
-/// The configuration from a place that somebody made up: it has an end, and tells nothing twice.
-fn configuration(state: &State, size: u32, place: &str) {
+/// Checks that paging the configuration from a forged position terminates without duplicates.
+fn check_configuration_pages(state: &State, size: u32, place: &str) {
     let first = pagination::configuration_page(state, 1, "").expect("the first page");
     let head = first.1.strip_suffix("workspace ").expect("after that");
-    let (mut token, mut told) = (format!("{head}{place}"), BTreeSet::new());
+    let (mut token, mut listed) = (format!("{head}{place}"), BTreeSet::new());
     for _ in 0..=5 {
         let (page, next) = match pagination::configuration_page(state, size, &token) {
             Ok(page) => page,
-            Err(status) => return refused("page_token: ", &status),
+            Err(status) => return assert_invalid_argument("page_token: ", &status),
         };
         for region in page.regions {
-            assert!(told.insert(region.id), "told twice, from '{place}'");
+            assert!(listed.insert(region.id), "listed twice, from '{place}'");
         }
         if next.is_empty() {
             return;
         }
         token = next;
     }
-    panic!("the configuration has no end from '{place}'");
+    panic!("paging from '{place}' does not terminate");
 }
 
 thread_local! {
@@ -130,7 +130,7 @@ thread_local! {
     };
 }
 
-/// The id of the trace, where a parent is one by the letter of W3C's first version.
+/// Returns the trace id of a strictly valid W3C `traceparent` of version 00.
 fn trace_id(parent: &str) -> Option<&str> {
     let parts: Vec<&str> = parent.split('-').collect();
     let hex = |text: &str, length| {
@@ -145,7 +145,7 @@ fn trace_id(parent: &str) -> Option<&str> {
     (sound && named(trace) && named(span)).then_some(trace)
 }
 
-/// Contexts of traces, as headers and as the log brings them: a good one is followed, any other ignored.
+/// Fuzzes trace contexts from headers and the log. Valid ones are continued, others ignored.
 pub fn trace(data: &[u8]) {
     let mut lines = data.splitn(2, |b| *b == b'\n');
     let headers = ["traceparent", "tracestate"].map(|name| {
@@ -165,20 +165,20 @@ pub fn trace(data: &[u8]) {
             })
         })
     };
-    // Other nodes may have taken what this one would not.
+    // Other nodes may have accepted a context that this one rejects.
     for context in [carried.as_str(), &String::from_utf8_lossy(data)] {
-        let told = follows(context);
-        let own = told.lines().next().and_then(trace_id);
-        let own = own.unwrap_or_else(|| panic!("a span without a trace: '{told}'"));
+        let traceparent = follows(context);
+        let own = traceparent.lines().next().and_then(trace_id);
+        let own = own.unwrap_or_else(|| panic!("a span without a trace: '{traceparent}'"));
         let parent = context.split('\n').next().and_then(trace_id);
-        assert!(parent.is_none_or(|parent| parent == own), "{told}");
+        assert!(parent.is_none_or(|parent| parent == own), "{traceparent}");
     }
 }
 
-/// A body in pieces.
-struct Pieces(VecDeque<Bytes>);
+/// A body that arrives in chunks.
+struct FragmentedBody(VecDeque<Bytes>);
 
-impl http_body::Body for Pieces {
+impl http_body::Body for FragmentedBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -190,8 +190,8 @@ impl http_body::Body for Pieces {
     }
 }
 
-/// All that a body brings.
-async fn whole(mut body: Body) -> Result<Vec<u8>, Status> {
+/// Reads a body to its end.
+async fn collect_body(mut body: Body) -> Result<Vec<u8>, Status> {
     let mut all = Vec::new();
     while let Some(frame) = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
         all.extend(frame?.into_data().unwrap_or_default());
@@ -200,15 +200,15 @@ async fn whole(mut body: Body) -> Result<Vec<u8>, Status> {
 }
 
 thread_local! {
-    /// Room for a single call: one that did not give back its place would be the last.
+    /// Allows one call at a time, so that a leaked permit fails the next call.
     static GATE: (CallLimitLayer, Runtime) = {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         (CallLimitLayer::new(1), runtime.expect("a runtime"))
     };
 }
 
-/// How many messages are complete in what came, by gRPC's "Length-Prefixed-Message".
-fn complete(mut bytes: &[u8]) -> usize {
+/// Counts the complete length-prefixed gRPC messages.
+fn count_messages(mut bytes: &[u8]) -> usize {
     let mut count = 0;
     while let [_, a, b, c, d, rest @ ..] = bytes {
         let length = u32::from_be_bytes([*a, *b, *c, *d]) as usize;
@@ -220,13 +220,13 @@ fn complete(mut bytes: &[u8]) -> usize {
     count
 }
 
-/// Messages in frames, cut anywhere: the gate lets them through as they are, and one alone where one is asked for.
+/// Fuzzes gRPC framing. Ingress passes messages unchanged, but only one per unary call.
 pub fn frames(data: &[u8]) {
-    let mut source = Source::new(data);
+    let mut source = FuzzInput::new(data);
     let one = source.once_in(2);
     let mut pieces = VecDeque::new();
     while !source.is_empty() {
-        // What somebody says of the length, mostly the truth.
+        // The declared length is usually correct.
         let message = source.bytes(40);
         let length = match source.once_in(8) {
             true => source.u64() as u32,
@@ -244,61 +244,61 @@ pub fn frames(data: &[u8]) {
     let passed = GATE.with(|(guard, runtime)| {
         runtime.block_on(async {
             let mut inner = guard.layer(service_fn(|request: Request<Body>| async move {
-                let read = whole(request.into_body()).await;
+                let read = collect_body(request.into_body()).await;
                 Ok::<_, Infallible>(match read {
-                    Ok(read) => Response::new(Body::new(Pieces([read.into()].into()))),
+                    Ok(read) => Response::new(Body::new(FragmentedBody([read.into()].into()))),
                     Err(status) => status.into_http(),
                 })
             }));
-            let request = Request::post(method).body(Body::new(Pieces(pieces)));
+            let request = Request::post(method).body(Body::new(FragmentedBody(pieces)));
             let answer = inner.call(request.expect("a request")).await;
             let Ok(answer) = answer;
             match Status::from_header_map(answer.headers()) {
                 Some(refusal) => Err(refusal),
-                None => whole(answer.into_body()).await,
+                None => collect_body(answer.into_body()).await,
             }
         })
     });
     match passed {
-        Ok(passed) => assert!(passed == sent && !(one && complete(&sent) > 1)),
+        Ok(passed) => assert!(passed == sent && !(one && count_messages(&sent) > 1)),
         Err(refusal) => {
             assert_eq!(refusal.code(), Code::InvalidArgument, "{refusal}");
-            assert!(one && complete(&sent) > 1, "{refusal}");
+            assert!(one && count_messages(&sent) > 1, "{refusal}");
         }
     }
 }
 
-/// Requests in JSON, as browsers send them: what is read is one message of gRPC, what is not is refused with the field.
+/// Fuzzes JSON requests. Each becomes one gRPC message or an error that names the field.
 pub fn json(data: &[u8]) {
-    asks::<StartChatRequest>("/livechat.v1.VisitorService/StartChat", data);
-    asks::<ApplyRequest>("/livechat.v1.AdminService/Apply", data);
+    check_json_request::<StartChatRequest>("/livechat.v1.VisitorService/StartChat", data);
+    check_json_request::<ApplyRequest>("/livechat.v1.AdminService/Apply", data);
 }
 
-fn asks<T: Message + Default>(method: &str, json: &[u8]) {
-    let body = Body::new(Pieces([Bytes::copy_from_slice(json)].into()));
+fn check_json_request<T: Message + Default>(method: &str, json: &[u8]) {
+    let body = Body::new(FragmentedBody([Bytes::copy_from_slice(json)].into()));
     let request = Request::post(method).header("content-type", "application/json");
-    reads::<T>(request.body(body).expect("a request"));
+    check_transcoding::<T>(request.body(body).expect("a request"));
 }
 
-fn reads<T: Message + Default>(request: Request<Body>) {
-    let read = whole(transcode_request(request).into_body()).now_or_never();
-    match read.expect("nothing is waited for") {
+fn check_transcoding<T: Message + Default>(request: Request<Body>) {
+    let read = collect_body(transcode_request(request).into_body()).now_or_never();
+    match read.expect("the future is ready") {
         Ok(frame) => {
-            assert_eq!(complete(&frame), 1);
+            assert_eq!(count_messages(&frame), 1);
             T::decode(&frame[5..]).expect("a message");
         }
         Err(refusal) => {
             let field = refusal.message().split(':').next().unwrap_or_default();
-            names(field, &refusal);
-            refused(field, &refusal);
+            assert_names_field(field, &refusal);
+            assert_invalid_argument(field, &refusal);
         }
     }
 }
 
 const WATCH: &str = "/livechat.v1.VisitorService/WatchChat";
 
-/// What browsers can only put into the address of a stream is read or refused. No token in it counts but that of a chat, and nobody
-/// behind sees the address, who might write it down.
+/// Fuzzes the query string of a stream URL. Only chat tokens are accepted there. Inner services,
+/// which might log it, never see the query.
 pub fn address(data: &[u8]) {
     let asked = Request::get([WATCH.as_bytes(), b"?", data].concat());
     let Ok(asked) = asked.body(Body::empty()) else {
@@ -308,14 +308,14 @@ pub fn address(data: &[u8]) {
         assert_eq!(request.uri(), WATCH);
         let shown = request.headers().get("authorization");
         assert!(shown.is_none_or(|shown| shown.as_bytes().starts_with(b"Bearer mchat.")));
-        reads::<WatchChatRequest>(request);
+        check_transcoding::<WatchChatRequest>(request);
         ready(Ok::<Response<Body>, Infallible>(
             Status::aborted("it came so far").into_http(),
         ))
     });
     let mut web = WebLayer::new(&WebSettings::default(), None).layer(behind);
     let answer = web.call(asked).now_or_never();
-    let Ok(answer) = answer.expect("nothing is waited for");
+    let Ok(answer) = answer.expect("the future is ready");
     let status = answer.status();
     assert!(matches!(status.as_u16(), 400 | 409), "{status}");
 }

@@ -1,4 +1,4 @@
-//! What an organisation is made of: the file that people write, and the message that nodes take.
+//! Fuzzes the configuration file and the configuration message.
 
 use meridian_cli::error::CliError;
 use meridian_cli::output::encode_yaml;
@@ -12,13 +12,13 @@ use meridian_routing::invariants;
 use meridian_routing::state::State;
 use prost::Message as _;
 
-use crate::names;
+use crate::assert_names_field;
 
 /// A moment in 2026.
 const NOW: i64 = 1_784_000_000_000;
 
-/// The file that `meridian apply` reads. What is read is shown, by `meridian config show`, as a file that
-/// means the same.
+/// Fuzzes the file of `meridian apply`. For a valid file, `meridian config show` must print an
+/// equivalent one.
 pub fn config(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else {
         return;
@@ -26,11 +26,11 @@ pub fn config(data: &[u8]) {
     let file = match File::read("world.yaml", text) {
         Ok(file) => file,
         Err(CliError::Invalid { violations, .. }) => {
-            assert!(!violations.is_empty(), "refused, and nothing is wrong");
+            assert!(!violations.is_empty(), "rejected without a violation");
             for violation in &violations {
                 assert!(
                     violation.line.is_some() || !violation.field.is_empty(),
-                    "no place is named: {violation}"
+                    "the violation has no location: {violation}"
                 );
                 assert!(!violation.description.is_empty(), "{violation}");
             }
@@ -40,35 +40,36 @@ pub fn config(data: &[u8]) {
     };
     let _ = file.refuse_dangling(None);
     let shown = encode_yaml(&World::from(file.configuration.clone())).expect("it can be written");
-    // What goes without saying is not shown: nodes make the same of both.
+    // Defaults are omitted, so compare the resulting changes.
     let made = |file: &File| convert::changes_from_api(&file.configuration, NOW);
     match File::read("shown.yaml", &shown) {
         Ok(again) => assert_eq!(made(&again), made(&file), "shown as\n{shown}"),
-        Err(error) => panic!("what is shown is not read: {error:?}\n{shown}"),
+        Err(error) => panic!("the printed file does not parse: {error:?}\n{shown}"),
     }
     for schedule in &file.configuration.schedules {
-        calendar::read(schedule).expect("what is written well is read");
+        calendar::read(schedule).expect("a valid schedule parses");
     }
-    taken(&file.configuration);
+    check_configuration(&file.configuration);
 }
 
-/// The message that nodes take, from any caller.
+/// Fuzzes the configuration message of the API.
 pub fn api(data: &[u8]) {
     if let Ok(configuration) = proto::Configuration::decode(data) {
-        taken(&configuration);
+        check_configuration(&configuration);
     }
 }
 
-/// A node refuses it and names the field, or takes it; what it then shows can be put again and changes nothing.
-fn taken(configuration: &proto::Configuration) {
+/// Checks that a configuration is rejected with a field name, or is accepted and can be reapplied
+/// without changes.
+fn check_configuration(configuration: &proto::Configuration) {
     let changes = match convert::changes_from_api(configuration, NOW) {
         Ok(changes) => changes,
-        Err(Reject::Invalid { field, problem, .. }) => return names(&field, &problem),
+        Err(Reject::Invalid { field, problem, .. }) => return assert_names_field(&field, &problem),
         Err(other) => panic!("{other}"),
     };
     let command = Command::Configure(changes);
     if let Err(reject) = command.validate() {
-        return refused(&reject);
+        return check_rejection(&reject);
     }
     let mut state = State::default();
     let outcome = state.apply(&StampedCommand {
@@ -81,11 +82,11 @@ fn taken(configuration: &proto::Configuration) {
     });
     invariants::check(&state).unwrap_or_else(|broken| panic!("invariant {broken}"));
     if let Err(reject) = outcome.result {
-        return refused(&reject);
+        return check_rejection(&reject);
     }
-    planned(&state, configuration);
+    check_apply_plan(&state, configuration);
     let shown = convert::configuration_to_api(&state);
-    let again = convert::changes_from_api(&shown, NOW).expect("what is shown can be put");
+    let again = convert::changes_from_api(&shown, NOW).expect("the exported configuration is valid");
     for change in again {
         match change {
             ConfigChange::PutWorkspace(w) => assert_eq!(&w, state.workspace()),
@@ -102,15 +103,15 @@ fn taken(configuration: &proto::Configuration) {
     }
 }
 
-/// What an Apply would do is told before it is done: all of it to an empty state, and nothing to one that has it.
-fn planned(state: &State, configuration: &proto::Configuration) {
-    let ask = proto::ApplyRequest {
+/// Checks the plan of an Apply: every change for an empty state, and none for a configured one.
+fn check_apply_plan(state: &State, configuration: &proto::Configuration) {
+    let request = proto::ApplyRequest {
         put: Some(configuration.clone()),
         ..Default::default()
     };
-    let first = ApplyPlan::from_request(&State::default(), &ask, NOW).expect("it was carried out");
+    let first = ApplyPlan::from_request(&State::default(), &request, NOW).expect("the configuration was accepted");
     assert_eq!(first.has_changes, !first.diff.is_empty());
-    let again = ApplyPlan::from_request(state, &ask, NOW).expect("it can be put again");
+    let again = ApplyPlan::from_request(state, &request, NOW).expect("it can be put again");
     assert!(!again.has_changes && again.diff.is_empty(), "{:?}", again.diff);
     let nothing = proto::ApplyRequest {
         put: Some(proto::Configuration::default()),
@@ -122,8 +123,8 @@ fn planned(state: &State, configuration: &proto::Configuration) {
     }
 }
 
-fn refused(reject: &Reject) {
+fn check_rejection(reject: &Reject) {
     if let Reject::Invalid { field, .. } | Reject::Unknown { field, .. } = reject {
-        names(field, reject);
+        assert_names_field(field, reject);
     }
 }

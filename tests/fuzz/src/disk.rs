@@ -1,4 +1,4 @@
-//! What is read from the disk: sealed records, the log, the files beside it, and files of snapshots and backups.
+//! Fuzzes data on disk: sealed records, the log, metadata files, snapshots and backups.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use openraft::storage::RaftLogStorage as _;
 use prost::Message as _;
 use tempfile::TempDir;
 
-use crate::names;
-use crate::source::Source;
+use crate::assert_names_field;
+use crate::source::FuzzInput;
 
 const GROUP: u32 = 1;
 
-/// Seals a payload, and takes the envelope back as it is and with a byte changed.
-fn sealed(key: &[u8], payload: &[u8], source: &mut Source<'_>) {
+/// Checks that a sealed record opens, and that corruption and truncation are detected.
+fn check_sealed_record(key: &[u8], payload: &[u8], source: &mut FuzzInput<'_>) {
     let place = || "here".to_owned();
     let whole = record::seal(key, payload);
     assert_eq!(record::unseal(key, &whole, place).ok(), Some(payload));
@@ -38,11 +38,12 @@ fn sealed(key: &[u8], payload: &[u8], source: &mut Source<'_>) {
     }
     let cut = &whole[..source.below(whole.len())];
     assert!(record::unseal(key, cut, place).is_err());
-    // What never was an envelope.
+    // Arbitrary bytes must not cause a panic.
     let _ = record::unseal(key, payload, place);
 }
 
-/// One database in memory for all inputs of a thread: a directory for each would cost more than all the rest.
+/// Opens the in-memory database that a thread reuses. A directory per input would dominate the run
+/// time.
 fn database() -> (Arc<Db>, TempDir) {
     let dir = TempDir::new().expect("a directory");
     let db = Db::open(&MemoryStorage::new(), dir.path()).expect("a database");
@@ -53,20 +54,20 @@ thread_local! {
     static DATABASE: (Arc<Db>, TempDir) = database();
 }
 
-/// Sealed records, and a log in which entries are missing, damaged, out of order, or none.
+/// Fuzzes sealed records and a log with missing, corrupt, reordered or invalid entries.
 pub fn log(data: &[u8]) {
-    let mut source = Source::new(data);
+    let mut source = FuzzInput::new(data);
     let key = source.bytes(16);
     let payload = source.bytes(64);
-    sealed(key, payload, &mut source);
+    check_sealed_record(key, payload, &mut source);
     DATABASE.with(|(db, _)| {
         read_log(db, &mut source);
-        // Memory keeps what a crash would take until it is synced.
+        // Sync to free the unsynced writes that `Memory` retains.
         db.sync_blocking().expect("memory syncs");
     });
 }
 
-fn index(source: &mut Source<'_>) -> u64 {
+fn gen_index(source: &mut FuzzInput<'_>) -> u64 {
     match source.below(8) {
         7 => u64::MAX - source.below(3) as u64,
         6 => source.u64(),
@@ -74,7 +75,7 @@ fn index(source: &mut Source<'_>) -> u64 {
     }
 }
 
-fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
+fn read_log(db: &Arc<Db>, source: &mut FuzzInput<'_>) {
     let mut batch = Batch::default();
     batch.delete_range(keys::LOG, keys::log(GROUP, 0), keys::log_end(GROUP));
     for meta in [MetaKey::Purged, MetaKey::Trimmed, MetaKey::Vote] {
@@ -88,24 +89,24 @@ fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
                 let term = source.below(3) as u64;
                 let id = pb::LogId {
                     term,
-                    index: index(source),
+                    index: gen_index(source),
                 };
                 db.put_meta(&mut batch, GROUP, meta, &id);
             }
             _ => batch.delete(keys::META, meta.key(GROUP)),
         }
     }
-    let from = index(source);
+    let from = gen_index(source);
     for n in 0..source.below(12) as u64 {
-        // Mostly one after the other.
+        // Indexes are usually consecutive.
         let at = match source.once_in(8) {
-            true => index(source),
+            true => gen_index(source),
             false => from.wrapping_add(n),
         };
         let key = keys::log(GROUP, at);
         let payload = match source.below(8) {
             7 => source.bytes(48).to_vec(),
-            kind => entry(at, kind, source).encode_to_vec(),
+            kind => gen_entry(at, kind, source).encode_to_vec(),
         };
         let mut value = record::seal(&key, &payload);
         if source.once_in(16) {
@@ -114,19 +115,19 @@ fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
         }
         batch.put(keys::LOG, key, value);
     }
-    db.write(batch).expect("memory takes it");
+    db.write(batch).expect("the write succeeds");
 
     let applied = source.once_in(2).then(|| {
         let term = source.below(3) as u64;
-        let index = index(source);
+        let index = gen_index(source);
         convert::decode_log_id(&pb::LogId { term, index })
     });
     let mut log = LogStore::new(db.clone(), GROUP);
     let checked = log.check_integrity(applied);
     if let Err(error) = &checked {
-        placed(error);
+        assert_has_location(error);
     }
-    let (from, to) = (index(source), index(source));
+    let (from, to) = (gen_index(source), gen_index(source));
     let mut seen = None;
     let visited = log.visit_entries(from, to, &mut |entry, bytes| {
         let at = entry.log_id.index;
@@ -135,7 +136,7 @@ fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
         seen = Some(at);
         true
     });
-    // A log found whole at start reads back later, but for what is kept for the past alone.
+    // A log that passed the startup check is readable, except for entries retained only for replay.
     if let (Ok(_), Err(error)) = (&checked, &visited) {
         let state = block_on(log.get_log_state()).expect("a checked log has an end");
         let purged = state.last_purged_log_id;
@@ -149,24 +150,24 @@ fn read_log(db: &Arc<Db>, source: &mut Source<'_>) {
     let _ = (block_on(log.get_log_state()), log.trimmed());
     let _ = block_on(log.read_vote());
     let _ = block_on(log.read_committed());
-    let _ = log.keep_after(index(source));
+    let _ = log.keep_after(gen_index(source));
     let purged = pb::LogId {
         term: 1,
-        index: index(source),
+        index: gen_index(source),
     };
     let _ = block_on(log.purge(convert::decode_log_id(&purged)));
 }
 
-fn entry(at: u64, kind: usize, source: &mut Source<'_>) -> pb::Entry {
+fn gen_entry(at: u64, kind: usize, source: &mut FuzzInput<'_>) -> pb::Entry {
     use pb::entry::Payload;
     let payload = match kind {
         0 => Payload::Blank(pb::Blank {}),
         1 => Payload::Membership(pb::Membership {
-            voters: source.some(2, |s| pb::VoterSet {
-                ids: s.some(3, |s| s.below(4) as u64),
+            voters: source.vec_of(2, |s| pb::VoterSet {
+                ids: s.vec_of(3, |s| s.below(4) as u64),
             }),
             nodes: source
-                .some(4, |s| (s.below(4) as u64, pb::Node::default()))
+                .vec_of(4, |s| (s.below(4) as u64, pb::Node::default()))
                 .into_iter()
                 .collect(),
         }),
@@ -181,18 +182,18 @@ fn entry(at: u64, kind: usize, source: &mut Source<'_>) -> pb::Entry {
     }
 }
 
-/// A database in memory, and what its directory says of it.
-struct Owned {
+/// An in-memory database and its metadata files.
+struct DirectoryFixture {
     storage: MemoryStorage,
     dir: TempDir,
-    /// By name, as they were written.
+    /// The name and original content of each file.
     files: [(&'static str, Vec<u8>); 2],
 }
 
-impl Owned {
+impl DirectoryFixture {
     fn new() -> Self {
         let (storage, dir) = (MemoryStorage::new(), TempDir::new().expect("a directory"));
-        enter(&storage, dir.path()).expect("a new directory");
+        open_directory(&storage, dir.path()).expect("a new directory");
         let read = |name| std::fs::read(dir.path().join(name)).expect("a file");
         let files = ["IDENTITY", "synced"].map(|name| (name, read(name)));
         Self {
@@ -203,8 +204,8 @@ impl Owned {
     }
 }
 
-/// Opens a directory as a node does that starts.
-fn enter(storage: &MemoryStorage, dir: &Path) -> Result<(), StorageError> {
+/// Opens a directory as a starting node does.
+fn open_directory(storage: &MemoryStorage, dir: &Path) -> Result<(), StorageError> {
     let mine = pb::Identity {
         cluster_id: "chat".to_owned(),
         node_id: 1,
@@ -215,11 +216,11 @@ fn enter(storage: &MemoryStorage, dir: &Path) -> Result<(), StorageError> {
 }
 
 thread_local! {
-    static OWNED: Owned = Owned::new();
+    static OWNED: DirectoryFixture = DirectoryFixture::new();
 }
 
-/// The files that say whose a database is and how far it is on disk, sealed or not: a node that they let in is let in again, and one
-/// that they refuse is told of the directory.
+/// Fuzzes the `IDENTITY` and `synced` files. A directory that opens once opens again, and errors
+/// name the directory.
 pub fn directory(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else {
         return;
@@ -232,24 +233,24 @@ pub fn directory(data: &[u8]) {
             _ => data.to_vec(),
         };
         std::fs::write(dir.join(name), bytes).expect("a file");
-        match enter(&owned.storage, dir) {
-            Ok(()) => enter(&owned.storage, dir).expect("as before"),
+        match open_directory(&owned.storage, dir) {
+            Ok(()) => open_directory(&owned.storage, dir).expect("as before"),
             Err(error) => {
-                let told = error.to_string();
-                assert!(told.contains(&dir.display().to_string()), "{told}");
+                let message = error.to_string();
+                assert!(message.contains(&dir.display().to_string()), "{message}");
             }
         }
         std::fs::write(dir.join(name), whole).expect("a file");
     });
 }
 
-/// An error of the store says where.
-fn placed(error: &StorageError) {
+/// Asserts that a storage error names a location.
+fn assert_has_location(error: &StorageError) {
     match error {
         StorageError::Corrupt { place, .. } | StorageError::NewerFormat { place, .. } => {
-            names(place, error);
+            assert_names_field(place, error);
         }
-        StorageError::CorruptSnapshot { what, .. } => names(what, error),
+        StorageError::CorruptSnapshot { what, .. } => assert_names_field(what, error),
         _ => {}
     }
 }
@@ -258,7 +259,8 @@ thread_local! {
     static FILES: TempDir = TempDir::new().expect("a directory");
 }
 
-/// Snapshot files and backups: any bytes; frames that are sound one by one; and files as the program writes them.
+/// Fuzzes snapshots and backups with arbitrary bytes, individually valid frames, and files from the
+/// real writer.
 pub fn snapshot(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else {
         return;
@@ -267,23 +269,23 @@ pub fn snapshot(data: &[u8]) {
         0 => {
             let path = dir.path().join("any");
             std::fs::write(&path, data).expect("a file");
-            read(&path);
+            read_snapshot(&path);
         }
         1 => {
             let path = dir.path().join("framed");
-            std::fs::write(&path, framed(&mut Source::new(data))).expect("a file");
-            read(&path);
+            std::fs::write(&path, gen_frames(&mut FuzzInput::new(data))).expect("a file");
+            read_snapshot(&path);
         }
-        _ => written(dir.path(), &mut Source::new(data)),
+        _ => check_snapshot_round_trip(dir.path(), &mut FuzzInput::new(data)),
     });
 }
 
-/// Whatever the file is, it is read to its end or refused; its length bounds what is kept of it.
-fn read(path: &Path) -> Option<Vec<(i32, pb::KeyValue)>> {
+/// Reads a file to its end, or returns `None` if it is rejected. Its length bounds the memory used.
+fn read_snapshot(path: &Path) -> Option<Vec<(i32, pb::KeyValue)>> {
     let file = match SnapshotFile::open(path) {
         Ok(file) => file,
         Err(error) => {
-            placed(&error);
+            assert_has_location(&error);
             assert!(VerifiedBackup::open(path).is_err());
             return None;
         }
@@ -298,26 +300,26 @@ fn read(path: &Path) -> Option<Vec<(i32, pb::KeyValue)>> {
     match VerifiedBackup::open(path) {
         Ok(sound) => {
             assert!(whole.is_ok() && sound.header().backup.is_some());
-            let (_, state): (Vec<_>, Vec<_>) = parted(&records);
+            let (_, state): (Vec<_>, Vec<_>) = split_by_family(&records);
             assert!(state.iter().all(|(_, value)| entity::decode(value).is_ok()));
         }
-        Err(RestoreError::Storage(error)) => placed(&error),
+        Err(RestoreError::Storage(error)) => assert_has_location(&error),
         Err(error) => assert!(
             error.to_string().contains(&path.display().to_string()),
             "{error}"
         ),
     }
     if let Err(error) = whole {
-        placed(&error);
+        assert_has_location(&error);
         return None;
     }
     Some(records)
 }
 
-type Record = (Vec<u8>, Vec<u8>);
+type KeyValueBytes = (Vec<u8>, Vec<u8>);
 
-/// The history's records, and the state's.
-fn parted(records: &[(i32, pb::KeyValue)]) -> (Vec<Record>, Vec<Record>) {
+/// Splits records into history and state.
+fn split_by_family(records: &[(i32, pb::KeyValue)]) -> (Vec<KeyValueBytes>, Vec<KeyValueBytes>) {
     let of = |wanted: bool| {
         let of = records.iter();
         let of = of.filter(|(family, _)| (*family == pb::Family::State as i32) == wanted);
@@ -326,8 +328,8 @@ fn parted(records: &[(i32, pb::KeyValue)]) -> (Vec<Record>, Vec<Record>) {
     (of(false), of(true))
 }
 
-/// Frames whose checksums hold, in an order of the fuzzer's.
-fn framed(source: &mut Source<'_>) -> Vec<u8> {
+/// Generates frames with valid checksums in arbitrary order.
+fn gen_frames(source: &mut FuzzInput<'_>) -> Vec<u8> {
     let mut file = b"MRDNSNAP\x01".to_vec();
     let mut count = 0;
     for n in 0..1 + source.below(6) {
@@ -342,7 +344,7 @@ fn framed(source: &mut Source<'_>) -> Vec<u8> {
             2 if source.once_in(2) => {
                 let records = pb::SnapshotRecords {
                     family: source.below(4) as i32,
-                    records: source.some(4, |s| pb::KeyValue {
+                    records: source.vec_of(4, |s| pb::KeyValue {
                         key: s.bytes(8).to_vec(),
                         value: s.bytes(32).to_vec(),
                     }),
@@ -369,14 +371,15 @@ fn framed(source: &mut Source<'_>) -> Vec<u8> {
     file
 }
 
-/// What the program writes reads back as the same; a backup is whole exactly when every part of its state is one.
-fn written(dir: &Path, source: &mut Source<'_>) {
-    let mut records = source.some(8, |s| {
-        let family = s.of(&[pb::Family::State, pb::Family::History]);
+/// Checks that a written file round-trips. A backup is valid exactly if all its state entities
+/// decode.
+fn check_snapshot_round_trip(dir: &Path, source: &mut FuzzInput<'_>) {
+    let mut records = source.vec_of(8, |s| {
+        let family = s.choose(&[pb::Family::State, pb::Family::History]);
         (family, s.bytes(8).to_vec(), s.bytes(64).to_vec())
     });
     records.sort_by_key(|(family, ..)| *family as i32);
-    let state: Vec<Record> = records
+    let state: Vec<KeyValueBytes> = records
         .iter()
         .filter(|(family, ..)| *family == pb::Family::State)
         .map(|(_, key, value)| (key.clone(), value.clone()))
@@ -396,13 +399,13 @@ fn written(dir: &Path, source: &mut Source<'_>) {
     }
     let file = writer.finish().expect("a whole file");
     assert_eq!(file.header(), &header);
-    let back = read(&target).expect("what is written is read");
+    let back = read_snapshot(&target).expect("the written file is readable");
     let back: Vec<_> = back.into_iter().map(|(f, r)| (f, r.key, r.value)).collect();
     let same = records.into_iter().map(|(f, k, v)| (f as i32, k, v));
     assert_eq!(back, same.collect::<Vec<_>>());
     let good = state.iter().all(|(_, value)| entity::decode(value).is_ok());
     assert_eq!(VerifiedBackup::open(&target).is_ok(), good);
-    // A file cut short or changed anywhere is no whole file.
+    // Any truncation or bit flip must be detected.
     let mut bytes = std::fs::read(&target).expect("the file");
     let at = source.below(bytes.len());
     match source.once_in(2) {
@@ -411,6 +414,6 @@ fn written(dir: &Path, source: &mut Source<'_>) {
     }
     let damaged = dir.join("damaged");
     std::fs::write(&damaged, bytes).expect("a file");
-    assert!(read(&damaged).is_none(), "damage at {at} goes unnoticed");
+    assert!(read_snapshot(&damaged).is_none(), "damage at {at} goes unnoticed");
     assert!(ensure_empty(dir).is_err());
 }

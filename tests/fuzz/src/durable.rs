@@ -1,4 +1,4 @@
-//! Commands, replies, parts of the state and the history, as they stand on disk and travel between nodes.
+//! Fuzzes the encodings of commands, replies, state entities and history records.
 
 use std::convert::identity;
 
@@ -6,16 +6,16 @@ use meridian_node::convert::{CodecError, command as commands, entity, history};
 use meridian_routing::effect::Reject;
 use meridian_routing::version::ConfigVersion;
 
-use crate::names;
+use crate::assert_names_field;
 
-fn told(error: &CodecError) {
+fn check_decode_error(error: &CodecError) {
     match error {
-        CodecError::Decode { what, .. } | CodecError::Missing(what) => names(what, error),
+        CodecError::Decode { what, .. } | CodecError::Missing(what) => assert_names_field(what, error),
         CodecError::Newer { found, known } => assert!(found > known || *found == 0, "{error}"),
     }
 }
 
-/// Commands of the log, and what they were answered.
+/// Fuzzes log commands and their replies.
 pub fn command(data: &[u8]) {
     match commands::decode(7, data) {
         Ok((stamped, traced)) => {
@@ -27,9 +27,9 @@ pub fn command(data: &[u8]) {
             let bytes = commands::encode(stamped.at, &request, actor, &traced, &stamped.command);
             let again = commands::decode(7, &bytes);
             assert_eq!(again, Ok((stamped.clone(), traced.clone())));
-            // What a follower can read, a leader can stamp.
-            let now = commands::stamp(data, 5, identity).expect("what is read can be stamped");
-            let (later, trace) = commands::decode(7, &now).expect("what is stamped is read");
+            // A leader can stamp any command that a follower can decode.
+            let now = commands::stamp(data, 5, identity).expect("a valid command can be stamped");
+            let (later, trace) = commands::decode(7, &now).expect("a stamped command decodes");
             assert_eq!((later.at, &trace), (5, &traced));
             assert_eq!(
                 (later.command, later.actor),
@@ -38,14 +38,14 @@ pub fn command(data: &[u8]) {
             if let Err(reject) = stamped.command.validate()
                 && let Reject::Invalid { field, .. } | Reject::Unknown { field, .. } = &reject
             {
-                names(field, &reject);
+                assert_names_field(field, &reject);
             }
         }
         Err(error) => {
-            told(&error);
+            check_decode_error(&error);
             assert!(
                 commands::stamp(data, 5, identity).is_err(),
-                "nobody could apply it: {error}"
+                "an undecodable command was stamped: {error}"
             );
         }
     }
@@ -54,15 +54,15 @@ pub fn command(data: &[u8]) {
             let bytes = commands::encode_reply(&reply);
             assert_eq!(commands::decode_reply(&bytes), Ok(reply));
         }
-        Err(error) => told(&error),
+        Err(error) => check_decode_error(&error),
     }
 }
 
-/// Parts of the state, closed chats, versions of the configuration, records of the audit, and foundings.
+/// Fuzzes state entities, closed chats, configuration versions, audit records and cluster origins.
 pub fn state(data: &[u8]) {
     match entity::decode(data) {
         Ok(part) => assert_eq!(entity::decode(&entity::encode(&part)), Ok(part)),
-        Err(error) => told(&error),
+        Err(error) => check_decode_error(&error),
     }
     match history::decode_chat(data) {
         Ok(chat) => {
@@ -70,14 +70,14 @@ pub fn state(data: &[u8]) {
             assert_eq!(key, history::chat_key(&chat.id));
             assert_eq!(history::decode_chat(&bytes), Ok(chat));
         }
-        Err(error) => told(&error),
+        Err(error) => check_decode_error(&error),
     }
     match history::decode_version(data) {
         Ok((head, _)) => {
             let entries = history::encode_version(&head);
             assert_eq!(history::decode_version(&entries[0].1), Ok((head, 0)));
         }
-        Err(error) => told(&error),
+        Err(error) => check_decode_error(&error),
     }
     match history::decode_change(data) {
         Ok(change) => {
@@ -91,7 +91,7 @@ pub fn state(data: &[u8]) {
             let entries = history::encode_version(&version);
             assert_eq!(history::decode_change(&entries[1].1), Ok(change));
         }
-        Err(error) => told(&error),
+        Err(error) => check_decode_error(&error),
     }
     match history::decode_record(data) {
         Ok(record) => {
@@ -99,13 +99,13 @@ pub fn state(data: &[u8]) {
             assert_eq!(key, history::record_key(record.number));
             assert_eq!(history::decode_record(&bytes), Ok(record));
         }
-        Err(error) => told(&error),
+        Err(error) => check_decode_error(&error),
     }
     match history::decode_cluster_origin(data) {
         Ok(founding) => {
             let (_, bytes) = history::encode_cluster_origin(1, &founding);
             assert_eq!(history::decode_cluster_origin(&bytes), Ok(founding));
         }
-        Err(error) => told(&error),
+        Err(error) => check_decode_error(&error),
     }
 }

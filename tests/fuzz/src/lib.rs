@@ -1,10 +1,13 @@
-//! What must hold of every reader of bytes and text, whatever it is given: it does not panic, it comes to an end in time
-//! and memory that the input accounts for, it names what is wrong, and what it read it can write and read again as the
-//! same.
+//! Fuzz targets for every parser. For any input, a parser must:
 //!
-//! A target is a function of bytes that panics when one of these is broken. `libfuzzer/` makes a program of each, which
-//! looks for inputs by the code they reach (`make fuzz`); the tests of this package give the same functions the saved
-//! corpus and a few thousand fresh inputs, with no tool beside cargo.
+//! - not panic
+//! - use time and memory bounded by the input
+//! - name the problem in its errors
+//! - round-trip the values it accepts
+//!
+//! A target takes bytes and panics on a violation. `libfuzzer/` builds a coverage-guided fuzzer for
+//! each (`make fuzz`). This package's tests run the targets on the saved corpus and random
+//! mutations, with only cargo.
 
 mod access;
 mod apply;
@@ -13,7 +16,7 @@ mod clients;
 mod configuration;
 mod disk;
 mod durable;
-mod objects;
+mod generators;
 mod raft;
 mod source;
 mod words;
@@ -28,11 +31,11 @@ pub use durable::{command, state};
 pub use raft::{handed, raft, transfer};
 pub use words::words;
 
-/// A function of bytes that panics where a promise is broken, and its name.
-pub type Target = (&'static str, fn(&[u8]));
+/// A name and a function that panics if the input violates an invariant.
+pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// Every target, by name.
-pub const TARGETS: [Target; 23] = [
+pub const TARGETS: [FuzzTarget; 23] = [
     ("address", address),
     ("api", api),
     ("apply", apply),
@@ -58,7 +61,7 @@ pub const TARGETS: [Target; 23] = [
     ("words", words),
 ];
 
-/// An error must say what it is about.
-fn names(field: &str, error: &impl std::fmt::Display) {
+/// Asserts that an error names a field.
+fn assert_names_field(field: &str, error: &impl std::fmt::Display) {
     assert!(!field.is_empty(), "no field is named: {error}");
 }

@@ -1,4 +1,4 @@
-//! What nodes say to each other about the log and for their clients, and what they keep of it.
+//! Fuzzes peer messages: Raft RPCs, forwarded requests and snapshot transfers.
 
 use std::sync::Arc;
 
@@ -18,11 +18,11 @@ use prost::Message;
 use tonic::Code;
 
 use crate::durable::command;
-use crate::names;
-use crate::source::Source;
+use crate::assert_names_field;
+use crate::source::FuzzInput;
 
-/// Reads a message, writes it, reads it again: both writings must be the same.
-fn there_and_back<M, T>(
+/// Checks that decoding and encoding a message twice gives the same result both times.
+fn check_round_trip<M, T>(
     data: &[u8],
     read: impl Fn(M) -> Result<T, convert::MalformedMessage>,
     write: impl Fn(T) -> M,
@@ -35,56 +35,56 @@ fn there_and_back<M, T>(
     match read(message) {
         Ok(first) => {
             let written = write(first);
-            let again = M::decode(&written.encode_to_vec()[..]).expect("what is written decodes");
-            let again = read(again).unwrap_or_else(|e| panic!("what is written is read: {e}"));
+            let again = M::decode(&written.encode_to_vec()[..]).expect("the encoded message decodes");
+            let again = read(again).unwrap_or_else(|e| panic!("the encoded message is malformed: {e}"));
             assert!(
                 write(again) == written,
-                "it is written, read, and then written otherwise"
+                "the message does not round-trip"
             );
         }
-        Err(error) => names(&error.0, &error),
+        Err(error) => assert_names_field(&error.0, &error),
     }
 }
 
-/// Votes, appends, hand-overs of leadership, entries, memberships and headers of snapshots.
+/// Fuzzes votes, appends, leadership transfers, entries, memberships and snapshot headers.
 pub fn raft(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else {
         return;
     };
     match kind % 9 {
-        0 => there_and_back(data, wire::decode_append, |r| wire::encode_append(None, r)),
-        1 => there_and_back(
+        0 => check_round_trip(data, wire::decode_append, |r| wire::encode_append(None, r)),
+        1 => check_round_trip(
             data,
             |m: peer::AppendReply| wire::decode_append_reply(&m),
             wire::encode_append_reply,
         ),
-        2 => there_and_back(
+        2 => check_round_trip(
             data,
             |m: peer::VoteRequest| wire::decode_vote_request(&m),
             |r| wire::encode_vote_request(None, &r),
         ),
-        3 => there_and_back(
+        3 => check_round_trip(
             data,
             |m: peer::VoteReply| wire::decode_vote_reply(&m),
             |r| wire::encode_vote_reply(&r, None, 0),
         ),
-        4 => there_and_back(
+        4 => check_round_trip(
             data,
             |m: peer::TransferLeaderRequest| wire::decode_transfer(&m),
             |r| wire::encode_transfer(None, &r),
         ),
-        5 => there_and_back(
+        5 => check_round_trip(
             data,
             |m: peer::TransferLeaderReply| wire::decode_transfer_reply(&m),
             wire::encode_transfer_reply,
         ),
-        6 => there_and_back(data, convert::decode_entry, convert::encode_entry),
-        7 => there_and_back(
+        6 => check_round_trip(data, convert::decode_entry, convert::encode_entry),
+        7 => check_round_trip(
             data,
             |m: log::StoredMembership| convert::decode_stored_membership(Some(m)),
             |m| convert::encode_stored_membership(&m),
         ),
-        _ => there_and_back(data, convert::decode_snapshot_meta, |m| convert::encode_snapshot_meta(1, &m)),
+        _ => check_round_trip(data, convert::decode_snapshot_meta, |m| convert::encode_snapshot_meta(1, &m)),
     }
     if let Ok(message) = peer::AppendRequest::decode(data)
         && let Ok(request) = wire::decode_append(message)
@@ -103,7 +103,7 @@ pub fn raft(data: &[u8]) {
 }
 
 thread_local! {
-    /// A node in its first moments: it reads what is handed to it, and can do nothing of it yet.
+    /// A starting node, which decodes forwarded requests but cannot execute them yet.
     static STARTING: ForwardHandler = {
         let delivery = Arc::new(Subscriptions::default());
         let (_, state, progress) = RoutingStateMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
@@ -115,12 +115,12 @@ thread_local! {
     };
 }
 
-/// What another node hands on for a client: what is no request is refused as that, and a command among them is read as the log
-/// has it.
+/// Fuzzes forwarded requests. Malformed ones are rejected as invalid, and commands are decoded as
+/// in the log.
 pub fn handed(data: &[u8]) {
-    let told = STARTING.with(|node| node.forward(0, 2, data.to_vec()).now_or_never());
-    let told = told.expect("nothing is waited for");
-    let refusal = told.expect_err("it belongs to no cluster yet");
+    let result = STARTING.with(|node| node.forward(0, 2, data.to_vec()).now_or_never());
+    let result = result.expect("the future is ready");
+    let refusal = result.expect_err("it belongs to no cluster yet");
     let request = peer::Handed::decode(data).ok().and_then(|h| h.request);
     let expected = match request {
         Some(_) => Code::Unavailable,
@@ -132,11 +132,11 @@ pub fn handed(data: &[u8]) {
     }
 }
 
-/// A snapshot that another node sends in chunks, some of which are damaged, out of place, doubled, left out, sent again from an
-/// earlier one on, or no chunks at all: it arrives as it was sent, or not.
+/// Fuzzes snapshot transfer with corrupt, reordered, duplicated, missing and unexpected chunks. The
+/// snapshot arrives intact or not at all.
 pub fn transfer(data: &[u8]) {
     use peer::snapshot_request::Part;
-    let mut source = Source::new(data);
+    let mut source = FuzzInput::new(data);
     let content = source.bytes(256);
     let mut pieces = Vec::new();
     let mut offset = 0;
@@ -159,7 +159,7 @@ pub fn transfer(data: &[u8]) {
             1 => pieces.insert(to, pieces[at].clone()),
             2 => pieces[at].offset |= 1 << 40,
             3 => pieces.truncate(at + 1),
-            // Sent again from there, as by somebody who goes on after a break.
+            // Resend from this chunk, as a resuming sender would.
             4 => pieces.extend_from_within(at..),
             5 => pieces[at].data[0] ^= 1,
             6 if pieces.len() > 1 => drop(pieces.remove(at)),
@@ -181,9 +181,9 @@ pub fn transfer(data: &[u8]) {
     let received = taken.and_then(|()| transfer.finish());
     assert!(
         file.len() as u64 <= length,
-        "more is kept than was announced"
+        "more bytes were stored than announced"
     );
-    assert!(content.starts_with(&file), "what is kept is what was sent");
+    assert!(content.starts_with(&file), "the stored bytes differ from those sent");
     match received {
         Ok(()) => assert_eq!(file.len() as u64, length),
         Err(status) => {

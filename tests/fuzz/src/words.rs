@@ -1,4 +1,4 @@
-//! What people and browsers write in a few words: language tags, lengths of time, and zones.
+//! Fuzzes short text values: language tags, durations and time zones.
 
 use meridian_cli::time;
 use meridian_language::{canonical, cldr_distance, distance, spoken, visitor_languages, wanted};
@@ -6,22 +6,22 @@ use meridian_node::convert::api;
 use meridian_routing::effect::Reject;
 use meridian_routing::limits;
 
-use crate::names;
+use crate::assert_names_field;
 
-/// Language tags, lists of them as browsers send them, lengths of time, and zones.
+/// Fuzzes language tags, `Accept-Language` lists, durations and time zones.
 pub fn words(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else {
         return;
     };
-    tags(text);
-    apart(text);
-    lists(text);
-    lengths(text);
-    zones(text);
+    check_language_tag(text);
+    check_language_distance(text);
+    check_accept_language(text);
+    check_duration(text);
+    check_zone(text);
 }
 
-/// A zone is found by its name however that is cased, and is refused with its name otherwise.
-fn zones(text: &str) {
+/// Checks that zone lookup ignores case and that errors quote the name.
+fn check_zone(text: &str) {
     match meridian_calendar::zone(text) {
         Ok(zone) => assert!(
             zone.iana_name()
@@ -31,7 +31,7 @@ fn zones(text: &str) {
     }
 }
 
-fn tags(text: &str) {
+fn check_language_tag(text: &str) {
     let Ok(tag) = canonical(text) else {
         assert!(
             spoken(text).is_err() && wanted(text).is_err(),
@@ -49,8 +49,8 @@ fn tags(text: &str) {
     }
 }
 
-/// How far the second of two tags is from the first, by our tables and by CLDR's own procedure.
-fn apart(text: &str) {
+/// Checks that our tables and CLDR's algorithm give the same distance between two tags.
+fn check_language_distance(text: &str) {
     let pair = text.split_once(' ');
     let pair = pair.and_then(|(a, b)| Some((wanted(a).ok()?, spoken(b).ok()?)));
     if let Some((asked, variety)) = pair
@@ -60,7 +60,7 @@ fn apart(text: &str) {
     }
 }
 
-fn lists(text: &str) {
+fn check_accept_language(text: &str) {
     let list = visitor_languages(text);
     assert!(list.len() <= 8);
     assert!(list.is_sorted_by(|a, b| a.1 >= b.1), "{list:?}");
@@ -72,13 +72,13 @@ fn lists(text: &str) {
             let most = limits::LANGUAGE_WEIGHT_MAX;
             assert!(languages.iter().all(|w| (100..=most).contains(&w.weight)));
         }
-        Err(Reject::Invalid { field, problem, .. }) => names(&field, &problem),
-        // Without an Accept-Language a list must be given, which is the core's to say.
+        Err(Reject::Invalid { field, problem, .. }) => assert_names_field(&field, &problem),
+        // A missing language list is rejected later, by the routing core.
         Err(other) => panic!("{other}"),
     }
 }
 
-fn lengths(text: &str) {
+fn check_duration(text: &str) {
     let Ok(millis) = time::parse_millis(text) else {
         assert!(time::parse_timeout(text).is_err());
         return;

@@ -1,4 +1,5 @@
-//! The saved corpus, and fresh inputs made from it: what a fuzzer would do first, on a stable compiler and in seconds.
+//! Runs every target on the saved corpus and random mutations of it, in seconds and on a stable
+//! compiler.
 
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -8,11 +9,11 @@ use meridian_fuzz::TARGETS;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-/// Most fresh inputs a target is given, and for how long at most.
-const FRESH: usize = 20_000;
-const FRESH_FOR: Duration = Duration::from_secs(2);
-/// An input that takes so long has no end, however busy the machine is.
-const ENDLESS: Duration = Duration::from_secs(60);
+/// Limits on the number of mutated inputs per target and the time spent on them.
+const MUTATIONS_MAX: usize = 20_000;
+const MUTATION_TIME: Duration = Duration::from_secs(2);
+/// An input that takes this long counts as a hang, even on a busy machine.
+const HANG_TIMEOUT: Duration = Duration::from_secs(60);
 const BYTES_MAX: usize = 4_096;
 
 fn saved(target: &str) -> Vec<Vec<u8>> {
@@ -28,8 +29,8 @@ fn saved(target: &str) -> Vec<Vec<u8>> {
     paths.into_iter().map(read).collect()
 }
 
-/// A saved input with a few changes, or bytes of chance.
-fn fresh(rng: &mut ChaCha8Rng, saved: &[Vec<u8>]) -> Vec<u8> {
+/// Returns a mutated corpus input or random bytes.
+fn mutate_input(rng: &mut ChaCha8Rng, saved: &[Vec<u8>]) -> Vec<u8> {
     let any = |rng: &mut ChaCha8Rng, most: usize| {
         let length = rng.random_range(0..=most);
         (0..length).map(|_| rng.random()).collect::<Vec<u8>>()
@@ -62,8 +63,7 @@ fn fresh(rng: &mut ChaCha8Rng, saved: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
-/// Runs one target in a thread of its own, so that one without an end is found out, and tells of the input by which it
-/// broke.
+/// Runs one target on a separate thread to detect hangs. Saves the input that fails.
 fn hold(name: &'static str) {
     let run = TARGETS.iter().find(|(known, _)| *known == name);
     let run = run.map(|(_, run)| *run).expect("a target of that name");
@@ -86,21 +86,21 @@ fn hold(name: &'static str) {
     loop {
         let input = match inputs.next() {
             Some(input) => input,
-            None if count < FRESH && began.elapsed() < FRESH_FOR => {
+            None if count < MUTATIONS_MAX && began.elapsed() < MUTATION_TIME => {
                 count += 1;
-                fresh(&mut rng, &saved)
+                mutate_input(&mut rng, &saved)
             }
             None => break,
         };
-        let told = give.send(input.clone()).is_ok();
-        let how = match told.then(|| finished.recv_timeout(ENDLESS)) {
+        let sent = give.send(input.clone()).is_ok();
+        let how = match sent.then(|| finished.recv_timeout(HANG_TIMEOUT)) {
             Some(Ok(())) => continue,
-            Some(Err(RecvTimeoutError::Timeout)) => "did not come to an end",
-            Some(Err(RecvTimeoutError::Disconnected)) | None => "broke",
+            Some(Err(RecvTimeoutError::Timeout)) => "hung",
+            Some(Err(RecvTimeoutError::Disconnected)) | None => "panicked",
         };
         let path = std::env::temp_dir().join(format!("meridian-fuzz-{name}-{seed:016x}"));
         std::fs::write(&path, &input).expect("a place to keep it");
-        panic!("{name} {how} by the input kept as {}", path.display());
+        panic!("{name} {how} on the input saved as {}", path.display());
     }
     drop(give);
     worker.join().expect("nothing broke");
@@ -113,7 +113,7 @@ macro_rules! targets {
             hold(stringify!($name));
         })*
 
-        /// Each has a test here, a program for libFuzzer and a corpus.
+        /// Every target has a test here, a libFuzzer program and a corpus.
         #[test]
         fn none_is_forgotten() {
             let names = [$(stringify!($name)),*];

@@ -1,0 +1,410 @@
+//! Generators for the parts of commands, and a small initial configuration.
+//!
+//! Names come from small sets. Numbers are mostly typical or near a limit.
+
+use meridian_routing::command::{ConfigChange, NewChat, TransferTo};
+use meridian_routing::ids::*;
+use meridian_routing::language::ResolvedLanguage;
+use meridian_routing::limits;
+use meridian_routing::model::*;
+
+use crate::source::FuzzInput;
+
+pub const QUEUES: [&str; 4] = ["a", "b", "c", "none"];
+pub const REGIONS: [&str; 3] = ["eu", "us", "none"];
+pub const SCHEDULES: [&str; 4] = ["day", "night", "always", "none"];
+pub const AGENTS: [&str; 6] = ["a1", "a2", "a3", "a4", "b1", "none"];
+pub const LANGUAGES: [&str; 6] = ["en", "es", "pt", "pt-BR", "ca", "x"];
+pub const SKILLS: [&str; 3] = ["billing", "tech", "vip"];
+/// Typical and boundary durations, in ms.
+pub const TIMES: [u32; 12] = [
+    0, 1, 999, 1_000, 5_000, 20_000, 60_000, 600_000, 3_600_000, 3_600_001, 86_400_000, 86_400_001,
+];
+pub const SMALL: [u32; 10] = [1, 0, 2, 3, 5, 9, 10, 100, 1_000, 1_001];
+
+pub fn gen_chat_id(source: &mut FuzzInput<'_>) -> ChatId {
+    match source.below(32) {
+        31 => ChatId::from("x".repeat(source.choose(&[0, 64, 65, 80, 81]))),
+        n => ChatId::from(format!("c{n}")),
+    }
+}
+
+pub fn gen_node_id(source: &mut FuzzInput<'_>) -> NodeId {
+    source.choose(&[1, 2, 3, 0, u64::MAX])
+}
+
+pub fn gen_text(source: &mut FuzzInput<'_>) -> String {
+    match source.below(16) {
+        15 => "x".repeat(source.choose(&[256, 257, 4_096, 4_097])),
+        n if n > 10 => "é".to_owned(),
+        _ => String::new(),
+    }
+}
+
+/// Returns one of `usual` most of the time, otherwise an extreme or arbitrary number.
+pub fn gen_number(source: &mut FuzzInput<'_>, usual: &[u32]) -> u32 {
+    match source.below(32) {
+        31 => source.u64() as u32,
+        30 => source.choose(&[0, u32::MAX]),
+        _ => source.choose(usual),
+    }
+}
+
+pub fn gen_skill(source: &mut FuzzInput<'_>) -> SkillLevel {
+    SkillLevel {
+        skill: source.choose(&SKILLS).into(),
+        level: gen_number(source, &[1, 2, 5, 10, 11]),
+    }
+}
+
+pub fn gen_target_region(source: &mut FuzzInput<'_>) -> RegionHold {
+    RegionHold {
+        region: source.choose(&REGIONS).into(),
+        hold_ms: gen_number(source, &TIMES),
+    }
+}
+
+pub fn gen_destination(source: &mut FuzzInput<'_>) -> TransferTo {
+    match source.below(4) {
+        0 => TransferTo::Queue(source.choose(&QUEUES).into()),
+        1 => TransferTo::Agent(source.choose(&AGENTS).into()),
+        2 => TransferTo::Skills(source.vec_of(2, gen_skill)),
+        _ => TransferTo::Region(gen_target_region(source)),
+    }
+}
+
+pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
+    let languages = 1 + source.below(2);
+    NewChat {
+        chat: gen_chat_id(source),
+        queue: source.choose(&QUEUES).into(),
+        languages: (0..languages)
+            .map(|_| WantedLanguage {
+                language: source.choose(&LANGUAGES).into(),
+                weight: gen_number(source, &[1_000, 500, 100, 1_001]),
+            })
+            .collect(),
+        resolved: source.vec_of(1, gen_language),
+        region: source.once_in(4).then(|| source.choose(&REGIONS).into()),
+        visitor: source.choose(&["", "v1", "v2"]).to_owned(),
+        skills: match source.once_in(4) {
+            true => source.vec_of(2, gen_skill),
+            false => Vec::new(),
+        },
+        priority: gen_number(source, &[0, 0, 5, 9, 10]),
+        vip: source.once_in(8),
+        channel: source.choose(&["", "chat", "sms", "E mail"]).to_owned(),
+        kind: source.choose(&["", "sales"]).to_owned(),
+        weight: gen_number(source, &[0, 1, 2, 3, 100, 101]),
+        owner: source.once_in(8).then(|| source.choose(&AGENTS).into()),
+        topic: gen_text(source),
+        lease_ms: gen_number(source, &[0, 0, 5_000, 20_000, 600_000, 600_001]),
+    }
+}
+
+pub fn gen_language(source: &mut FuzzInput<'_>) -> ResolvedLanguage {
+    ResolvedLanguage {
+        language: source.choose(&LANGUAGES).into(),
+        data: source.choose(&["47", "48", ""]).to_owned(),
+        key: source.choose(&["en-Latn", "es-Latn", "pt-Latn", ""]).to_owned(),
+        region: source.choose(&["US", "ES", "BR"]).to_owned(),
+        group: source.choose(&SMALL),
+        paradigm: source.once_in(2),
+        near: source.vec_of(2, |s| {
+            let key = s.choose(&["en-Latn", "es-", "pt-", ""]);
+            (key.to_owned(), gen_number(s, &[0, 10, 90, 799, 800]))
+        }),
+        regions: source.vec_of(2, |s| (s.choose(&SMALL), gen_number(s, &[0, 40, 799]))),
+        elsewhere: gen_number(source, &[50, 0, 799, 800]),
+    }
+}
+
+pub fn gen_change(source: &mut FuzzInput<'_>) -> ConfigChange {
+    match source.below(16) {
+        0 => ConfigChange::PutWorkspace(gen_workspace(source)),
+        1 => ConfigChange::PutRegion(gen_region(source)),
+        2 => ConfigChange::PutSchedule(gen_schedule(source)),
+        3 => ConfigChange::ExtendSchedule(gen_schedule(source)),
+        4..8 => ConfigChange::PutQueue(gen_queue(source)),
+        8..11 => ConfigChange::PutAgent(gen_agent(source)),
+        11 => ConfigChange::LearnLanguage(gen_language(source)),
+        12 => ConfigChange::RemoveRegion(source.choose(&REGIONS).into()),
+        13 => ConfigChange::RemoveSchedule(source.choose(&SCHEDULES).into()),
+        14 => ConfigChange::RemoveQueue(source.choose(&QUEUES).into()),
+        _ => ConfigChange::RemoveAgent(source.choose(&AGENTS).into()),
+    }
+}
+
+pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
+    Workspace {
+        name: "acme".to_owned(),
+        fallbacks: source.vec_of(2, |s| {
+            let accept = s.vec_of(2, |s| s.choose(&LANGUAGES).into());
+            (s.choose(&LANGUAGES).into(), accept)
+        }),
+        order: source.choose(&[ServingOrder::Arrival, ServingOrder::Deadline]),
+        loads: source.vec_of(3, |s| ChannelLoad {
+            channel: s.choose(&["chat", "sms"]).to_owned(),
+            kind: s.choose(&["", "sales"]).to_owned(),
+            weight: gen_number(s, &[1, 2, 3, 100]),
+            interrupting: s.once_in(2),
+        }),
+        break_after_ms: gen_number(source, &TIMES),
+        break_ms: gen_number(source, &TIMES),
+    }
+}
+
+pub fn gen_region(source: &mut FuzzInput<'_>) -> Region {
+    Region {
+        id: source.choose(&REGIONS[..2]).into(),
+        zone: "UTC".to_owned(),
+        schedule: source.choose(&SCHEDULES).into(),
+        neighbours: source.vec_of(2, |s| s.choose(&REGIONS).into()),
+    }
+}
+
+pub fn gen_schedule(source: &mut FuzzInput<'_>) -> Schedule {
+    let mut at = 0;
+    let spans = source.vec_of(4, |s| {
+        let start = at + i64::from(s.choose(&TIMES)) * s.below(12) as i64;
+        at = start + i64::from(s.choose(&TIMES[1..])) * s.below(12) as i64;
+        match s.once_in(32) {
+            true => Span {
+                start: s.u64() as i64,
+                end: s.u64() as i64,
+            },
+            false => Span { start, end: at },
+        }
+    });
+    Schedule {
+        id: source.choose(&SCHEDULES[..3]).into(),
+        spans,
+        horizon: source.choose(&[i64::MAX, 86_400_000, 0]),
+        zone_data: source.choose(&["", "2026a", "2026b"]).to_owned(),
+        source: source.bytes(4).to_vec(),
+        last_offer_ms: gen_number(source, &TIMES),
+        handover_ms: gen_number(source, &TIMES),
+        handover_to_line: source.once_in(2),
+    }
+}
+
+pub fn gen_step(source: &mut FuzzInput<'_>) -> RelaxationStep {
+    RelaxationStep {
+        after_ms: 0,
+        language_level: source.choose(&[
+            Level::Fluent,
+            Level::Translated,
+            Level::Working,
+            Level::Native,
+        ]),
+        language_distance_max: gen_number(source, &[90, 0, 799, 800]),
+        language_weight_min: gen_number(source, &[1_001, 0, 100]),
+        fallback_languages: source.once_in(2),
+        skill_levels_off: source.choose(&SMALL),
+        skills_off: source.vec_of(1, |s| s.choose(&SKILLS).into()),
+        regions: source.vec_of(1, |s| s.choose(&REGIONS).into()),
+        near: source.choose(&[None, None, Some(0), Some(1), Some(u32::MAX)]),
+        prefer_regions: source.vec_of(1, |s| s.choose(&REGIONS).into()),
+        prefer_skills: source.vec_of(1, gen_skill),
+        rank_max: gen_number(source, &[9, 1, 2]),
+        skip_if_nobody: source.once_in(2),
+    }
+}
+
+pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
+    let mut steps = vec![gen_step(source)];
+    for n in 0..source.below(3) as u32 {
+        steps.push(RelaxationStep {
+            after_ms: gen_number(source, &[1_000 * (n + 1), 20_000 * (n + 1)]),
+            ..gen_step(source)
+        });
+    }
+    Queue {
+        id: source.choose(&QUEUES[..3]).into(),
+        schedule: source.once_in(3).then(|| source.choose(&SCHEDULES).into()),
+        steps,
+        offer_timeout_ms: gen_number(source, &[20_000, 1_000, 3_600_000]),
+        offer_to: gen_number(source, &[1, 1, 2, 16]),
+        auto_accept: source.once_in(4),
+        decline_reasons: source.vec_of(1, |_| "busy".to_owned()),
+        refusal_ms: gen_number(source, &TIMES),
+        ignored_max: gen_number(source, &[1, 3, 100]),
+        wrap_up_ms: gen_number(source, &TIMES[..9]),
+        wait_ms_max: gen_number(source, &TIMES[3..]),
+        waiting_max: gen_number(source, &[100, 1, 2]),
+        priority: gen_number(source, &[0, 9]),
+        vip_priority: gen_number(source, &[0, 3]),
+        ageing_ms: gen_number(source, &TIMES),
+        answer_target_ms: gen_number(source, &TIMES),
+        service_level: gen_number(source, &[0, 50, 100]),
+        overflow: source.vec_of(2, |s| Overflow {
+            after_ms: gen_number(s, &TIMES),
+            queue: s.choose(&QUEUES).into(),
+            waiting_min: gen_number(s, &[0, 0, 1, 3]),
+            no_agent: s.once_in(4),
+            service_level_below: gen_number(s, &[0, 0, 50, 100]),
+        }),
+        strategy: source.choose(&[
+            Strategy::LeastOccupied,
+            Strategy::LongestIdle,
+            Strategy::RoundRobin,
+            Strategy::Weighted,
+            Strategy::MostSkilled,
+        ]),
+        sticky_ms: gen_number(source, &TIMES),
+        hold_agent_ms: gen_number(source, &TIMES[..9]),
+        hold_team_ms: gen_number(source, &TIMES[..9]),
+        staff_min: gen_number(source, &[0, 0, 1, 2]),
+        languages: source.vec_of(2, |s| s.choose(&["en", "pt-BR", "x"]).into()),
+    }
+}
+
+pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
+    let capacity = gen_number(source, &[1, 2, 3, 9, 1_000]);
+    Agent {
+        id: source.choose(&AGENTS[..5]).into(),
+        name: "A".to_owned(),
+        region: source.choose(&REGIONS).into(),
+        team: source.choose(&["", "red", "blue"]).to_owned(),
+        schedule: source.once_in(3).then(|| source.choose(&SCHEDULES).into()),
+        languages: source
+            .vec_of(2, |s| LanguageLevel {
+                language: s.choose(&LANGUAGES).into(),
+                level: s.choose(&[Level::Native, Level::Fluent, Level::Working]),
+            })
+            .into_iter()
+            .chain([LanguageLevel {
+                language: "nl".into(),
+                level: Level::Fluent,
+            }])
+            .collect(),
+        skills: source.vec_of(2, gen_skill),
+        queues: source
+            .vec_of(2, |s| QueueAssignment {
+                queue: s.choose(&QUEUES).into(),
+                rank: gen_number(s, &[1, 2, 9]),
+                chats_max: gen_number(s, &[0, 0, 1]),
+            })
+            .into_iter()
+            .collect(),
+        capacity,
+        extra: gen_number(source, &[0, 1, 1_000]),
+        ramp_up: source.vec_of(2, |s| Ramp {
+            until: 3_600_000 * (1 + s.below(10) as i64),
+            capacity: gen_number(s, &[1, 2]),
+        }),
+        share: gen_number(source, &[100, 1, 1_000]),
+        bot: source.once_in(8),
+    }
+}
+
+/// Returns a configuration with two regions, three queues (one with overflow) and five agents.
+pub fn initial_configuration() -> Vec<ConfigChange> {
+    let hour = 3_600_000;
+    let schedule = |id: &str, spans: &[(i64, i64)], last_offer_ms, handover_ms| {
+        let span = |(start, end): &(i64, i64)| Span {
+            start: start * hour,
+            end: end * hour,
+        };
+        ConfigChange::PutSchedule(Schedule {
+            id: id.into(),
+            spans: spans.iter().map(span).collect(),
+            horizon: i64::MAX,
+            zone_data: String::new(),
+            source: Vec::new(),
+            last_offer_ms,
+            handover_ms,
+            handover_to_line: true,
+        })
+    };
+    let region = |id: &str, schedule: &str, near: &[&str]| {
+        ConfigChange::PutRegion(Region {
+            id: id.into(),
+            zone: "UTC".to_owned(),
+            schedule: schedule.into(),
+            neighbours: near.iter().map(|n| (*n).into()).collect(),
+        })
+    };
+    let speaks = |tags: &[&str]| {
+        let native = |tag: &&str| LanguageLevel {
+            language: (*tag).into(),
+            level: Level::Native,
+        };
+        tags.iter().map(native).collect::<Vec<_>>()
+    };
+    let agent = |id: &str, tags: &[&str], queues: &[&str], capacity| Agent {
+        id: id.into(),
+        name: id.to_owned(),
+        region: "eu".into(),
+        languages: speaks(tags),
+        queues: queues.iter().map(|q| QueueAssignment::from(*q)).collect(),
+        capacity,
+        ..Agent::default()
+    };
+    let put = ConfigChange::PutAgent;
+    vec![
+        schedule("day", &[(0, 8), (24, 32), (48, 56)], 1_200_000, 600_000),
+        schedule("night", &[(7, 17), (31, 41)], 0, 300_000),
+        schedule("always", &[(0, 9_000)], 0, 0),
+        region("us", "night", &[]),
+        region("eu", "day", &["us"]),
+        ConfigChange::PutQueue(Queue {
+            id: "b".into(),
+            schedule: Some("day".into()),
+            wait_ms_max: 120_000,
+            offer_to: 2,
+            strategy: Strategy::Weighted,
+            ..Queue::default()
+        }),
+        ConfigChange::PutQueue(Queue {
+            id: "a".into(),
+            wrap_up_ms: 10_000,
+            sticky_ms: 300_000,
+            hold_agent_ms: 20_000,
+            overflow: vec![Overflow {
+                after_ms: 40_000,
+                queue: "b".into(),
+                ..Overflow::default()
+            }],
+            steps: vec![
+                RelaxationStep::default(),
+                RelaxationStep {
+                    after_ms: 30_000,
+                    language_distance_max: limits::LANGUAGE_DISTANCE_MAX,
+                    language_level: Level::Working,
+                    fallback_languages: true,
+                    ..RelaxationStep::default()
+                },
+            ],
+            ..Queue::default()
+        }),
+        ConfigChange::PutQueue(Queue {
+            id: "c".into(),
+            auto_accept: true,
+            strategy: Strategy::RoundRobin,
+            ..Queue::default()
+        }),
+        put(agent("a1", &["en", "es"], &["a", "c"], 2)),
+        put(Agent {
+            schedule: Some("day".into()),
+            skills: vec![SkillLevel {
+                skill: "billing".into(),
+                level: 4,
+            }],
+            team: "red".to_owned(),
+            extra: 1,
+            ..agent("a2", &["pt-BR", "es"], &["a", "b"], 3)
+        }),
+        put(Agent {
+            region: "us".into(),
+            schedule: Some("night".into()),
+            share: 300,
+            ..agent("a3", &["en"], &["b", "c"], 1)
+        }),
+        put(agent("a4", &["en", "ca"], &["a", "b"], 4)),
+        put(Agent {
+            bot: true,
+            ..agent("b1", &["en", "es"], &["a", "c"], 9)
+        }),
+    ]
+}
