@@ -11,7 +11,7 @@ use meridian_load::plan::{Plan, Share};
 use meridian_load::report::Report;
 use meridian_load::run::{Options, Way, run as play};
 use meridian_load::scenario::Scenario;
-use meridian_load::stage::Stage;
+use meridian_load::time_scale::Stage;
 use meridian_load::threshold::Rank;
 use meridian_load::{LoadError, scenario};
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_cluster::LocalCluster;
-use meridian_load::people::agent::Agent;
-use meridian_load::people::notes::Notes as _;
-use meridian_load::people::visitor::Visitor;
-use meridian_load::people::ways::{Evening, Ways};
-use meridian_load::stage::Stage;
+use meridian_load::clients::agent::SimulatedAgent;
+use meridian_load::clients::recorder::ClientRecorder as _;
+use meridian_load::clients::visitor::SimulatedVisitor;
+use meridian_load::clients::connection::{RunEnd, NodeChannels};
+use meridian_load::time_scale::Stage;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tokio::task::{JoinError, JoinSet};
@@ -83,7 +83,7 @@ impl Day<'_> {
         let began = Instant::now();
         let over = self.at(self.stage.ends());
         let home = over + EVENING;
-        let (stop, evening) = Evening::new(home);
+        let (stop, evening) = RunEnd::new(home);
         let mut agents = self.agents(nodes, &evening, &ledger);
         let mut visitors = self.visitors(nodes, &evening, &ledger);
 
@@ -142,7 +142,7 @@ impl Day<'_> {
         Instant::now() + Duration::from_millis(ahead)
     }
 
-    fn agents(&self, nodes: &LocalCluster, evening: &Evening, ledger: &Arc<Ledger>) -> JoinSet<()> {
+    fn agents(&self, nodes: &LocalCluster, evening: &RunEnd, ledger: &Arc<Ledger>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let (now, habits) = (now_ms(), Arc::new(self.plan.habits(self.seed)));
         for (number, agent) in self.plan.organisation.agents.iter().enumerate() {
@@ -152,34 +152,34 @@ impl Day<'_> {
             let shifts = shifts
                 .filter(|s| s.to_ms > now)
                 .map(|s| (self.at(s.from_ms), self.at(s.to_ms)));
-            let agent = Agent {
+            let agent = SimulatedAgent {
                 number: number as u64,
                 id: agent.id.clone(),
                 shifts: shifts.collect(),
-                ways: ways(nodes, agent.region.as_str(), number),
-                evening: evening.clone(),
-                habits: habits.clone(),
-                notes: ledger.clone(),
+                channels: ways(nodes, agent.region.as_str(), number),
+                run_end: evening.clone(),
+                behavior: habits.clone(),
+                recorder: ledger.clone(),
             };
-            tasks.spawn_local(agent.play());
+            tasks.spawn_local(agent.run());
         }
         tasks
     }
 
-    fn visitors(&self, nodes: &LocalCluster, evening: &Evening, ledger: &Arc<Ledger>) -> JoinSet<()> {
+    fn visitors(&self, nodes: &LocalCluster, evening: &RunEnd, ledger: &Arc<Ledger>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let habits = Arc::new(self.plan.habits(self.seed));
         for (number, arrival) in self.plan.arrivals.iter().cloned().enumerate() {
-            let visitor = Visitor {
+            let visitor = SimulatedVisitor {
                 number: number as u64,
-                comes: self.at(self.stage.real(arrival.at_ms)),
-                ways: ways(nodes, arrival.region.as_str(), number),
+                arrives_at: self.at(self.stage.real(arrival.at_ms)),
+                channels: ways(nodes, arrival.region.as_str(), number),
                 arrival,
-                evening: evening.clone(),
-                habits: habits.clone(),
-                notes: ledger.clone(),
+                run_end: evening.clone(),
+                behavior: habits.clone(),
+                recorder: ledger.clone(),
             };
-            tasks.spawn_local(visitor.play());
+            tasks.spawn_local(visitor.run());
         }
         tasks
     }
@@ -200,15 +200,15 @@ impl Day<'_> {
 }
 
 /// Nearest node first, then the others.
-fn ways(nodes: &LocalCluster, region: &str, number: usize) -> Ways {
+fn ways(nodes: &LocalCluster, region: &str, number: usize) -> NodeChannels {
     let (near, far): (Vec<_>, Vec<_>) = nodes.nodes.iter().partition(|n| n.region == region);
     let all = near.into_iter().chain(far);
-    Ways(all.map(|n| n.channel(number)).collect())
+    NodeChannels(all.map(|n| n.channel(number)).collect())
 }
 
 fn note(who: &str, ended: Result<(), JoinError>, ledger: &Ledger) {
     if let Err(error) = ended {
-        ledger.mishap(format!("a simulated {who} failed: {error}"));
+        ledger.on_client_error(format!("a simulated {who} failed: {error}"));
     }
 }
 
@@ -220,7 +220,7 @@ async fn join(who: &str, tasks: &mut JoinSet<()>, ledger: &Ledger) {
         }
     };
     if timeout(STOP, all).await.is_err() {
-        ledger.mishap(format!(
+        ledger.on_client_error(format!(
             "{} of the simulated {who}s did not stop within {} s",
             tasks.len(),
             STOP.as_secs()

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_load::people::notes::{Act, Came, Deed, Hold, HoldId, Notes};
+use meridian_load::clients::recorder::{ClientOperation, ArrivalTime, OperationAck, ChatHold, HoldId, ClientRecorder};
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::Arrival;
 use parking_lot::Mutex;
@@ -29,9 +29,9 @@ pub struct Entries {
     /// Chats taken in, by id.
     pub visits: BTreeMap<String, Visit>,
     /// What was acknowledged.
-    pub deeds: Vec<Deed>,
+    pub deeds: Vec<OperationAck>,
     /// What agents were told they hold.
-    pub holds: Vec<Hold>,
+    pub holds: Vec<ChatHold>,
     /// Agents told of a load above their capacity, with both.
     pub overloads: BTreeMap<String, (u32, u32)>,
     /// Simulated people who came to grief.
@@ -118,21 +118,21 @@ impl Counts {
     }
 }
 
-impl Notes for Ledger {
-    fn came(&self, _visitor: &Arrival, _came: Came) {
+impl ClientRecorder for Ledger {
+    fn on_arrival(&self, _visitor: &Arrival, _came: ArrivalTime) {
         self.entries.lock().offered += 1;
     }
-    fn refused(&self, _visitor: &Arrival, _came: Came, why: &Status) {
+    fn on_rejected(&self, _visitor: &Arrival, _came: ArrivalTime, why: &Status) {
         let mut entries = self.entries.lock();
         *entries.refused.entry(why.message().to_owned()).or_default() += 1;
     }
-    fn unknown(&self, visitor: &Arrival, _came: Came) {
+    fn on_timeout(&self, visitor: &Arrival, _came: ArrivalTime) {
         self.entries.lock().unknown.push(Asked {
             queue: visitor.queue.clone(),
             languages: visitor.languages.clone(),
         });
     }
-    fn taken_in(&self, visitor: &Arrival, came: Came, chat: &api::Chat) {
+    fn on_admitted(&self, visitor: &Arrival, came: ArrivalTime, chat: &api::Chat) {
         let visit = Visit {
             asked: Asked {
                 queue: visitor.queue.clone(),
@@ -152,43 +152,43 @@ impl Notes for Ledger {
         let mut entries = self.entries.lock();
         entries.visits.insert(chat.chat_id.clone(), visit);
     }
-    fn seen(&self, chat: &api::Chat) {
+    fn on_chat_update(&self, chat: &api::Chat) {
         if let Some(visit) = self.entries.lock().visits.get_mut(&chat.chat_id) {
             visit.seen(chat);
         }
     }
-    fn answer_seen(&self, _visitor: &Arrival, came: Came, chat: &str) {
+    fn on_answered(&self, _visitor: &Arrival, came: ArrivalTime, chat: &str) {
         if let Some(visit) = self.entries.lock().visits.get_mut(chat) {
             visit.felt_wait_ms.get_or_insert(now_ms() - came.ms);
         }
     }
-    fn done(&self, deed: Deed, _took: Duration) {
+    fn on_acknowledged(&self, deed: OperationAck, _took: Duration) {
         let mut entries = self.entries.lock();
-        if deed.act == Act::Leave
+        if deed.operation == ClientOperation::Leave
             && let Some(visit) = entries.visits.get_mut(&deed.chat)
         {
             visit.left_ms = Some(now_ms() - visit.came_ms);
         }
         entries.deeds.push(deed);
     }
-    fn hold(&self, hold: Hold) -> HoldId {
+    fn begin_hold(&self, hold: ChatHold) -> HoldId {
         let mut entries = self.entries.lock();
         entries.holds.push(hold);
         HoldId(entries.holds.len() - 1)
     }
-    fn release(&self, hold: HoldId, index: u64) {
+    fn end_hold(&self, hold: HoldId, index: u64) {
         if let Some(hold) = self.entries.lock().holds.get_mut(hold.0) {
             hold.until = Some(index);
         }
     }
-    fn load(&self, agent: &api::AgentState) {
+    fn on_agent_state(&self, agent: &api::AgentState) {
         if agent.load > agent.capacity {
             let mut entries = self.entries.lock();
             let units = (agent.load, agent.capacity);
             entries.overloads.insert(agent.agent_id.clone(), units);
         }
     }
-    fn mishap(&self, what: String) {
+    fn on_client_error(&self, what: String) {
         self.entries.lock().mishaps.push(what);
     }
     fn talk_ms(&self, chat: &str) -> Option<u32> {

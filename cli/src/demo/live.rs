@@ -1,7 +1,7 @@
 //! The live table while the day goes, on stderr.
 
 use indicatif::ProgressBar;
-use meridian_load::stage::Stage;
+use meridian_load::time_scale::Stage;
 
 use super::ledger::{Counts, Ledger, Standing};
 use crate::output::{TableCell, Output, Tone, render_table};

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use meridian_load::configure;
-use meridian_load::people::Habits;
-use meridian_load::stage::Stage;
+use meridian_load::clients::ClientBehavior;
+use meridian_load::time_scale::Stage;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::{Arrival, Arrivals, LogNormal, Parameters, TALK};
 use meridian_traffic::generate;
@@ -94,16 +94,16 @@ impl Plan {
     }
 
     /// How people go about it.
-    pub fn habits(&self, seed: u64) -> Habits {
+    pub fn habits(&self, seed: u64) -> ClientBehavior {
         let lengths = |median_ms, deviation| LogNormal {
             median_ms,
             deviation,
         };
-        Habits {
-            people: HUMAN as f64,
-            look: lengths(10_000, 0.4),
+        ClientBehavior {
+            speedup: HUMAN as f64,
+            accept_delay: lengths(10_000, 0.4),
             talk: TALK,
-            write_up: lengths(20_000, 0.0),
+            wrap_up: lengths(20_000, 0.0),
             grace_ms: GRACE_MS,
             rate: 100,
             seed,

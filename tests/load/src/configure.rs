@@ -7,7 +7,7 @@ use meridian_traffic::coverage::is_open;
 use meridian_traffic::format::{Duration, Level};
 use meridian_traffic::organisation::{self, Organisation, Schedule};
 
-use crate::stage::Stage;
+use crate::time_scale::Stage;
 
 /// Shifts are looked up in steps of this many milliseconds of the world.
 const GRAIN_MS: i64 = 300_000;

@@ -1,20 +1,23 @@
-//! Simulated regional traffic on a cluster, over the API that real people use, and what they felt.
+//! Generates regional traffic against a cluster's public API and measures client latency.
 //!
-//! A [`scenario::Scenario`] says who comes when and what must hold. [`plan::Plan`] makes people of it, from public data
-//! and a seed. [`run::run`] plays them on a cluster in open loop: visitors come when they are meant to, however the
-//! cluster fares, and what they wait is counted from then on, so that a cluster that stands still for a second is felt
-//! by all who would have come in it. [`report::Report`] is what came of it, and [`page`] shows it.
+//! - [`scenario::Scenario`] describes the traffic and the thresholds.
+//! - [`plan::LoadPlan`] generates agents and visitors from public data and a seed.
+//! - [`run::run`] sends the traffic.
+//! - [`report::LoadReport`] holds the results, and [`page`] renders them.
+//!
+//! The load is open-loop: visitors arrive on schedule however slow the cluster is. Latency counts
+//! from the scheduled time, which avoids coordinated omission.
 
 pub mod configure;
 pub mod error;
 pub mod measure;
 pub mod page;
-pub mod people;
+pub mod clients;
 pub mod plan;
 pub mod report;
 pub mod run;
 pub mod scenario;
-pub mod stage;
+pub mod time_scale;
 pub mod threshold;
 
 pub use error::LoadError;

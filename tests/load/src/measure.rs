@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tonic::Status;
 
-pub use crate::people::notes::Act;
-use crate::people::notes::{Came, Deed, Notes};
+pub use crate::clients::recorder::ClientOperation;
+use crate::clients::recorder::{ArrivalTime, OperationAck, ClientRecorder};
 
 /// Longest time that is told apart, in µs: what took longer counts as so long.
 const TOOK_US_MAX: u64 = 3_600_000_000;
@@ -131,7 +131,7 @@ pub struct Measured {
     /// What became of those who came after the warm-up.
     pub counts: Counts,
     /// By act and the region of who felt it; agents' by the agent's.
-    pub lengths: BTreeMap<(Act, String), Lengths>,
+    pub lengths: BTreeMap<(ClientOperation, String), Lengths>,
     /// Second by second, from the begin on.
     pub seconds: Vec<Second>,
     /// How much later than meant visitors asked, by no fault of the cluster's.
@@ -154,7 +154,7 @@ pub struct Measures {
 struct Kept {
     counts: Counts,
     all: Counts,
-    lengths: BTreeMap<(Act, String), Lengths>,
+    lengths: BTreeMap<(ClientOperation, String), Lengths>,
     late: Lengths,
     seconds: Vec<Second>,
     now: Second,
@@ -271,7 +271,7 @@ impl Measures {
         }
     }
 
-    fn took(&self, kept: &mut Kept, act: Act, region: &str, meant: Instant, took: Duration) {
+    fn took(&self, kept: &mut Kept, act: ClientOperation, region: &str, meant: Instant, took: Duration) {
         if meant < self.warm {
             return;
         }
@@ -293,8 +293,8 @@ fn reason(status: &Status) -> String {
     format!("{:?}: {words}", status.code())
 }
 
-impl Notes for Measures {
-    fn came(&self, _visitor: &Arrival, came: Came) {
+impl ClientRecorder for Measures {
+    fn on_arrival(&self, _visitor: &Arrival, came: ArrivalTime) {
         let mut kept = self.kept.lock();
         self.count(&mut kept, came.at, |counts| counts.came += 1);
         kept.now.came += 1;
@@ -303,7 +303,7 @@ impl Notes for Measures {
         }
     }
 
-    fn taken_in(&self, visitor: &Arrival, came: Came, chat: &api::Chat) {
+    fn on_admitted(&self, visitor: &Arrival, came: ArrivalTime, chat: &api::Chat) {
         let took = came.at.elapsed();
         let region = visitor.region.as_str();
         let mut kept = self.kept.lock();
@@ -312,11 +312,11 @@ impl Notes for Measures {
         kept.now.acts += 1;
         kept.start.saturating_record(us(took));
         kept.started.saturating_record(us(took));
-        self.took(&mut kept, Act::Start, region, came.at, took);
+        self.took(&mut kept, ClientOperation::Start, region, came.at, took);
         let early = kept.early.remove(&chat.chat_id);
         if let Some(seen) = early {
             let took = seen.saturating_duration_since(came.at);
-            self.took(&mut kept, Act::Offer, region, came.at, took);
+            self.took(&mut kept, ClientOperation::Offer, region, came.at, took);
         }
         let live = Live {
             came: came.at,
@@ -330,7 +330,7 @@ impl Notes for Measures {
         kept.chats.insert(chat.chat_id.clone(), live);
     }
 
-    fn refused(&self, _visitor: &Arrival, came: Came, why: &Status) {
+    fn on_rejected(&self, _visitor: &Arrival, came: ArrivalTime, why: &Status) {
         let mut kept = self.kept.lock();
         let why = reason(why);
         self.count(&mut kept, came.at, |counts| {
@@ -339,13 +339,13 @@ impl Notes for Measures {
         kept.now.refused += 1;
     }
 
-    fn unknown(&self, _visitor: &Arrival, came: Came) {
+    fn on_timeout(&self, _visitor: &Arrival, came: ArrivalTime) {
         let mut kept = self.kept.lock();
         self.count(&mut kept, came.at, |counts| counts.unknown += 1);
         kept.now.refused += 1;
     }
 
-    fn answer_seen(&self, visitor: &Arrival, came: Came, chat: &str) {
+    fn on_answered(&self, visitor: &Arrival, came: ArrivalTime, chat: &str) {
         let took = came.at.elapsed();
         let on_time = self.targets.get(&visitor.queue).is_none_or(|t| took <= *t);
         let region = visitor.region.as_str();
@@ -355,7 +355,7 @@ impl Notes for Measures {
             counts.on_time += u64::from(on_time);
         });
         kept.now.answered += 1;
-        self.took(&mut kept, Act::Answer, region, came.at, took);
+        self.took(&mut kept, ClientOperation::Answer, region, came.at, took);
         let now = Instant::now();
         let live = kept.chats.get_mut(chat);
         let clicked = live.and_then(|live| {
@@ -364,11 +364,11 @@ impl Notes for Measures {
         });
         if let Some(clicked) = clicked {
             let took = now.saturating_duration_since(clicked);
-            self.took(&mut kept, Act::Notice, region, clicked, took);
+            self.took(&mut kept, ClientOperation::Notice, region, clicked, took);
         }
     }
 
-    fn over(&self, _visitor: &Arrival, came: Came, chat: &api::Chat) {
+    fn on_closed(&self, _visitor: &Arrival, came: ArrivalTime, chat: &api::Chat) {
         let mut kept = self.kept.lock();
         let Some(live) = kept.chats.remove(&chat.chat_id) else {
             return;
@@ -388,7 +388,7 @@ impl Notes for Measures {
         }
     }
 
-    fn seen(&self, chat: &api::Chat) {
+    fn on_chat_update(&self, chat: &api::Chat) {
         let mut kept = self.kept.lock();
         let kept = &mut *kept;
         if let Some(live) = kept.chats.get_mut(&chat.chat_id) {
@@ -398,16 +398,16 @@ impl Notes for Measures {
         }
     }
 
-    fn done(&self, deed: Deed, took: Duration) {
+    fn on_acknowledged(&self, deed: OperationAck, took: Duration) {
         // Being taken in is measured where the chat is known.
-        if deed.act == Act::Start {
+        if deed.operation == ClientOperation::Start {
             return;
         }
         let now = Instant::now();
         let meant = now.checked_sub(took).unwrap_or(now);
         let mut kept = self.kept.lock();
         kept.now.acts += 1;
-        if deed.act == Act::Accept {
+        if deed.operation == ClientOperation::Accept {
             kept.accept.saturating_record(us(took));
             // The visitor may have seen it before the agent was told.
             let live = kept.chats.get_mut(&deed.chat);
@@ -417,14 +417,14 @@ impl Notes for Measures {
             });
             if let Some((seen, region)) = seen {
                 let took = seen.saturating_duration_since(meant);
-                self.took(&mut kept, Act::Notice, &region, meant, took);
+                self.took(&mut kept, ClientOperation::Notice, &region, meant, took);
             }
         }
         let region = self.regions.get(&deed.agent).unwrap_or(&deed.region);
-        self.took(&mut kept, deed.act, region, meant, took);
+        self.took(&mut kept, deed.operation, region, meant, took);
     }
 
-    fn offered(&self, chat: &api::Chat) {
+    fn on_offer(&self, chat: &api::Chat) {
         let now = Instant::now();
         let mut kept = self.kept.lock();
         match kept.chats.get_mut(&chat.chat_id) {
@@ -435,20 +435,20 @@ impl Notes for Measures {
             Some(live) => {
                 live.offered = true;
                 let (came, region) = (live.came, live.region.clone());
-                self.took(&mut kept, Act::Offer, &region, came, now - came);
+                self.took(&mut kept, ClientOperation::Offer, &region, came, now - came);
             }
         }
     }
 
-    fn signed_on(&self, agent: &str, took: Duration) {
+    fn on_session_opened(&self, agent: &str, took: Duration) {
         let mut kept = self.kept.lock();
         kept.now.agents += 1;
         let region = self.regions.get(agent).cloned().unwrap_or_default();
         // Most sign on before anything else happens, so these are counted from the first on.
-        self.took(&mut kept, Act::SignOn, &region, self.warm, took);
+        self.took(&mut kept, ClientOperation::SignOn, &region, self.warm, took);
     }
 
-    fn signed_off(&self, _agent: &str, broken: bool) {
+    fn on_session_closed(&self, _agent: &str, broken: bool) {
         let now = Instant::now();
         let mut kept = self.kept.lock();
         kept.now.agents = kept.now.agents.saturating_sub(1);
@@ -457,7 +457,7 @@ impl Notes for Measures {
         }
     }
 
-    fn mishap(&self, what: String) {
+    fn on_client_error(&self, what: String) {
         let mut kept = self.kept.lock();
         self.count(&mut kept, Instant::now(), |counts| counts.mishaps += 1);
         if kept.mishaps.len() < MISHAPS_MAX {

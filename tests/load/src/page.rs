@@ -8,9 +8,9 @@ use jiff::Timestamp;
 
 use crate::error::LoadError;
 use crate::measure::Second;
-use crate::people::notes::Act;
+use crate::clients::recorder::ClientOperation;
 use crate::report::{Distribution, Report};
-use crate::stage::Stage;
+use crate::time_scale::Stage;
 use crate::threshold::Rank;
 use plot::{Line, Plot, Scale};
 
@@ -129,18 +129,18 @@ fn figures(page: &mut String, report: &Report) {
 }
 
 /// What an act is, in a few words.
-pub fn told(act: Act) -> &'static str {
+pub fn told(act: ClientOperation) -> &'static str {
     match act {
-        Act::Start => "a visitor is taken in",
-        Act::Offer => "until an agent has the chat on the desk",
-        Act::Answer => "until the visitor sees an answer",
-        Act::Accept => "an agent accepts",
-        Act::Notice => "until the visitor sees that",
-        Act::End => "an agent ends the talk",
-        Act::WriteUp => "an agent is done writing up",
-        Act::Leave => "a visitor leaves",
-        Act::Rate => "a visitor rates",
-        Act::SignOn => "an agent signs on",
+        ClientOperation::Start => "a visitor is taken in",
+        ClientOperation::Offer => "until an agent has the chat on the desk",
+        ClientOperation::Answer => "until the visitor sees an answer",
+        ClientOperation::Accept => "an agent accepts",
+        ClientOperation::Notice => "until the visitor sees that",
+        ClientOperation::End => "an agent ends the talk",
+        ClientOperation::WriteUp => "an agent is done writing up",
+        ClientOperation::Leave => "a visitor leaves",
+        ClientOperation::Rate => "a visitor rates",
+        ClientOperation::SignOn => "an agent signs on",
     }
 }
 
@@ -203,7 +203,7 @@ fn plots(report: &Report) -> Vec<Plot> {
         across: Box::new(hour),
         lines,
     };
-    let curve = |act: Act| {
+    let curve = |act: ClientOperation| {
         let took = report.acts.get(&act)?;
         // A point at every tenth of a nine, as far as there are figures for it.
         let nines = (took.all.0.len() as f64).log10();
@@ -218,11 +218,11 @@ fn plots(report: &Report) -> Vec<Plot> {
         })
     };
     let acts = [
-        Act::Start,
-        Act::Offer,
-        Act::Accept,
-        Act::Notice,
-        Act::Answer,
+        ClientOperation::Start,
+        ClientOperation::Offer,
+        ClientOperation::Accept,
+        ClientOperation::Notice,
+        ClientOperation::Answer,
     ];
     vec![
         over_time(

@@ -7,9 +7,9 @@ use meridian_traffic::world::World;
 
 use crate::configure::here_ms;
 use crate::error::LoadError;
-use crate::people::Habits;
+use crate::clients::ClientBehavior;
 use crate::scenario::Scenario;
-use crate::stage::Stage;
+use crate::time_scale::Stage;
 
 /// How long a broken session's chats wait for the agent to come back, in ms.
 const GRACE_MS: u32 = 8_000;
@@ -161,15 +161,15 @@ impl Plan {
     }
 
     /// How its people go about it; `run` begins their request ids.
-    pub fn habits(&self, run: String) -> Habits {
+    pub fn habits(&self, run: String) -> ClientBehavior {
         let Scenario {
             agents, visitors, ..
         } = &self.scenario;
-        Habits {
-            people: self.scenario.time.people,
-            look: agents.look.log_normal(),
+        ClientBehavior {
+            speedup: self.scenario.time.people,
+            accept_delay: agents.look.log_normal(),
             talk: agents.talk.log_normal(),
-            write_up: agents.write_up.log_normal(),
+            wrap_up: agents.write_up.log_normal(),
             grace_ms: GRACE_MS,
             rate: visitors.rate,
             seed: self.scenario.seed,

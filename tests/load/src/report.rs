@@ -7,7 +7,7 @@ use hdrhistogram::serialization::{Deserializer, Serializer as _, V2Serializer};
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
-use crate::measure::{Act, Counts, Lengths, Measured, Second, lengths};
+use crate::measure::{ClientOperation, Counts, Lengths, Measured, Second, lengths};
 use crate::plan::{Plan, Share};
 use crate::scenario::Scenario;
 use crate::threshold::{Figure, Rank, Share as OfAll};
@@ -54,7 +54,7 @@ pub struct Report {
     /// What became of those who came after the warm-up.
     pub counts: Counts,
     /// How long acts took, in all and by region.
-    pub acts: BTreeMap<Act, Took>,
+    pub acts: BTreeMap<ClientOperation, Took>,
     /// How much later than meant visitors asked, by no fault of the cluster's.
     pub late: Distribution,
     /// Second by second.
@@ -161,7 +161,7 @@ impl Verdict {
 impl Report {
     /// Of one run, or one share of it.
     pub fn new(plan: &Plan, about: About, measured: Measured) -> Self {
-        let mut acts = BTreeMap::<Act, Took>::new();
+        let mut acts = BTreeMap::<ClientOperation, Took>::new();
         for ((act, region), lengths_) in measured.lengths {
             let took = acts.entry(act).or_insert_with(|| Took {
                 all: Distribution(lengths()),
@@ -384,8 +384,8 @@ pub(crate) mod tests {
                 ..Counts::default()
             },
             lengths: [
-                ((Act::Start, "eu".to_owned()), felt.clone()),
-                ((Act::Start, "us".to_owned()), felt),
+                ((ClientOperation::Start, "eu".to_owned()), felt.clone()),
+                ((ClientOperation::Start, "us".to_owned()), felt),
             ]
             .into(),
             seconds: (0..30)
@@ -427,7 +427,7 @@ pub(crate) mod tests {
         std::fs::remove_file(&dir).expect("there");
         let read = read.expect("read again");
         assert_eq!(serde_json::to_string(&read).expect("written again"), text);
-        assert_eq!(read.acts[&Act::Start].all.0.len(), 8);
+        assert_eq!(read.acts[&ClientOperation::Start].all.0.len(), 8);
     }
 
     #[test]
@@ -440,7 +440,7 @@ pub(crate) mod tests {
         let path = Path::new("two.json");
         one.add(path, two.clone()).expect("another share");
         assert_eq!(
-            (one.counts.came, one.acts[&Act::Start].all.0.len()),
+            (one.counts.came, one.acts[&ClientOperation::Start].all.0.len()),
             (20, 16)
         );
         assert_eq!(

@@ -16,15 +16,15 @@ use tonic::transport::Channel;
 use crate::configure::{configuration, schedules, spans};
 use crate::error::LoadError;
 use crate::measure::{Measures, Standing};
-use crate::people::Habits;
-use crate::people::agent::Agent;
-use crate::people::notes::Notes as _;
-use crate::people::visitor::Visitor;
-use crate::people::ways::{Evening, Ways};
+use crate::clients::ClientBehavior;
+use crate::clients::agent::SimulatedAgent;
+use crate::clients::recorder::ClientRecorder as _;
+use crate::clients::visitor::SimulatedVisitor;
+use crate::clients::connection::{RunEnd, NodeChannels};
 use crate::plan::{Plan, Share};
 use crate::report::{About, Report};
 use crate::scenario::Shifts;
-use crate::stage::Stage;
+use crate::time_scale::Stage;
 
 /// Who asks for the configuration.
 const ACTOR: &str = "load";
@@ -187,7 +187,7 @@ impl Cluster {
 
     /// Ways from a region to all nodes: its own first, then the others; by number another connection, and where several
     /// are as near, another node first.
-    fn ways(&self, region: &str, number: u64) -> Ways {
+    fn ways(&self, region: &str, number: u64) -> NodeChannels {
         let turn = |nodes: Vec<&Node>| -> Vec<Channel> {
             let first = (number as usize).checked_rem(nodes.len()).unwrap_or(0);
             let nodes = nodes[first..].iter().chain(&nodes[..first]);
@@ -200,7 +200,7 @@ impl Cluster {
         let (near, far) = self.nodes.iter().partition(|n| n.region == region);
         let mut ways = turn(near);
         ways.extend(turn(far));
-        Ways(ways)
+        NodeChannels(ways)
     }
 
     async fn serves_nobody_else(&self, plan: &Plan, even_so: bool) -> Result<(), LoadError> {
@@ -278,7 +278,7 @@ struct Play<'a> {
     /// When that begins.
     begins: Instant,
     cluster: &'a Cluster,
-    habits: Arc<Habits>,
+    habits: Arc<ClientBehavior>,
     measures: Arc<Measures>,
 }
 
@@ -296,7 +296,7 @@ impl Play<'_> {
     async fn everybody(&self, mut look: impl FnMut()) -> Result<(), LoadError> {
         let over = self.at(self.stage.ends());
         let home = over + EVENING;
-        let (stop, evening) = Evening::new(home);
+        let (stop, evening) = RunEnd::new(home);
         let mut agents = self.agents(&evening);
         let mut visitors = JoinSet::new();
         let mut clock = interval_at(self.begins, Duration::from_secs(1));
@@ -308,14 +308,14 @@ impl Play<'_> {
         };
         for (number, arrival) in self.plan.arrivals()?.filter(|(n, _)| self.share.has(*n)) {
             let comes = self.at(self.stage.real(arrival.at_ms));
-            let visitor = Visitor {
+            let visitor = SimulatedVisitor {
                 number,
-                comes,
-                ways: self.cluster.ways(arrival.region.as_str(), number),
+                arrives_at: comes,
+                channels: self.cluster.ways(arrival.region.as_str(), number),
                 arrival,
-                evening: evening.clone(),
-                habits: self.habits.clone(),
-                notes: self.measures.clone(),
+                run_end: evening.clone(),
+                behavior: self.habits.clone(),
+                recorder: self.measures.clone(),
             };
             // Made shortly before they come, so that memory is of those who are there.
             let ready = comes.checked_sub(READY).unwrap_or(comes);
@@ -326,7 +326,7 @@ impl Play<'_> {
                     () = sleep_until(ready) => break,
                 }
             }
-            visitors.spawn(visitor.play());
+            visitors.spawn(visitor.run());
             while let Some(ended) = visitors.try_join_next() {
                 self.note("visitor", ended);
             }
@@ -352,7 +352,7 @@ impl Play<'_> {
         Ok(())
     }
 
-    fn agents(&self, evening: &Evening) -> JoinSet<()> {
+    fn agents(&self, evening: &RunEnd) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let (now, begins) = (Instant::now(), self.begins);
         // Whoever works from the first moment on signs on before it, one after another.
@@ -375,19 +375,19 @@ impl Play<'_> {
                     });
                     let shift = |s: &api::UtcSpan| {
                         let (from, to) = (self.at(s.from_ms), self.at(s.to_ms));
-                        (from, to.min(evening.home))
+                        (from, to.min(evening.leave_at))
                     };
                     let shifts = known.iter().map(shift);
                     shifts.filter(|(_, to)| *to > begins).collect()
                 }
-                _ => vec![(now, evening.home)],
+                _ => vec![(now, evening.leave_at)],
             };
             let later = |(from, to): (Instant, Instant)| {
                 let from = if from < begins { sign_on } else { from };
                 (from < to).then_some((from, to))
             };
             let shifts = shifts.into_iter().filter_map(later).collect();
-            tasks.spawn(self.agent(number, person, shifts, evening).play());
+            tasks.spawn(self.agent(number, person, shifts, evening).run());
         }
         tasks
     }
@@ -397,23 +397,23 @@ impl Play<'_> {
         number: u64,
         person: &Person,
         shifts: Vec<(Instant, Instant)>,
-        evening: &Evening,
-    ) -> Agent<Measures> {
-        Agent {
+        evening: &RunEnd,
+    ) -> SimulatedAgent<Measures> {
+        SimulatedAgent {
             number,
             id: person.id.clone(),
             shifts,
-            ways: self.cluster.ways(person.region.as_str(), number),
-            evening: evening.clone(),
-            habits: self.habits.clone(),
-            notes: self.measures.clone(),
+            channels: self.cluster.ways(person.region.as_str(), number),
+            run_end: evening.clone(),
+            behavior: self.habits.clone(),
+            recorder: self.measures.clone(),
         }
     }
 
     fn note(&self, who: &str, ended: Result<(), JoinError>) {
         if let Err(error) = ended {
             self.measures
-                .mishap(format!("a simulated {who} failed: {error}"));
+                .on_client_error(format!("a simulated {who} failed: {error}"));
         }
     }
 
@@ -426,7 +426,7 @@ impl Play<'_> {
         };
         if timeout(STOP, all).await.is_err() {
             let left = tasks.len();
-            self.measures.mishap(format!(
+            self.measures.on_client_error(format!(
                 "{left} of the simulated {who}s did not stop within 10 s"
             ));
             tasks.abort_all();

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use meridian_traffic::format::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::measure::Act;
+use crate::measure::ClientOperation;
 
 /// One condition: a figure of the report, and what it may be.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,7 +32,7 @@ pub enum Bound {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Figure {
     /// How long an act took, at this percentile; in ms.
-    Took(Act, Rank),
+    Took(ClientOperation, Rank),
     /// So many in a hundred of those who came; in percent.
     Share(Share),
 }
@@ -130,8 +130,8 @@ impl FromStr for Threshold {
             let share = share.ok_or_else(|| unknown("share", name, &Share::ALL.map(|s| s.1)))?;
             Figure::Share(share.0)
         } else {
-            let act = Act::ALL.iter().find(|(_, known)| *known == name);
-            let act = act.ok_or_else(|| unknown("act", name, &Act::ALL.map(|a| a.1)))?;
+            let act = ClientOperation::ALL.iter().find(|(_, known)| *known == name);
+            let act = act.ok_or_else(|| unknown("act", name, &ClientOperation::ALL.map(|a| a.1)))?;
             let rank = Rank::ALL.iter().find(|(_, known)| *known == part);
             let rank = rank.ok_or_else(|| unknown("percentile", part, &Rank::ALL.map(|r| r.1)))?;
             Figure::Took(act.0, rank.0)

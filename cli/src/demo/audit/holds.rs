@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1 as api;
 
 use super::{Audit, is_cut_off};
 use crate::demo::evidence::Record;
-use meridian_load::people::notes::Act;
+use meridian_load::clients::recorder::ClientOperation;
 
 /// Log indices from the first to before the last.
 type Span = (u64, u64);
@@ -52,7 +52,7 @@ impl Audit<'_> {
     pub(super) fn owners(&mut self) {
         let mut claims: BTreeMap<&str, Vec<(&str, Span)>> = BTreeMap::new();
         let mut faults = Vec::new();
-        for deed in self.told.deeds.iter().filter(|d| d.act == Act::Accept) {
+        for deed in self.told.deeds.iter().filter(|d| d.operation == ClientOperation::Accept) {
             let record = self.record(&deed.chat);
             // An answer given twice names the index of the second.
             let from = taken(record, &deed.agent, deed.index).unwrap_or(deed.index);

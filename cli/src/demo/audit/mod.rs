@@ -7,8 +7,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_load::people::notes::Act;
-use meridian_load::stage::Stage;
+use meridian_load::clients::recorder::ClientOperation;
+use meridian_load::time_scale::Stage;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::format::Level;
 
@@ -213,7 +213,7 @@ impl Audit<'_> {
             let Some(record) = self.record(chat) else {
                 self.fault(format!(
                     "{:?} of chat {chat} was acknowledged, and the chat is not known",
-                    deed.act
+                    deed.operation
                 ));
                 continue;
             };
@@ -233,9 +233,9 @@ impl Audit<'_> {
                 record.chat.phase(),
                 api::ChatPhase::Closed | api::ChatPhase::WrapUp
             );
-            let found = match deed.act {
-                Act::Accept | Act::End => {
-                    let word = if deed.act == Act::Accept {
+            let found = match deed.operation {
+                ClientOperation::Accept | ClientOperation::End => {
+                    let word = if deed.operation == ClientOperation::Accept {
                         "accepted"
                     } else {
                         "ended"
@@ -245,16 +245,16 @@ impl Audit<'_> {
                     used.extend(key);
                     found
                 }
-                Act::Leave => over && told(&["abandoned", "ended", "expired"]),
-                Act::Rate => told(&["rated"]),
-                Act::WriteUp => record.chat.phase() == api::ChatPhase::Closed,
+                ClientOperation::Leave => over && told(&["abandoned", "ended", "expired"]),
+                ClientOperation::Rate => told(&["rated"]),
+                ClientOperation::WriteUp => record.chat.phase() == api::ChatPhase::Closed,
                 // Of the others nothing is acknowledged but that the chat is there.
-                Act::Start | Act::Offer | Act::Answer | Act::Notice | Act::SignOn => true,
+                ClientOperation::Start | ClientOperation::Offer | ClientOperation::Answer | ClientOperation::Notice | ClientOperation::SignOn => true,
             };
             if !found {
                 self.fault(format!(
                     "{:?} of chat {chat} by '{agent}' was acknowledged at log index {}, and its story does not tell",
-                    deed.act, deed.index
+                    deed.operation, deed.index
                 ));
             }
         }

@@ -7,7 +7,7 @@ use meridian_traffic::format::Level;
 
 use super::*;
 use crate::demo::ledger::Asked;
-use meridian_load::people::notes::{Act, Deed, Hold};
+use meridian_load::clients::recorder::{ClientOperation, OperationAck, ChatHold};
 
 const REST_MS: i64 = 1_000_000;
 
@@ -62,9 +62,9 @@ fn asked() -> Asked {
     }
 }
 
-fn deed(act: Act, chat: &str, agent: &str, index: u64) -> Deed {
-    Deed {
-        act,
+fn deed(act: ClientOperation, chat: &str, agent: &str, index: u64) -> OperationAck {
+    OperationAck {
+        operation: act,
         chat: chat.into(),
         agent: agent.into(),
         region: String::new(),
@@ -72,8 +72,8 @@ fn deed(act: Act, chat: &str, agent: &str, index: u64) -> Deed {
     }
 }
 
-fn hold(agent: &str, from: u64, until: Option<u64>, owned: bool) -> Hold {
-    Hold {
+fn hold(agent: &str, from: u64, until: Option<u64>, owned: bool) -> ChatHold {
+    ChatHold {
         agent: agent.into(),
         chat: "a".into(),
         from,
@@ -134,11 +134,11 @@ fn day() -> Day {
             ("c".into(), visit(&waiting("c"), &later)),
         ]),
         deeds: vec![
-            deed(Act::Accept, "a", "ana", 15),
-            deed(Act::Accept, "a", "bo", 33),
-            deed(Act::End, "a", "bo", 50),
-            deed(Act::Rate, "a", "", 0),
-            deed(Act::Leave, "b", "", 20),
+            deed(ClientOperation::Accept, "a", "ana", 15),
+            deed(ClientOperation::Accept, "a", "bo", 33),
+            deed(ClientOperation::End, "a", "bo", 50),
+            deed(ClientOperation::Rate, "a", "", 0),
+            deed(ClientOperation::Leave, "b", "", 20),
         ],
         holds: vec![
             // Ana's stream broke: nobody told her that the chat went on to bo.
@@ -257,14 +257,14 @@ fn an_acknowledgement_without_its_event_is_found() {
     found(
         "Accept of chat a by 'ana' was acknowledged at log index 15",
         |day| {
-            day.told.deeds.push(deed(Act::Accept, "a", "ana", 17));
+            day.told.deeds.push(deed(ClientOperation::Accept, "a", "ana", 17));
         },
     );
     found("Leave of chat c", |day| {
-        day.told.deeds.push(deed(Act::Leave, "c", "", 12));
+        day.told.deeds.push(deed(ClientOperation::Leave, "c", "", 12));
     });
     found("the chat is not known", |day| {
-        day.told.deeds.push(deed(Act::Accept, "x", "ana", 12));
+        day.told.deeds.push(deed(ClientOperation::Accept, "x", "ana", 12));
     });
 }
 
@@ -350,7 +350,7 @@ fn two_owners_are_found_by_story_by_acknowledgement_and_by_what_agents_were_told
     assert_eq!(r.double_assigned, 1);
     let r = found("was bo's from log index 33, while it was ana's", |day| {
         drop_event(day, "a", "agent lost");
-        day.told.deeds.retain(|d| d.act != Act::Accept);
+        day.told.deeds.retain(|d| d.operation != ClientOperation::Accept);
     });
     assert_eq!(r.double_assigned, 1);
     found("was told at log index 34 to own chat a", |day| {
@@ -360,7 +360,7 @@ fn two_owners_are_found_by_story_by_acknowledgement_and_by_what_agents_were_told
 
 #[test]
 fn too_much_in_hand_is_found_by_what_was_told() {
-    let second = |from, until| Hold {
+    let second = |from, until| ChatHold {
         chat: "b".into(),
         ..hold("bo", from, Some(until), false)
     };

@@ -1,0 +1,337 @@
+//! A simulated agent, over the same API as a real one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
+use meridian_proto::livechat::v1::server_message::Event;
+use meridian_traffic::draw::Draw;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_stream::StreamExt as _;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Channel;
+
+use super::ClientBehavior;
+use super::recorder::{ClientOperation, OperationAck, ChatHold, HoldId, ClientRecorder};
+use super::connection::{CALL_TIMEOUT, RunEnd, RETRY_DELAY, NodeChannels};
+
+/// Separates the agents' random streams from all others.
+const STREAM: u64 = 1 << 32;
+
+/// A simulated agent and its shifts.
+pub struct SimulatedAgent<N> {
+    /// Selects the agent's random stream.
+    pub number: u64,
+    /// The agent id.
+    pub id: String,
+    /// Shifts, as instants of this process.
+    pub shifts: Vec<(Instant, Instant)>,
+    /// Connections to the cluster.
+    pub channels: NodeChannels,
+    /// Signals the end of the run.
+    pub run_end: RunEnd,
+    /// Timing parameters.
+    pub behavior: Arc<ClientBehavior>,
+    /// Receives the agent's observations.
+    pub recorder: Arc<N>,
+}
+
+impl<N: ClientRecorder> SimulatedAgent<N> {
+    /// Works every shift.
+    pub async fn run(mut self) {
+        for (from, to) in self.shifts.clone() {
+            tokio::select! {
+                () = sleep_until(from) => {}
+                () = self.run_end.stopped() => return,
+            }
+            let mut session = ShiftSession {
+                draw: Draw::new(self.behavior.seed, STREAM | self.number),
+                id: self.id.clone(),
+                shift_end: to,
+                run_end: self.run_end.clone(),
+                behavior: self.behavior.clone(),
+                recorder: self.recorder.clone(),
+                connected: false,
+                epoch: 0,
+                next: 0,
+                chats: BTreeMap::new(),
+                in_flight: BTreeMap::new(),
+                due: BTreeMap::new(),
+                draining: false,
+                signing_off: false,
+            };
+            for channel in self.channels.0.iter().cycle() {
+                let end = session.run_stream(channel).await;
+                if std::mem::take(&mut session.connected) {
+                    let broken = matches!(end, WorkStreamEnd::Broken);
+                    self.recorder.on_session_closed(&self.id, broken);
+                }
+                match end {
+                    WorkStreamEnd::ShiftOver => break,
+                    WorkStreamEnd::Stopped => return,
+                    WorkStreamEnd::Broken => sleep(RETRY_DELAY).await,
+                }
+            }
+        }
+    }
+}
+
+/// The reason a stream ended.
+enum WorkStreamEnd {
+    ShiftOver,
+    Broken,
+    Stopped,
+}
+
+/// The agent's view of a chat that it holds.
+#[derive(Clone, Copy)]
+struct HeldChat {
+    phase: api::ChatPhase,
+    held: HoldId,
+    owned: Option<HoldId>,
+}
+
+struct ShiftSession<N> {
+    draw: Draw,
+    id: String,
+    shift_end: Instant,
+    run_end: RunEnd,
+    behavior: Arc<ClientBehavior>,
+    recorder: Arc<N>,
+    /// True while a session is open.
+    connected: bool,
+    epoch: u64,
+    next: u64,
+    chats: BTreeMap<String, HeldChat>,
+    /// Requests without a response, by id, with their scheduled time.
+    in_flight: BTreeMap<String, (ClientOperation, String, Instant)>,
+    /// Scheduled actions, by due time.
+    due: BTreeMap<Instant, Vec<Action>>,
+    draining: bool,
+    /// True once the sign-off is scheduled.
+    signing_off: bool,
+}
+
+impl<N: ClientRecorder> ShiftSession<N> {
+    fn build_message(&mut self, action: Action, scheduled: Instant) -> api::AgentMessage {
+        self.next += 1;
+        let request_id = format!("{}-{}", self.epoch, self.next);
+        let act = match &action {
+            Action::AcceptOffer(a) => Some((ClientOperation::Accept, a.chat_id.clone())),
+            Action::EndChat(e) => Some((ClientOperation::End, e.chat_id.clone())),
+            Action::FinishWrapUp(f) => Some((ClientOperation::WriteUp, f.chat_id.clone())),
+            _ => None,
+        };
+        if let Some((act, chat)) = act {
+            self.in_flight.insert(request_id.clone(), (act, chat, scheduled));
+        }
+        api::AgentMessage {
+            request_id,
+            action: Some(action),
+        }
+    }
+
+    fn schedule_action(&mut self, after: Duration, action: Action) {
+        let at = Instant::now() + after;
+        self.due.entry(at).or_default().push(action);
+    }
+
+    /// Runs one stream until it ends.
+    async fn run_stream(&mut self, way: &Channel) -> WorkStreamEnd {
+        let started = Instant::now();
+        let (send, receive) = mpsc::channel(64);
+        let hello = api::Hello {
+            agent_id: self.id.clone(),
+            resume_epoch: self.epoch,
+            grace_ms: self.behavior.grace_ms,
+        };
+        // Use a new id for each hello. A cached response would return an old session.
+        let hello = api::AgentMessage {
+            request_id: format!("hello-{}", uuid::Uuid::now_v7()),
+            action: Some(Action::Hello(hello)),
+        };
+        if send.send(hello).await.is_err() {
+            return WorkStreamEnd::Broken;
+        }
+        let mut client = AgentServiceClient::new(way.clone());
+        let opened = tokio::select! {
+            opened = timeout(CALL_TIMEOUT, client.work(ReceiverStream::new(receive))) => opened,
+            () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
+        };
+        let Ok(Ok(stream)) = opened else {
+            return WorkStreamEnd::Broken;
+        };
+        let mut stream = stream.into_inner();
+        loop {
+            // Without anything to do the branch is never polled; any instant will do.
+            let due = self.due.first_key_value().map_or(self.shift_end, |(at, _)| *at);
+            let mut scheduled = Instant::now();
+            let actions = tokio::select! {
+                () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
+                () = sleep_until(due), if !self.due.is_empty() => {
+                    scheduled = due;
+                    self.due.pop_first().map(|(_, actions)| actions).unwrap_or_default()
+                }
+                () = sleep_until(self.shift_end), if !self.draining => {
+                    self.draining = true;
+                    let presence = api::Presence::Draining.into();
+                    let mut actions = vec![Action::SetPresence(api::SetPresence { presence, ..Default::default() })];
+                    if self.chats.is_empty() {
+                        self.signing_off = true;
+                        actions.push(Action::SignOff(api::SignOff {}));
+                    }
+                    actions
+                }
+                event = stream.next() => {
+                    match event {
+                        Some(Ok(message)) => match message.event {
+                            Some(Event::Fenced(_)) => return WorkStreamEnd::Broken,
+                            Some(event) => self.handle_event(event, started),
+                            None => {}
+                        },
+                        // The end of the stream is normal only after a sign-off.
+                        None if self.draining && self.chats.is_empty() => return WorkStreamEnd::ShiftOver,
+                        None | Some(Err(_)) => return WorkStreamEnd::Broken,
+                    }
+                    Vec::new()
+                }
+            };
+            for action in actions {
+                let message = self.build_message(action, scheduled);
+                if send.send(message).await.is_err() {
+                    return WorkStreamEnd::Broken;
+                }
+            }
+        }
+    }
+
+    fn handle_event(&mut self, event: Event, since: Instant) {
+        match event {
+            Event::Welcome(welcome) => {
+                self.epoch = welcome.epoch;
+                self.connected = true;
+                self.signing_off = false;
+                self.recorder.on_session_opened(&self.id, since.elapsed());
+                self.due.clear();
+                self.in_flight.clear();
+                // Holds from the broken stream have no known end. The chats' timelines record it.
+                self.chats.clear();
+                if !self.draining {
+                    let presence = api::Presence::Available.into();
+                    let ready = Action::SetPresence(api::SetPresence {
+                        presence,
+                        ..Default::default()
+                    });
+                    self.schedule_action(Duration::ZERO, ready);
+                }
+                if let Some(state) = &welcome.state {
+                    self.recorder.on_agent_state(state);
+                }
+                for chat in welcome.chats {
+                    self.handle_chat_update(chat);
+                }
+            }
+            Event::Offer(offer) => {
+                let Some(chat) = offer.chat else { return };
+                self.recorder.on_offer(&chat);
+                // From now on, this chat delays the sign-off.
+                self.handle_chat_update(api::Chat {
+                    phase: api::ChatPhase::Offered.into(),
+                    ..chat.clone()
+                });
+                let look = self.behavior.sample_duration(&mut self.draw, self.behavior.accept_delay);
+                let accept = Action::AcceptOffer(api::AcceptOffer {
+                    chat_id: chat.chat_id,
+                    assignment: offer.assignment,
+                });
+                self.schedule_action(look, accept);
+            }
+            Event::Chat(chat) => self.handle_chat_update(chat),
+            Event::State(state) => self.recorder.on_agent_state(&state),
+            // The message has no log index. The chat's timeline records the end of the offer.
+            Event::OfferWithdrawn(gone) => drop(self.chats.remove(&gone.chat_id)),
+            Event::Reply(reply) => {
+                let request = self.in_flight.remove(&reply.request_id);
+                if let Some((act, chat, scheduled)) = request.filter(|_| reply.code == 0) {
+                    let ack = OperationAck {
+                        operation: act,
+                        chat,
+                        agent: self.id.clone(),
+                        region: String::new(),
+                        index: reply.log_index,
+                    };
+                    self.recorder.on_acknowledged(ack, scheduled.elapsed());
+                }
+            }
+            Event::Fenced(_) => {}
+        }
+        // Any remaining actions belong to chats that are gone.
+        if self.draining && self.chats.is_empty() && !self.signing_off {
+            self.signing_off = true;
+            self.due.clear();
+            self.schedule_action(Duration::ZERO, Action::SignOff(api::SignOff {}));
+        }
+    }
+
+    /// Records a chat update and schedules the agent's next action.
+    fn handle_chat_update(&mut self, chat: api::Chat) {
+        self.recorder.on_chat_update(&chat);
+        let (id, index) = (chat.chat_id.clone(), chat.log_index);
+        let before = self.chats.get(&id).copied();
+        let phase = chat.phase();
+        let mine = chat.agent_id == self.id
+            && matches!(
+                phase,
+                api::ChatPhase::Offered | api::ChatPhase::Active | api::ChatPhase::WrapUp
+            );
+        if !mine {
+            self.chats.remove(&id);
+            for hold in before.iter().flat_map(|b| [Some(b.held), b.owned]) {
+                hold.into_iter()
+                    .for_each(|hold| self.recorder.end_hold(hold, index));
+            }
+            return;
+        }
+        let hold = |owned| ChatHold {
+            agent: self.id.clone(),
+            chat: id.clone(),
+            from: index,
+            until: None,
+            owned,
+        };
+        let active = phase == api::ChatPhase::Active;
+        let held = before.map_or_else(|| self.recorder.begin_hold(hold(false)), |b| b.held);
+        let owned = match before.and_then(|b| b.owned) {
+            None if active => Some(self.recorder.begin_hold(hold(true))),
+            Some(owned) if !active => {
+                self.recorder.end_hold(owned, index);
+                None
+            }
+            owned => owned,
+        };
+        let held_chat = HeldChat { phase, held, owned };
+        self.chats.insert(id.clone(), held_chat);
+        if before.is_some_and(|b| b.phase == phase) {
+            return;
+        }
+        match phase {
+            api::ChatPhase::Active => {
+                let specified = self.recorder.talk_ms(&id);
+                let specified = specified.map(|ms| self.behavior.scale_ms(ms.into()));
+                let talk =
+                    specified.unwrap_or_else(|| self.behavior.sample_duration(&mut self.draw, self.behavior.talk));
+                self.schedule_action(talk, Action::EndChat(api::EndChat { chat_id: id }));
+            }
+            api::ChatPhase::WrapUp => {
+                let write_up = self.behavior.sample_duration(&mut self.draw, self.behavior.wrap_up);
+                let finish = api::FinishWrapUp { chat_id: id };
+                self.schedule_action(write_up, Action::FinishWrapUp(finish));
+            }
+            _ => {}
+        }
+    }
+}

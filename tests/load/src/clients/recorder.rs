@@ -1,0 +1,142 @@
+//! The interface through which simulated clients report their observations.
+
+use std::time::Duration;
+
+use meridian_proto::livechat::v1 as api;
+use meridian_traffic::arrivals::Arrival;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use tonic::Status;
+
+/// A measured operation or wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClientOperation {
+    /// A visitor starts a chat and is admitted.
+    Start,
+    /// From arrival until the first agent receives an offer.
+    Offer,
+    /// From arrival until the visitor sees that an agent has answered.
+    Answer,
+    /// An agent accepts an offer.
+    Accept,
+    /// From an agent's click on an offer until the visitor sees the answer.
+    Notice,
+    /// An agent ends a conversation.
+    End,
+    /// An agent finishes wrap-up.
+    WriteUp,
+    /// A visitor leaves.
+    Leave,
+    /// A visitor rates a chat.
+    Rate,
+    /// An agent opens a session.
+    SignOn,
+}
+
+impl ClientOperation {
+    /// All operations with their names.
+    pub const ALL: [(Self, &str); 10] = [
+        (Self::Start, "start"),
+        (Self::Offer, "offer"),
+        (Self::Answer, "answer"),
+        (Self::Accept, "accept"),
+        (Self::Notice, "notice"),
+        (Self::End, "end"),
+        (Self::WriteUp, "write_up"),
+        (Self::Leave, "leave"),
+        (Self::Rate, "rate"),
+        (Self::SignOn, "sign_on"),
+    ];
+
+    /// Returns the name used in scenarios and reports.
+    pub fn name(self) -> &'static str {
+        let known = Self::ALL.iter().find(|(act, _)| *act == self);
+        known.map_or("", |(_, name)| name)
+    }
+}
+
+/// The time of a visitor's arrival.
+#[derive(Clone, Copy, Debug)]
+pub struct ArrivalTime {
+    /// The scheduled time, from which latency is measured.
+    pub at: Instant,
+    /// The actual wall-clock time, in UTC milliseconds.
+    pub ms: i64,
+}
+
+/// An acknowledged operation.
+#[derive(Clone, Debug)]
+pub struct OperationAck {
+    /// The operation.
+    pub operation: ClientOperation,
+    /// The chat.
+    pub chat: String,
+    /// The agent. Empty for visitor operations.
+    pub agent: String,
+    /// The visitor's region. Empty for agent operations.
+    pub region: String,
+    /// The log index in the response, or 0 if it has none.
+    pub index: u64,
+}
+
+/// A range of the log during which an agent saw itself holding a chat.
+#[derive(Clone, Debug)]
+pub struct ChatHold {
+    /// The agent.
+    pub agent: String,
+    /// The chat.
+    pub chat: String,
+    /// The log index of the first update.
+    pub from: u64,
+    /// The log index of the final update. `None` if none arrived; the chat's timeline then has the
+    /// end.
+    pub until: Option<u64>,
+    /// True if the agent owned the chat, as opposed to an offer or wrap-up.
+    pub owned: bool,
+}
+
+/// Identifies a recorded hold.
+#[derive(Clone, Copy, Debug)]
+pub struct HoldId(pub usize);
+
+/// Receives the observations of simulated clients.
+///
+/// Durations count from an operation's scheduled time, not its send time, to avoid coordinated
+/// omission.
+pub trait ClientRecorder: Send + Sync + 'static {
+    /// Records a visitor's arrival.
+    fn on_arrival(&self, visitor: &Arrival, came: ArrivalTime);
+    /// Records an admitted chat, which must not be lost from now on.
+    fn on_admitted(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat);
+    /// Records a rejected visitor.
+    fn on_rejected(&self, visitor: &Arrival, arrived: ArrivalTime, why: &Status);
+    /// Records a visitor that got no response in time.
+    fn on_timeout(&self, visitor: &Arrival, arrived: ArrivalTime);
+    /// Records that a visitor saw an agent answer.
+    fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &str);
+    /// Records that a visitor saw the chat close.
+    fn on_closed(&self, _visitor: &Arrival, _came: ArrivalTime, _chat: &api::Chat) {}
+    /// Records a chat update that a visitor or agent received.
+    fn on_chat_update(&self, _chat: &api::Chat) {}
+    /// Records an acknowledged operation and its latency.
+    fn on_acknowledged(&self, ack: OperationAck, took: Duration);
+    /// Records an offer to an agent.
+    fn on_offer(&self, _chat: &api::Chat) {}
+    /// Records that an agent holds a chat.
+    fn begin_hold(&self, _hold: ChatHold) -> HoldId {
+        HoldId(0)
+    }
+    /// Records that an agent no longer holds a chat.
+    fn end_hold(&self, _hold: HoldId, _index: u64) {}
+    /// Records an update of an agent's load.
+    fn on_agent_state(&self, _agent: &api::AgentState) {}
+    /// Records a new session and the time to open it.
+    fn on_session_opened(&self, _agent: &str, _took: Duration) {}
+    /// Records the normal or abnormal end of a session.
+    fn on_session_closed(&self, _agent: &str, _broken: bool) {}
+    /// Records an unexpected failure of a simulated client.
+    fn on_client_error(&self, what: String);
+    /// Returns the length of a chat's conversation in ms before speedup, if specified.
+    fn talk_ms(&self, chat: &str) -> Option<u32>;
+}
