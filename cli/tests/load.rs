@@ -92,7 +92,7 @@ async fn a_short_scenario_is_played_and_told_in_every_form() {
         .await;
     let (told, noted) = (out(&played), err(&played));
     assert_eq!(played.status.code(), Some(0), "{told}{noted}");
-    for expected in ["start: a visitor is taken in", "answered on time", "held"] {
+    for expected in ["start: a visitor is admitted", "answered on time", "held"] {
         assert!(told.contains(expected), "{expected} in {told}");
     }
     let report = report(&json);
@@ -230,7 +230,7 @@ async fn what_is_wrong_is_told_before_anything_is_asked() {
                 "2026-01-01T00:00:00Z",
             ],
             2,
-            "no share",
+            "invalid share",
         ),
         (
             &["--add", "no-such-report.json"],

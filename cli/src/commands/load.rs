@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
-use meridian_load::measure::Standing;
-use meridian_load::page::{page, told};
-use meridian_load::plan::{Plan, Share};
-use meridian_load::report::Report;
-use meridian_load::run::{Options, Way, run as play};
+use meridian_load::measure::LoadProgress;
+use meridian_load::page::{render_page, describe_operation};
+use meridian_load::plan::{LoadPlan, LoadShare};
+use meridian_load::report::LoadReport;
+use meridian_load::run::{LoadRunOptions, ChannelPool, run as play};
 use meridian_load::scenario::Scenario;
-use meridian_load::time_scale::Stage;
-use meridian_load::threshold::Rank;
+use meridian_load::time_scale::TimeScale;
+use meridian_load::threshold::Percentile;
 use meridian_load::{LoadError, scenario};
 
 use super::{Context, stop_signal};
@@ -39,7 +39,7 @@ pub struct LoadCommand {
     chats: Option<u64>,
     /// Run one share of a distributed run, such as 1/3; requires --start-at
     #[arg(long, value_name = "NUMBER/OF", requires = "start_at")]
-    share: Option<Share>,
+    share: Option<LoadShare>,
     /// Start time, such as 2026-11-24T12:00:00Z
     #[arg(long, value_name = "TIME")]
     start_at: Option<Timestamp>,
@@ -75,12 +75,12 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
         }
     };
     if let Some(path) = &command.html {
-        write_report(path, &page(&report)?)?;
+        write_report(path, &render_page(&report)?)?;
     }
     if let Some(path) = &command.json {
         write_report(path, &crate::output::encode_json(&report, false)?)?;
     }
-    for warning in report.doubts() {
+    for warning in report.warnings() {
         output.print_note(&output.paint_err.warn(&format!("note: {warning}")));
     }
     output.print_document(&report, || render_summary(&report, output.paint))?;
@@ -92,30 +92,30 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
 impl LoadCommand {
     fn load_scenario(&self, name: &str) -> Result<Scenario, LoadError> {
         let path = Path::new(name);
-        let mut scenario = match scenario::shipped(name) {
+        let mut scenario = match scenario::built_in_scenario(name) {
             Some(text) if !path.exists() => Scenario::parse(text)?,
-            _ => Scenario::read(path)?,
+            _ => Scenario::from_file(path)?,
         };
         scenario.seed = self.seed.unwrap_or(scenario.seed);
         scenario.arrivals.chats = self.chats.unwrap_or(scenario.arrivals.chats);
-        scenario.check()?;
+        scenario.validate()?;
         Ok(scenario)
     }
 
-    async fn execute_scenario(&self, context: &Context, scenario: Scenario) -> Result<Report, CliError> {
-        let plan = Plan::new(scenario)?;
+    async fn execute_scenario(&self, context: &Context, scenario: Scenario) -> Result<LoadReport, CliError> {
+        let plan = LoadPlan::new(scenario)?;
         let (load, seats) = plan.offered_load();
         context.output.print_note(&format!(
             "{}: {} chats in {}, {load:.0} concurrent on average; {} agents with capacity for \
              {seats}, seed {}",
             plan.scenario.name,
-            plan.count(),
+            plan.arrival_count(),
             plan.scenario.time.takes,
             plan.organisation.agents.len(),
             plan.scenario.seed
         ));
-        let options = Options {
-            share: self.share.unwrap_or(Share::WHOLE),
+        let options = LoadRunOptions {
+            share: self.share.unwrap_or(LoadShare::WHOLE),
             start_at_ms: self.start_at.map(Timestamp::as_millisecond),
             on_configured: self.on_configured,
         };
@@ -123,7 +123,7 @@ impl LoadCommand {
             .cluster
             .ensure_no_token()?
             .channel_pools(self.connections.into());
-        let to_target = |(endpoint, channels)| Way { endpoint, channels };
+        let to_target = |(endpoint, channels)| ChannelPool { endpoint, channels };
         let targets = pools.into_iter().map(to_target).collect();
         let live = LoadProgressBar::new(&context.output, plan.scenario.time.takes.ms);
         let played = play(&plan, targets, &options, |stage, standing| {
@@ -138,15 +138,15 @@ impl LoadCommand {
     }
 }
 
-fn merge_reports(paths: &[PathBuf]) -> Result<Report, LoadError> {
+fn merge_reports(paths: &[PathBuf]) -> Result<LoadReport, LoadError> {
     let (first, others) = paths.split_first().ok_or_else(|| LoadError::Field {
         field: "--add".to_owned(),
         rule: "names no report".to_owned(),
     })?;
-    let mut report = Report::read(first)?;
+    let mut report = LoadReport::from_file(first)?;
     for path in others {
-        let other = Report::read(path)?;
-        report.add(path, other)?;
+        let other = LoadReport::from_file(path)?;
+        report.merge(path, other)?;
     }
     Ok(report)
 }
@@ -167,7 +167,7 @@ impl From<LoadError> for CliError {
         let text = error.to_string();
         match error {
             LoadError::Unreachable { tried } => CliError::Unreachable { tried },
-            LoadError::Refused { .. } | LoadError::Page(_) => CliError::Failed(text),
+            LoadError::Rejected { .. } | LoadError::Page(_) => CliError::Failed(text),
             _ => CliError::Usage(text),
         }
     }
@@ -181,10 +181,10 @@ impl LoadProgressBar {
         Self(output.progress_bar(length_ms / 1_000, "{prefix} [{bar:30.yellow}] {msg}"))
     }
 
-    fn update_progress(&self, stage: &Stage, standing: &Standing) {
+    fn update_progress(&self, stage: &TimeScale, standing: &LoadProgress) {
         let real = Timestamp::now().as_millisecond();
-        let simulated = Timestamp::from_millisecond(stage.world(real)).unwrap_or_default();
-        let text = if real < stage.ends() {
+        let simulated = Timestamp::from_millisecond(stage.simulated_ms(real)).unwrap_or_default();
+        let text = if real < stage.end_ms() {
             simulated.strftime("%a %H:%M UTC").to_string()
         } else {
             "finishing    ".to_owned()
@@ -201,7 +201,7 @@ impl LoadProgressBar {
             counts.taken_in,
             ms(standing.start_us.0),
             ms(standing.start_us.1),
-            counts.turned_away() + counts.unknown,
+            counts.rejected_total() + counts.unknown,
             counts.answered,
             counts.abandoned,
             second.acts,
@@ -212,7 +212,7 @@ impl LoadProgressBar {
     }
 }
 
-fn render_summary(report: &Report, paint: Painter) -> String {
+fn render_summary(report: &LoadReport, paint: Painter) -> String {
     let counts = &report.counts;
     let share = |part: u64, of: u64| match of {
         0 => part.to_string(),
@@ -222,7 +222,7 @@ fn render_summary(report: &Report, paint: Painter) -> String {
     let outcomes = vec![
         figure("arrived", counts.came.to_string()),
         figure("admitted", share(counts.taken_in, counts.came)),
-        figure("rejected", share(counts.turned_away(), counts.came)),
+        figure("rejected", share(counts.rejected_total(), counts.came)),
         figure("timed out", share(counts.unknown, counts.came)),
         figure("answered", share(counts.answered, counts.taken_in)),
         figure("answered on time", share(counts.on_time, counts.answered)),
@@ -243,12 +243,12 @@ fn render_summary(report: &Report, paint: Painter) -> String {
     }
     let header: Vec<&str> = ["ms", "times"]
         .into_iter()
-        .chain(Rank::ALL.map(|r| r.1))
+        .chain(Percentile::ALL.map(|r| r.1))
         .collect();
     let rows = report.acts.iter().map(|(act, took)| {
-        let name = format!("{}: {}", act.name(), told(*act));
+        let name = format!("{}: {}", act.name(), describe_operation(*act));
         let mut row = vec![TableCell::from(name), TableCell::from(took.all.0.len())];
-        row.extend(Rank::ALL.map(|(rank, _)| TableCell::from(format!("{:.1}", took.all.at_ms(rank)))));
+        row.extend(Percentile::ALL.map(|(rank, _)| TableCell::from(format!("{:.1}", took.all.at_ms(rank)))));
         row
     });
     text.push_str(&format!(
@@ -257,7 +257,7 @@ fn render_summary(report: &Report, paint: Painter) -> String {
     ));
     if !report.verdicts.is_empty() {
         let rows = report.verdicts.iter().map(|verdict| {
-            let measured = verdict.measured();
+            let measured = verdict.format_measured();
             let (word, tone) = if verdict.held {
                 ("held", Tone::Good)
             } else {

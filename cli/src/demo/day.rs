@@ -8,7 +8,7 @@ use meridian_load::clients::agent::SimulatedAgent;
 use meridian_load::clients::recorder::ClientRecorder as _;
 use meridian_load::clients::visitor::SimulatedVisitor;
 use meridian_load::clients::connection::{RunEnd, NodeChannels};
-use meridian_load::time_scale::Stage;
+use meridian_load::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tokio::task::{JoinError, JoinSet};
@@ -38,7 +38,7 @@ pub struct Day<'a> {
     /// Who and what.
     pub plan: &'a Plan,
     /// When.
-    pub stage: &'a Stage,
+    pub stage: &'a TimeScale,
     /// The cluster's regions.
     pub regions: &'a [String],
     /// Repeats the day.
@@ -81,7 +81,7 @@ impl Day<'_> {
     ) -> Result<(Report, Evidence), DemoError> {
         let ledger = Arc::new(Ledger::default());
         let began = Instant::now();
-        let over = self.at(self.stage.ends());
+        let over = self.at(self.stage.end_ms());
         let home = over + EVENING;
         let (stop, evening) = RunEnd::new(home);
         let mut agents = self.agents(nodes, &evening, &ledger);
@@ -92,7 +92,7 @@ impl Day<'_> {
                 return Ok(None);
             }
             let (region, slot) = self.plan.busiest();
-            let at = self.at(self.stage.real(slot));
+            let at = self.at(self.stage.wall_ms(slot));
             let target_ms = self.default_network.then_some(FAILOVER_TARGET_MS);
             let lost = failover::lose(nodes, &region, at, target_ms, live).await?;
             Ok::<_, DemoError>(Some(lost))
@@ -172,7 +172,7 @@ impl Day<'_> {
         for (number, arrival) in self.plan.arrivals.iter().cloned().enumerate() {
             let visitor = SimulatedVisitor {
                 number: number as u64,
-                arrives_at: self.at(self.stage.real(arrival.at_ms)),
+                arrives_at: self.at(self.stage.wall_ms(arrival.at_ms)),
                 channels: ways(nodes, arrival.region.as_str(), number),
                 arrival,
                 run_end: evening.clone(),

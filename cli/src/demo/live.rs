@@ -1,7 +1,7 @@
 //! The live table while the day goes, on stderr.
 
 use indicatif::ProgressBar;
-use meridian_load::time_scale::Stage;
+use meridian_load::time_scale::TimeScale;
 
 use super::ledger::{Counts, Ledger, Standing};
 use crate::output::{TableCell, Output, Tone, render_table};
@@ -38,7 +38,7 @@ impl Live {
     }
 
     /// Draws where things stand.
-    pub fn show(&self, stage: &Stage, ledger: &Ledger, regions: &[String]) {
+    pub fn show(&self, stage: &TimeScale, ledger: &Ledger, regions: &[String]) {
         if self.bar.is_hidden() {
             return;
         }
@@ -46,7 +46,7 @@ impl Live {
         let minute = (now - stage.began) * DAY_MINUTES / stage.length_ms;
         let minute = minute.clamp(0, DAY_MINUTES);
         let standing = ledger.standing();
-        let text = if now >= stage.ends() {
+        let text = if now >= stage.end_ms() {
             "the day is over"
         } else {
             ""

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 use meridian_load::configure;
 use meridian_load::clients::ClientBehavior;
-use meridian_load::time_scale::Stage;
+use meridian_load::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::{Arrival, Arrivals, LogNormal, Parameters, TALK};
 use meridian_traffic::generate;
@@ -36,7 +36,7 @@ pub struct Plan {
 }
 
 /// The hour of the day, 0 to 23, at a wall-clock time; `None` outside the day.
-pub fn hour(stage: &Stage, real: i64) -> Option<usize> {
+pub fn hour(stage: &TimeScale, real: i64) -> Option<usize> {
     let into = real - stage.began;
     (0..stage.length_ms)
         .contains(&into)
@@ -84,8 +84,8 @@ impl Plan {
     }
 
     /// The plan on the wall clock, its day beginning at `began`.
-    pub fn stage(&self, began: i64) -> Stage {
-        Stage {
+    pub fn stage(&self, began: i64) -> TimeScale {
+        TimeScale {
             from: self.day,
             span_ms: DAY_MS,
             began,
@@ -113,14 +113,14 @@ impl Plan {
 
     /// When an agent's schedule says work, in wall-clock spans, from a few hours before the day until well
     /// after it.
-    pub fn spans(&self, schedule: &str, stage: &Stage) -> Vec<api::UtcSpan> {
+    pub fn spans(&self, schedule: &str, stage: &TimeScale) -> Vec<api::UtcSpan> {
         let schedule = self.organisation.schedule(schedule);
         schedule.map_or_else(Vec::new, |schedule| configure::spans(schedule, stage))
     }
 
     /// The organisation as the cluster is told it.
-    pub fn configuration(&self, stage: &Stage) -> api::Configuration {
-        configure::configuration(&self.organisation, HUMAN as f64, |schedule| {
+    pub fn configuration(&self, stage: &TimeScale) -> api::Configuration {
+        configure::build_configuration(&self.organisation, HUMAN as f64, |schedule| {
             configure::spans(schedule, stage)
         })
     }
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn hours_are_of_the_day_only() {
-        let stage = Stage {
+        let stage = TimeScale {
             from: 0,
             span_ms: DAY_MS,
             began: 1_000,

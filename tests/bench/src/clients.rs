@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use meridian_load::measure::{Lengths, lengths};
+use meridian_load::measure::{LatencyHistogram, new_histogram};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -29,7 +29,7 @@ pub trait Client: Send + 'static {
 #[derive(Clone, Debug)]
 pub struct Felt {
     /// How long each act took that was done, in µs.
-    pub took: Lengths,
+    pub took: LatencyHistogram,
     /// What was not done, by the reason.
     pub failed: BTreeMap<String, u64>,
     /// How long was measured.
@@ -42,7 +42,7 @@ impl Felt {
     /// Nothing yet.
     pub fn new(over: Duration) -> Self {
         Self {
-            took: lengths(),
+            took: new_histogram(),
             failed: BTreeMap::new(),
             over,
             busy: None,

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use meridian_load::page::plot::{Line, Plot, Scale};
-use meridian_load::page::{STYLE, escaped};
+use meridian_load::page::plot::{PlotLine, Plot, Scale};
+use meridian_load::page::{STYLE, escape_html};
 
 use crate::report::{Report, Section, figure};
 
@@ -21,8 +21,8 @@ pub fn page(report: &Report) -> anyhow::Result<String> {
     write!(
         page,
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\"><title>Meridian measured</title><style>{STYLE}</style></head><body>\n<h1>Meridian measured</h1>\n<p class=\"about\">{}; {}.{form}</p>\n",
-        escaped(&report.began),
-        escaped(&report.machine.to_string()),
+        escape_html(&report.began),
+        escape_html(&report.machine.to_string()),
     )?;
     for section in &report.sections {
         draw(&mut page, section)?;
@@ -35,39 +35,39 @@ fn draw(page: &mut String, section: &Section) -> anyhow::Result<()> {
     write!(
         page,
         "<h2>{}</h2>\n<p class=\"about\">{}</p>\n<ul class=\"verdicts\">\n",
-        escaped(&section.title),
-        escaped(&section.how)
+        escape_html(&section.title),
+        escape_html(&section.how)
     )?;
     for reach in &section.reaches {
         let class = if reach.reached() { "held" } else { "failed" };
-        let text = escaped(&reach.to_string());
+        let text = escape_html(&reach.to_string());
         writeln!(page, "<li class=\"{class}\">{text}</li>")?;
     }
     for failure in &section.failed {
-        let text = escaped(failure);
+        let text = escape_html(failure);
         writeln!(page, "<li class=\"failed\">failed: {text}</li>")?;
     }
     page.push_str("</ul>\n");
     for table in &section.tables {
         if !table.title.is_empty() {
-            writeln!(page, "<h3>{}</h3>", escaped(&table.title))?;
+            writeln!(page, "<h3>{}</h3>", escape_html(&table.title))?;
         }
         page.push_str("<table><tr>");
         for column in &table.columns {
-            write!(page, "<th>{}</th>", escaped(column))?;
+            write!(page, "<th>{}</th>", escape_html(column))?;
         }
         page.push_str("</tr>\n");
         for row in &table.rows {
             page.push_str("<tr>");
             for cell in row {
-                write!(page, "<td>{}</td>", escaped(cell))?;
+                write!(page, "<td>{}</td>", escape_html(cell))?;
             }
             page.push_str("</tr>\n");
         }
         page.push_str("</table>\n");
     }
     for curves in &section.curves {
-        let lines = curves.lines.iter().map(|(name, points)| Line {
+        let lines = curves.lines.iter().map(|(name, points)| PlotLine {
             name: name.clone(),
             points: points.clone(),
         });
@@ -78,10 +78,10 @@ fn draw(page: &mut String, section: &Section) -> anyhow::Result<()> {
             } else {
                 Scale::Linear
             },
-            across: Box::new(figure),
+            x_label: Box::new(figure),
             lines: lines.collect(),
         };
-        page.push_str(&plot.draw()?);
+        page.push_str(&plot.render_svg()?);
     }
     Ok(())
 }

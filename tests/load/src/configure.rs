@@ -1,4 +1,4 @@
-//! The world's organisation, as a cluster is told it.
+//! Converts a generated organisation to a cluster configuration.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
@@ -7,27 +7,27 @@ use meridian_traffic::coverage::is_open;
 use meridian_traffic::format::{Duration, Level};
 use meridian_traffic::organisation::{self, Organisation, Schedule};
 
-use crate::time_scale::Stage;
+use crate::time_scale::TimeScale;
 
-/// Shifts are looked up in steps of this many milliseconds of the world.
+/// Resolution of shifts, in simulated ms.
 const GRAIN_MS: i64 = 300_000;
-/// Shifts are told from so long before the stage on, and for so long after it, in the world's ms.
+/// Margins of the schedules before and after the run, in simulated ms.
 const BEFORE_MS: i64 = 6 * 3_600_000;
 const AFTER_MS: i64 = 12 * 3_600_000;
-/// An offer must outlast a round trip round the world and a leader's end, in ms.
+/// Minimum offer timeout in ms. An offer must outlast a global round trip and a failover.
 const OFFER_TIMEOUT_MS_MIN: u32 = 3_000;
 
-/// When a schedule says work, in wall-clock spans, from a few hours before the stage until well after it.
-pub fn spans(schedule: &Schedule, stage: &Stage) -> Vec<api::UtcSpan> {
+/// Returns the open hours of a schedule as wall-clock spans, with margins around the run.
+pub fn spans(schedule: &Schedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
     let Ok(zone) = TimeZoneDatabase::bundled().get(&schedule.zone) else {
         return Vec::new();
     };
     let mut spans: Vec<api::UtcSpan> = Vec::new();
-    let mut at = stage.from - BEFORE_MS;
-    while at < stage.from + stage.span_ms + AFTER_MS {
+    let mut at = time_scale.from - BEFORE_MS;
+    while at < time_scale.from + time_scale.span_ms + AFTER_MS {
         let open = Timestamp::from_millisecond(at).is_ok_and(|t| is_open(schedule, &zone, t));
         if open {
-            let (from_ms, to_ms) = (stage.real(at), stage.real(at + GRAIN_MS));
+            let (from_ms, to_ms) = (time_scale.wall_ms(at), time_scale.wall_ms(at + GRAIN_MS));
             match spans.last_mut() {
                 Some(last) if last.to_ms == from_ms => last.to_ms = to_ms,
                 _ => spans.push(api::UtcSpan { from_ms, to_ms }),
@@ -38,10 +38,11 @@ pub fn spans(schedule: &Schedule, stage: &Stage) -> Vec<api::UtcSpan> {
     spans
 }
 
-/// The whole of it, for people who act so many times faster than in life, with schedules as `spans` has them.
-pub fn configuration(
+/// Builds the whole configuration. Durations are divided by `speedup`, and `spans` resolves the
+/// schedules.
+pub fn build_configuration(
     organisation: &Organisation,
-    people: f64,
+    speedup: f64,
     spans: impl Fn(&Schedule) -> Vec<api::UtcSpan>,
 ) -> api::Configuration {
     let fallback = |f: &organisation::Fallback| api::LanguageFallback {
@@ -70,13 +71,13 @@ pub fn configuration(
         queues: organisation
             .queues
             .iter()
-            .map(|q| queue(q, people))
+            .map(|q| convert_queue(q, speedup))
             .collect(),
-        agents: organisation.agents.iter().map(agent).collect(),
+        agents: organisation.agents.iter().map(convert_agent).collect(),
     }
 }
 
-/// Its schedules alone.
+/// Builds only the schedules.
 pub fn schedules(
     organisation: &Organisation,
     spans: impl Fn(&Schedule) -> Vec<api::UtcSpan>,
@@ -90,16 +91,16 @@ pub fn schedules(
     organisation.schedules.iter().map(schedule).collect()
 }
 
-/// A length of life, in ms as it takes here.
-pub fn here_ms(length: Duration, people: f64) -> u32 {
-    (length.ms as f64 / people) as u32
+/// Returns a duration divided by `speedup`, in ms.
+pub fn scaled_ms(length: Duration, speedup: f64) -> u32 {
+    (length.ms as f64 / speedup) as u32
 }
 
-fn queue(q: &organisation::Queue, people: f64) -> api::Queue {
-    let here = |d: &Duration| here_ms(*d, people);
+fn convert_queue(q: &organisation::Queue, speedup: f64) -> api::Queue {
+    let scale = |d: &Duration| scaled_ms(*d, speedup);
     let step = |s: &organisation::Step| api::RelaxationStep {
-        after_ms: here(&s.after),
-        language_level: level(s.language_level).into(),
+        after_ms: scale(&s.after),
+        language_level: convert_level(s.language_level).into(),
         language_reach: api::LanguageReach::Near.into(),
         fallback_languages: s.fallback_languages,
         skill_levels_off: s.skill_levels_off,
@@ -107,7 +108,7 @@ fn queue(q: &organisation::Queue, people: f64) -> api::Queue {
         ..Default::default()
     };
     let overflow = |o: &organisation::Overflow| api::Overflow {
-        after_ms: here(&o.after),
+        after_ms: scale(&o.after),
         queue: o.queue.clone(),
         ..Default::default()
     };
@@ -115,22 +116,22 @@ fn queue(q: &organisation::Queue, people: f64) -> api::Queue {
         id: q.id.clone(),
         schedule: q.schedule.clone().unwrap_or_default(),
         steps: q.steps.iter().map(step).collect(),
-        offer_timeout_ms: here(&q.offer_timeout).max(OFFER_TIMEOUT_MS_MIN),
-        wrap_up_ms: here(&q.wrap_up),
-        wait_ms_max: here(&q.wait_max).max(1_000),
+        offer_timeout_ms: scale(&q.offer_timeout).max(OFFER_TIMEOUT_MS_MIN),
+        wrap_up_ms: scale(&q.wrap_up),
+        wait_ms_max: scale(&q.wait_max).max(1_000),
         waiting_max: q.waiting_max,
-        ageing_ms: here(&q.ageing),
-        answer_target_ms: here(&q.answer_target),
+        ageing_ms: scale(&q.ageing),
+        answer_target_ms: scale(&q.answer_target),
         overflow: q.overflow.iter().map(overflow).collect(),
-        sticky_ms: here(&q.sticky),
+        sticky_ms: scale(&q.sticky),
         ..Default::default()
     }
 }
 
-fn agent(a: &organisation::Agent) -> api::Agent {
+fn convert_agent(a: &organisation::Agent) -> api::Agent {
     let language = |l: &organisation::LanguageLevel| api::SpokenLanguage {
         language: l.language.clone(),
-        level: level(l.level).into(),
+        level: convert_level(l.level).into(),
     };
     api::Agent {
         id: a.id.clone(),
@@ -138,15 +139,15 @@ fn agent(a: &organisation::Agent) -> api::Agent {
         region: a.region.to_string(),
         schedule: a.schedule.clone().unwrap_or_default(),
         languages: a.languages.iter().map(language).collect(),
-        skills: skills(&a.skills),
+        skills: convert_skills(&a.skills),
         queues: a.queues.clone(),
         capacity: a.capacity,
         ..Default::default()
     }
 }
 
-/// Skills, as the API has them.
-pub fn skills(skills: &[organisation::SkillLevel]) -> Vec<api::SkillLevel> {
+/// Converts skills to their API type.
+pub fn convert_skills(skills: &[organisation::SkillLevel]) -> Vec<api::SkillLevel> {
     let skill = |s: &organisation::SkillLevel| api::SkillLevel {
         skill: s.skill.clone(),
         level: s.level,
@@ -154,7 +155,7 @@ pub fn skills(skills: &[organisation::SkillLevel]) -> Vec<api::SkillLevel> {
     skills.iter().map(skill).collect()
 }
 
-fn level(level: Level) -> api::LanguageLevel {
+fn convert_level(level: Level) -> api::LanguageLevel {
     match level {
         Level::Translated => api::LanguageLevel::Translated,
         Level::Working => api::LanguageLevel::Working,

@@ -1,27 +1,27 @@
-//! Why there is no run.
+//! Errors of the load generator.
 
 use std::path::PathBuf;
 
-/// Why there is no run, or no report of it.
+/// An error that prevents a run or its report.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// A file cannot be read or written.
     #[error("{}: {error}", path.display())]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         error: std::io::Error,
     },
-    /// The scenario is not TOML of its form.
+    /// The scenario is not valid TOML or does not match the schema.
     #[error("the scenario cannot be read: {0}")]
     Scenario(String),
     /// A field of the scenario, or an option, is wrong.
     #[error("{field}: {rule}")]
     Field {
-        /// Which.
+        /// The name of the field.
         field: String,
-        /// What it is, and what may be there.
+        /// The given value and the allowed values.
         rule: String,
     },
     /// No node answers.
@@ -30,38 +30,39 @@ pub enum LoadError {
         /// Each endpoint, and why it gave no answer.
         tried: Vec<(String, String)>,
     },
-    /// The cluster said no to the organisation.
-    #[error("the cluster does not take {what}: {answer}")]
-    Refused {
-        /// What it was given.
+    /// The cluster rejected a setup request.
+    #[error("the cluster did not accept {what}: {answer}")]
+    Rejected {
+        /// A description of the request.
         what: String,
-        /// What it said.
+        /// The cluster's error message.
         answer: String,
     },
-    /// The cluster serves somebody else.
+    /// The cluster has another workspace's configuration.
     #[error(
-        "the cluster is configured as '{0}', which no load is; name a cluster for tests, or give --on-configured to add the load's queues and agents to it"
+        "the cluster is configured as '{0}', not for a load test; use a test cluster, or pass \
+         --on-configured to add the test's queues and agents to it"
     )]
     Configured(String),
-    /// It took longer to prepare than until the moment at which it was to begin.
+    /// The start time passed during setup.
     #[error(
-        "--start-at: it is past by {0} ms now that the cluster is prepared; give a later moment"
+        "--start-at: the start time passed {0} ms before setup finished; give a later time"
     )]
     TooLate(i64),
-    /// A report is not one.
-    #[error("{}: not a report of a load: {error}", path.display())]
+    /// A file is not a valid report.
+    #[error("{}: not a load report: {error}", path.display())]
     Report {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         error: String,
     },
     /// Reports of different runs.
-    #[error("{}: {why}; only the shares of one run can be put together", path.display())]
-    Another {
+    #[error("{}: {why}; only shares of the same run can be merged", path.display())]
+    ReportMismatch {
         /// The file that does not fit the first.
         path: PathBuf,
-        /// What differs.
+        /// The difference.
         why: String,
     },
     /// A plot or page could not be drawn.

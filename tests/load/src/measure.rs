@@ -1,5 +1,4 @@
-//! What people felt, as it is measured: lengths of time by act and region, what became of chats, and how it went second
-//! by second.
+//! Collects latencies by operation and region, chat outcomes, and per-second statistics.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -15,57 +14,57 @@ use tonic::Status;
 pub use crate::clients::recorder::ClientOperation;
 use crate::clients::recorder::{ArrivalTime, OperationAck, ClientRecorder};
 
-/// Longest time that is told apart, in µs: what took longer counts as so long.
-const TOOK_US_MAX: u64 = 3_600_000_000;
-/// Significant digits kept of each.
+/// Upper bound of the histograms, in µs. Longer latencies are clamped.
+const LATENCY_US_MAX: u64 = 3_600_000_000;
+/// Significant digits of the histograms.
 const DIGITS: u8 = 3;
-/// Offers seen before the visitor heard of the chat are kept for so long.
-const EARLY: Duration = Duration::from_secs(60);
-/// Most stories kept of people who came to grief; the others are counted.
-const MISHAPS_MAX: usize = 20;
+/// Retention of offers that arrive before the visitor's response.
+const EARLY_OFFER_RETENTION: Duration = Duration::from_secs(60);
+/// Maximum number of client errors stored. Further errors are only counted.
+const CLIENT_ERRORS_MAX: usize = 20;
 
-/// Lengths of time in µs.
-pub type Lengths = Histogram<u64>;
+/// A histogram of latencies in µs.
+pub type LatencyHistogram = Histogram<u64>;
 
-/// An empty one.
-pub fn lengths() -> Lengths {
-    // The bounds are constant and in order, so there is always one.
-    Histogram::new_with_bounds(1, TOOK_US_MAX, DIGITS).unwrap_or_else(|_| unreachable!())
+/// Creates an empty histogram.
+pub fn new_histogram() -> LatencyHistogram {
+    // The constant bounds are valid, so this cannot fail.
+    Histogram::new_with_bounds(1, LATENCY_US_MAX, DIGITS).unwrap_or_else(|_| unreachable!())
 }
 
-/// What became of those who came, each counted once.
+/// Numbers of visitors by outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counts {
-    /// Visitors who came.
+pub struct OutcomeCounts {
+    /// Visitors that arrived.
     pub came: u64,
-    /// Whose chats were taken in.
+    /// Admitted chats.
     pub taken_in: u64,
-    /// Whom the cluster turned away, by the code and first words of why.
+    /// Rejected visitors, by status code and start of the message.
     pub refused: BTreeMap<String, u64>,
-    /// Who got no answer in time.
+    /// Visitors that got no response in time.
     pub unknown: u64,
-    /// Who saw somebody answer.
+    /// Chats that an agent answered.
     pub answered: u64,
-    /// Of them, within the queue's target.
+    /// Chats answered within the queue's target.
     pub on_time: u64,
-    /// Who left before.
+    /// Visitors that left before an answer.
     pub abandoned: u64,
-    /// Chats put off, or closed otherwise without an answer.
+    /// Chats deferred, or otherwise closed without an answer.
     pub put_off: u64,
     /// Sessions that broke.
     pub sessions_broken: u64,
-    /// Simulated people who came to grief.
+    /// Unexpected failures of simulated clients.
     pub mishaps: u64,
 }
 
-impl Counts {
-    /// How many were turned away.
-    pub fn turned_away(&self) -> u64 {
+impl OutcomeCounts {
+    /// Returns the total number of rejected visitors.
+    pub fn rejected_total(&self) -> u64 {
         self.refused.values().sum()
     }
 
-    /// Adds another's.
-    pub fn add(&mut self, other: &Self) {
+    /// Adds the counts of `other`.
+    pub fn merge(&mut self, other: &Self) {
         for (own, others) in [
             (&mut self.came, other.came),
             (&mut self.taken_in, other.taken_in),
@@ -87,26 +86,26 @@ impl Counts {
 
 /// One second of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Second {
-    /// Visitors who came.
+pub struct SecondStats {
+    /// Visitors that arrived.
     pub came: u64,
-    /// Chats taken in.
+    /// Admitted chats.
     pub taken_in: u64,
-    /// Visitors turned away, or without an answer in time.
+    /// Visitors that were rejected or timed out.
     pub refused: u64,
     /// Chats whose visitors saw an answer.
     pub answered: u64,
-    /// Visitors who left before.
+    /// Visitors that left before an answer.
     pub abandoned: u64,
-    /// Acts acknowledged, of visitors and agents.
+    /// Acknowledged operations of visitors and agents.
     pub acts: u64,
-    /// Half of those taken in within it had waited so long for that, in µs.
+    /// Median admission latency, in µs.
     pub start_p50_us: u64,
-    /// Ninety-nine in a hundred.
+    /// 99th percentile of the admission latency, in µs.
     pub start_p99_us: u64,
-    /// Ninety-nine in a hundred acceptances.
+    /// 99th percentile of the accept latency, in µs.
     pub accept_p99_us: u64,
-    /// Chats that wait for an answer, at its end.
+    /// Chats waiting for an answer at the end of the second.
     pub waiting: u64,
     /// Chats with an agent.
     pub talking: u64,
@@ -114,358 +113,359 @@ pub struct Second {
     pub agents: u64,
 }
 
-/// Where things stand.
+/// The progress of a run.
 #[derive(Clone, Debug, Default)]
-pub struct Standing {
-    /// What became of those who came, warm-up included.
-    pub counts: Counts,
+pub struct LoadProgress {
+    /// Outcomes so far, including the warm-up.
+    pub counts: OutcomeCounts,
     /// The last whole second.
-    pub second: Second,
-    /// Percentiles of being taken in over all, in µs: half, and ninety-nine in a hundred.
+    pub second: SecondStats,
+    /// Median and 99th percentile of all admission latencies, in µs.
     pub start_us: (u64, u64),
 }
 
-/// All that was measured.
+/// The measurements of a run.
 #[derive(Clone, Debug)]
-pub struct Measured {
-    /// What became of those who came after the warm-up.
-    pub counts: Counts,
-    /// By act and the region of who felt it; agents' by the agent's.
-    pub lengths: BTreeMap<(ClientOperation, String), Lengths>,
-    /// Second by second, from the begin on.
-    pub seconds: Vec<Second>,
-    /// How much later than meant visitors asked, by no fault of the cluster's.
-    pub late: Lengths,
-    /// Stories of simulated people who came to grief, the first few.
-    pub mishaps: Vec<String>,
+pub struct LoadMeasurements {
+    /// Outcomes of the visitors that arrived after the warm-up.
+    pub counts: OutcomeCounts,
+    /// Latencies by operation and client region.
+    pub latencies: BTreeMap<(ClientOperation, String), LatencyHistogram>,
+    /// Statistics for each second since the start.
+    pub seconds: Vec<SecondStats>,
+    /// The load generator's own delay in starting visitors.
+    pub late: LatencyHistogram,
+    /// The first few client errors.
+    pub client_errors: Vec<String>,
 }
 
-/// Takes the measure of everybody.
-pub struct Measures {
-    /// What is felt before is not counted.
-    warm: Instant,
-    /// How soon each queue is to be answered.
+/// Collects the measurements of all clients.
+pub struct LoadRecorder {
+    /// The end of the warm-up. Earlier operations are not counted.
+    warm_up_end: Instant,
+    /// The answer target of each queue.
     targets: BTreeMap<String, Duration>,
-    /// Where each agent is.
+    /// The region of each agent.
     regions: HashMap<String, String>,
-    kept: Mutex<Kept>,
+    state: Mutex<LoadRecorderState>,
 }
 
-struct Kept {
-    counts: Counts,
-    all: Counts,
-    lengths: BTreeMap<(ClientOperation, String), Lengths>,
-    late: Lengths,
-    seconds: Vec<Second>,
-    now: Second,
-    start: Lengths,
-    accept: Lengths,
-    started: Lengths,
-    chats: HashMap<String, Live>,
-    /// How many of them are put off.
-    put_off: usize,
+struct LoadRecorderState {
+    counts: OutcomeCounts,
+    all: OutcomeCounts,
+    latencies: BTreeMap<(ClientOperation, String), LatencyHistogram>,
+    late: LatencyHistogram,
+    seconds: Vec<SecondStats>,
+    now: SecondStats,
+    start: LatencyHistogram,
+    accept: LatencyHistogram,
+    started: LatencyHistogram,
+    chats: HashMap<String, ChatTimings>,
+    /// The number of deferred chats in `chats`.
+    deferred: usize,
     early: HashMap<String, Instant>,
-    mishaps: Vec<String>,
+    client_errors: Vec<String>,
 }
 
-/// A chat that is not over.
-struct Live {
-    came: Instant,
+/// An open chat.
+struct ChatTimings {
+    arrived: Instant,
     region: String,
     talk_ms: u32,
     offered: bool,
-    /// When the agent clicked who has it.
+    /// The time at which the agent accepted.
     clicked: Option<Instant>,
-    /// When the visitor saw that somebody has answered.
+    /// The time at which the visitor saw the answer.
     answered: Option<Instant>,
-    /// Whether it is put off to a later time.
-    put_off: bool,
+    /// True if the chat is deferred.
+    deferred: bool,
 }
 
-impl Measures {
-    /// Those of a run whose figures count from `warm` on; `targets` by queue, `regions` by agent.
+impl LoadRecorder {
+    /// Creates a recorder that counts from `warm_up_end`. `targets` is keyed by queue and `regions`
+    /// by agent.
     pub fn new(
-        warm: Instant,
+        warm_up_end: Instant,
         targets: BTreeMap<String, Duration>,
         regions: HashMap<String, String>,
     ) -> Self {
         Self {
-            warm,
+            warm_up_end,
             targets,
             regions,
-            kept: Mutex::new(Kept {
-                counts: Counts::default(),
-                all: Counts::default(),
-                lengths: BTreeMap::new(),
-                late: lengths(),
+            state: Mutex::new(LoadRecorderState {
+                counts: OutcomeCounts::default(),
+                all: OutcomeCounts::default(),
+                latencies: BTreeMap::new(),
+                late: new_histogram(),
                 seconds: Vec::new(),
-                now: Second::default(),
-                start: lengths(),
-                accept: lengths(),
-                started: lengths(),
+                now: SecondStats::default(),
+                start: new_histogram(),
+                accept: new_histogram(),
+                started: new_histogram(),
                 chats: HashMap::new(),
-                put_off: 0,
+                deferred: 0,
                 early: HashMap::new(),
-                mishaps: Vec::new(),
+                client_errors: Vec::new(),
             }),
         }
     }
 
-    /// A second is over. To be called once in each.
+    /// Completes the current second. Call it once per second.
     pub fn tick(&self) {
-        let mut kept = self.kept.lock();
-        let kept = &mut *kept;
-        let waiting = kept.chats.values().filter(|c| c.answered.is_none()).count() as u64;
-        let next = Second {
-            agents: kept.now.agents,
-            ..Second::default()
+        let mut state = self.state.lock();
+        let state = &mut *state;
+        let waiting = state.chats.values().filter(|c| c.answered.is_none()).count() as u64;
+        let next = SecondStats {
+            agents: state.now.agents,
+            ..SecondStats::default()
         };
-        let mut over = std::mem::replace(&mut kept.now, next);
+        let mut over = std::mem::replace(&mut state.now, next);
         over.waiting = waiting;
-        over.talking = kept.chats.len() as u64 - waiting;
-        over.start_p50_us = kept.start.value_at_quantile(0.5);
-        over.start_p99_us = kept.start.value_at_quantile(0.99);
-        over.accept_p99_us = kept.accept.value_at_quantile(0.99);
-        kept.start.reset();
-        kept.accept.reset();
-        kept.seconds.push(over);
-        kept.early.retain(|_, seen| seen.elapsed() < EARLY);
+        over.talking = state.chats.len() as u64 - waiting;
+        over.start_p50_us = state.start.value_at_quantile(0.5);
+        over.start_p99_us = state.start.value_at_quantile(0.99);
+        over.accept_p99_us = state.accept.value_at_quantile(0.99);
+        state.start.reset();
+        state.accept.reset();
+        state.seconds.push(over);
+        state.early.retain(|_, seen| seen.elapsed() < EARLY_OFFER_RETENTION);
     }
 
-    /// Where things stand.
-    pub fn standing(&self) -> Standing {
-        let kept = self.kept.lock();
-        let at = |quantile| kept.started.value_at_quantile(quantile);
-        Standing {
-            counts: kept.all.clone(),
-            second: kept.seconds.last().copied().unwrap_or_default(),
+    /// Returns the current progress.
+    pub fn progress(&self) -> LoadProgress {
+        let state = self.state.lock();
+        let at = |quantile| state.started.value_at_quantile(quantile);
+        LoadProgress {
+            counts: state.all.clone(),
+            second: state.seconds.last().copied().unwrap_or_default(),
             start_us: (at(0.5), at(0.99)),
         }
     }
 
-    /// Chats that are put off to a later time, whose visitors need not be waited for.
-    pub fn put_off(&self) -> usize {
-        self.kept.lock().put_off
+    /// Returns the number of deferred chats. The run does not wait for their visitors.
+    pub fn deferred_chats(&self) -> usize {
+        self.state.lock().deferred
     }
 
-    /// All that was measured. Chats that nobody has answered by now count as put off.
-    pub fn measured(&self) -> Measured {
-        let kept = self.kept.lock();
-        let left = |live: &&Live| live.answered.is_none() && live.came >= self.warm;
-        let mut counts = kept.counts.clone();
-        counts.put_off += kept.chats.values().filter(left).count() as u64;
-        Measured {
+    /// Returns all measurements. Chats that are still unanswered count as deferred.
+    pub fn measurements(&self) -> LoadMeasurements {
+        let state = self.state.lock();
+        let left = |live: &&ChatTimings| live.answered.is_none() && live.arrived >= self.warm_up_end;
+        let mut counts = state.counts.clone();
+        counts.put_off += state.chats.values().filter(left).count() as u64;
+        LoadMeasurements {
             counts,
-            lengths: kept.lengths.clone(),
-            seconds: kept.seconds.clone(),
-            late: kept.late.clone(),
-            mishaps: kept.mishaps.clone(),
+            latencies: state.latencies.clone(),
+            seconds: state.seconds.clone(),
+            late: state.late.clone(),
+            client_errors: state.client_errors.clone(),
         }
     }
 
-    /// Counts for the whole, and for the figures if whoever it concerns came after the warm-up.
-    fn count(&self, kept: &mut Kept, came: Instant, count: impl Fn(&mut Counts)) {
-        count(&mut kept.all);
-        if came >= self.warm {
-            count(&mut kept.counts);
+    /// Updates the totals, and also the reported counts if the visitor arrived after the warm-up.
+    fn update_counts(&self, state: &mut LoadRecorderState, arrived: Instant, count: impl Fn(&mut OutcomeCounts)) {
+        count(&mut state.all);
+        if arrived >= self.warm_up_end {
+            count(&mut state.counts);
         }
     }
 
-    fn took(&self, kept: &mut Kept, act: ClientOperation, region: &str, meant: Instant, took: Duration) {
-        if meant < self.warm {
+    fn record_latency(&self, state: &mut LoadRecorderState, act: ClientOperation, region: &str, scheduled: Instant, took: Duration) {
+        if scheduled < self.warm_up_end {
             return;
         }
-        let lengths = kept.lengths.entry((act, region.to_owned()));
+        let lengths = state.latencies.entry((act, region.to_owned()));
         lengths
-            .or_insert_with(self::lengths)
+            .or_insert_with(self::new_histogram)
             .saturating_record(us(took));
     }
 }
 
 fn us(took: Duration) -> u64 {
-    took.as_micros().try_into().unwrap_or(TOOK_US_MAX).max(1)
+    took.as_micros().try_into().unwrap_or(LATENCY_US_MAX).max(1)
 }
 
-/// A refusal by its code and what it is about, without what names one chat or time.
-fn reason(status: &Status) -> String {
+/// Returns the code and first clause of a rejection, without chat ids or times.
+fn rejection_reason(status: &Status) -> String {
     let words = status.message().split(['\'', ':', ';', ',']).next();
     let words = words.unwrap_or_default().trim();
     format!("{:?}: {words}", status.code())
 }
 
-impl ClientRecorder for Measures {
+impl ClientRecorder for LoadRecorder {
     fn on_arrival(&self, _visitor: &Arrival, came: ArrivalTime) {
-        let mut kept = self.kept.lock();
-        self.count(&mut kept, came.at, |counts| counts.came += 1);
-        kept.now.came += 1;
-        if came.at >= self.warm {
-            kept.late.saturating_record(us(came.at.elapsed()));
+        let mut state = self.state.lock();
+        self.update_counts(&mut state, came.at, |counts| counts.came += 1);
+        state.now.came += 1;
+        if came.at >= self.warm_up_end {
+            state.late.saturating_record(us(came.at.elapsed()));
         }
     }
 
-    fn on_admitted(&self, visitor: &Arrival, came: ArrivalTime, chat: &api::Chat) {
-        let took = came.at.elapsed();
+    fn on_admitted(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat) {
+        let took = arrived.at.elapsed();
         let region = visitor.region.as_str();
-        let mut kept = self.kept.lock();
-        self.count(&mut kept, came.at, |counts| counts.taken_in += 1);
-        kept.now.taken_in += 1;
-        kept.now.acts += 1;
-        kept.start.saturating_record(us(took));
-        kept.started.saturating_record(us(took));
-        self.took(&mut kept, ClientOperation::Start, region, came.at, took);
-        let early = kept.early.remove(&chat.chat_id);
+        let mut state = self.state.lock();
+        self.update_counts(&mut state, arrived.at, |counts| counts.taken_in += 1);
+        state.now.taken_in += 1;
+        state.now.acts += 1;
+        state.start.saturating_record(us(took));
+        state.started.saturating_record(us(took));
+        self.record_latency(&mut state, ClientOperation::Start, region, arrived.at, took);
+        let early = state.early.remove(&chat.chat_id);
         if let Some(seen) = early {
-            let took = seen.saturating_duration_since(came.at);
-            self.took(&mut kept, ClientOperation::Offer, region, came.at, took);
+            let took = seen.saturating_duration_since(arrived.at);
+            self.record_latency(&mut state, ClientOperation::Offer, region, arrived.at, took);
         }
-        let live = Live {
-            came: came.at,
+        let live = ChatTimings {
+            arrived: arrived.at,
             region: region.to_owned(),
             talk_ms: visitor.talk_ms,
             offered: early.is_some(),
             clicked: None,
             answered: None,
-            put_off: false,
+            deferred: false,
         };
-        kept.chats.insert(chat.chat_id.clone(), live);
+        state.chats.insert(chat.chat_id.clone(), live);
     }
 
-    fn on_rejected(&self, _visitor: &Arrival, came: ArrivalTime, why: &Status) {
-        let mut kept = self.kept.lock();
-        let why = reason(why);
-        self.count(&mut kept, came.at, |counts| {
+    fn on_rejected(&self, _visitor: &Arrival, arrived: ArrivalTime, why: &Status) {
+        let mut state = self.state.lock();
+        let why = rejection_reason(why);
+        self.update_counts(&mut state, arrived.at, |counts| {
             *counts.refused.entry(why.clone()).or_default() += 1;
         });
-        kept.now.refused += 1;
+        state.now.refused += 1;
     }
 
-    fn on_timeout(&self, _visitor: &Arrival, came: ArrivalTime) {
-        let mut kept = self.kept.lock();
-        self.count(&mut kept, came.at, |counts| counts.unknown += 1);
-        kept.now.refused += 1;
+    fn on_timeout(&self, _visitor: &Arrival, arrived: ArrivalTime) {
+        let mut state = self.state.lock();
+        self.update_counts(&mut state, arrived.at, |counts| counts.unknown += 1);
+        state.now.refused += 1;
     }
 
-    fn on_answered(&self, visitor: &Arrival, came: ArrivalTime, chat: &str) {
-        let took = came.at.elapsed();
+    fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &str) {
+        let took = arrived.at.elapsed();
         let on_time = self.targets.get(&visitor.queue).is_none_or(|t| took <= *t);
         let region = visitor.region.as_str();
-        let mut kept = self.kept.lock();
-        self.count(&mut kept, came.at, |counts| {
+        let mut state = self.state.lock();
+        self.update_counts(&mut state, arrived.at, |counts| {
             counts.answered += 1;
             counts.on_time += u64::from(on_time);
         });
-        kept.now.answered += 1;
-        self.took(&mut kept, ClientOperation::Answer, region, came.at, took);
+        state.now.answered += 1;
+        self.record_latency(&mut state, ClientOperation::Answer, region, arrived.at, took);
         let now = Instant::now();
-        let live = kept.chats.get_mut(chat);
+        let live = state.chats.get_mut(chat);
         let clicked = live.and_then(|live| {
             live.answered = Some(now);
             live.clicked
         });
         if let Some(clicked) = clicked {
             let took = now.saturating_duration_since(clicked);
-            self.took(&mut kept, ClientOperation::Notice, region, clicked, took);
+            self.record_latency(&mut state, ClientOperation::Notice, region, clicked, took);
         }
     }
 
-    fn on_closed(&self, _visitor: &Arrival, came: ArrivalTime, chat: &api::Chat) {
-        let mut kept = self.kept.lock();
-        let Some(live) = kept.chats.remove(&chat.chat_id) else {
+    fn on_closed(&self, _visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat) {
+        let mut state = self.state.lock();
+        let Some(live) = state.chats.remove(&chat.chat_id) else {
             return;
         };
-        kept.put_off -= usize::from(live.put_off);
+        state.deferred -= usize::from(live.deferred);
         match chat.closed() {
             _ if live.answered.is_some() => {}
-            // Answered and ended between two words of the watch.
+            // The chat was answered and ended between two updates of the watch.
             api::CloseReason::Answered => {
-                self.count(&mut kept, came.at, |counts| counts.answered += 1);
+                self.update_counts(&mut state, arrived.at, |counts| counts.answered += 1);
             }
             api::CloseReason::Abandoned => {
-                self.count(&mut kept, came.at, |counts| counts.abandoned += 1);
-                kept.now.abandoned += 1;
+                self.update_counts(&mut state, arrived.at, |counts| counts.abandoned += 1);
+                state.now.abandoned += 1;
             }
-            _ => self.count(&mut kept, came.at, |counts| counts.put_off += 1),
+            _ => self.update_counts(&mut state, arrived.at, |counts| counts.put_off += 1),
         }
     }
 
     fn on_chat_update(&self, chat: &api::Chat) {
-        let mut kept = self.kept.lock();
-        let kept = &mut *kept;
-        if let Some(live) = kept.chats.get_mut(&chat.chat_id) {
-            let before = live.put_off;
-            live.put_off = chat.phase() == api::ChatPhase::Deferred;
-            kept.put_off = kept.put_off + usize::from(live.put_off) - usize::from(before);
+        let mut state = self.state.lock();
+        let state = &mut *state;
+        if let Some(live) = state.chats.get_mut(&chat.chat_id) {
+            let before = live.deferred;
+            live.deferred = chat.phase() == api::ChatPhase::Deferred;
+            state.deferred = state.deferred + usize::from(live.deferred) - usize::from(before);
         }
     }
 
-    fn on_acknowledged(&self, deed: OperationAck, took: Duration) {
-        // Being taken in is measured where the chat is known.
-        if deed.operation == ClientOperation::Start {
+    fn on_acknowledged(&self, ack: OperationAck, took: Duration) {
+        // `on_admitted` measures admission.
+        if ack.operation == ClientOperation::Start {
             return;
         }
         let now = Instant::now();
-        let meant = now.checked_sub(took).unwrap_or(now);
-        let mut kept = self.kept.lock();
-        kept.now.acts += 1;
-        if deed.operation == ClientOperation::Accept {
-            kept.accept.saturating_record(us(took));
-            // The visitor may have seen it before the agent was told.
-            let live = kept.chats.get_mut(&deed.chat);
+        let scheduled = now.checked_sub(took).unwrap_or(now);
+        let mut state = self.state.lock();
+        state.now.acts += 1;
+        if ack.operation == ClientOperation::Accept {
+            state.accept.saturating_record(us(took));
+            // The visitor may see the answer before the agent gets its response.
+            let live = state.chats.get_mut(&ack.chat);
             let seen = live.and_then(|live| {
-                live.clicked = Some(meant);
+                live.clicked = Some(scheduled);
                 live.answered.map(|seen| (seen, live.region.clone()))
             });
             if let Some((seen, region)) = seen {
-                let took = seen.saturating_duration_since(meant);
-                self.took(&mut kept, ClientOperation::Notice, &region, meant, took);
+                let took = seen.saturating_duration_since(scheduled);
+                self.record_latency(&mut state, ClientOperation::Notice, &region, scheduled, took);
             }
         }
-        let region = self.regions.get(&deed.agent).unwrap_or(&deed.region);
-        self.took(&mut kept, deed.operation, region, meant, took);
+        let region = self.regions.get(&ack.agent).unwrap_or(&ack.region);
+        self.record_latency(&mut state, ack.operation, region, scheduled, took);
     }
 
     fn on_offer(&self, chat: &api::Chat) {
         let now = Instant::now();
-        let mut kept = self.kept.lock();
-        match kept.chats.get_mut(&chat.chat_id) {
+        let mut state = self.state.lock();
+        match state.chats.get_mut(&chat.chat_id) {
             None => {
-                kept.early.entry(chat.chat_id.clone()).or_insert(now);
+                state.early.entry(chat.chat_id.clone()).or_insert(now);
             }
             Some(live) if live.offered => {}
             Some(live) => {
                 live.offered = true;
-                let (came, region) = (live.came, live.region.clone());
-                self.took(&mut kept, ClientOperation::Offer, &region, came, now - came);
+                let (arrived, region) = (live.arrived, live.region.clone());
+                self.record_latency(&mut state, ClientOperation::Offer, &region, arrived, now - arrived);
             }
         }
     }
 
     fn on_session_opened(&self, agent: &str, took: Duration) {
-        let mut kept = self.kept.lock();
-        kept.now.agents += 1;
+        let mut state = self.state.lock();
+        state.now.agents += 1;
         let region = self.regions.get(agent).cloned().unwrap_or_default();
-        // Most sign on before anything else happens, so these are counted from the first on.
-        self.took(&mut kept, ClientOperation::SignOn, &region, self.warm, took);
+        // Most agents sign on during the warm-up, so count all sign-ons.
+        self.record_latency(&mut state, ClientOperation::SignOn, &region, self.warm_up_end, took);
     }
 
     fn on_session_closed(&self, _agent: &str, broken: bool) {
         let now = Instant::now();
-        let mut kept = self.kept.lock();
-        kept.now.agents = kept.now.agents.saturating_sub(1);
+        let mut state = self.state.lock();
+        state.now.agents = state.now.agents.saturating_sub(1);
         if broken {
-            self.count(&mut kept, now, |counts| counts.sessions_broken += 1);
+            self.update_counts(&mut state, now, |counts| counts.sessions_broken += 1);
         }
     }
 
     fn on_client_error(&self, what: String) {
-        let mut kept = self.kept.lock();
-        self.count(&mut kept, Instant::now(), |counts| counts.mishaps += 1);
-        if kept.mishaps.len() < MISHAPS_MAX {
-            kept.mishaps.push(what);
+        let mut state = self.state.lock();
+        self.update_counts(&mut state, Instant::now(), |counts| counts.mishaps += 1);
+        if state.client_errors.len() < CLIENT_ERRORS_MAX {
+            state.client_errors.push(what);
         }
     }
 
     fn talk_ms(&self, chat: &str) -> Option<u32> {
-        self.kept.lock().chats.get(chat).map(|live| live.talk_ms)
+        self.state.lock().chats.get(chat).map(|live| live.talk_ms)
     }
 }

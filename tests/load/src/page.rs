@@ -1,4 +1,4 @@
-//! The report as a page that needs nothing else: figures, verdicts and plots in one file.
+//! Renders a report as a self-contained HTML page.
 
 pub mod plot;
 
@@ -7,14 +7,14 @@ use std::fmt::Write as _;
 use jiff::Timestamp;
 
 use crate::error::LoadError;
-use crate::measure::Second;
+use crate::measure::SecondStats;
 use crate::clients::recorder::ClientOperation;
-use crate::report::{Distribution, Report};
-use crate::time_scale::Stage;
-use crate::threshold::Rank;
-use plot::{Line, Plot, Scale};
+use crate::report::{LatencyDistribution, LoadReport};
+use crate::time_scale::TimeScale;
+use crate::threshold::Percentile;
+use plot::{PlotLine, Plot, Scale};
 
-/// How pages look.
+/// The style sheet of report pages.
 pub const STYLE: &str = "
 body{font:15px/1.5 system-ui,sans-serif;max-width:62rem;margin:2rem auto;padding:0 1rem;color:#1c2430;background:#fff}
 h1{font-size:1.5rem;margin:0}h2{font-size:1.1rem;margin:2rem 0 .5rem}
@@ -28,62 +28,66 @@ ul.verdicts li.held{border-color:#1a7f4b}ul.verdicts li.failed{border-color:#c03
 svg{width:100%;height:auto;margin:.5rem 0}
 ";
 
-/// Draws it.
+/// Renders the report as HTML.
 ///
 /// # Errors
 /// [`LoadError::Page`] if a plot cannot be drawn.
-pub fn page(report: &Report) -> Result<String, LoadError> {
+pub fn render_page(report: &LoadReport) -> Result<String, LoadError> {
     let mut page = String::new();
     let scenario = &report.scenario;
-    let name = escaped(&scenario.name);
+    let name = escape_html(&scenario.name);
     let began = Timestamp::from_millisecond(report.started_ms).unwrap_or_default();
-    write(
+    push_fmt(
         &mut page,
         format_args!(
-            "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\"><title>{name}</title><style>{STYLE}</style></head><body>\n<h1>{name}</h1>\n<p class=\"about\">{} Seed {}, begun {began:.0}; {} agents, {} of the world in {}, people {} times as fast as in life. {} nodes of version {}.</p>\n",
-            escaped(&scenario.about),
+            "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta \
+             name=\"viewport\" \
+             content=\"width=device-width\"><title>{name}</title><style>{STYLE}</style></head><body>\n<h1>{name}</h1>\n<p \
+             class=\"about\">{} Seed {}, started {began:.0}; {} agents, {} simulated in {}, \
+             clients at {} times real speed. {} nodes of version {}.</p>\n",
+            escape_html(&scenario.about),
             scenario.seed,
             scenario.agents.count,
             scenario.time.span,
             scenario.time.takes,
             scenario.time.people,
             report.nodes.len(),
-            escaped(&report.version),
+            escape_html(&report.version),
         ),
     );
-    verdicts(&mut page, report);
-    figures(&mut page, report);
-    page.push_str("<h2>How long it took, in ms</h2>\n");
-    acts(&mut page, report);
-    for plot in plots(report) {
-        page.push_str(&plot.draw()?);
+    write_verdicts(&mut page, report);
+    write_outcomes(&mut page, report);
+    page.push_str("<h2>Latency in ms</h2>\n");
+    write_latencies(&mut page, report);
+    for plot in build_plots(report) {
+        page.push_str(&plot.render_svg()?);
     }
     if !report.counts.refused.is_empty() {
-        page.push_str("<h2>Turned away</h2>\n<table><tr><th>why</th><th>visitors</th></tr>\n");
+        page.push_str("<h2>Rejections</h2>\n<table><tr><th>reason</th><th>visitors</th></tr>\n");
         for (why, count) in &report.counts.refused {
-            write(
+            push_fmt(
                 &mut page,
-                format_args!("<tr><td>{}</td><td>{count}</td></tr>\n", escaped(why)),
+                format_args!("<tr><td>{}</td><td>{count}</td></tr>\n", escape_html(why)),
             );
         }
         page.push_str("</table>\n");
     }
     page.push_str("<h2>Scenario</h2>\n<pre>");
-    page.push_str(&escaped(&toml::to_string(scenario).unwrap_or_default()));
+    page.push_str(&escape_html(&toml::to_string(scenario).unwrap_or_default()));
     page.push_str("</pre>\n</body></html>\n");
     Ok(page)
 }
 
-fn verdicts(page: &mut String, report: &Report) {
+fn write_verdicts(page: &mut String, report: &LoadReport) {
     page.push_str("<ul class=\"verdicts\">\n");
     let mut line = |class: &str, text: &str| {
-        write(
+        push_fmt(
             page,
-            format_args!("<li class=\"{class}\">{}</li>\n", escaped(text)),
+            format_args!("<li class=\"{class}\">{}</li>\n", escape_html(text)),
         );
     };
     for verdict in &report.verdicts {
-        let measured = verdict.measured();
+        let measured = verdict.format_measured();
         let (class, word) = if verdict.held {
             ("held", "held")
         } else {
@@ -92,7 +96,7 @@ fn verdicts(page: &mut String, report: &Report) {
         line(class, &format!("{} {word}: {measured}", verdict.threshold));
     }
     report
-        .doubts()
+        .warnings()
         .iter()
         .for_each(|doubt| line("doubt", doubt));
     report
@@ -102,7 +106,7 @@ fn verdicts(page: &mut String, report: &Report) {
     page.push_str("</ul>\n");
 }
 
-fn figures(page: &mut String, report: &Report) {
+fn write_outcomes(page: &mut String, report: &LoadReport) {
     let counts = &report.counts;
     let share = |part: u64, of: u64| match of {
         0 => String::new(),
@@ -110,17 +114,17 @@ fn figures(page: &mut String, report: &Report) {
     };
     page.push_str("<div class=\"figures\">\n");
     for (name, count, of) in [
-        ("came", counts.came, 0),
-        ("taken in", counts.taken_in, counts.came),
+        ("arrived", counts.came, 0),
+        ("admitted", counts.taken_in, counts.came),
         ("answered", counts.answered, counts.taken_in),
         ("answered on time", counts.on_time, counts.answered),
-        ("left before", counts.abandoned, counts.taken_in),
-        ("put off", counts.put_off, counts.taken_in),
-        ("turned away", counts.turned_away(), counts.came),
-        ("no answer in time", counts.unknown, counts.came),
+        ("abandoned", counts.abandoned, counts.taken_in),
+        ("deferred", counts.put_off, counts.taken_in),
+        ("rejected", counts.rejected_total(), counts.came),
+        ("timed out", counts.unknown, counts.came),
     ] {
         let share = share(count, of);
-        write(
+        push_fmt(
             page,
             format_args!("<div><b>{count}</b>{name}{share}</div>\n"),
         );
@@ -128,66 +132,66 @@ fn figures(page: &mut String, report: &Report) {
     page.push_str("</div>\n");
 }
 
-/// What an act is, in a few words.
-pub fn told(act: ClientOperation) -> &'static str {
+/// Returns a short description of an operation.
+pub fn describe_operation(act: ClientOperation) -> &'static str {
     match act {
-        ClientOperation::Start => "a visitor is taken in",
-        ClientOperation::Offer => "until an agent has the chat on the desk",
+        ClientOperation::Start => "a visitor is admitted",
+        ClientOperation::Offer => "until an agent receives an offer",
         ClientOperation::Answer => "until the visitor sees an answer",
         ClientOperation::Accept => "an agent accepts",
-        ClientOperation::Notice => "until the visitor sees that",
-        ClientOperation::End => "an agent ends the talk",
-        ClientOperation::WriteUp => "an agent is done writing up",
+        ClientOperation::Notice => "from accept until the visitor sees it",
+        ClientOperation::End => "an agent ends the chat",
+        ClientOperation::WriteUp => "an agent finishes wrap-up",
         ClientOperation::Leave => "a visitor leaves",
         ClientOperation::Rate => "a visitor rates",
         ClientOperation::SignOn => "an agent signs on",
     }
 }
 
-fn acts(page: &mut String, report: &Report) {
-    page.push_str("<table><tr><th></th><th>times</th>");
-    for (_, name) in Rank::ALL {
-        write(page, format_args!("<th>{name}</th>"));
+fn write_latencies(page: &mut String, report: &LoadReport) {
+    page.push_str("<table><tr><th></th><th>count</th>");
+    for (_, name) in Percentile::ALL {
+        push_fmt(page, format_args!("<th>{name}</th>"));
     }
     page.push_str("</tr>\n");
-    let mut row = |class: &str, name: &str, took: &Distribution| {
-        write(
+    let mut row = |class: &str, name: &str, took: &LatencyDistribution| {
+        push_fmt(
             page,
             format_args!(
                 "<tr class=\"{class}\"><td>{name}</td><td>{}</td>",
                 took.0.len()
             ),
         );
-        for (rank, _) in Rank::ALL {
-            write(page, format_args!("<td>{:.1}</td>", took.at_ms(rank)));
+        for (percentile, _) in Percentile::ALL {
+            push_fmt(page, format_args!("<td>{:.1}</td>", took.at_ms(percentile)));
         }
         page.push_str("</tr>\n");
     };
     for (act, took) in &report.acts {
-        row("", &format!("{}: {}", act.name(), told(*act)), &took.all);
+        row("", &format!("{}: {}", act.name(), describe_operation(*act)), &took.all);
         if took.regions.len() > 1 {
             for (region, took) in &took.regions {
-                row("part", &escaped(region), took);
+                row("part", &escape_html(region), took);
             }
         }
     }
-    row("", "the load process itself was late", &report.late);
+    row("", "delay of the load generator", &report.late);
     page.push_str("</table>\n");
 }
 
-fn plots(report: &Report) -> Vec<Plot> {
+fn build_plots(report: &LoadReport) -> Vec<Plot> {
     let time = &report.scenario.time;
-    let stage = Stage {
+    let time_scale = TimeScale {
         from: time.begins_ms(),
         span_ms: time.span.ms as i64,
         began: 0,
         length_ms: time.takes.ms as i64,
     };
     let hour = move |second: f64| {
-        let at = Timestamp::from_millisecond(stage.world((second * 1_000.0) as i64));
+        let at = Timestamp::from_millisecond(time_scale.simulated_ms((second * 1_000.0) as i64));
         at.unwrap_or_default().strftime("%a %H:%M").to_string()
     };
-    let line = |name: &'static str, value: &dyn Fn(&Second) -> f64| Line {
+    let line = |name: &'static str, value: &dyn Fn(&SecondStats) -> f64| PlotLine {
         name: name.to_owned(),
         points: report
             .seconds
@@ -200,19 +204,19 @@ fn plots(report: &Report) -> Vec<Plot> {
     let over_time = |title: &str, scale, lines| Plot {
         title: title.to_owned(),
         scale,
-        across: Box::new(hour),
+        x_label: Box::new(hour),
         lines,
     };
     let curve = |act: ClientOperation| {
         let took = report.acts.get(&act)?;
-        // A point at every tenth of a nine, as far as there are figures for it.
+        // Plot ten points per nine (90 %, 99 %, ...), as far as the sample size allows.
         let nines = (took.all.0.len() as f64).log10();
         let point = |tenth: u32| {
             let nines = f64::from(tenth) / 10.0;
             let quantile = 1.0 - 10f64.powf(-nines);
             (nines, ms(took.all.0.value_at_quantile(quantile)))
         };
-        Some(Line {
+        Some(PlotLine {
             name: act.name().to_owned(),
             points: (0..=(nines * 10.0) as u32).map(point).collect(),
         })
@@ -226,23 +230,23 @@ fn plots(report: &Report) -> Vec<Plot> {
     ];
     vec![
         over_time(
-            "Visitors a second, by the hour of the world (UTC)",
+            "Visitors per second, by simulated time (UTC)",
             Scale::Linear,
             vec![
-                line("came", &|s| s.came as f64),
-                line("taken in", &|s| s.taken_in as f64),
-                line("refused, or no answer", &|s| s.refused as f64),
+                line("arrived", &|s| s.came as f64),
+                line("admitted", &|s| s.taken_in as f64),
+                line("rejected or timed out", &|s| s.refused as f64),
                 line("answered", &|s| s.answered as f64),
-                line("left before", &|s| s.abandoned as f64),
+                line("abandoned", &|s| s.abandoned as f64),
             ],
         ),
         over_time(
-            "From coming to being taken in, and from a click to its answer, in ms",
+            "Admission and accept latency in ms",
             Scale::Log,
             vec![
-                line("taken in, half", &|s| ms(s.start_p50_us)),
-                line("taken in, 99 of 100", &|s| ms(s.start_p99_us)),
-                line("accepted, 99 of 100", &|s| ms(s.accept_p99_us)),
+                line("admission p50", &|s| ms(s.start_p50_us)),
+                line("admission p99", &|s| ms(s.start_p99_us)),
+                line("accept p99", &|s| ms(s.accept_p99_us)),
             ],
         ),
         over_time(
@@ -255,9 +259,9 @@ fn plots(report: &Report) -> Vec<Plot> {
             ],
         ),
         Plot {
-            title: "How many in a hundred took no longer, in ms".to_owned(),
+            title: "Latency by percentile, in ms".to_owned(),
             scale: Scale::Log,
-            across: Box::new(|nines| {
+            x_label: Box::new(|nines| {
                 let percent = 100.0 - 100.0 * 10f64.powf(-nines);
                 let digits = (nines.round() as usize).saturating_sub(2);
                 format!("{percent:.digits$} %")
@@ -267,13 +271,13 @@ fn plots(report: &Report) -> Vec<Plot> {
     ]
 }
 
-fn write(page: &mut String, what: std::fmt::Arguments<'_>) {
-    // A string takes whatever is written into it.
+fn push_fmt(page: &mut String, what: std::fmt::Arguments<'_>) {
+    // Writing to a `String` cannot fail.
     let _ = page.write_fmt(what);
 }
 
-/// What no browser takes for anything but text.
-pub fn escaped(text: &str) -> String {
+/// Escapes text for HTML.
+pub fn escape_html(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -290,13 +294,13 @@ pub fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Share;
-    use crate::report::tests::report;
+    use crate::plan::LoadShare;
+    use crate::report::tests::sample_report;
 
     #[test]
-    fn the_page_needs_nothing_else_and_trusts_no_name() {
-        let page = page(&report(
-            Share::WHOLE,
+    fn page_is_self_contained_and_escaped() {
+        let page = render_page(&sample_report(
+            LoadShare::WHOLE,
             "'start.p50 <= 3ms', 'refused.percent <= 10%'",
         ));
         let page = page.expect("a page");

@@ -1,49 +1,49 @@
-//! The people of a scenario: an organisation and streams of visitors, from public data and the seed.
+//! Generates a scenario's organisation and visitor streams from public data and the seed.
 
 use meridian_traffic::arrivals::{self, Arrival, Arrivals, Only, Parameters, together};
 use meridian_traffic::generate::{self, generate};
 use meridian_traffic::organisation::{Agent, Organisation};
 use meridian_traffic::world::World;
 
-use crate::configure::here_ms;
+use crate::configure::scaled_ms;
 use crate::error::LoadError;
 use crate::clients::ClientBehavior;
 use crate::scenario::Scenario;
-use crate::time_scale::Stage;
+use crate::time_scale::TimeScale;
 
-/// How long a broken session's chats wait for the agent to come back, in ms.
+/// Grace period of a broken session, in ms.
 const GRACE_MS: u32 = 8_000;
 
-/// What is played.
-pub struct Plan {
-    /// What was asked for.
+/// The agents and visitors of a run.
+pub struct LoadPlan {
+    /// The source scenario.
     pub scenario: Scenario,
-    /// Those who help, and their queues.
+    /// The agents and their queues.
     pub organisation: Organisation,
     world: World,
     streams: Vec<Parameters>,
 }
 
-/// One load process of several that play one scenario together.
+/// The part of a scenario that one of several load processes runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Share {
-    /// Which, from 1.
+pub struct LoadShare {
+    /// The number of this share, from 1.
     pub number: u32,
-    /// Of how many.
+    /// The total number of shares.
     pub of: u32,
 }
 
-impl Share {
-    /// All of it.
+impl LoadShare {
+    /// The whole scenario.
     pub const WHOLE: Self = Self { number: 1, of: 1 };
 
-    /// Whether somebody, by number, is played by this process.
-    pub fn has(self, number: u64) -> bool {
+    /// Returns true if this share runs the client with this number.
+    pub fn contains(self, number: u64) -> bool {
         number % u64::from(self.of) == u64::from(self.number - 1)
     }
 }
 
-impl std::str::FromStr for Share {
+impl std::str::FromStr for LoadShare {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -52,29 +52,30 @@ impl std::str::FromStr for Share {
             ((1..=of).contains(&number) && of <= 64).then_some(Self { number, of })
         });
         share.ok_or_else(|| {
-            format!("'{text}' is no share; give NUMBER/OF, such as 1/3, of 64 at most")
+            format!("invalid share '{text}'; give NUMBER/OF, such as 1/3, with at most 64 shares")
         })
     }
 }
 
-impl Plan {
-    /// Makes the people of a scenario.
+impl LoadPlan {
+    /// Generates the plan for a scenario.
     ///
     /// # Errors
-    /// What [`Scenario::check`] says, and [`LoadError::Field`] for bursts that concern nobody.
+    /// The errors of [`Scenario::validate`], and [`LoadError::Field`] for a burst that matches no
+    /// visitors.
     pub fn new(scenario: Scenario) -> Result<Self, LoadError> {
-        scenario.check()?;
+        scenario.validate()?;
         let wrong = |field: &str, rule: String| LoadError::Field {
             field: field.to_owned(),
             rule,
         };
-        let world = World::load().map_err(|error| wrong("the world", error.to_string()))?;
-        let asked = generate::Parameters {
+        let world = World::load().map_err(|error| wrong("traffic data", error.to_string()))?;
+        let parameters = generate::Parameters {
             seed: scenario.seed,
             agents: scenario.agents.count,
             languages: scenario.agents.languages,
         };
-        let organisation = generate(&world, asked);
+        let organisation = generate(&world, parameters);
         let organisation = organisation.map_err(|error| wrong("agents", error.to_string()))?;
         let time = &scenario.time;
         let stream = Parameters {
@@ -92,13 +93,13 @@ impl Plan {
         let bursts = scenario.bursts.iter().enumerate().map(|(i, burst)| {
             let only = Only {
                 region: burst.region,
-                queue: burst.queue(),
+                queue: burst.known_queue(),
             };
             let from_ms = stream.from_ms + burst.after.ms as i64;
             let span_ms = burst.lasts.ms as i64;
             let usual = arrivals::expected(&world, &stream, from_ms, span_ms, only);
             Parameters {
-                // One seed would bring the same people at the same parts of both spans.
+                // With the same seed, the burst would repeat the visitors of the main stream.
                 seed: scenario.seed.wrapping_add(i as u64 + 1),
                 from_ms,
                 span_ms,
@@ -116,15 +117,15 @@ impl Plan {
             streams,
         };
         plan.streams.insert(0, stream);
-        // What is out of bounds shows before anything is asked of a cluster.
+        // Detect out-of-range values before contacting the cluster.
         plan.arrivals().map(drop)?;
         Ok(plan)
     }
 
-    /// Everybody who comes, in order, and their numbers.
+    /// Returns all arrivals in order, with their numbers.
     ///
     /// # Errors
-    /// [`LoadError::Field`] for what is out of bounds.
+    /// [`LoadError::Field`] if a value is out of range.
     pub fn arrivals(&self) -> Result<impl Iterator<Item = (u64, Arrival)> + '_, LoadError> {
         let streams = self.streams.iter().enumerate().map(|(i, parameters)| {
             let field = i
@@ -139,8 +140,8 @@ impl Plan {
         Ok((0..).zip(together(streams)))
     }
 
-    /// How many come.
-    pub fn count(&self) -> u64 {
+    /// Returns the number of arrivals.
+    pub fn arrival_count(&self) -> u64 {
         self.streams.iter().map(|stream| stream.count).sum()
     }
 
@@ -149,10 +150,10 @@ impl Plan {
         (0..).zip(&self.organisation.agents)
     }
 
-    /// The scenario's span, from a wall-clock time on.
-    pub fn stage(&self, began: i64) -> Stage {
+    /// Returns the time scale for a run that starts at this wall-clock time.
+    pub fn time_scale(&self, began: i64) -> TimeScale {
         let time = &self.scenario.time;
-        Stage {
+        TimeScale {
             from: time.begins_ms(),
             span_ms: time.span.ms as i64,
             began,
@@ -160,8 +161,8 @@ impl Plan {
         }
     }
 
-    /// How its people go about it; `run` begins their request ids.
-    pub fn habits(&self, run: String) -> ClientBehavior {
+    /// Returns the client parameters. `run` is the prefix of request ids.
+    pub fn client_behavior(&self, run: String) -> ClientBehavior {
         let Scenario {
             agents, visitors, ..
         } = &self.scenario;
@@ -177,14 +178,15 @@ impl Plan {
         }
     }
 
-    /// Chats that would be talked over at the same time on average, if everybody were answered at once and nobody left:
-    /// arrivals a second times the length of a talk (Little's law), and the seats of all agents together.
+    /// Returns the offered load and the total capacity of all agents.
+    ///
+    /// The offered load is the arrival rate times the mean conversation length (Little's law).
     pub fn offered_load(&self) -> (f64, u64) {
         let talk = self.scenario.agents.talk;
         // The mean of a log-normal length.
         let mean = talk.median.ms as f64 * (talk.deviation.powi(2) / 2.0).exp();
         let here = mean / self.scenario.time.people;
-        let load = self.count() as f64 / self.scenario.time.takes.ms as f64 * here;
+        let load = self.arrival_count() as f64 / self.scenario.time.takes.ms as f64 * here;
         let seats = self
             .organisation
             .agents
@@ -193,17 +195,17 @@ impl Plan {
         (load, seats.sum())
     }
 
-    /// How soon each queue is to be answered, here.
-    pub fn targets(&self) -> std::collections::BTreeMap<String, std::time::Duration> {
+    /// Returns the answer target of each queue after speedup.
+    pub fn answer_targets(&self) -> std::collections::BTreeMap<String, std::time::Duration> {
         let queues = self
             .organisation
             .queues
             .iter()
             .filter(|q| q.answer_target.ms > 0);
         let target = |ms: u32| std::time::Duration::from_millis(ms.into());
-        let people = self.scenario.time.people;
+        let speedup = self.scenario.time.people;
         queues
-            .map(|q| (q.id.clone(), target(here_ms(q.answer_target, people))))
+            .map(|q| (q.id.clone(), target(scaled_ms(q.answer_target, speedup))))
             .collect()
     }
 }
@@ -212,27 +214,27 @@ impl Plan {
 mod tests {
     use super::*;
 
-    fn plan(more: &str) -> Plan {
+    fn plan_with(more: &str) -> LoadPlan {
         let text = format!("name = 'a'\n[arrivals]\nchats = 2000\n{more}");
-        Plan::new(Scenario::parse(&text).expect("a scenario")).expect("a plan")
+        LoadPlan::new(Scenario::parse(&text).expect("a scenario")).expect("a plan")
     }
 
     #[test]
-    fn shares_are_everybody_once() {
-        let shares: Vec<Share> = ["1/3", "2/3", "3/3"].map(|s| s.parse().expect(s)).into();
+    fn shares_partition_the_clients() {
+        let shares: Vec<LoadShare> = ["1/3", "2/3", "3/3"].map(|s| s.parse().expect(s)).into();
         for number in 0..10 {
-            assert_eq!(shares.iter().filter(|share| share.has(number)).count(), 1);
+            assert_eq!(shares.iter().filter(|share| share.contains(number)).count(), 1);
         }
-        assert!("0/3".parse::<Share>().is_err() && "4/3".parse::<Share>().is_err());
-        assert!("1".parse::<Share>().is_err() && "1/65".parse::<Share>().is_err());
+        assert!("0/3".parse::<LoadShare>().is_err() && "4/3".parse::<LoadShare>().is_err());
+        assert!("1".parse::<LoadShare>().is_err() && "1/65".parse::<LoadShare>().is_err());
     }
 
     #[test]
-    fn a_burst_comes_on_top_and_the_same_seed_brings_the_same() {
+    fn bursts_add_arrivals_deterministically() {
         let burst =
             "[[bursts]]\nname = 'outage'\nafter = '9h'\nlasts = '1h'\ntimes = 10\nregion = 'eu'\n";
-        let (calm, rush) = (plan(""), plan(burst));
-        let count = |plan: &Plan| {
+        let (calm, rush) = (plan_with(""), plan_with(burst));
+        let count = |plan: &LoadPlan| {
             let hour = plan.scenario.time.begins_ms() + 9 * 3_600_000;
             let all = plan.arrivals().expect("arrivals");
             let within = |a: &Arrival| (hour..hour + 3_600_000).contains(&a.at_ms);
@@ -241,16 +243,16 @@ mod tests {
         };
         let times = count(&rush) / count(&calm);
         assert!((7.0..13.0).contains(&times), "{times} times as many");
-        let told =
-            |plan: &Plan| -> Vec<(u64, Arrival)> { plan.arrivals().expect("arrivals").collect() };
-        assert_eq!(told(&rush), told(&plan(burst)));
-        assert_eq!(told(&rush).len() as u64, rush.count());
+        let all_arrivals =
+            |plan: &LoadPlan| -> Vec<(u64, Arrival)> { plan.arrivals().expect("arrivals").collect() };
+        assert_eq!(all_arrivals(&rush), all_arrivals(&plan_with(burst)));
+        assert_eq!(all_arrivals(&rush).len() as u64, rush.arrival_count());
     }
 
     #[test]
-    fn the_offered_load_is_arrivals_times_talk() {
+    fn offered_load_follows_littles_law() {
         let text = "name = 'a'\n[arrivals]\nchats = 600\n[time]\ntakes = '1m'\npeople = 10\n[agents]\ntalk = { median = '10s', deviation = 0.0 }\n";
-        let plan = Plan::new(Scenario::parse(text).expect("a scenario")).expect("a plan");
+        let plan = LoadPlan::new(Scenario::parse(text).expect("a scenario")).expect("a plan");
         // Ten a second, each for a second.
         assert_eq!(plan.offered_load().0, 10.0);
     }

@@ -1,4 +1,4 @@
-//! What came of a run: figures, the thresholds held against them, and everything a page is drawn from.
+//! The report of a run: measurements and threshold results.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,80 +7,80 @@ use hdrhistogram::serialization::{Deserializer, Serializer as _, V2Serializer};
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
-use crate::measure::{ClientOperation, Counts, Lengths, Measured, Second, lengths};
-use crate::plan::{Plan, Share};
+use crate::measure::{ClientOperation, OutcomeCounts, LatencyHistogram, LoadMeasurements, SecondStats, new_histogram};
+use crate::plan::{LoadPlan, LoadShare};
 use crate::scenario::Scenario;
-use crate::threshold::{Figure, Rank, Share as OfAll};
+use crate::threshold::{ThresholdMetric, Percentile, OutcomeRate as OfAll};
 
-/// Of the form of this file; another is not read.
+/// The version of the report format. Other versions are rejected.
 const FORMAT: u32 = 1;
-/// Visitors who ask so much later than meant make the figures those of the load process, in ms.
+/// The load generator's delay, in ms, above which it distorts the measurements.
 const LATE_MS_MAX: f64 = 20.0;
 
-/// About the run.
+/// Metadata of a run.
 #[derive(Clone, Debug)]
-pub struct About {
-    /// When it began, in UTC milliseconds.
+pub struct RunMetadata {
+    /// The start time, in UTC milliseconds.
     pub started_ms: i64,
-    /// Which part of it.
-    pub share: Share,
-    /// Nodes that took part, and where they are.
+    /// The share that this process ran.
+    pub share: LoadShare,
+    /// The endpoint and region of each node.
     pub nodes: Vec<(String, String)>,
     /// The version of the cluster.
     pub version: String,
 }
 
-/// The report.
+/// The results of a load run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Report {
-    /// Of the form of this file.
+pub struct LoadReport {
+    /// The version of the report format.
     pub format: u32,
     /// When the run began, in UTC milliseconds.
     pub started_ms: i64,
-    /// Which shares of the run are in it, of how many.
+    /// The shares included in this report.
     pub shares: Vec<u32>,
-    /// Of how many.
+    /// The total number of shares.
     pub of: u32,
     /// The version of the cluster.
     pub version: String,
     /// Nodes that took part, and their regions.
     pub nodes: Vec<(String, String)>,
-    /// What was played.
+    /// The scenario.
     pub scenario: Scenario,
-    /// Chats that would be talked over at once if everybody were answered at once, on average.
+    /// The mean number of concurrent chats if all were answered immediately.
     pub offered_load: f64,
-    /// Chats that all agents together could have in hand.
+    /// The total capacity of all agents.
     pub seats: u64,
-    /// What became of those who came after the warm-up.
-    pub counts: Counts,
-    /// How long acts took, in all and by region.
-    pub acts: BTreeMap<ClientOperation, Took>,
-    /// How much later than meant visitors asked, by no fault of the cluster's.
-    pub late: Distribution,
-    /// Second by second.
-    pub seconds: Vec<Second>,
-    /// Stories of simulated people who came to grief, the first few.
+    /// Outcomes of the visitors that arrived after the warm-up.
+    pub counts: OutcomeCounts,
+    /// Latencies by operation.
+    pub acts: BTreeMap<ClientOperation, OperationLatency>,
+    /// The load generator's own delay in starting visitors.
+    pub late: LatencyDistribution,
+    /// Statistics for each second.
+    pub seconds: Vec<SecondStats>,
+    /// The first few client errors.
     pub mishaps: Vec<String>,
-    /// What had to hold, and whether it did.
+    /// The result of each threshold.
     pub verdicts: Vec<Verdict>,
 }
 
-/// How long an act took.
+/// The latency of one operation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Took {
-    /// Everywhere.
-    pub all: Distribution,
-    /// By the region of who felt it.
-    pub regions: BTreeMap<String, Distribution>,
+pub struct OperationLatency {
+    /// Latency across all regions.
+    pub all: LatencyDistribution,
+    /// Latency by client region.
+    pub regions: BTreeMap<String, LatencyDistribution>,
 }
 
-/// Lengths of time.
+/// A serializable latency histogram.
 #[derive(Clone, Debug)]
-pub struct Distribution(pub Lengths);
+pub struct LatencyDistribution(pub LatencyHistogram);
 
-/// Lengths of time, as they are written: percentiles for whoever reads, and all of it for whoever adds to it.
+/// The serialized form of a distribution: percentiles for readers and the histogram for merging.
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct DistributionJson {
     count: u64,
     mean_ms: f64,
     p50_ms: f64,
@@ -88,44 +88,44 @@ struct Written {
     p99_ms: f64,
     p999_ms: f64,
     max_ms: f64,
-    /// All of it, in the second format of HdrHistogram, as hexadecimal digits.
+    /// The histogram in HdrHistogram's V2 format, hex-encoded.
     histogram: String,
 }
 
-impl Distribution {
-    /// At a percentile, in ms.
-    pub fn at_ms(&self, rank: Rank) -> f64 {
-        let us = match rank {
-            Rank::Max => self.0.max(),
+impl LatencyDistribution {
+    /// Returns the latency at a percentile, in ms.
+    pub fn at_ms(&self, percentile: Percentile) -> f64 {
+        let us = match percentile {
+            Percentile::Max => self.0.max(),
             rank => self.0.value_at_quantile(rank.quantile()),
         };
         us as f64 / 1_000.0
     }
 }
 
-impl Serialize for Distribution {
+impl Serialize for LatencyDistribution {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut bytes = Vec::new();
         let written = V2Serializer::new().serialize(&self.0, &mut bytes);
         written.map_err(|error| serde::ser::Error::custom(format!("{error:?}")))?;
-        let written = Written {
+        let written = DistributionJson {
             count: self.0.len(),
             mean_ms: self.0.mean() / 1_000.0,
-            p50_ms: self.at_ms(Rank::P50),
-            p90_ms: self.at_ms(Rank::P90),
-            p99_ms: self.at_ms(Rank::P99),
-            p999_ms: self.at_ms(Rank::P999),
-            max_ms: self.at_ms(Rank::Max),
+            p50_ms: self.at_ms(Percentile::P50),
+            p90_ms: self.at_ms(Percentile::P90),
+            p99_ms: self.at_ms(Percentile::P99),
+            p999_ms: self.at_ms(Percentile::P999),
+            max_ms: self.at_ms(Percentile::Max),
             histogram: bytes.iter().map(|b| format!("{b:02x}")).collect(),
         };
         written.serialize(serializer)
     }
 }
 
-impl<'de> Deserialize<'de> for Distribution {
+impl<'de> Deserialize<'de> for LatencyDistribution {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         use serde::de::Error as _;
-        let written = Written::deserialize(deserializer)?;
+        let written = DistributionJson::deserialize(deserializer)?;
         let pairs = written.histogram.as_bytes().chunks(2);
         let byte = |pair: &[u8]| {
             let digits = std::str::from_utf8(pair).ok()?;
@@ -139,36 +139,36 @@ impl<'de> Deserialize<'de> for Distribution {
     }
 }
 
-/// Whether a threshold held.
+/// The result of checking a threshold.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Verdict {
-    /// What had to hold.
+    /// The threshold.
     pub threshold: String,
-    /// What was measured, in ms or percent; `null` if nothing was.
+    /// The measured value in ms or percent, or `null` without samples.
     pub measured: Option<f64>,
-    /// Whether it held.
+    /// True if the threshold was met.
     pub held: bool,
 }
 
 impl Verdict {
-    /// What was measured, in words.
-    pub fn measured(&self) -> String {
+    /// Formats the measured value.
+    pub fn format_measured(&self) -> String {
         self.measured
             .map_or("nothing".to_owned(), |m| format!("{m:.2}"))
     }
 }
 
-impl Report {
-    /// Of one run, or one share of it.
-    pub fn new(plan: &Plan, about: About, measured: Measured) -> Self {
-        let mut acts = BTreeMap::<ClientOperation, Took>::new();
-        for ((act, region), lengths_) in measured.lengths {
-            let took = acts.entry(act).or_insert_with(|| Took {
-                all: Distribution(lengths()),
+impl LoadReport {
+    /// Builds the report of a run or of one share.
+    pub fn new(plan: &LoadPlan, about: RunMetadata, measured: LoadMeasurements) -> Self {
+        let mut acts = BTreeMap::<ClientOperation, OperationLatency>::new();
+        for ((act, region), histogram) in measured.latencies {
+            let took = acts.entry(act).or_insert_with(|| OperationLatency {
+                all: LatencyDistribution(new_histogram()),
                 regions: BTreeMap::new(),
             });
-            add(&mut took.all.0, &lengths_);
-            took.regions.insert(region, Distribution(lengths_));
+            merge_histogram(&mut took.all.0, &histogram);
+            took.regions.insert(region, LatencyDistribution(histogram));
         }
         let (offered_load, seats) = plan.offered_load();
         let mut report = Self {
@@ -183,20 +183,20 @@ impl Report {
             seats,
             counts: measured.counts,
             acts,
-            late: Distribution(measured.late),
+            late: LatencyDistribution(measured.late),
             seconds: measured.seconds,
-            mishaps: measured.mishaps,
+            mishaps: measured.client_errors,
             verdicts: Vec::new(),
         };
-        report.judge();
+        report.evaluate_thresholds();
         report
     }
 
-    /// Reads one that was written as JSON.
+    /// Reads a JSON report.
     ///
     /// # Errors
-    /// [`LoadError::File`], or [`LoadError::Report`] if it is none of this form.
-    pub fn read(path: &Path) -> Result<Self, LoadError> {
+    /// [`LoadError::File`], or [`LoadError::Report`] if the format is wrong.
+    pub fn from_file(path: &Path) -> Result<Self, LoadError> {
         let text = std::fs::read_to_string(path).map_err(|error| LoadError::File {
             path: path.to_owned(),
             error,
@@ -208,7 +208,7 @@ impl Report {
         let report: Self = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         if report.format != FORMAT {
             let known = format!(
-                "form {} and not {FORMAT}; use the version that wrote it",
+                "format {}, expected {FORMAT}; use the version that wrote it",
                 report.format
             );
             return Err(wrong(known));
@@ -216,61 +216,61 @@ impl Report {
         Ok(report)
     }
 
-    /// Adds another share of the same run.
+    /// Merges another share of the same run.
     ///
     /// # Errors
-    /// [`LoadError::Another`] if it is none, or in it already.
-    pub fn add(&mut self, path: &Path, other: Self) -> Result<(), LoadError> {
+    /// [`LoadError::ReportMismatch`] if it belongs to another run or is already included.
+    pub fn merge(&mut self, path: &Path, other: Self) -> Result<(), LoadError> {
         let another = |why: &str| {
-            Err(LoadError::Another {
+            Err(LoadError::ReportMismatch {
                 path: path.to_owned(),
                 why: why.to_owned(),
             })
         };
         if other.scenario != self.scenario {
-            return another("it plays another scenario");
+            return another("the scenario differs");
         }
         if other.started_ms != self.started_ms || other.of != self.of {
-            return another("it began at another moment, or is of another number of shares");
+            return another("the start time or the number of shares differs");
         }
         if other.shares.iter().any(|share| self.shares.contains(share)) {
-            return another("its share is in it already");
+            return another("this share is already included");
         }
         self.shares.extend(other.shares);
         self.shares.sort_unstable();
-        self.counts.add(&other.counts);
+        self.counts.merge(&other.counts);
         for (act, took) in other.acts {
             let Some(own) = self.acts.get_mut(&act) else {
                 self.acts.insert(act, took);
                 continue;
             };
-            add(&mut own.all.0, &took.all.0);
+            merge_histogram(&mut own.all.0, &took.all.0);
             for (region, lengths) in took.regions {
                 match own.regions.get_mut(&region) {
-                    Some(own) => add(&mut own.0, &lengths.0),
+                    Some(own) => merge_histogram(&mut own.0, &lengths.0),
                     None => drop(own.regions.insert(region, lengths)),
                 }
             }
         }
-        add(&mut self.late.0, &other.late.0);
+        merge_histogram(&mut self.late.0, &other.late.0);
         let longest = self.seconds.len().max(other.seconds.len());
-        self.seconds.resize(longest, Second::default());
+        self.seconds.resize(longest, SecondStats::default());
         for (own, other) in self.seconds.iter_mut().zip(&other.seconds) {
-            together(own, other);
+            merge_second(own, other);
         }
         self.mishaps.extend(other.mishaps);
-        self.judge();
+        self.evaluate_thresholds();
         Ok(())
     }
 
-    /// Why the run did not hold what it had to, or cannot tell; `None` if it did.
+    /// Describes the failed thresholds or client errors. Returns `None` if the run passed.
     pub fn failure(&self) -> Option<String> {
         let failed: Vec<String> = self
             .verdicts
             .iter()
             .filter(|v| !v.held)
             .map(|v| {
-                let measured = v.measured();
+                let measured = v.format_measured();
                 format!("{} (measured: {measured})", v.threshold)
             })
             .collect();
@@ -280,45 +280,47 @@ impl Report {
         (self.counts.mishaps > 0).then(|| {
             let first = self.mishaps.first().map_or("", String::as_str);
             format!(
-                "{} of the simulated people came to grief: {first}",
+                "{} simulated clients failed: {first}",
                 self.counts.mishaps
             )
         })
     }
 
-    /// What deserves a word about how much the figures say.
-    pub fn doubts(&self) -> Vec<String> {
-        let mut doubts = Vec::new();
-        let late = self.late.at_ms(Rank::P99);
+    /// Returns warnings about the validity of the measurements.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let late = self.late.at_ms(Percentile::P99);
         if late > LATE_MS_MAX {
-            doubts.push(format!(
-                "one visitor in a hundred asked more than {late:.0} ms later than meant: the load process has too little of the machine, and its own delay is in the figures"
+            warnings.push(format!(
+                "1 % of visitors started more than {late:.0} ms late: the load generator is \
+                 overloaded, and the latencies include its delay"
             ));
         }
         if self.shares.len() < self.of as usize {
-            doubts.push(format!(
-                "{} of {} shares are in it",
+            warnings.push(format!(
+                "the report includes {} of {} shares",
                 self.shares.len(),
                 self.of
             ));
         }
         if self.offered_load > self.seats as f64 {
-            doubts.push(format!(
-                "{:.0} chats would be talked over at once, and all agents together have {} seats: most of what is felt is the want of agents",
+            warnings.push(format!(
+                "the load is {:.0} concurrent chats, but the agents' total capacity is {}: waits \
+                 mostly reflect the shortage of agents",
                 self.offered_load, self.seats
             ));
         }
-        doubts
+        warnings
     }
 
-    fn judge(&mut self) {
+    fn evaluate_thresholds(&mut self) {
         let counts = &self.counts;
         let percent = |part: u64, of: u64| (of > 0).then(|| part as f64 * 100.0 / of as f64);
         let verdict = |threshold: &crate::threshold::Threshold| {
-            let measured = match threshold.figure {
-                Figure::Took(act, rank) => self.acts.get(&act).map(|took| took.all.at_ms(rank)),
-                Figure::Share(share) => match share {
-                    OfAll::Refused => percent(counts.turned_away(), counts.came),
+            let measured = match threshold.metric {
+                ThresholdMetric::Latency(act, rank) => self.acts.get(&act).map(|took| took.all.at_ms(rank)),
+                ThresholdMetric::Percentage(share) => match share {
+                    OfAll::Rejected => percent(counts.rejected_total(), counts.came),
                     OfAll::Unknown => percent(counts.unknown, counts.came),
                     OfAll::Abandoned => percent(counts.abandoned, counts.taken_in),
                     OfAll::OnTime => percent(counts.on_time, counts.answered),
@@ -327,20 +329,20 @@ impl Report {
             Verdict {
                 threshold: threshold.to_string(),
                 measured,
-                held: threshold.holds(measured),
+                held: threshold.is_met(measured),
             }
         };
         self.verdicts = self.scenario.thresholds.iter().map(verdict).collect();
     }
 }
 
-/// Both have the same bounds, so nothing is lost.
-fn add(own: &mut Lengths, other: &Lengths) {
+/// Merges two histograms. This cannot fail because their bounds are equal.
+fn merge_histogram(own: &mut LatencyHistogram, other: &LatencyHistogram) {
     let _ = own.add(other);
 }
 
-/// The same second of two shares: counts are added; of percentiles the worse one stands, as two cannot be added.
-fn together(own: &mut Second, other: &Second) {
+/// Merges the same second of two shares. Percentiles cannot be added, so the higher one is kept.
+fn merge_second(own: &mut SecondStats, other: &SecondStats) {
     for (own, other) in [
         (&mut own.came, other.came),
         (&mut own.taken_in, other.taken_in),
@@ -363,56 +365,56 @@ fn together(own: &mut Second, other: &Second) {
 pub(crate) mod tests {
     use super::*;
 
-    /// A report of one share, with figures.
-    pub(crate) fn report(share: Share, thresholds: &str) -> Report {
+    /// Builds a sample report of one share.
+    pub(crate) fn sample_report(share: LoadShare, thresholds: &str) -> LoadReport {
         let text =
             format!("name = 'a < b'\nthresholds = [{thresholds}]\n[arrivals]\nchats = 100\n");
-        let plan = Plan::new(Scenario::parse(&text).expect("a scenario")).expect("a plan");
-        let mut felt = lengths();
+        let plan = LoadPlan::new(Scenario::parse(&text).expect("a scenario")).expect("a plan");
+        let mut latencies = new_histogram();
         for us in [1_000, 2_000, 3_000, 100_000] {
-            felt.record(us * u64::from(share.number))
+            latencies.record(us * u64::from(share.number))
                 .expect("within bounds");
         }
-        let measured = Measured {
-            counts: Counts {
+        let measured = LoadMeasurements {
+            counts: OutcomeCounts {
                 came: 10,
                 taken_in: 8,
                 refused: [("Unavailable: no leader".to_owned(), 2)].into(),
                 answered: 6,
                 on_time: 3,
                 abandoned: 2,
-                ..Counts::default()
+                ..OutcomeCounts::default()
             },
-            lengths: [
-                ((ClientOperation::Start, "eu".to_owned()), felt.clone()),
-                ((ClientOperation::Start, "us".to_owned()), felt),
+            latencies: [
+                ((ClientOperation::Start, "eu".to_owned()), latencies.clone()),
+                ((ClientOperation::Start, "us".to_owned()), latencies),
             ]
             .into(),
             seconds: (0..30)
-                .map(|n| Second {
+                .map(|n| SecondStats {
                     came: n,
                     taken_in: n,
                     start_p99_us: 1_000 * n,
                     agents: 7,
-                    ..Second::default()
+                    ..SecondStats::default()
                 })
                 .collect(),
-            late: lengths(),
-            mishaps: Vec::new(),
+            late: new_histogram(),
+            client_errors: Vec::new(),
         };
-        let about = About {
+        let about = RunMetadata {
             started_ms: 1_795_478_400_000,
             share,
             nodes: vec![("http://127.0.0.1:7001".to_owned(), "eu".to_owned())],
             version: "0".to_owned(),
         };
-        Report::new(&plan, about, measured)
+        LoadReport::new(&plan, about, measured)
     }
 
     #[test]
-    fn a_report_is_read_as_it_was_written() {
+    fn report_round_trips() {
         let thresholds = "'start.p50 <= 3ms', 'refused.percent <= 10%', 'on_time.percent >= 50%', 'rate.p99 <= 1s'";
-        let report = report(Share::WHOLE, thresholds);
+        let report = sample_report(LoadShare::WHOLE, thresholds);
         let held: Vec<bool> = report.verdicts.iter().map(|v| v.held).collect();
         assert_eq!(held, [true, false, true, false], "{:?}", report.verdicts);
         let failure = report.failure().expect("two did not hold");
@@ -423,7 +425,7 @@ pub(crate) mod tests {
         let dir = std::env::temp_dir().join(format!("meridian-report-{}", std::process::id()));
         let text = serde_json::to_string(&report).expect("written");
         std::fs::write(&dir, &text).expect("kept");
-        let read = Report::read(&dir);
+        let read = LoadReport::from_file(&dir);
         std::fs::remove_file(&dir).expect("there");
         let read = read.expect("read again");
         assert_eq!(serde_json::to_string(&read).expect("written again"), text);
@@ -431,14 +433,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn shares_of_one_run_make_a_whole() {
-        let share = |number| report(Share { number, of: 2 }, "'start.max <= 150ms'");
+    fn merges_shares_of_one_run() {
+        let share = |number| sample_report(LoadShare { number, of: 2 }, "'start.max <= 150ms'");
         let (mut one, two) = (share(1), share(2));
         assert_eq!(one.failure(), None);
-        let doubts = one.doubts();
-        assert_eq!(doubts, ["1 of 2 shares are in it"]);
+        let warnings = one.warnings();
+        assert_eq!(warnings, ["the report includes 1 of 2 shares"]);
         let path = Path::new("two.json");
-        one.add(path, two.clone()).expect("another share");
+        one.merge(path, two.clone()).expect("another share");
         assert_eq!(
             (one.counts.came, one.acts[&ClientOperation::Start].all.0.len()),
             (20, 16)
@@ -448,10 +450,10 @@ pub(crate) mod tests {
             (58, 29_000)
         );
         assert!(one.failure().is_some(), "the other's longest is 200 ms");
-        assert!(one.doubts().is_empty());
-        let again = one.add(path, two).expect_err("it is in it").to_string();
-        assert!(again.contains("its share is in it already"), "{again}");
-        let other = report(Share { number: 2, of: 3 }, "'start.max <= 150ms'");
-        assert!(one.add(path, other).is_err());
+        assert!(one.warnings().is_empty());
+        let again = one.merge(path, two).expect_err("a duplicate share").to_string();
+        assert!(again.contains("this share is already included"), "{again}");
+        let other = sample_report(LoadShare { number: 2, of: 3 }, "'start.max <= 150ms'");
+        assert!(one.merge(path, other).is_err());
     }
 }

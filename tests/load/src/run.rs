@@ -1,4 +1,4 @@
-//! Plays a plan on a cluster.
+//! Runs a load plan against a cluster.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -13,93 +13,93 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 use tonic::transport::Channel;
 
-use crate::configure::{configuration, schedules, spans};
+use crate::configure::{build_configuration, schedules, spans};
 use crate::error::LoadError;
-use crate::measure::{Measures, Standing};
+use crate::measure::{LoadRecorder, LoadProgress};
 use crate::clients::ClientBehavior;
 use crate::clients::agent::SimulatedAgent;
 use crate::clients::recorder::ClientRecorder as _;
 use crate::clients::visitor::SimulatedVisitor;
 use crate::clients::connection::{RunEnd, NodeChannels};
-use crate::plan::{Plan, Share};
-use crate::report::{About, Report};
+use crate::plan::{LoadPlan, LoadShare};
+use crate::report::{RunMetadata, LoadReport};
 use crate::scenario::Shifts;
-use crate::time_scale::Stage;
+use crate::time_scale::TimeScale;
 
-/// Who asks for the configuration.
+/// The actor name for configuration changes.
 const ACTOR: &str = "load";
-/// So many agents are configured with one request.
+/// Agents per configuration request.
 const AGENTS_AT_ONCE: usize = 500;
-/// Largest request that configures, in bytes.
+/// Maximum size of a configuration request, in bytes.
 const MESSAGE_BYTES_MAX: usize = 32 << 20;
-/// Longest wait for an answer while the run is prepared.
-const PREPARE: Duration = Duration::from_secs(30);
-/// So many agents are asked to sign on in a second before it begins, and for so long at least, in ms.
-const SIGN_ON_A_SECOND: u64 = 500;
+/// Time limit for a response during setup.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The rate of sign-ons before the run, and the minimum length of that phase in ms.
+const SIGN_ONS_PER_SECOND: u64 = 500;
 const SIGN_ON_MS_MIN: i64 = 3_000;
-/// How long people stay once the run is over; then who talks hangs up, and who waits leaves.
-const EVENING: Duration = Duration::from_secs(8);
-/// How long what they leave behind may take to settle.
-const SETTLE: Duration = Duration::from_secs(25);
-/// A visitor is made so long before coming.
-const READY: Duration = Duration::from_millis(20);
-/// Longest time for everybody to stop when told to.
-const STOP: Duration = Duration::from_secs(10);
+/// Time from the end of the scenario until the remaining visitors leave.
+const COOLDOWN: Duration = Duration::from_secs(8);
+/// Time limit for the remaining chats to finish after the cooldown.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
+/// A visitor's task is spawned this long before its arrival.
+const SPAWN_LEAD: Duration = Duration::from_millis(20);
+/// Time limit for clients to react to the stop signal.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How to reach one node.
+/// The connections to one node.
 #[derive(Clone)]
-pub struct Way {
-    /// As the user wrote it.
+pub struct ChannelPool {
+    /// The endpoint as the user wrote it.
     pub endpoint: String,
-    /// Connections to it, among which people are shared out.
+    /// The connections, across which clients are spread.
     pub channels: Vec<Channel>,
 }
 
-/// How a plan is to be played.
+/// Options of a load run.
 #[derive(Clone, Debug)]
-pub struct Options {
-    /// Which part of it.
-    pub share: Share,
-    /// When it begins, in UTC milliseconds; `None` = as soon as the cluster is prepared.
+pub struct LoadRunOptions {
+    /// The share to run.
+    pub share: LoadShare,
+    /// The start time in UTC milliseconds, or `None` to start right after setup.
     pub start_at_ms: Option<i64>,
-    /// Whether a cluster that serves somebody else may be used.
+    /// True if a cluster with another workspace's configuration may be used.
     pub on_configured: bool,
 }
 
-/// One node, and where it is.
-struct Node {
-    way: Way,
+/// A node and its region.
+struct TargetNode {
+    pool: ChannelPool,
     region: String,
 }
 
-/// Plays the plan, and tells where things stand once a second.
+/// Runs the plan and reports progress once per second.
 ///
 /// # Errors
-/// [`LoadError`] when the cluster cannot be reached, or does not take the organisation.
+/// [`LoadError`] if the cluster is unreachable or rejects the configuration.
 pub async fn run(
-    plan: &Plan,
-    ways: Vec<Way>,
-    options: &Options,
-    mut look: impl FnMut(&Stage, &Standing),
-) -> Result<Report, LoadError> {
-    let cluster = Cluster::find(ways).await?;
+    plan: &LoadPlan,
+    pools: Vec<ChannelPool>,
+    options: &LoadRunOptions,
+    mut on_progress: impl FnMut(&TimeScale, &LoadProgress),
+) -> Result<LoadReport, LoadError> {
+    let cluster = TargetCluster::discover(pools).await?;
     let first = options.share.number == 1;
     if first {
         cluster
-            .serves_nobody_else(plan, options.on_configured)
+            .check_test_cluster(plan, options.on_configured)
             .await?;
-        cluster.configure_people(plan).await?;
+        cluster.configure_organisation(plan).await?;
     }
     let agents = plan.organisation.agents.len() as u64 / u64::from(options.share.of);
-    let sign_on = ((agents * 1_000 / SIGN_ON_A_SECOND) as i64).max(SIGN_ON_MS_MIN);
+    let sign_on = ((agents * 1_000 / SIGN_ONS_PER_SECOND) as i64).max(SIGN_ON_MS_MIN);
     let now = Timestamp::now().as_millisecond();
     let began = options.start_at_ms.unwrap_or(now + sign_on);
     if began < now {
         return Err(LoadError::TooLate(now - began));
     }
-    let stage = plan.stage(began);
+    let time_scale = plan.time_scale(began);
     if first {
-        cluster.configure_shifts(plan, &stage).await?;
+        cluster.configure_shifts(plan, &time_scale).await?;
     }
     let ahead = began - Timestamp::now().as_millisecond();
     let begins = Instant::now() + Duration::from_millis(ahead.max(0).unsigned_abs());
@@ -108,50 +108,50 @@ pub async fn run(
         .agents()
         .map(|(_, a)| (a.id.clone(), a.region.to_string()));
     let regions: HashMap<String, String> = people.collect();
-    let measures = Arc::new(Measures::new(warm, plan.targets(), regions));
-    // A visitor asks under ids that no other run has used.
+    let recorder = Arc::new(LoadRecorder::new(warm, plan.answer_targets(), regions));
+    // Request ids must be unique across runs.
     let run = uuid::Uuid::now_v7().simple().to_string();
-    let play = Play {
+    let play = LoadRun {
         plan,
         share: options.share,
-        stage,
+        time_scale,
         begins,
         cluster: &cluster,
-        habits: Arc::new(plan.habits(run)),
-        measures: measures.clone(),
+        behavior: Arc::new(plan.client_behavior(run)),
+        recorder: recorder.clone(),
     };
-    play.everybody(|| look(&stage, &measures.standing()))
+    play.run_clients(|| on_progress(&time_scale, &recorder.progress()))
         .await?;
-    let about = About {
+    let about = RunMetadata {
         started_ms: began,
         share: options.share,
         nodes: cluster
             .nodes
             .iter()
-            .map(|n| (n.way.endpoint.clone(), n.region.clone()))
+            .map(|n| (n.pool.endpoint.clone(), n.region.clone()))
             .collect(),
         version: cluster.version.clone(),
     };
-    Ok(Report::new(plan, about, measures.measured()))
+    Ok(LoadReport::new(plan, about, recorder.measurements()))
 }
 
 /// The nodes by region.
-struct Cluster {
-    nodes: Vec<Node>,
+struct TargetCluster {
+    nodes: Vec<TargetNode>,
     version: String,
 }
 
-impl Cluster {
-    /// Asks every node where it is. Nodes that do not answer are left out.
-    async fn find(ways: Vec<Way>) -> Result<Self, LoadError> {
-        let asked = ways.into_iter().map(|way| async move {
+impl TargetCluster {
+    /// Queries the region of every node. Skips nodes that do not respond.
+    async fn discover(pools: Vec<ChannelPool>) -> Result<Self, LoadError> {
+        let queries = pools.into_iter().map(|way| async move {
             let channel = way.channels.first().cloned();
             let Some(channel) = channel else {
                 return Err((way.endpoint, "no connection".to_owned()));
             };
             let mut admin = AdminServiceClient::new(channel);
             let status = timeout(
-                PREPARE,
+                SETUP_TIMEOUT,
                 admin.cluster_status(api::ClusterStatusRequest::default()),
             );
             match status.await {
@@ -161,13 +161,13 @@ impl Cluster {
             }
         });
         let (mut nodes, mut silent, mut version) = (Vec::new(), Vec::new(), String::new());
-        for answer in join_all(asked).await {
+        for answer in join_all(queries).await {
             match answer {
                 Ok((way, status)) => {
                     let own = status.members.iter().find(|m| m.node_id == status.node_id);
                     let region = own.map(|m| m.region_id.clone()).unwrap_or_default();
                     version.clone_from(&status.version);
-                    nodes.push(Node { way, region });
+                    nodes.push(TargetNode { pool: way, region });
                 }
                 Err(why) => silent.push(why),
             }
@@ -179,62 +179,62 @@ impl Cluster {
     }
 
     fn admin(&self) -> AdminServiceClient<Channel> {
-        let channel = self.nodes[0].way.channels[0].clone();
+        let channel = self.nodes[0].pool.channels[0].clone();
         AdminServiceClient::new(channel)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
             .max_decoding_message_size(MESSAGE_BYTES_MAX * 2)
     }
 
-    /// Ways from a region to all nodes: its own first, then the others; by number another connection, and where several
-    /// are as near, another node first.
-    fn ways(&self, region: &str, number: u64) -> NodeChannels {
-        let turn = |nodes: Vec<&Node>| -> Vec<Channel> {
+    /// Returns channels to all nodes, those in `region` first. `number` spreads clients across
+    /// nodes and connections.
+    fn channels_from(&self, region: &str, number: u64) -> NodeChannels {
+        let turn = |nodes: Vec<&TargetNode>| -> Vec<Channel> {
             let first = (number as usize).checked_rem(nodes.len()).unwrap_or(0);
             let nodes = nodes[first..].iter().chain(&nodes[..first]);
-            let channel = |n: &&Node| {
+            let channel = |n: &&TargetNode| {
                 let turn = number as usize / self.nodes.len();
-                n.way.channels[turn % n.way.channels.len()].clone()
+                n.pool.channels[turn % n.pool.channels.len()].clone()
             };
             nodes.map(channel).collect()
         };
         let (near, far) = self.nodes.iter().partition(|n| n.region == region);
-        let mut ways = turn(near);
-        ways.extend(turn(far));
-        NodeChannels(ways)
+        let mut channels = turn(near);
+        channels.extend(turn(far));
+        NodeChannels(channels)
     }
 
-    async fn serves_nobody_else(&self, plan: &Plan, even_so: bool) -> Result<(), LoadError> {
-        let asked = api::GetConfigurationRequest::default();
-        let answer = self.admin().get_configuration(asked).await;
-        let answer = answer.map_err(|status| refused("a look at its configuration", &status))?;
+    async fn check_test_cluster(&self, plan: &LoadPlan, allow_configured: bool) -> Result<(), LoadError> {
+        let request = api::GetConfigurationRequest::default();
+        let answer = self.admin().get_configuration(request).await;
+        let answer = answer.map_err(|status| rejection_error("a request for its configuration", &status))?;
         let known = answer.into_inner().configuration.unwrap_or_default();
         let name = known.workspace.map(|w| w.name).unwrap_or_default();
         let own = plan.organisation.workspace.name == name;
-        if own || even_so || known.agents.is_empty() && known.queues.is_empty() {
+        if own || allow_configured || known.agents.is_empty() && known.queues.is_empty() {
             return Ok(());
         }
         Err(LoadError::Configured(name))
     }
 
-    async fn put(&self, what: &str, put: api::Configuration) -> Result<(), LoadError> {
+    async fn apply_configuration(&self, what: &str, put: api::Configuration) -> Result<(), LoadError> {
         let request = api::ApplyRequest {
             request_id: uuid::Uuid::now_v7().to_string(),
             actor: ACTOR.to_owned(),
             put: Some(put),
             ..Default::default()
         };
-        let answer = timeout(PREPARE, self.admin().apply(request)).await;
-        let answer = answer.map_err(|_| LoadError::Refused {
+        let answer = timeout(SETUP_TIMEOUT, self.admin().apply(request)).await;
+        let answer = answer.map_err(|_| LoadError::Rejected {
             what: what.to_owned(),
             answer: "no answer within 30 s".to_owned(),
         })?;
-        answer.map(drop).map_err(|status| refused(what, &status))
+        answer.map(drop).map_err(|status| rejection_error(what, &status))
     }
 
-    /// Gives the cluster everything but when people work, which hangs on when it begins.
-    async fn configure_people(&self, plan: &Plan) -> Result<(), LoadError> {
+    /// Configures everything except the shifts, which depend on the start time.
+    async fn configure_organisation(&self, plan: &LoadPlan) -> Result<(), LoadError> {
         let people = plan.scenario.time.people;
-        let mut all = configuration(&plan.organisation, people, |_| Vec::new());
+        let mut all = build_configuration(&plan.organisation, people, |_| Vec::new());
         if plan.scenario.agents.shifts == Shifts::Always {
             all.agents
                 .iter_mut()
@@ -244,81 +244,81 @@ impl Cluster {
                 .for_each(|queue| queue.schedule.clear());
         }
         let agents = std::mem::take(&mut all.agents);
-        self.put("queues and regions", all).await?;
+        self.apply_configuration("queues and regions", all).await?;
         for some in agents.chunks(AGENTS_AT_ONCE) {
             let put = api::Configuration {
                 agents: some.to_vec(),
                 ..Default::default()
             };
-            self.put("agents", put).await?;
+            self.apply_configuration("agents", put).await?;
         }
         Ok(())
     }
 
-    async fn configure_shifts(&self, plan: &Plan, stage: &Stage) -> Result<(), LoadError> {
+    async fn configure_shifts(&self, plan: &LoadPlan, time_scale: &TimeScale) -> Result<(), LoadError> {
         let put = api::Configuration {
-            schedules: schedules(&plan.organisation, |schedule| spans(schedule, stage)),
+            schedules: schedules(&plan.organisation, |schedule| spans(schedule, time_scale)),
             ..Default::default()
         };
-        self.put("schedules", put).await
+        self.apply_configuration("schedules", put).await
     }
 }
 
-fn refused(what: &str, status: &tonic::Status) -> LoadError {
-    LoadError::Refused {
+fn rejection_error(what: &str, status: &tonic::Status) -> LoadError {
+    LoadError::Rejected {
         what: what.to_owned(),
         answer: status.message().to_owned(),
     }
 }
 
-struct Play<'a> {
-    plan: &'a Plan,
-    share: Share,
-    stage: Stage,
-    /// When that begins.
+struct LoadRun<'a> {
+    plan: &'a LoadPlan,
+    share: LoadShare,
+    time_scale: TimeScale,
+    /// The start of the run.
     begins: Instant,
-    cluster: &'a Cluster,
-    habits: Arc<ClientBehavior>,
-    measures: Arc<Measures>,
+    cluster: &'a TargetCluster,
+    behavior: Arc<ClientBehavior>,
+    recorder: Arc<LoadRecorder>,
 }
 
-impl Play<'_> {
-    /// The instant of a wall-clock time.
-    fn at(&self, real: i64) -> Instant {
-        let into = Duration::from_millis((real - self.stage.began).unsigned_abs());
-        if real >= self.stage.began {
+impl LoadRun<'_> {
+    /// Converts a wall-clock time to an instant.
+    fn instant_at(&self, real: i64) -> Instant {
+        let into = Duration::from_millis((real - self.time_scale.began).unsigned_abs());
+        if real >= self.time_scale.began {
             return self.begins + into;
         }
         self.begins.checked_sub(into).unwrap_or(self.begins)
     }
 
-    /// Everybody comes and goes.
-    async fn everybody(&self, mut look: impl FnMut()) -> Result<(), LoadError> {
-        let over = self.at(self.stage.ends());
-        let home = over + EVENING;
-        let (stop, evening) = RunEnd::new(home);
-        let mut agents = self.agents(&evening);
+    /// Runs all agents and visitors to completion.
+    async fn run_clients(&self, mut on_progress: impl FnMut()) -> Result<(), LoadError> {
+        let over = self.instant_at(self.time_scale.end_ms());
+        let home = over + COOLDOWN;
+        let (stop, run_end) = RunEnd::new(home);
+        let mut agents = self.spawn_agents(&run_end);
         let mut visitors = JoinSet::new();
         let mut clock = interval_at(self.begins, Duration::from_secs(1));
         clock.set_missed_tick_behavior(MissedTickBehavior::Burst);
         clock.tick().await;
         let mut second = || {
-            self.measures.tick();
-            look();
+            self.recorder.tick();
+            on_progress();
         };
-        for (number, arrival) in self.plan.arrivals()?.filter(|(n, _)| self.share.has(*n)) {
-            let comes = self.at(self.stage.real(arrival.at_ms));
+        for (number, arrival) in self.plan.arrivals()?.filter(|(n, _)| self.share.contains(*n)) {
+            let comes = self.instant_at(self.time_scale.wall_ms(arrival.at_ms));
             let visitor = SimulatedVisitor {
                 number,
                 arrives_at: comes,
-                channels: self.cluster.ways(arrival.region.as_str(), number),
+                channels: self.cluster.channels_from(arrival.region.as_str(), number),
                 arrival,
-                run_end: evening.clone(),
-                behavior: self.habits.clone(),
-                recorder: self.measures.clone(),
+                run_end: run_end.clone(),
+                behavior: self.behavior.clone(),
+                recorder: self.recorder.clone(),
             };
-            // Made shortly before they come, so that memory is of those who are there.
-            let ready = comes.checked_sub(READY).unwrap_or(comes);
+            // Spawn visitors just in time, so that only active ones use memory.
+            let ready = comes.checked_sub(SPAWN_LEAD).unwrap_or(comes);
             loop {
                 tokio::select! {
                     biased;
@@ -328,39 +328,39 @@ impl Play<'_> {
             }
             visitors.spawn(visitor.run());
             while let Some(ended) = visitors.try_join_next() {
-                self.note("visitor", ended);
+                self.record_task_result("visitor", ended);
             }
         }
-        // Talks go on past the end; nobody new comes. Who was told to come back later is not waited for.
-        let settled = home + SETTLE;
-        while visitors.len() > self.measures.put_off() && Instant::now() < settled {
+        // Arrivals have ended. Wait for the open chats, except deferred ones.
+        let settled = home + DRAIN_TIMEOUT;
+        while visitors.len() > self.recorder.deferred_chats() && Instant::now() < settled {
             tokio::select! {
                 _ = clock.tick() => second(),
-                Some(ended) = visitors.join_next() => self.note("visitor", ended),
+                Some(ended) = visitors.join_next() => self.record_task_result("visitor", ended),
             }
         }
-        // Agents sign off by themselves once their shift is over and nothing is in hand.
+        // Agents sign off once their shift is over and they hold no chats.
         while !agents.is_empty() && Instant::now() < settled {
             tokio::select! {
                 _ = clock.tick() => second(),
-                Some(ended) = agents.join_next() => self.note("agent", ended),
+                Some(ended) = agents.join_next() => self.record_task_result("agent", ended),
             }
         }
         stop.send_replace(true);
-        self.join("visitor", &mut visitors).await;
-        self.join("agent", &mut agents).await;
+        self.join_clients("visitor", &mut visitors).await;
+        self.join_clients("agent", &mut agents).await;
         Ok(())
     }
 
-    fn agents(&self, evening: &RunEnd) -> JoinSet<()> {
+    fn spawn_agents(&self, run_end: &RunEnd) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let (now, begins) = (Instant::now(), self.begins);
-        // Whoever works from the first moment on signs on before it, one after another.
+        // Agents on shift at the start sign on beforehand, staggered.
         let ahead = begins.saturating_duration_since(now);
         let own: Vec<_> = self
             .plan
             .agents()
-            .filter(|(n, _)| self.share.has(*n))
+            .filter(|(n, _)| self.share.contains(*n))
             .collect();
         let all = own.len().max(1) as u32;
         let mut by_schedule = BTreeMap::<&str, Vec<api::UtcSpan>>::new();
@@ -371,62 +371,62 @@ impl Play<'_> {
                     let known = by_schedule.entry(id);
                     let known = known.or_insert_with(|| {
                         let schedule = self.plan.organisation.schedule(id);
-                        schedule.map_or_else(Vec::new, |s| spans(s, &self.stage))
+                        schedule.map_or_else(Vec::new, |s| spans(s, &self.time_scale))
                     });
                     let shift = |s: &api::UtcSpan| {
-                        let (from, to) = (self.at(s.from_ms), self.at(s.to_ms));
-                        (from, to.min(evening.leave_at))
+                        let (from, to) = (self.instant_at(s.from_ms), self.instant_at(s.to_ms));
+                        (from, to.min(run_end.leave_at))
                     };
                     let shifts = known.iter().map(shift);
                     shifts.filter(|(_, to)| *to > begins).collect()
                 }
-                _ => vec![(now, evening.leave_at)],
+                _ => vec![(now, run_end.leave_at)],
             };
             let later = |(from, to): (Instant, Instant)| {
                 let from = if from < begins { sign_on } else { from };
                 (from < to).then_some((from, to))
             };
             let shifts = shifts.into_iter().filter_map(later).collect();
-            tasks.spawn(self.agent(number, person, shifts, evening).run());
+            tasks.spawn(self.build_agent(number, person, shifts, run_end).run());
         }
         tasks
     }
 
-    fn agent(
+    fn build_agent(
         &self,
         number: u64,
         person: &Person,
         shifts: Vec<(Instant, Instant)>,
-        evening: &RunEnd,
-    ) -> SimulatedAgent<Measures> {
+        run_end: &RunEnd,
+    ) -> SimulatedAgent<LoadRecorder> {
         SimulatedAgent {
             number,
             id: person.id.clone(),
             shifts,
-            channels: self.cluster.ways(person.region.as_str(), number),
-            run_end: evening.clone(),
-            behavior: self.habits.clone(),
-            recorder: self.measures.clone(),
+            channels: self.cluster.channels_from(person.region.as_str(), number),
+            run_end: run_end.clone(),
+            behavior: self.behavior.clone(),
+            recorder: self.recorder.clone(),
         }
     }
 
-    fn note(&self, who: &str, ended: Result<(), JoinError>) {
+    fn record_task_result(&self, who: &str, ended: Result<(), JoinError>) {
         if let Err(error) = ended {
-            self.measures
+            self.recorder
                 .on_client_error(format!("a simulated {who} failed: {error}"));
         }
     }
 
-    /// Waits until everybody has stopped; who panicked or does not stop is noted.
-    async fn join(&self, who: &str, tasks: &mut JoinSet<()>) {
+    /// Waits for all tasks. Records panics and tasks that do not stop.
+    async fn join_clients(&self, who: &str, tasks: &mut JoinSet<()>) {
         let all = async {
             while let Some(ended) = tasks.join_next().await {
-                self.note(who, ended);
+                self.record_task_result(who, ended);
             }
         };
-        if timeout(STOP, all).await.is_err() {
+        if timeout(STOP_TIMEOUT, all).await.is_err() {
             let left = tasks.len();
-            self.measures.on_client_error(format!(
+            self.recorder.on_client_error(format!(
                 "{left} of the simulated {who}s did not stop within 10 s"
             ));
             tasks.abort_all();

@@ -1,4 +1,4 @@
-//! The file that says what happens: who comes when, how patient they are, who answers, and what must hold.
+//! The scenario file: arrivals, visitor and agent behaviour, and thresholds.
 
 use std::path::Path;
 
@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 use crate::error::LoadError;
 use crate::threshold::Threshold;
 
-/// The text of a scenario that comes along, by name.
-pub fn shipped(name: &str) -> Option<&'static str> {
-    let known = SHIPPED.iter().find(|(known, _)| *known == name);
+/// Returns the text of a built-in scenario.
+pub fn built_in_scenario(name: &str) -> Option<&'static str> {
+    let known = BUILT_IN_SCENARIOS.iter().find(|(known, _)| *known == name);
     known.map(|(_, text)| *text)
 }
 
-/// Scenarios that come along.
-pub const SHIPPED: [(&str, &str); 5] = [
+/// The built-in scenarios.
+pub const BUILT_IN_SCENARIOS: [(&str, &str); 5] = [
     ("day", include_str!("../scenarios/day.toml")),
     ("outage", include_str!("../scenarios/outage.toml")),
     ("quick", include_str!("../scenarios/quick.toml")),
@@ -29,83 +29,84 @@ pub const SHIPPED: [(&str, &str); 5] = [
     ("steady", include_str!("../scenarios/steady.toml")),
 ];
 
-/// Most chats in a run.
+/// Maximum number of chats in a run.
 pub const CHATS_MAX: u64 = 10_000_000;
-/// Most times faster than in life that people act, and longest run in days.
-const PEOPLE_MAX: f64 = 1_000.0;
+/// Maximum client speedup, and maximum run length in days.
+const SPEEDUP_MAX: f64 = 1_000.0;
 const DAYS_MAX: u64 = 31;
 
-/// A scenario. What the file leaves out has the value stated.
+/// A load scenario. Omitted fields take their defaults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
     /// Shown in reports; 1 to 128 characters.
     pub name: String,
-    /// What it is for, in a sentence or two; none.
+    /// A short description. Default: empty.
     #[serde(default)]
     pub about: String,
-    /// The same seed brings the same people; 1.
-    #[serde(default = "one")]
+    /// The random seed. Default: 1.
+    #[serde(default = "default_seed")]
     pub seed: u64,
-    /// What must hold, such as `start.p99 <= 250ms`; nothing.
+    /// Conditions for passing, such as `start.p99 <= 250ms`. Default: none.
     #[serde(default)]
     pub thresholds: Vec<Threshold>,
-    /// When it plays, and how fast.
+    /// The simulated period and its speed.
     #[serde(default)]
-    pub time: Pace,
-    /// Who comes.
-    pub arrivals: Stream,
-    /// What comes on top of it; nothing.
+    pub time: TimeSpec,
+    /// The regular arrivals.
+    pub arrivals: ArrivalSpec,
+    /// Additional arrivals. Default: none.
     #[serde(default)]
     pub bursts: Vec<Burst>,
-    /// Visitors.
+    /// Visitor behaviour.
     #[serde(default)]
-    pub visitors: Visitors,
-    /// Who answers.
+    pub visitors: VisitorsSection,
+    /// Agent numbers and behaviour.
     #[serde(default)]
-    pub agents: Agents,
+    pub agents: AgentsSection,
 }
 
-/// When a scenario plays: a span of the world's time, pressed into one of ours.
+/// The simulated period and the real time into which it is compressed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Pace {
-    /// The day on which it begins, by UTC; 2026-11-24, a Tuesday and a holiday almost nowhere.
+pub struct TimeSpec {
+    /// The start date in UTC. Default: 2026-11-24, a Tuesday with almost no holidays.
     pub date: Date,
-    /// The hour at which it begins, by UTC; 00:00.
+    /// The start time in UTC. Default: 00:00.
     pub from: Time,
-    /// How much of the world's time is played, 1m to 31 days; 24h.
+    /// The simulated duration, 1m to 31 days. Default: 24h.
     pub span: Duration,
-    /// How long that takes, 1s to 31 days; 5m.
+    /// The real duration, 1s to 31 days. Default: 5m.
     pub takes: Duration,
-    /// How many times faster than in life people talk, wait and write, 0.1 to 1000; 20.
+    /// The factor by which clients act faster than real people, 0.1 to 1000. Default: 20.
     pub people: f64,
-    /// What is felt before is not counted: agents sign on, connections are made; 0s.
+    /// The initial period excluded from the measurements, for sign-ons and connections. Default:
+    /// 0s.
     pub warm_up: Duration,
 }
 
-/// Who comes over the whole span.
+/// The arrivals over the whole simulated period.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Stream {
-    /// How many, 1 to 10,000,000.
+pub struct ArrivalSpec {
+    /// The number of chats, 1 to 10,000,000.
     pub chats: u64,
-    /// Whether they come as the sun has it, or at any hour alike; `world`.
+    /// The distribution over time. Default: `world`.
     #[serde(default)]
     pub shape: ShapeName,
-    /// How many in a hundred were here before; 15.
-    #[serde(default = "fifteen")]
+    /// The percentage of returning visitors. Default: 15.
+    #[serde(default = "default_returning")]
     pub returning: u32,
 }
 
-/// When people come.
+/// The distribution of arrivals over time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ShapeName {
-    /// As their local hour, weekday and holidays have it.
+    /// Follows local hours, weekdays and holidays.
     #[default]
     World,
-    /// At any hour alike.
+    /// Uniform.
     Flat,
 }
 
@@ -118,46 +119,46 @@ impl From<ShapeName> for Shape {
     }
 }
 
-/// A rush: for a while more come than otherwise would.
+/// A temporary increase in arrivals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Burst {
     /// Shown in reports, such as `product outage`.
     pub name: String,
-    /// When it begins, in the world's time since the scenario's begin.
+    /// The start, in simulated time since the start of the scenario.
     pub after: Duration,
-    /// How long it lasts, in the world's time.
+    /// The duration, in simulated time.
     pub lasts: Duration,
-    /// How many times as many of those concerned come, 1 to 1000.
+    /// The multiplier for the affected arrivals, 1 to 1000.
     pub times: f64,
-    /// Whom it concerns: visitors of this region; of all.
+    /// The affected region. Default: all.
     #[serde(default)]
     pub region: Option<RegionId>,
-    /// Whom it concerns: chats of this queue, `general`, `billing` or `technical`; of all.
+    /// The affected queue: `general`, `billing` or `technical`. Default: all.
     #[serde(default)]
     pub queue: Option<String>,
 }
 
 impl Burst {
-    /// The queue it concerns, as the world knows it.
-    pub fn queue(&self) -> Option<&'static str> {
+    /// Returns the affected queue, if it is set and known.
+    pub fn known_queue(&self) -> Option<&'static str> {
         let known = [GENERAL, BILLING, TECHNICAL];
         let named = self.queue.as_deref();
         known.into_iter().find(|known| Some(*known) == named)
     }
 }
 
-/// Lengths of time whose logarithms are normal, in life.
+/// A log-normal distribution of durations, before speedup.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Lengths {
-    /// Half of them are shorter.
+pub struct DurationSpec {
+    /// The median.
     pub median: Duration,
-    /// Deviation of the logarithm, 0 to 5; 0 = all alike.
+    /// The standard deviation of the logarithm, 0 to 5. With 0, all durations are equal.
     pub deviation: f64,
 }
 
-impl From<LogNormal> for Lengths {
+impl From<LogNormal> for DurationSpec {
     fn from(lengths: LogNormal) -> Self {
         Self {
             median: Duration {
@@ -168,8 +169,9 @@ impl From<LogNormal> for Lengths {
     }
 }
 
-impl Lengths {
-    /// As the world's draws take them. [`Scenario::check`] has seen to it that they fit.
+impl DurationSpec {
+    /// Converts to the traffic generator's type. [`Scenario::validate`] ensures that the median
+    /// fits.
     pub fn log_normal(&self) -> LogNormal {
         LogNormal {
             median_ms: self.median.ms.try_into().unwrap_or(u32::MAX),
@@ -178,35 +180,36 @@ impl Lengths {
     }
 }
 
-/// Those who seek help.
+/// Visitor behaviour.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Visitors {
-    /// How long they wait for an answer before they leave; median 2m40s, deviation 0.9.
-    pub patience: Lengths,
-    /// How many in a hundred rate a talk that was answered; 100.
+pub struct VisitorsSection {
+    /// Time until an unanswered visitor leaves. Default: median 2m40s, deviation 0.9.
+    pub patience: DurationSpec,
+    /// The percentage of visitors that rate an answered chat. Default: 100.
     pub rate: u32,
 }
 
-/// Those who help.
+/// Agent numbers and behaviour.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Agents {
-    /// How many, in every region and language in proportion to the people there, 5 to 100,000; 300.
+pub struct AgentsSection {
+    /// The number of agents, 5 to 100,000, spread over regions and languages by population.
+    /// Default: 300.
     pub count: u32,
-    /// How many languages are served, 1 to 28; 24.
+    /// The number of languages served, 1 to 28. Default: 24.
     pub languages: u32,
-    /// Whether they work their shifts, or all of them all the time; `world`.
+    /// The working hours. Default: `world`.
     pub shifts: Shifts,
-    /// How long they look at an offer before they accept it; median 4s, deviation 0.5.
-    pub look: Lengths,
-    /// How long they talk; median 9m, deviation 0.6.
-    pub talk: Lengths,
-    /// How long they write up a chat; median 20s, deviation 0.5.
-    pub write_up: Lengths,
+    /// Time until an agent accepts an offer. Default: median 4s, deviation 0.5.
+    pub look: DurationSpec,
+    /// Length of a conversation. Default: median 9m, deviation 0.6.
+    pub talk: DurationSpec,
+    /// Length of wrap-up. Default: median 20s, deviation 0.5.
+    pub write_up: DurationSpec,
 }
 
-/// When agents work.
+/// The working hours of agents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Shifts {
@@ -217,14 +220,14 @@ pub enum Shifts {
     Always,
 }
 
-fn one() -> u64 {
+fn default_seed() -> u64 {
     1
 }
-fn fifteen() -> u32 {
+fn default_returning() -> u32 {
     15
 }
 
-impl Default for Pace {
+impl Default for TimeSpec {
     fn default() -> Self {
         Self {
             date: jiff::civil::date(2026, 11, 24),
@@ -237,7 +240,7 @@ impl Default for Pace {
     }
 }
 
-impl Default for Visitors {
+impl Default for VisitorsSection {
     fn default() -> Self {
         Self {
             patience: PATIENCE.into(),
@@ -246,9 +249,9 @@ impl Default for Visitors {
     }
 }
 
-impl Default for Agents {
+impl Default for AgentsSection {
     fn default() -> Self {
-        let lengths = |seconds, deviation| Lengths {
+        let lengths = |seconds, deviation| DurationSpec {
             median: Duration::secs(seconds),
             deviation,
         };
@@ -263,26 +266,26 @@ impl Default for Agents {
     }
 }
 
-impl Pace {
-    /// When it begins in the world, UTC milliseconds.
+impl TimeSpec {
+    /// Returns the simulated start time, in UTC milliseconds.
     pub fn begins_ms(&self) -> i64 {
         let begin = self.date.to_datetime(self.from);
         let begin = TimeZone::UTC.to_timestamp(begin);
         begin.unwrap_or(Timestamp::UNIX_EPOCH).as_millisecond()
     }
 
-    /// How many times faster than in life the sun goes.
-    pub fn sun(&self) -> f64 {
+    /// Returns the ratio of simulated time to real time.
+    pub fn compression(&self) -> f64 {
         self.span.ms as f64 / self.takes.ms as f64
     }
 }
 
 impl Scenario {
-    /// Reads a file.
+    /// Reads a scenario file.
     ///
     /// # Errors
-    /// [`LoadError::File`] if it cannot be read, and what [`Scenario::parse`] says.
-    pub fn read(path: &Path) -> Result<Self, LoadError> {
+    /// [`LoadError::File`], and the errors of [`Scenario::parse`].
+    pub fn from_file(path: &Path) -> Result<Self, LoadError> {
         let text = std::fs::read_to_string(path).map_err(|error| LoadError::File {
             path: path.to_owned(),
             error,
@@ -290,45 +293,45 @@ impl Scenario {
         Self::parse(&text)
     }
 
-    /// Reads a file's text, and checks it.
+    /// Parses and validates a scenario.
     ///
     /// # Errors
-    /// [`LoadError::Scenario`] with the place and what is wrong there.
+    /// [`LoadError::Scenario`] with the position and the problem.
     pub fn parse(text: &str) -> Result<Self, LoadError> {
         let read = toml::from_str(text).map_err(|error| LoadError::Scenario(error.to_string()));
         let scenario: Self = read?;
-        scenario.check()?;
+        scenario.validate()?;
         Ok(scenario)
     }
 
-    /// Checks what the types do not say.
+    /// Checks the range of every field.
     ///
     /// # Errors
-    /// [`LoadError::Field`] naming the first field that is out of bounds, and its bounds.
-    pub fn check(&self) -> Result<(), LoadError> {
+    /// [`LoadError::Field`] with the first invalid field and its bounds.
+    pub fn validate(&self) -> Result<(), LoadError> {
         let characters = self.name.chars().count();
-        within("name", "characters", characters as f64, 1.0, 128.0)?;
+        check_range("name", "characters", characters as f64, 1.0, 128.0)?;
         let days = |days: u64| (days * 86_400_000) as f64;
         let time = &self.time;
         let ms = |d: Duration| d.ms as f64;
-        within("time.span", "ms", ms(time.span), 60_000.0, days(DAYS_MAX))?;
-        within("time.takes", "ms", ms(time.takes), 1_000.0, days(DAYS_MAX))?;
-        within("time.people", "times", time.people, 0.1, PEOPLE_MAX)?;
+        check_range("time.span", "ms", ms(time.span), 60_000.0, days(DAYS_MAX))?;
+        check_range("time.takes", "ms", ms(time.takes), 1_000.0, days(DAYS_MAX))?;
+        check_range("time.people", "times", time.people, 0.1, SPEEDUP_MAX)?;
         let most = ms(time.takes);
-        within("time.warm_up", "ms", ms(time.warm_up), 0.0, most)?;
+        check_range("time.warm_up", "ms", ms(time.warm_up), 0.0, most)?;
         let chats = self.arrivals.chats as f64;
-        within("arrivals.chats", "chats", chats, 1.0, CHATS_MAX as f64)?;
-        let percent = |field, given: u32| within(field, "percent", given.into(), 0.0, 100.0);
+        check_range("arrivals.chats", "chats", chats, 1.0, CHATS_MAX as f64)?;
+        let percent = |field, given: u32| check_range(field, "percent", given.into(), 0.0, 100.0);
         percent("arrivals.returning", self.arrivals.returning)?;
         percent("visitors.rate", self.visitors.rate)?;
-        within(
+        check_range(
             "agents.count",
             "agents",
             self.agents.count.into(),
             AGENTS_PER_LANGUAGE_MIN.into(),
             AGENTS_MAX.into(),
         )?;
-        within(
+        check_range(
             "agents.languages",
             "languages",
             self.agents.languages.into(),
@@ -341,14 +344,14 @@ impl Scenario {
             ("agents.talk", self.agents.talk),
             ("agents.write_up", self.agents.write_up),
         ] {
-            within(
+            check_range(
                 &format!("{field}.median"),
                 "ms",
                 ms(lengths.median),
                 1.0,
                 days(1),
             )?;
-            within(
+            check_range(
                 &format!("{field}.deviation"),
                 "",
                 lengths.deviation,
@@ -359,14 +362,14 @@ impl Scenario {
         for (i, burst) in self.bursts.iter().enumerate() {
             let field = |name| format!("bursts[{i}].{name}");
             let last = ms(time.span);
-            within(&field("after"), "ms", ms(burst.after), 0.0, last - 1.0)?;
+            check_range(&field("after"), "ms", ms(burst.after), 0.0, last - 1.0)?;
             let left = last - ms(burst.after);
-            within(&field("lasts"), "ms", ms(burst.lasts), 1.0, left)?;
-            within(&field("times"), "times", burst.times, 1.0, 1_000.0)?;
-            if burst.queue.is_some() && burst.queue().is_none() {
+            check_range(&field("lasts"), "ms", ms(burst.lasts), 1.0, left)?;
+            check_range(&field("times"), "times", burst.times, 1.0, 1_000.0)?;
+            if burst.queue.is_some() && burst.known_queue().is_none() {
                 return Err(LoadError::Field {
                     field: field("queue"),
-                    rule: "is not a queue of the world; give general, billing or technical".into(),
+                    rule: "is not a queue of the load test; give general, billing or technical".into(),
                 });
             }
         }
@@ -374,7 +377,7 @@ impl Scenario {
     }
 }
 
-fn within(field: &str, unit: &str, given: f64, min: f64, max: f64) -> Result<(), LoadError> {
+fn check_range(field: &str, unit: &str, given: f64, min: f64, max: f64) -> Result<(), LoadError> {
     if (min..=max).contains(&given) {
         return Ok(());
     }
@@ -391,51 +394,51 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_file_leaves_out_has_the_stated_value() {
+    fn omitted_fields_take_defaults() {
         let scenario = Scenario::parse("name = 'a'\n[arrivals]\nchats = 7\n").expect("a scenario");
-        assert_eq!(scenario.time, Pace::default());
+        assert_eq!(scenario.time, TimeSpec::default());
         assert_eq!(scenario.agents.talk.log_normal(), TALK);
-        assert_eq!(scenario.time.sun(), 288.0);
+        assert_eq!(scenario.time.compression(), 288.0);
         let written = toml::to_string(&scenario).expect("written");
         assert_eq!(Scenario::parse(&written).expect("read again"), scenario);
     }
 
     #[test]
-    fn scenarios_that_come_along_can_be_played() {
-        for (name, text) in SHIPPED {
+    fn built_in_scenarios_are_valid() {
+        for (name, text) in BUILT_IN_SCENARIOS {
             let scenario = Scenario::parse(text).expect(name);
             assert!(
                 !scenario.about.is_empty() && !scenario.thresholds.is_empty(),
                 "{name}"
             );
-            crate::plan::Plan::new(scenario).expect(name);
+            crate::plan::LoadPlan::new(scenario).expect(name);
         }
     }
 
     #[test]
-    fn what_is_wrong_names_its_field_and_what_may_be_there() {
-        let told = |more: &str| {
+    fn errors_name_field_and_bounds() {
+        let error_for = |more: &str| {
             let text = format!("name = 'a'\n{more}");
             Scenario::parse(&text).expect_err(more).to_string()
         };
         let chats = "[arrivals]\nchats = 5\n";
         assert_eq!(
-            told("[arrivals]\nchats = 0\n"),
+            error_for("[arrivals]\nchats = 0\n"),
             "arrivals.chats: is 0; give 1 to 10000000 chats"
         );
         let burst = "[[bursts]]\nname = 'b'\nafter = '23h'\nlasts = '2h'\ntimes = 2\n";
         assert_eq!(
-            told(&format!("{chats}{burst}")),
+            error_for(&format!("{chats}{burst}")),
             "bursts[0].lasts: is 7200000; give 1 to 3600000 ms"
         );
         let burst = "[[bursts]]\nname = 'b'\nafter = '1h'\nlasts = '2h'\ntimes = 2\nqueue = 'x'\n";
-        assert!(told(&format!("{chats}{burst}")).starts_with("bursts[0].queue: is not a queue"));
-        let unknown = told(&format!("{chats}chatz = 1\n"));
+        assert!(error_for(&format!("{chats}{burst}")).starts_with("bursts[0].queue: is not a queue"));
+        let unknown = error_for(&format!("{chats}chatz = 1\n"));
         assert!(
             unknown.contains("line 4") && unknown.contains("chatz"),
             "{unknown}"
         );
-        let threshold = told(&format!("thresholds = ['start.p98 <= 1s']\n{chats}"));
+        let threshold = error_for(&format!("thresholds = ['start.p98 <= 1s']\n{chats}"));
         assert!(threshold.contains("p98"), "{threshold}");
     }
 }

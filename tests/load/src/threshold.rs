@@ -1,4 +1,4 @@
-//! What must hold of a run, such as `start.p99 <= 250ms` or `refused.percent <= 1%`.
+//! Conditions for passing a run, such as `start.p99 <= 250ms` or `refused.percent <= 1%`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,52 +8,52 @@ use serde::{Deserialize, Serialize};
 
 use crate::measure::ClientOperation;
 
-/// One condition: a figure of the report, and what it may be.
+/// A limit on one metric of the report.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Threshold {
-    /// Which figure.
-    pub figure: Figure,
-    /// Whether it may be at most or at least so much.
-    pub bound: Bound,
-    /// How much, in the figure's unit.
+    /// The metric.
+    pub metric: ThresholdMetric,
+    /// The direction of the comparison.
+    pub bound: ThresholdBound,
+    /// The limit, in the metric's unit.
     pub value: f64,
 }
 
-/// Which side of the value is well.
+/// The direction of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bound {
+pub enum ThresholdBound {
     /// `<=`.
     AtMost,
     /// `>=`.
     AtLeast,
 }
 
-/// A figure of the report.
+/// A metric of the report.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Figure {
-    /// How long an act took, at this percentile; in ms.
-    Took(ClientOperation, Rank),
-    /// So many in a hundred of those who came; in percent.
-    Share(Share),
+pub enum ThresholdMetric {
+    /// The latency of an operation at a percentile, in ms.
+    Latency(ClientOperation, Percentile),
+    /// The percentage of visitors with an outcome.
+    Percentage(OutcomeRate),
 }
 
-/// Which of all lengths, sorted.
+/// A latency percentile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rank {
-    /// Half are shorter.
+pub enum Percentile {
+    /// The median.
     P50,
-    /// Nine in ten.
+    /// The 90th percentile.
     P90,
-    /// Ninety-nine in a hundred.
+    /// The 99th percentile.
     P99,
-    /// All but one in a thousand.
+    /// The 99.9th percentile.
     P999,
-    /// The longest.
+    /// The maximum.
     Max,
 }
 
-impl Rank {
-    /// All of them, with their names.
+impl Percentile {
+    /// All percentiles with their names.
     pub const ALL: [(Self, &str); 5] = [
         (Self::P50, "p50"),
         (Self::P90, "p90"),
@@ -62,7 +62,7 @@ impl Rank {
         (Self::Max, "max"),
     ];
 
-    /// The share of lengths that are no longer.
+    /// Returns the percentile as a fraction.
     pub fn quantile(self) -> f64 {
         match self {
             Self::P50 => 0.5,
@@ -74,28 +74,28 @@ impl Rank {
     }
 
     fn name(self) -> &'static str {
-        let known = Self::ALL.iter().find(|(rank, _)| *rank == self);
+        let known = Self::ALL.iter().find(|(percentile, _)| *percentile == self);
         known.map_or("", |(_, name)| name)
     }
 }
 
-/// What became of those who came, in a hundred.
+/// An outcome that is reported as a percentage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Share {
-    /// The cluster said no.
-    Refused,
-    /// No answer came in time.
+pub enum OutcomeRate {
+    /// The cluster rejected the chat.
+    Rejected,
+    /// No response arrived in time.
     Unknown,
-    /// They left before somebody answered.
+    /// The visitor left before an agent answered.
     Abandoned,
-    /// Of the answered ones, those answered within the queue's target.
+    /// Answered within the queue's target, relative to all answered chats.
     OnTime,
 }
 
-impl Share {
-    /// All of them, with their names.
+impl OutcomeRate {
+    /// All outcomes with their names.
     pub const ALL: [(Self, &str); 4] = [
-        (Self::Refused, "refused"),
+        (Self::Rejected, "refused"),
         (Self::Unknown, "unknown"),
         (Self::Abandoned, "abandoned"),
         (Self::OnTime, "on_time"),
@@ -111,51 +111,51 @@ impl FromStr for Threshold {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let form = || format!("'{text}' is no threshold; give FIGURE <= VALUE or FIGURE >= VALUE");
+        let form = || format!("invalid threshold '{text}'; give FIGURE <= VALUE or FIGURE >= VALUE");
         let sides = |sign, bound| {
             text.split_once(sign)
                 .map(|(l, r)| (l.trim(), bound, r.trim()))
         };
-        let (figure, bound, value) = sides("<=", Bound::AtMost)
-            .or_else(|| sides(">=", Bound::AtLeast))
+        let (figure, bound, value) = sides("<=", ThresholdBound::AtMost)
+            .or_else(|| sides(">=", ThresholdBound::AtLeast))
             .ok_or_else(form)?;
         let (name, part) = figure.rsplit_once('.').ok_or_else(form)?;
-        // `p99.9` has a point of its own.
+        // `p99.9` itself contains a dot.
         let (name, part) = match name.rsplit_once('.') {
             Some((name, "p99")) if part == "9" => (name, "p99.9"),
             _ => (name, part),
         };
         let figure = if part == "percent" {
-            let share = Share::ALL.iter().find(|(_, known)| *known == name);
-            let share = share.ok_or_else(|| unknown("share", name, &Share::ALL.map(|s| s.1)))?;
-            Figure::Share(share.0)
+            let share = OutcomeRate::ALL.iter().find(|(_, known)| *known == name);
+            let share = share.ok_or_else(|| unknown_name_error("outcome", name, &OutcomeRate::ALL.map(|s| s.1)))?;
+            ThresholdMetric::Percentage(share.0)
         } else {
             let act = ClientOperation::ALL.iter().find(|(_, known)| *known == name);
-            let act = act.ok_or_else(|| unknown("act", name, &ClientOperation::ALL.map(|a| a.1)))?;
-            let rank = Rank::ALL.iter().find(|(_, known)| *known == part);
-            let rank = rank.ok_or_else(|| unknown("percentile", part, &Rank::ALL.map(|r| r.1)))?;
-            Figure::Took(act.0, rank.0)
+            let act = act.ok_or_else(|| unknown_name_error("operation", name, &ClientOperation::ALL.map(|a| a.1)))?;
+            let percentile = Percentile::ALL.iter().find(|(_, known)| *known == part);
+            let percentile = percentile.ok_or_else(|| unknown_name_error("percentile", part, &Percentile::ALL.map(|r| r.1)))?;
+            ThresholdMetric::Latency(act.0, percentile.0)
         };
         let value = match figure {
-            Figure::Took(..) => value.parse::<Duration>().map(|d| d.ms as f64).ok(),
-            Figure::Share(_) => {
+            ThresholdMetric::Latency(..) => value.parse::<Duration>().map(|d| d.ms as f64).ok(),
+            ThresholdMetric::Percentage(_) => {
                 let number = value.strip_suffix('%').unwrap_or(value).trim();
                 number.parse().ok().filter(|n| (0.0..=100.0).contains(n))
             }
         };
         let value = value.ok_or_else(|| match figure {
-            Figure::Took(..) => format!("'{text}': give a time such as 250ms"),
-            Figure::Share(_) => format!("'{text}': give 0 to 100 percent"),
+            ThresholdMetric::Latency(..) => format!("'{text}': give a time such as 250ms"),
+            ThresholdMetric::Percentage(_) => format!("'{text}': give 0 to 100 percent"),
         })?;
         Ok(Self {
-            figure,
+            metric: figure,
             bound,
             value,
         })
     }
 }
 
-fn unknown(what: &str, given: &str, known: &[&str]) -> String {
+fn unknown_name_error(what: &str, given: &str, known: &[&str]) -> String {
     format!(
         "there is no {what} '{given}'; give one of {}",
         known.join(", ")
@@ -165,27 +165,27 @@ fn unknown(what: &str, given: &str, known: &[&str]) -> String {
 impl fmt::Display for Threshold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let sign = match self.bound {
-            Bound::AtMost => "<=",
-            Bound::AtLeast => ">=",
+            ThresholdBound::AtMost => "<=",
+            ThresholdBound::AtLeast => ">=",
         };
-        match self.figure {
-            Figure::Took(act, rank) => {
+        match self.metric {
+            ThresholdMetric::Latency(act, rank) => {
                 let ms = Duration {
                     ms: self.value as u64,
                 };
                 write!(f, "{}.{} {sign} {ms}", act.name(), rank.name())
             }
-            Figure::Share(share) => write!(f, "{}.percent {sign} {}%", share.name(), self.value),
+            ThresholdMetric::Percentage(share) => write!(f, "{}.percent {sign} {}%", share.name(), self.value),
         }
     }
 }
 
 impl Threshold {
-    /// Whether a figure keeps to it; one that was never measured does not.
-    pub fn holds(&self, measured: Option<f64>) -> bool {
+    /// Returns true if the value meets the threshold. A missing value fails.
+    pub fn is_met(&self, measured: Option<f64>) -> bool {
         measured.is_some_and(|measured| match self.bound {
-            Bound::AtMost => measured <= self.value,
-            Bound::AtLeast => measured >= self.value,
+            ThresholdBound::AtMost => measured <= self.value,
+            ThresholdBound::AtLeast => measured >= self.value,
         })
     }
 }
@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn thresholds_are_written_as_they_are_read() {
+    fn thresholds_round_trip() {
         for text in [
             "start.p99 <= 250ms",
             "accept.p99.9 <= 1s",
@@ -221,19 +221,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_threshold_says_what_would_be() {
-        let told = |text: &str| text.parse::<Threshold>().expect_err(text);
-        assert!(told("start.p99 < 1s").contains("FIGURE <= VALUE"));
-        assert!(told("strat.p99 <= 1s").starts_with("there is no act 'strat'; give one of start"));
-        assert!(told("start.p98 <= 1s").contains("p99.9"));
-        assert!(told("refused.percent <= 101%").contains("0 to 100"));
-        assert!(told("start.p99 <= 1").contains("250ms"));
+    fn errors_show_the_expected_form() {
+        let error_for = |text: &str| text.parse::<Threshold>().expect_err(text);
+        assert!(error_for("start.p99 < 1s").contains("FIGURE <= VALUE"));
+        assert!(error_for("strat.p99 <= 1s").starts_with("there is no operation 'strat'; give one of start"));
+        assert!(error_for("start.p98 <= 1s").contains("p99.9"));
+        assert!(error_for("refused.percent <= 101%").contains("0 to 100"));
+        assert!(error_for("start.p99 <= 1").contains("250ms"));
     }
 
     #[test]
-    fn what_was_not_measured_does_not_hold() {
+    fn missing_measurement_fails() {
         let threshold: Threshold = "start.p99 <= 250ms".parse().expect("one");
-        assert!(!threshold.holds(None) && threshold.holds(Some(250.0)));
-        assert!(!threshold.holds(Some(250.1)));
+        assert!(!threshold.is_met(None) && threshold.is_met(Some(250.0)));
+        assert!(!threshold.is_met(Some(250.1)));
     }
 }

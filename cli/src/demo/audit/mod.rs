@@ -8,7 +8,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_load::clients::recorder::ClientOperation;
-use meridian_load::time_scale::Stage;
+use meridian_load::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::format::Level;
 
@@ -37,7 +37,7 @@ pub struct Facts {
     /// Repeats the day.
     pub seed: u64,
     /// When it was played.
-    pub stage: Stage,
+    pub stage: TimeScale,
     /// Every agent by id.
     pub people: BTreeMap<String, Person>,
     /// When the simulated people had stopped, by the wall clock: nobody takes or leaves a chat from then on.

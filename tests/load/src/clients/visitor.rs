@@ -12,7 +12,7 @@ use tokio_stream::StreamExt as _;
 use super::ClientBehavior;
 use super::recorder::{ClientOperation, ArrivalTime, OperationAck, ClientRecorder};
 use super::connection::{CALL_TIMEOUT, RunEnd, ClientCallError, RETRY_DELAY, NodeChannels, call_with_retry};
-use crate::configure::skills;
+use crate::configure::convert_skills;
 
 /// A simulated visitor with one chat.
 pub struct SimulatedVisitor<N> {
@@ -121,7 +121,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             accept_language: String::new(),
             region_id: arrival.region.to_string(),
             visitor_id: arrival.visitor.clone(),
-            skills: skills(&arrival.skills),
+            skills: convert_skills(&arrival.skills),
             priority: arrival.priority,
             weight: arrival.weight,
             topic: arrival.topic.clone(),

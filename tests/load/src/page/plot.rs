@@ -8,7 +8,7 @@ use plotters::prelude::*;
 use crate::error::LoadError;
 
 const SIZE: (u32, u32) = (960, 300);
-/// As far apart as can be for those who see colours otherwise: Okabe and Ito, "Color Universal Design" (2008).
+/// A palette for colour-blind readers: Okabe and Ito, "Color Universal Design" (2008).
 const COLOURS: [RGBColor; 6] = [
     RGBColor(0, 114, 178),
     RGBColor(230, 159, 0),
@@ -17,40 +17,40 @@ const COLOURS: [RGBColor; 6] = [
     RGBColor(204, 121, 167),
     RGBColor(86, 180, 233),
 ];
-/// On a logarithmic scale nothing lies below this.
-const LEAST: f64 = 0.1;
+/// The lower bound of a logarithmic scale.
+const LOG_SCALE_MIN: f64 = 0.1;
 
-/// Lines over one axis.
+/// A line chart.
 pub struct Plot {
-    /// Above it.
+    /// The title.
     pub title: String,
-    /// How it goes upwards.
+    /// The scale of the y axis.
     pub scale: Scale,
-    /// What stands under a place across.
-    pub across: Box<dyn Fn(f64) -> String>,
+    /// Formats a label of the x axis.
+    pub x_label: Box<dyn Fn(f64) -> String>,
     /// The lines.
-    pub lines: Vec<Line>,
+    pub lines: Vec<PlotLine>,
 }
 
 /// One line.
-pub struct Line {
-    /// In the legend.
+pub struct PlotLine {
+    /// The name in the legend.
     pub name: String,
-    /// Across, and up.
+    /// The points, as (x, y).
     pub points: Vec<(f64, f64)>,
 }
 
-/// How a plot goes upwards. Nothing is drawn by powers of ten where there is nothing.
+/// The scale of a y axis. A logarithmic scale omits values near zero.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Scale {
-    /// From 0 on.
+    /// Linear, starting at 0.
     Linear,
-    /// By powers of ten.
+    /// Logarithmic.
     Log,
 }
 
 impl Scale {
-    /// How many times as high as the highest point a plot is, so that the legend hides nothing.
+    /// Returns the ratio of the axis height to the highest point, which leaves room for the legend.
     fn headroom(self) -> f64 {
         match self {
             Self::Linear => 1.3,
@@ -58,28 +58,28 @@ impl Scale {
         }
     }
 
-    fn shows(self, value: f64) -> bool {
-        self == Self::Linear || value >= LEAST
+    fn can_show(self, value: f64) -> bool {
+        self == Self::Linear || value >= LOG_SCALE_MIN
     }
 }
 
 impl Plot {
-    /// Draws it.
+    /// Renders the plot as SVG.
     ///
     /// # Errors
     /// [`LoadError::Page`].
-    pub fn draw(&self) -> Result<String, LoadError> {
+    pub fn render_svg(&self) -> Result<String, LoadError> {
         let points = || self.lines.iter().flat_map(|line| &line.points);
         let right = points().map(|p| p.0).fold(1.0, f64::max);
         let top = points().map(|p| p.1).fold(1.0, f64::max) * self.scale.headroom();
         let drawn = match self.scale {
-            Scale::Linear => self.lines_on(0.0..right, 0.0..top),
-            Scale::Log => self.lines_on(0.0..right, (LEAST..top).log_scale()),
+            Scale::Linear => self.draw_lines(0.0..right, 0.0..top),
+            Scale::Log => self.draw_lines(0.0..right, (LOG_SCALE_MIN..top).log_scale()),
         };
         drawn.map_err(|error| LoadError::Page(error.to_string()))
     }
 
-    fn lines_on<Y>(&self, across: Range<f64>, up: Y) -> Result<String, Box<dyn std::error::Error>>
+    fn draw_lines<Y>(&self, across: Range<f64>, up: Y) -> Result<String, Box<dyn std::error::Error>>
     where
         Y: AsRangedCoord<Value = f64>,
         Y::CoordDescType: ValueFormatter<f64>,
@@ -100,12 +100,12 @@ impl Plot {
                 .bold_line_style(BLACK.mix(0.1))
                 .x_labels(8)
                 .y_labels(6)
-                .x_label_formatter(&|x| (self.across)(*x))
-                .y_label_formatter(&|y| number(*y))
+                .x_label_formatter(&|x| (self.x_label)(*x))
+                .y_label_formatter(&|y| format_tick(*y))
                 .draw()?;
             for (line, colour) in self.lines.iter().zip(COLOURS.iter().cycle()) {
                 let points = line.points.iter().copied();
-                let points = points.filter(|(_, y)| self.scale.shows(*y));
+                let points = points.filter(|(_, y)| self.scale.can_show(*y));
                 chart
                     .draw_series(LineSeries::new(points, colour.stroke_width(2)))?
                     .label(&line.name)
@@ -125,8 +125,8 @@ impl Plot {
     }
 }
 
-/// As short as it can be told.
-fn number(value: f64) -> String {
+/// Formats an axis value compactly.
+fn format_tick(value: f64) -> String {
     let rounded = value.round();
     if (value - rounded).abs() < 1e-9 || value >= 100.0 {
         format!("{rounded}")
