@@ -19,8 +19,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::cluster::{DAWN_MS, Ground, Machine, settings};
-use crate::faults::Fate;
-use crate::faults::clocks::far_off;
+use crate::faults::SimNemesis;
+use crate::faults::clocks::random_large_skew;
 use crate::net::Net;
 use crate::plan::{Fault, Plan, Report};
 use crate::relay::Mixer;
@@ -75,7 +75,7 @@ pub async fn live(plan: Plan, dir: &Path, trace: Trace) -> anyhow::Result<Report
         .collect();
     if let Some(mut chance) = plan.later(Fault::ClockFarOff) {
         let one = chance.random_range(0..machines.len());
-        let wrong = far_off(&mut chance);
+        let wrong = random_large_skew(&mut chance);
         let id = machines[one].id;
         trace.tell(format!(
             "the clock of node {id} is wrong by {wrong} ms from the start"
@@ -125,17 +125,17 @@ pub async fn live(plan: Plan, dir: &Path, trace: Trace) -> anyhow::Result<Report
     let come = tokio::spawn(come);
     everybody.extend(onlookers::come(&stage, &mut random));
 
-    let mut fate = Fate::new(machines, ground, stage.clone(), random, &plan);
-    fate.until(day.ends).await?;
+    let mut fate = SimNemesis::new(machines, ground, stage.clone(), random, &plan);
+    fate.run_until(day.ends).await?;
     if let Some(mixer) = &mixer {
         mixer.stop();
-        fate.count(Fault::MixedUp);
+        fate.count_fault(Fault::MixedUp);
     }
-    fate.mend().await?;
+    fate.heal_all().await?;
     while let Err(late) = visitors::try_every_node(&stage).await {
         // It came upon its damage just now.
-        anyhow::ensure!(fate.has_damaged_ended(), late);
-        fate.settle().await?;
+        anyhow::ensure!(fate.has_corrupt_node_exited(), late);
+        fate.finish_replacement().await?;
     }
     turn.send_replace(Turn::Evening);
     come.await.context("a visitor panicked")?;
@@ -147,11 +147,11 @@ pub async fn live(plan: Plan, dir: &Path, trace: Trace) -> anyhow::Result<Report
     // Who is not ready, or has an older feature level, is not at rest.
     let state = |m: &Machine| m.hash().filter(|_| m.is_ready() && m.has_newest_level());
     let (index, hash) = loop {
-        fate.settle().await?;
-        let states = async || fate.machines.iter().map(state).collect();
+        fate.finish_replacement().await?;
+        let states = async || fate.nodes.iter().map(state).collect();
         match audit::rest(&trace, states).await {
             // It came upon its damage just now.
-            Err(_) if fate.has_damaged_ended() => {}
+            Err(_) if fate.has_corrupt_node_exited() => {}
             rest => break rest?,
         }
     };
@@ -166,7 +166,7 @@ pub async fn live(plan: Plan, dir: &Path, trace: Trace) -> anyhow::Result<Report
         chats,
         unknown,
         accepted,
-        faults: fate.failed,
+        faults: fate.fault_counts,
         lost: mixer.as_ref().map_or(0, Mixer::lost),
         again: mixer.map(|mixer| mixer.again()).unwrap_or_default(),
         commands: ledger.kinds(),

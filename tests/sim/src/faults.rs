@@ -1,4 +1,4 @@
-//! What fails, and how it is mended.
+//! Injects and heals faults.
 
 pub mod clocks;
 mod leaders;
@@ -23,58 +23,58 @@ use crate::cluster::Machine;
 use crate::net::Net;
 use crate::plan::{Fault, Plan};
 
-/// The machines, and who lets them fail.
-pub struct Fate {
-    /// All that are in use.
-    pub machines: Vec<Machine>,
-    /// What failed so far, by kind.
-    pub failed: BTreeMap<String, u32>,
-    ground: crate::cluster::Ground,
-    stage: Stage,
+/// Owns the nodes and injects faults.
+pub struct SimNemesis {
+    /// The current nodes.
+    pub nodes: Vec<Machine>,
+    /// Injected faults, by kind.
+    pub fault_counts: BTreeMap<String, u32>,
+    environment: crate::cluster::Ground,
+    harness: Stage,
     random: ChaCha8Rng,
     mix: Vec<Fault>,
-    /// Decides who is cut short, if anybody is.
-    cuts: Option<ChaCha8Rng>,
-    /// Decides who is drained and stopped, if anybody is.
+    /// Random stream for crash points, if enabled.
+    crash_points: Option<ChaCha8Rng>,
+    /// Random stream for drains and restarts, if enabled.
     maintenance: Option<ChaCha8Rng>,
-    /// Decides who comes in by an invitation, if anybody does.
+    /// Random stream for joins by invitation, if enabled.
     invitations: Option<ChaCha8Rng>,
-    /// Decides when a leader is overruled, if any is.
-    overrulings: Option<ChaCha8Rng>,
-    /// Decides whose clock is far off, if any is.
+    /// Random stream for log conflicts, if enabled.
+    log_conflicts: Option<ChaCha8Rng>,
+    /// Random stream for large clock errors, if enabled.
     wrong_clocks: Option<ChaCha8Rng>,
     next_id: u64,
-    /// A machine is being replaced: the one that is gone for good, and the changes of the members.
+    /// The replacement in progress: the lost node and the task that changes the membership.
     replacing: Option<(u64, JoinHandle<Result<(), String>>)>,
-    /// Whose disk is damaged; one at a time, and while nobody else is lost for good.
+    /// The node with a corrupted disk. There is at most one, and none during a replacement.
     damaged: Option<u64>,
-    /// Which nodes are drained, to be stopped next.
+    /// The drained nodes, which are stopped next.
     drained: Option<What>,
 }
 
-impl Fate {
-    /// Nothing has failed yet; what the plan has will.
+impl SimNemesis {
+    /// Creates a nemesis for the faults of the plan.
     pub fn new(
         machines: Vec<Machine>,
-        ground: crate::cluster::Ground,
-        stage: Stage,
+        environment: crate::cluster::Ground,
+        harness: Stage,
         mut random: ChaCha8Rng,
         plan: &Plan,
     ) -> Self {
         let mix = plan.mix(&mut random);
-        stage.trace.tell(format!("what fails: {mix:?}"));
+        harness.trace.tell(format!("faults: {mix:?}"));
         Self {
             next_id: machines.len() as u64 + 1,
-            machines,
-            failed: BTreeMap::new(),
-            ground,
-            stage,
+            nodes: machines,
+            fault_counts: BTreeMap::new(),
+            environment,
+            harness,
             random,
             mix,
-            cuts: plan.later(Fault::CutShort),
+            crash_points: plan.later(Fault::CutShort),
             maintenance: plan.later(Fault::Drained),
             invitations: plan.later(Fault::Invited),
-            overrulings: plan.later(Fault::Overruled),
+            log_conflicts: plan.later(Fault::Overruled),
             wrong_clocks: plan.later(Fault::ClockFarOff),
             replacing: None,
             damaged: None,
@@ -82,180 +82,180 @@ impl Fate {
         }
     }
 
-    /// Lets things fail and be mended until a moment.
+    /// Injects and heals random faults until `end`.
     ///
     /// # Errors
-    /// A machine does not come back.
-    pub async fn until(&mut self, end: Instant) -> anyhow::Result<()> {
+    /// A node fails to restart.
+    pub async fn run_until(&mut self, end: Instant) -> anyhow::Result<()> {
         let hour = (end - Instant::now()).as_millis() as u64 / 24;
         while Instant::now() < end {
             let pause = self.random.random_range(hour / 12..hour * 2);
             sleep(Duration::from_millis(pause)).await;
-            self.replace_ended().await?;
-            self.bury();
+            self.replace_exited().await?;
+            self.reap_crashed();
             match self.random.random_range(0..10) {
-                0..2 => self.mend_ways(),
-                2..4 => self.one_comes_back().await?,
+                0..2 => self.heal_network_and_disks(),
+                2..4 => self.start_one_stopped().await?,
                 _ if self.mix.is_empty() => {}
                 _ => {
                     let fault = self.mix[self.random.random_range(0..self.mix.len())];
-                    if self.strike(fault).await? {
-                        self.count(fault);
+                    if self.inject_fault(fault).await? {
+                        self.count_fault(fault);
                     }
                 }
             }
-            if self.cuts_short().await? {
-                self.count(Fault::CutShort);
+            if self.maybe_crash_mid_write().await? {
+                self.count_fault(Fault::CutShort);
             }
-            self.maintains().await?;
-            if self.overrules().await? {
-                self.count(Fault::Overruled);
+            self.maybe_run_maintenance().await?;
+            if self.maybe_force_log_conflict().await? {
+                self.count_fault(Fault::Overruled);
             }
-            if self.misleads() {
-                self.count(Fault::ClockFarOff);
+            if self.maybe_skew_clock() {
+                self.count_fault(Fault::ClockFarOff);
             }
-            self.time_is_not_ahead()?;
+            self.check_time_not_ahead()?;
         }
         Ok(())
     }
 
-    /// Notes that something failed.
-    pub fn count(&mut self, fault: Fault) {
-        *self.failed.entry(format!("{fault:?}")).or_default() += 1;
+    /// Counts an injected fault.
+    pub fn count_fault(&mut self, fault: Fault) {
+        *self.fault_counts.entry(format!("{fault:?}")).or_default() += 1;
     }
 
-    /// Mends everything.
+    /// Heals all faults.
     ///
     /// # Errors
-    /// A machine does not come back, or the members cannot be changed.
-    pub async fn mend(&mut self) -> anyhow::Result<()> {
-        self.tell("everything is mended");
-        self.mend_ways();
-        self.machines.iter().for_each(Machine::set_steps_unbounded);
-        self.bury();
-        // Who is replaced from now on is brought up in peace.
-        self.cuts = None;
-        for machine in &mut self.machines {
+    /// A node fails to restart, or a membership change fails.
+    pub async fn heal_all(&mut self) -> anyhow::Result<()> {
+        self.log_event("healing all faults");
+        self.heal_network_and_disks();
+        self.nodes.iter().for_each(Machine::set_steps_unbounded);
+        self.reap_crashed();
+        // Later replacements start without crash points.
+        self.crash_points = None;
+        for machine in &mut self.nodes {
             machine.set_clock_wrong(0, 0);
             if machine.runs_old() {
                 machine.kill();
             }
         }
-        self.all_come_back().await?;
+        self.start_all_stopped().await?;
         // First, since a drained node gets no vote.
-        self.ends_maintenance().await?;
-        self.settle().await?;
-        self.time_is_right()
+        self.end_maintenance().await?;
+        self.finish_replacement().await?;
+        self.check_time_correct()
     }
 
-    fn tell(&self, what: impl AsRef<str>) {
-        self.stage.trace.tell(what);
+    fn log_event(&self, what: impl AsRef<str>) {
+        self.harness.trace.tell(what);
     }
 
     fn net(&self) -> &Net {
-        &self.ground.net
+        &self.environment.net
     }
 
-    fn mend_ways(&mut self) {
-        self.tell("ways are whole, and disks as fast as they can be");
+    fn heal_network_and_disks(&mut self) {
+        self.log_event("network and disks are healed");
         self.net().mend();
-        for machine in &self.machines {
+        for machine in &self.nodes {
             machine.set_disk_slower(Duration::ZERO);
         }
     }
 
-    async fn one_comes_back(&mut self) -> anyhow::Result<()> {
-        if let Some(one) = self.machines.iter().position(|m| !m.runs()) {
-            self.tell(format!("node {} comes back", self.machines[one].id));
-            self.start(one).await?;
+    async fn start_one_stopped(&mut self) -> anyhow::Result<()> {
+        if let Some(one) = self.nodes.iter().position(|m| !m.runs()) {
+            self.log_event(format!("node {} restarts", self.nodes[one].id));
+            self.start_or_replace(one).await?;
         }
         Ok(())
     }
 
-    async fn all_come_back(&mut self) -> anyhow::Result<()> {
-        while let Some(one) = self.machines.iter().position(|m| !m.runs()) {
-            self.start(one).await?;
+    async fn start_all_stopped(&mut self) -> anyhow::Result<()> {
+        while let Some(one) = self.nodes.iter().position(|m| !m.runs()) {
+            self.start_or_replace(one).await?;
         }
         Ok(())
     }
 
-    /// Starts a machine, or puts another in its place when its disk is damaged and it refuses.
-    async fn start(&mut self, one: usize) -> anyhow::Result<()> {
-        let machine = &mut self.machines[one];
+    /// Starts a node, or replaces it if its corrupted disk prevents the start.
+    async fn start_or_replace(&mut self, one: usize) -> anyhow::Result<()> {
+        let machine = &mut self.nodes[one];
         let Err(refused) = machine.start().await else {
             return Ok(());
         };
         if self.damaged != Some(machine.id) {
-            return Err(refused.context("a node comes back"));
+            return Err(refused.context("restarting a node"));
         }
-        // Where it stood is another place each time that this seed is lived through.
-        let refused = format!("{refused:#}").replace(&self.ground.dir.display().to_string(), "");
-        self.tell(format!("it refuses: {refused}"));
-        self.replace(one).await.map(drop)
+        // Remove the directory, which differs between runs of the same seed.
+        let refused = format!("{refused:#}").replace(&self.environment.dir.display().to_string(), "");
+        self.log_event(format!("the node fails to start: {refused}"));
+        self.replace_node(one).await.map(drop)
     }
 
-    /// Whether a majority lives even without one more.
-    fn spares_one(&self) -> bool {
-        let dead = self.machines.iter().filter(|m| !m.runs()).count();
+    /// Returns true if a majority survives the loss of one more node.
+    fn can_lose_node(&self) -> bool {
+        let dead = self.nodes.iter().filter(|m| !m.runs()).count();
         let gone = usize::from(self.replacing.is_some());
-        dead + gone < self.machines.len() / 2
+        dead + gone < self.nodes.len() / 2
     }
 
-    fn some_way(&mut self) -> Duration {
+    fn random_disk_delay(&mut self) -> Duration {
         Duration::from_millis(self.random.random_range(20..1_500))
     }
 
-    /// Lets one thing fail; whether it did.
-    async fn strike(&mut self, fault: Fault) -> anyhow::Result<bool> {
-        let one = self.random.random_range(0..self.machines.len());
-        let (id, runs) = (self.machines[one].id, self.machines[one].runs());
+    /// Injects one fault. Returns false if it was skipped.
+    async fn inject_fault(&mut self, fault: Fault) -> anyhow::Result<bool> {
+        let one = self.random.random_range(0..self.nodes.len());
+        let (id, runs) = (self.nodes[one].id, self.nodes[one].runs());
         let ends = matches!(
             fault,
             Fault::Killed | Fault::LostPower | Fault::DiskFull | Fault::Replaced | Fault::Damaged
         );
-        if ends && !(runs && self.spares_one()) {
+        if ends && !(runs && self.can_lose_node()) {
             return Ok(false);
         }
-        // Whose disk is damaged may be lost for good at any time.
+        // A node with a corrupted disk may be lost permanently at any time.
         let lost = self.damaged.is_some() || self.is_replacing();
         if lost && matches!(fault, Fault::Replaced | Fault::Damaged) {
             return Ok(false);
         }
         match fault {
             Fault::Killed => {
-                self.caught_writing(one).await;
-                self.tell(format!("node {id} is killed"));
-                self.machines[one].kill();
+                self.wait_mid_write(one).await;
+                self.log_event(format!("node {id} is killed"));
+                self.nodes[one].kill();
             }
             Fault::LostPower => {
-                self.caught_writing(one).await;
-                self.tell(format!("node {id} loses its power"));
-                self.machines[one].lose_power(self.random.random_range(0..3));
+                self.wait_mid_write(one).await;
+                self.log_event(format!("node {id} loses its power"));
+                self.nodes[one].lose_power(self.random.random_range(0..3));
             }
             Fault::AllLostPower => {
-                self.caught_writing(one).await;
-                self.tell("every node loses its power");
-                for machine in &mut self.machines {
+                self.wait_mid_write(one).await;
+                self.log_event("every node loses its power");
+                for machine in &mut self.nodes {
                     machine.lose_power(self.random.random_range(0..3));
                 }
                 let dark = self.random.random_range(100..5_000);
                 sleep(Duration::from_millis(dark)).await;
-                self.tell("the power is back");
-                self.all_come_back().await?;
+                self.log_event("the power is back");
+                self.start_all_stopped().await?;
             }
-            Fault::CutOff => self.cut_off(|machine| machine.id == id),
+            Fault::CutOff => self.isolate_nodes(|machine| machine.id == id),
             Fault::RegionCutOff => {
-                let region = self.machines[one].region;
-                self.cut_off(|machine| machine.region == region);
+                let region = self.nodes[one].region;
+                self.isolate_nodes(|machine| machine.region == region);
             }
             Fault::PairCut => {
-                let other = self.machines[self.random.random_range(0..self.machines.len())].id;
-                self.tell(format!("nodes {id} and {other} hear each other no more"));
+                let other = self.nodes[self.random.random_range(0..self.nodes.len())].id;
+                self.log_event(format!("the link between nodes {id} and {other} fails"));
                 self.net().cut(id, other);
                 self.net().cut(other, id);
             }
             Fault::Snapped => {
-                self.tell(format!("every connection of node {id} breaks"));
+                self.log_event(format!("every connection of node {id} breaks"));
                 self.net().snap(id);
             }
             Fault::SlowWay => {
@@ -264,50 +264,50 @@ impl Fate {
                     self.random.random_range(0..3),
                 );
                 let times = self.random.random_range(1.5..12.0);
-                self.tell(format!(
+                self.log_event(format!(
                     "regions {a} and {b} are {times:.1} times as far apart"
                 ));
                 self.net().slow_down(a, b, times);
             }
             Fault::ClockWrong => {
                 let wrong = self.random.random_range(-3_000..3_000);
-                self.tell(format!("the clock of node {id} is wrong by {wrong} ms"));
-                self.machines[one].set_clock_wrong(wrong, 0);
+                self.log_event(format!("the clock of node {id} is wrong by {wrong} ms"));
+                self.nodes[one].set_clock_wrong(wrong, 0);
             }
             Fault::ClockDrifts => {
                 let gains = self.random.random_range(-200..200);
-                self.tell(format!("the clock of node {id} gains {gains} ms a second"));
-                self.machines[one].set_clock_wrong(0, gains);
+                self.log_event(format!("the clock of node {id} gains {gains} ms a second"));
+                self.nodes[one].set_clock_wrong(0, gains);
             }
             Fault::DiskSlow => {
-                let by = self.some_way();
-                self.tell(format!("a sync of node {id} takes {by:?} longer"));
-                self.machines[one].set_disk_slower(by);
+                let by = self.random_disk_delay();
+                self.log_event(format!("an fsync of node {id} takes {by:?} longer"));
+                self.nodes[one].set_disk_slower(by);
             }
             Fault::DiskFull => {
-                self.tell(format!("the disk of node {id} is full"));
-                self.machines[one].fill_disk();
-                self.machines[one].ends().await;
-                self.machines[one].kill();
+                self.log_event(format!("the disk of node {id} is full"));
+                self.nodes[one].fill_disk();
+                self.nodes[one].ends().await;
+                self.nodes[one].kill();
             }
             Fault::AllDisksFull => {
-                self.tell("every disk is full");
-                let up = self.machines.iter().filter(|m| m.runs());
+                self.log_event("every disk is full");
+                let up = self.nodes.iter().filter(|m| m.runs());
                 up.for_each(Machine::fill_disk);
                 let full = self.random.random_range(500..5_000);
                 sleep(Duration::from_millis(full)).await;
-                self.tell("there is room again");
-                self.restart(self.running_but(&[]), Machine::kill).await?;
+                self.log_event("disk space is freed");
+                self.restart(self.running_except(&[]), Machine::kill).await?;
             }
-            Fault::Usurped => return self.usurp().await,
+            Fault::Usurped => return self.depose_leader().await,
             Fault::Transferred => {
-                let to = self.machines[self.random.random_range(0..self.machines.len())].id;
-                self.tell(format!("node {id} is asked to have node {to} lead"));
-                let mut admin = self.operator(id);
+                let to = self.nodes[self.random.random_range(0..self.nodes.len())].id;
+                self.log_event(format!("node {id} is asked to have node {to} lead"));
+                let mut admin = self.admin_client(id);
                 tokio::spawn(async move {
-                    let ask = TransferLeaderRequest { node_id: to };
-                    // It may well be refused.
-                    let _ = admin.transfer_leader(ask).await;
+                    let request = TransferLeaderRequest { node_id: to };
+                    // A rejection is fine.
+                    let _ = admin.transfer_leader(request).await;
                 });
             }
             Fault::Pinned => {
@@ -315,35 +315,35 @@ impl Fate {
                     3 => String::new(),
                     region => region_name(region),
                 };
-                self.tell(format!("leadership is pinned to '{region}'"));
-                let ask = PinLeaderRequest {
+                self.log_event(format!("leadership is pinned to '{region}'"));
+                let request = PinLeaderRequest {
                     request_id: format!("pin {:016x}", self.random.random::<u64>()),
                     unpin: region.is_empty(),
                     region_id: region,
                     ..Default::default()
                 };
-                let mut admin = self.operator(id);
+                let mut admin = self.admin_client(id);
                 tokio::spawn(async move {
-                    // It may well be refused: older nodes do not know it.
-                    let _ = admin.pin_leader(ask).await;
+                    // A rejection is fine: older nodes do not support pinning.
+                    let _ = admin.pin_leader(request).await;
                 });
             }
             Fault::Snapshot => {
-                self.tell(format!("node {id} is asked for a snapshot"));
-                let mut admin = self.operator(id);
+                self.log_event(format!("node {id} is asked for a snapshot"));
+                let mut admin = self.admin_client(id);
                 tokio::spawn(async move {
                     let _ = admin.snapshot(SnapshotRequest {}).await;
                 });
             }
-            Fault::Replaced => self.replace(one).await?,
+            Fault::Replaced => self.replace_node(one).await?,
             Fault::Damaged => {
-                self.caught_writing(one).await;
-                self.machines[one].kill();
-                let what = self.machines[one].damage(&mut self.random)?;
-                self.tell(format!("node {id} is killed, and {what}"));
+                self.wait_mid_write(one).await;
+                self.nodes[one].kill();
+                let what = self.nodes[one].damage(&mut self.random)?;
+                self.log_event(format!("node {id} is killed, and {what}"));
                 self.damaged = Some(id);
             }
-            // By chances of their own.
+            // These faults have their own random streams.
             Fault::MixedUp
             | Fault::CutShort
             | Fault::Drained
@@ -354,45 +354,45 @@ impl Fate {
         Ok(true)
     }
 
-    /// By chance, has a node die between two steps of one moment: what it writes reaches its disk up to some step and no
-    /// further, whatever else it does until it is gone; whether it did.
-    async fn cuts_short(&mut self) -> anyhow::Result<bool> {
-        let Some(mut chance) = self.cuts.clone() else {
+    /// Sometimes crashes a node between two disk operations, so that no later write survives.
+    /// Returns true if it did.
+    async fn maybe_crash_mid_write(&mut self) -> anyhow::Result<bool> {
+        let Some(mut chance) = self.crash_points.clone() else {
             return Ok(false);
         };
-        let struck = chance.random_bool(0.4) && self.cut_short(&mut chance).await?;
-        self.cuts = Some(chance);
+        let struck = chance.random_bool(0.4) && self.crash_mid_write(&mut chance).await?;
+        self.crash_points = Some(chance);
         Ok(struck)
     }
 
-    async fn cut_short(&mut self, chance: &mut ChaCha8Rng) -> anyhow::Result<bool> {
-        let one = chance.random_range(0..self.machines.len());
-        let id = self.machines[one].id;
-        // A start has a few dozen steps, what is done in one moment far fewer.
+    async fn crash_mid_write(&mut self, chance: &mut ChaCha8Rng) -> anyhow::Result<bool> {
+        let one = chance.random_range(0..self.nodes.len());
+        let id = self.nodes[one].id;
+        // Startup takes a few dozen steps, other operations far fewer.
         let doubled = chance.random_range(0..8);
         let steps = chance.random_range(0..1 << doubled);
         let starts = chance.random_bool(0.4);
         let with_all = chance.random_bool(0.2);
-        // Why a damaged one ends would not be known.
-        if self.damaged == Some(id) || !self.machines[one].runs() || !self.spares_one() {
+        // Skip a corrupted node, because the cause of its exit would be ambiguous.
+        if self.damaged == Some(id) || !self.nodes[one].runs() || !self.can_lose_node() {
             return Ok(false);
         }
         if starts {
-            self.machines[one].lose_power(chance.random_range(0..3));
+            self.nodes[one].lose_power(chance.random_range(0..3));
         }
-        self.machines[one].set_steps_left(steps);
-        if starts && let Err(refused) = self.machines[one].start().await {
-            anyhow::ensure!(self.machines[one].has_no_steps_left(), refused);
+        self.nodes[one].set_steps_left(steps);
+        if starts && let Err(refused) = self.nodes[one].start().await {
+            anyhow::ensure!(self.nodes[one].has_no_steps_left(), refused);
         }
-        self.machines[one].has_done_its_steps().await;
-        // It may be heard for a moment longer: what it says now must not hang on what it could not write.
+        self.nodes[one].has_done_its_steps().await;
+        // The node can still send briefly. Its messages must not depend on the lost writes.
         sleep(Duration::from_micros(chance.random_range(0..20_000))).await;
         let during = if starts { "its start" } else { "a moment" };
         let whom = if with_all { "with all others" } else { "alone" };
-        self.tell(format!(
+        self.log_event(format!(
             "node {id} dies {whom} after {steps} steps of {during}"
         ));
-        for (other, machine) in self.machines.iter_mut().enumerate() {
+        for (other, machine) in self.nodes.iter_mut().enumerate() {
             match chance.random_range(0..3) {
                 _ if other != one && !with_all => {}
                 0 => machine.kill(),
@@ -400,84 +400,86 @@ impl Fate {
             }
         }
         if with_all {
-            self.all_come_back().await?;
+            self.start_all_stopped().await?;
         }
         Ok(true)
     }
 
-    /// By chance, has a new node die while it takes in the first snapshot it is sent: that is seldom met by any other chance.
-    fn dies_as_it_learns(&mut self, new: &Machine) {
-        let Some(chance) = &mut self.cuts else { return };
+    /// Sometimes crashes a new node while it installs its first snapshot. Other faults rarely hit
+    /// that moment.
+    fn maybe_crash_in_snapshot(&mut self, new: &Machine) {
+        let Some(chance) = &mut self.crash_points else { return };
         if chance.random_bool(0.6) {
             new.set_steps_left_after_file(chance.random_range(0..8));
         }
     }
 
-    /// Takes for dead whoever came to the last step meanwhile.
-    fn bury(&mut self) {
-        for one in 0..self.machines.len() {
-            let machine = &mut self.machines[one];
-            if let Some(chance) = &mut self.cuts
+    /// Powers off the nodes that have reached their crash point.
+    fn reap_crashed(&mut self) {
+        for one in 0..self.nodes.len() {
+            let machine = &mut self.nodes[one];
+            if let Some(chance) = &mut self.crash_points
                 && machine.runs()
                 && machine.has_no_steps_left()
             {
                 machine.lose_power(chance.random_range(0..4));
-                self.tell(format!("node {} dies as it learns", self.machines[one].id));
-                self.count(Fault::CutShort);
+                self.log_event(format!("node {} crashes while catching up", self.nodes[one].id));
+                self.count_fault(Fault::CutShort);
             }
         }
     }
 
-    /// Where the machine of a node stands among them, unless another has taken its place.
-    fn place(&self, id: u64) -> Option<usize> {
-        self.machines.iter().position(|m| m.id == id)
+    /// Returns the index of a node, or `None` if it was replaced.
+    fn index_of(&self, id: u64) -> Option<usize> {
+        self.nodes.iter().position(|m| m.id == id)
     }
 
-    /// The nodes that run, but for these.
-    fn running_but(&self, but: &[u64]) -> Vec<u64> {
-        let running = self.machines.iter().filter(|m| m.runs());
+    /// Returns the ids of the running nodes, except the given ones.
+    fn running_except(&self, but: &[u64]) -> Vec<u64> {
+        let running = self.nodes.iter().filter(|m| m.runs());
         running
             .map(|m| m.id)
             .filter(|id| !but.contains(id))
             .collect()
     }
 
-    /// Ends nodes and starts them again, one after the other.
+    /// Stops and restarts nodes one after another.
     async fn restart(&mut self, ids: Vec<u64>, end: impl Fn(&mut Machine)) -> anyhow::Result<()> {
         for id in ids {
-            if let Some(one) = self.place(id) {
-                end(&mut self.machines[one]);
-                self.start(one).await?;
+            if let Some(one) = self.index_of(id) {
+                end(&mut self.nodes[one]);
+                self.start_or_replace(one).await?;
             }
         }
         Ok(())
     }
 
-    /// The operator's way to a node, from anywhere.
-    fn operator(&mut self, node: u64) -> AdminServiceClient<Channel> {
+    /// Returns an admin client for a node, from a random region.
+    fn admin_client(&mut self, node: u64) -> AdminServiceClient<Channel> {
         let region = self.random.random_range(0..3);
-        let me = Person { region, ..OPERATOR };
-        AdminServiceClient::new(self.net().channel(me, node))
+        let host = Person { region, ..OPERATOR };
+        AdminServiceClient::new(self.net().channel(host, node))
     }
 
-    /// The worst moment to fail: in the middle of a write, or a little later, when some have answered for it.
-    async fn caught_writing(&mut self, one: usize) {
-        self.machines[one].caught_writing().await;
+    /// Waits for the worst moment to fail: during a write, or just after some nodes acknowledged
+    /// it.
+    async fn wait_mid_write(&mut self, one: usize) {
+        self.nodes[one].caught_writing().await;
         let later = self.random.random_range(0..300);
         sleep(Duration::from_millis(later)).await;
     }
 
-    fn cut_off(&mut self, inside: impl Fn(&Machine) -> bool) {
-        // Both ways, or they are not heard, or hear nothing.
+    fn isolate_nodes(&mut self, inside: impl Fn(&Machine) -> bool) {
+        // Block outbound traffic, inbound traffic or both.
         let (mute, deaf) = match self.random.random_range(0..4) {
             0 => (true, false),
             1 => (false, true),
             _ => (true, true),
         };
-        let (inside, outside): (Vec<_>, Vec<_>) = self.machines.iter().partition(|m| inside(m));
+        let (inside, outside): (Vec<_>, Vec<_>) = self.nodes.iter().partition(|m| inside(m));
         let names: Vec<u64> = inside.iter().map(|m| m.id).collect();
-        self.tell(format!(
-            "nodes {names:?} are cut off, not heard: {mute}, not hearing: {deaf}"
+        self.log_event(format!(
+            "nodes {names:?} are isolated, outbound: {mute}, inbound: {deaf}"
         ));
         for (a, b) in inside
             .iter()

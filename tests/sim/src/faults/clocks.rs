@@ -8,15 +8,16 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 
-use super::Fate;
+use super::SimNemesis;
 use crate::cluster::Machine;
 
 const HOUR_MS: i64 = 3_600_000;
-/// The cluster's time may be this far from the right one: clocks that are a little wrong are believed, and drift all day.
+/// The tolerated error of the cluster time. Slightly wrong clocks are trusted and may drift for the
+/// whole run.
 const TIME_OFF_MAX: Duration = Duration::from_secs(60);
 
-/// How wrong a clock is: one hour to 40 days, ahead or behind.
-pub fn far_off(chance: &mut ChaCha8Rng) -> i64 {
+/// Returns a clock offset of one hour to 40 days, ahead or behind, in ms.
+pub fn random_large_skew(chance: &mut ChaCha8Rng) -> i64 {
     let hours = match chance.random_bool(0.5) {
         true => chance.random_range(1..24),
         false => chance.random_range(24..960),
@@ -25,49 +26,52 @@ pub fn far_off(chance: &mut ChaCha8Rng) -> i64 {
     side * hours * HOUR_MS
 }
 
-impl Fate {
-    /// By chance, sets one clock far off, puts it right, or has an operator correct the cluster's time; whether a clock went
-    /// wrong. One clock alone is wrong at a time: nothing helps against a majority.
-    pub(super) fn misleads(&mut self) -> bool {
+impl SimNemesis {
+    /// Randomly skews a clock, resets it, or corrects the cluster time. Returns true if it skewed a
+    /// clock.
+    ///
+    /// Only one clock is wrong at a time, because a wrong majority cannot be detected.
+    pub(super) fn maybe_skew_clock(&mut self) -> bool {
         let Some(mut chance) = self.wrong_clocks.clone() else {
             return false;
         };
-        let wrong = self.machines.iter().position(Machine::has_far_clock);
+        let wrong = self.nodes.iter().position(Machine::has_far_clock);
         let struck = match (chance.random_range(0..10), wrong) {
             (0..3, Some(wrong)) => {
-                self.tell(format!(
+                self.log_event(format!(
                     "the clock of node {} is right again",
-                    self.machines[wrong].id
+                    self.nodes[wrong].id
                 ));
-                self.machines[wrong].set_clock_wrong(0, 0);
+                self.nodes[wrong].set_clock_wrong(0, 0);
                 false
             }
             (0..4, None) => {
-                let any = chance.random_range(0..self.machines.len());
+                let any = chance.random_range(0..self.nodes.len());
                 let leader = self.leader().map(|(_, leader)| leader);
                 let one = leader.filter(|_| chance.random_bool(0.5)).unwrap_or(any);
-                // Nodes remember the clock of a silent node for a minute. Of two that were wrong they would believe both.
-                let before = self.machines.iter().position(Machine::had_far_clock);
+                // Nodes remember a silent node's clock for a minute, so a second wrong clock could
+                // form a majority.
+                let before = self.nodes.iter().position(Machine::had_far_clock);
                 let one = before.unwrap_or(one);
-                let (id, wrong) = (self.machines[one].id, far_off(&mut chance));
-                self.tell(format!(
+                let (id, wrong) = (self.nodes[one].id, random_large_skew(&mut chance));
+                self.log_event(format!(
                     "the clock of node {id} is {} h off",
                     wrong / HOUR_MS
                 ));
-                self.machines[one].set_clock_wrong(wrong, 0);
+                self.nodes[one].set_clock_wrong(wrong, 0);
                 true
             }
             (9, _) => {
-                let id = self.machines[chance.random_range(0..self.machines.len())].id;
-                self.tell(format!("node {id} is asked to correct the cluster's time"));
-                let ask = SetTimeRequest {
+                let id = self.nodes[chance.random_range(0..self.nodes.len())].id;
+                self.log_event(format!("node {id} is asked to correct the cluster's time"));
+                let request = SetTimeRequest {
                     request_id: format!("time {:016x}", chance.random::<u64>()),
                     ..Default::default()
                 };
-                let mut admin = self.operator(id);
+                let mut admin = self.admin_client(id);
                 tokio::spawn(async move {
-                    // It may well be refused: clocks that are a little wrong need not agree.
-                    let _ = admin.set_time(ask).await;
+                    // A rejection is fine: slightly wrong clocks may disagree.
+                    let _ = admin.set_time(request).await;
                 });
                 false
             }
@@ -77,21 +81,21 @@ impl Fate {
         struck
     }
 
-    /// The cluster's time is right on every node, or behind where a node was off for long.
-    pub(super) fn time_is_not_ahead(&self) -> anyhow::Result<()> {
+    /// Checks that the cluster time is not ahead on any node. It may lag after a long outage.
+    pub(super) fn check_time_not_ahead(&self) -> anyhow::Result<()> {
         self.check_time(i64::MIN)
     }
 
-    /// The cluster's time is right on every node.
-    pub(super) fn time_is_right(&self) -> anyhow::Result<()> {
+    /// Checks that the cluster time is correct on every node.
+    pub(super) fn check_time_correct(&self) -> anyhow::Result<()> {
         self.check_time(-(TIME_OFF_MAX.as_millis() as i64))
     }
 
     fn check_time(&self, least: i64) -> anyhow::Result<()> {
-        let right = self.ground.day.wall_ms(Instant::now());
-        // A clock that drifts gains a fifth of a second a second at most.
-        let most = TIME_OFF_MAX + self.ground.day.lasts / 5;
-        for machine in &self.machines {
+        let right = self.environment.day.wall_ms(Instant::now());
+        // A drifting clock gains at most 200 ms per second.
+        let most = TIME_OFF_MAX + self.environment.day.lasts / 5;
+        for machine in &self.nodes {
             let Some(time) = machine.time() else { continue };
             let off = time - right;
             ensure!(

@@ -1,4 +1,4 @@
-//! What befalls leaders: one is cut off, another takes over, and the first one learns what it missed.
+//! Leader faults: the leader is isolated, another takes over, and the old leader catches up.
 
 use std::time::Duration;
 
@@ -11,56 +11,56 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
 
-use super::Fate;
+use super::SimNemesis;
 use crate::cluster::Machine;
 
-impl Fate {
-    /// Who leads, in which term, as far as anybody thinks so of themselves; the newest.
+impl SimNemesis {
+    /// Returns the term and index of the node that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<(u64, usize)> {
-        let machines = self.machines.iter().enumerate();
+        let machines = self.nodes.iter().enumerate();
         machines.filter_map(|(n, m)| Some((m.leads()?, n))).max()
     }
 
-    /// Has a leader deposed in the way that costs most where votes or logs are not kept.
-    pub(super) async fn usurp(&mut self) -> anyhow::Result<bool> {
+    /// Deposes the leader in a way that exposes votes or log entries that are not durable.
+    pub(super) async fn depose_leader(&mut self) -> anyhow::Result<bool> {
         let Some((term, old)) = self.leader() else {
             return Ok(false);
         };
-        self.mend_ways();
-        // So that a vote is not on disk for a while.
-        for machine in &self.machines {
+        self.heal_network_and_disks();
+        // Keep votes unsynced for a while.
+        for machine in &self.nodes {
             machine.set_disk_slower(Duration::from_millis(100));
         }
-        let is_old = self.machines[old].id;
-        self.cut_off_both(old);
-        let Some(new) = self.successor(term, old).await else {
+        let is_old = self.nodes[old].id;
+        self.isolate_fully(old);
+        let Some(new) = self.wait_successor(term, old).await else {
             return Ok(false);
         };
         let later = self.random.random_range(0..80);
         sleep(Duration::from_millis(later)).await;
         self.net().mend();
-        self.cut_off_both(new);
-        let is_new = self.machines[new].id;
-        self.tell(format!(
-            "node {is_new} took over from {is_old}, and is cut off; who voted loses their power"
+        self.isolate_fully(new);
+        let is_new = self.nodes[new].id;
+        self.log_event(format!(
+            "node {is_new} took over from {is_old} and is isolated; its voters lose power"
         ));
-        let voted = self.running_but(&[is_old, is_new]);
+        let voted = self.running_except(&[is_old, is_new]);
         self.restart(voted, |machine| machine.lose_power(0)).await?;
         let later = self.random.random_range(500..5_000);
         sleep(Duration::from_millis(later)).await;
-        self.mend_ways();
-        if let Some(old) = self.place(is_old) {
-            self.caught_writing(old).await;
-            self.tell(format!("node {is_old} loses its power"));
+        self.heal_network_and_disks();
+        if let Some(old) = self.index_of(is_old) {
+            self.wait_mid_write(old).await;
+            self.log_event(format!("node {is_old} loses its power"));
             let old = vec![is_old];
             self.restart(old, |machine| machine.lose_power(0)).await?;
         }
         Ok(true)
     }
 
-    /// Who leads in a later term than the one that is cut off; if nobody does for long, the ways are mended.
-    async fn successor(&mut self, term: u64, old: usize) -> Option<usize> {
-        let others = self.machines.iter().enumerate().filter(|(n, _)| *n != old);
+    /// Waits for a leader in a later term and returns its index. Heals the network on timeout.
+    async fn wait_successor(&mut self, term: u64, old: usize) -> Option<usize> {
+        let others = self.nodes.iter().enumerate().filter(|(n, _)| *n != old);
         let mut lead: FuturesUnordered<_> = others
             .map(async |(n, machine)| {
                 machine.leads_after(term).await;
@@ -71,67 +71,70 @@ impl Fate {
         drop(lead);
         let new = first.ok().flatten();
         if new.is_none() {
-            self.mend_ways();
+            self.heal_network_and_disks();
         }
         new
     }
 
-    /// By chance, has a leader overruled; whether one was.
-    pub(super) async fn overrules(&mut self) -> anyhow::Result<bool> {
-        let Some(mut chance) = self.overrulings.clone() else {
+    /// Sometimes forces a log conflict. Returns true if it did.
+    pub(super) async fn maybe_force_log_conflict(&mut self) -> anyhow::Result<bool> {
+        let Some(mut chance) = self.log_conflicts.clone() else {
             return Ok(false);
         };
-        let struck = chance.random_bool(0.1) && self.overrule(&mut chance).await?;
-        self.overrulings = Some(chance);
+        let struck = chance.random_bool(0.1) && self.force_log_conflict(&mut chance).await?;
+        self.log_conflicts = Some(chance);
         Ok(struck)
     }
 
-    /// Cuts a leader off with more commands than the next one has by the time the first is killed: whatever of them is not
-    /// taken out when others come in their place is still there when it comes back.
-    async fn overrule(&mut self, chance: &mut ChaCha8Rng) -> anyhow::Result<bool> {
+    /// Isolates the leader with a longer log than its successor's, then kills it while that log is
+    /// overwritten.
+    ///
+    /// Conflicting entries that were not truncated reappear after the restart.
+    async fn force_log_conflict(&mut self, chance: &mut ChaCha8Rng) -> anyhow::Result<bool> {
         let Some((term, old)) = self.leader() else {
             return Ok(false);
         };
-        let id = self.machines[old].id;
-        if self.damaged == Some(id) || !self.spares_one() {
+        let id = self.nodes[old].id;
+        if self.damaged == Some(id) || !self.can_lose_node() {
             return Ok(false);
         }
-        self.mend_ways();
-        self.cut_off_both(old);
+        self.heal_network_and_disks();
+        self.isolate_fully(old);
         let near = Person {
             region: chance.random_range(0..3),
             ..OPERATOR
         };
-        let way = self.net().channel(near, id);
+        let channel = self.net().channel(near, id);
         for _ in 0..chance.random_range(20..200) {
-            // What changes nothing comes into the log as well, and no other command can miss it.
-            let ask = LeaveChatRequest {
+            // A command without effect still enters the log, and no other command depends on it.
+            let request = LeaveChatRequest {
                 request_id: format!("leave {:016x}", chance.random::<u64>()),
                 chat_id: "nothing".to_owned(),
             };
-            let mut visitor = VisitorServiceClient::new(way.clone());
+            let mut visitor = VisitorServiceClient::new(channel.clone());
             tokio::spawn(async move {
-                // It cannot be carried out, or by another leader.
-                let _ = visitor.leave_chat(ask).await;
+                // The request fails or is handled by another leader.
+                let _ = visitor.leave_chat(request).await;
             });
         }
-        if self.successor(term, old).await.is_none() {
+        if self.wait_successor(term, old).await.is_none() {
             return Ok(false);
         }
-        let undecided = self.machines[old].undecided();
-        self.tell(format!(
-            "node {id} was cut off with {undecided} commands, and will be killed as others come in their place"
+        let undecided = self.nodes[old].undecided();
+        self.log_event(format!(
+            "node {id} was isolated with {undecided} uncommitted entries and will be killed while \
+             they are overwritten"
         ));
         self.net().mend();
-        self.machines[old].caught_writing().await;
+        self.nodes[old].caught_writing().await;
         sleep(Duration::from_millis(chance.random_range(0..300))).await;
         self.restart(vec![id], Machine::kill).await?;
         Ok(undecided > 0)
     }
 
-    fn cut_off_both(&self, one: usize) {
-        let id = self.machines[one].id;
-        for other in self.machines.iter().filter(|m| m.id != id) {
+    fn isolate_fully(&self, one: usize) {
+        let id = self.nodes[one].id;
+        for other in self.nodes.iter().filter(|m| m.id != id) {
             self.net().cut(id, other.id);
             self.net().cut(other.id, id);
         }

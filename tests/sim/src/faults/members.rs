@@ -1,5 +1,4 @@
-//! What operators do about machines: another takes the place of one that is lost for good, and nodes are drained before somebody
-//! works on them.
+//! Operator actions: replacing lost nodes and draining nodes for maintenance.
 
 use std::time::Duration;
 
@@ -11,178 +10,180 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
 
-use super::Fate;
+use super::SimNemesis;
 use crate::cluster::Machine;
 use crate::plan::Fault;
 
-/// How long a change of the members may take, once nothing fails any more.
-const CHANGE_WITHIN: Duration = Duration::from_secs(120);
-/// How long an operator tries to have nodes drained, or to end that, before they turn to something else.
-const DRAINED_WITHIN: Duration = Duration::from_secs(10);
+/// Time limit for a membership change after the last fault.
+const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time after which the operator gives up on starting or undoing a drain.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Fate {
-    /// Replaces a damaged machine that has ended, and waits until the members are who they should be.
+impl SimNemesis {
+    /// Replaces the corrupted node if it has exited, and waits for any membership change.
     ///
     /// # Errors
-    /// The members cannot be changed.
-    pub async fn settle(&mut self) -> anyhow::Result<()> {
-        self.replace_ended().await?;
+    /// The membership change fails.
+    pub async fn finish_replacement(&mut self) -> anyhow::Result<()> {
+        self.replace_exited().await?;
         if let Some((old, change)) = self.replacing.take() {
-            let changed = timeout(CHANGE_WITHIN, change).await;
+            let changed = timeout(MEMBERSHIP_TIMEOUT, change).await;
             let changed = changed.context("the members cannot be changed")?;
             changed?.map_err(anyhow::Error::msg)?;
-            self.tell(format!("node {old} is replaced"));
+            self.log_event(format!("node {old} is replaced"));
         }
         Ok(())
     }
 
-    /// Whether a damaged machine came upon the damage while it ran.
-    pub fn has_damaged_ended(&self) -> bool {
-        self.damaged_and_ended().is_some()
+    /// Returns true if the corrupted node hit the corruption while running.
+    pub fn has_corrupt_node_exited(&self) -> bool {
+        self.exited_corrupt_node().is_some()
     }
 
-    fn damaged_and_ended(&self) -> Option<usize> {
-        let one = self.place(self.damaged?)?;
-        self.machines[one].has_ended().then_some(one)
+    fn exited_corrupt_node(&self) -> Option<usize> {
+        let one = self.index_of(self.damaged?)?;
+        self.nodes[one].has_ended().then_some(one)
     }
 
-    /// Puts another in its place.
-    pub(super) async fn replace_ended(&mut self) -> anyhow::Result<()> {
-        if let Some(one) = self.damaged_and_ended() {
-            self.tell("the damaged node has ended");
-            self.replace(one).await?;
+    /// Replaces the corrupted node if it has exited.
+    pub(super) async fn replace_exited(&mut self) -> anyhow::Result<()> {
+        if let Some(one) = self.exited_corrupt_node() {
+            self.log_event("the corrupted node has exited");
+            self.replace_node(one).await?;
         }
         Ok(())
     }
 
-    /// Whether the members are being changed because a machine is lost.
+    /// Returns true while a lost node is being replaced.
     pub(super) fn is_replacing(&self) -> bool {
         let change = self.replacing.as_ref();
         change.is_some_and(|(_, change)| !change.is_finished())
     }
 
-    /// Loses a machine for good, while no other is being replaced; another takes its place while everything else goes on.
-    pub(super) async fn replace(&mut self, one: usize) -> anyhow::Result<()> {
+    /// Removes a node permanently and replaces it in the background. First waits for any earlier
+    /// replacement.
+    pub(super) async fn replace_node(&mut self, one: usize) -> anyhow::Result<()> {
         if let Some((_, change)) = self.replacing.take() {
             change.await?.map_err(anyhow::Error::msg)?;
         }
-        let mut old = self.machines.remove(one);
+        let mut old = self.nodes.remove(one);
         let id = self.next_id;
         self.next_id += 1;
-        self.tell(format!(
-            "node {} is lost for good, node {id} comes in its place",
+        self.log_event(format!(
+            "node {} is lost permanently; node {id} replaces it",
             old.id
         ));
         old.lose_power(0);
-        // Its clock counts until it has left, so that no other may be wrong.
+        // Its clock counts until it is removed, so no other clock may be wrong.
         if old.had_far_clock() {
             self.wrong_clocks = None;
         }
-        let sync_takes = Duration::from_micros(self.random.random_range(300..30_000));
+        let fsync_latency = Duration::from_micros(self.random.random_range(300..30_000));
         let at = (id, old.region);
-        let mut new = Machine::new(&self.ground, at, self.random.random(), sync_takes);
+        let mut new = Machine::new(&self.environment, at, self.random.random(), fsync_latency);
         let chance = self.invitations.as_mut();
         let invited = chance.is_some_and(|chance| chance.random_bool(0.6));
         if invited {
-            new.is_invited(self.machines.iter().map(|m| m.id));
-            self.count(Fault::Invited);
+            new.is_invited(self.nodes.iter().map(|m| m.id));
+            self.count_fault(Fault::Invited);
         }
         new.start().await.context("a new node starts")?;
-        self.dies_as_it_learns(&new);
+        self.maybe_crash_in_snapshot(&new);
         let member = new.member();
-        self.machines.push(new);
-        let nodes: Vec<u64> = self.machines.iter().map(|m| m.id).collect();
-        *self.stage.nodes.lock() = nodes;
-        let (stage, seed) = (self.stage.clone(), self.random.random());
+        self.nodes.push(new);
+        let nodes: Vec<u64> = self.nodes.iter().map(|m| m.id).collect();
+        *self.harness.nodes.lock() = nodes;
+        let (harness, seed) = (self.harness.clone(), self.random.random());
         let change = match invited {
-            true => tokio::spawn(operator::invite(stage, (old.id, id), seed)),
-            false => tokio::spawn(operator::replace(stage, (old.id, member), seed)),
+            true => tokio::spawn(operator::invite(harness, (old.id, id), seed)),
+            false => tokio::spawn(operator::replace(harness, (old.id, member), seed)),
         };
         self.replacing = Some((old.id, change));
         self.damaged = None;
         Ok(())
     }
 
-    /// By chance, has nodes drained, or those that are stopped for a while and take people in again.
-    pub(super) async fn maintains(&mut self) -> anyhow::Result<()> {
+    /// Sometimes drains nodes, or restarts the drained ones and undoes the drain.
+    pub(super) async fn maybe_run_maintenance(&mut self) -> anyhow::Result<()> {
         let Some(mut chance) = self.maintenance.clone() else {
             return Ok(());
         };
         if chance.random_bool(0.4) {
             match self.drained.take() {
-                None => self.drain(&mut chance).await,
-                Some(what) => self.work_on(what, &mut chance).await?,
+                None => self.drain_random(&mut chance).await,
+                Some(what) => self.restart_drained(what, &mut chance).await?,
             }
         }
         self.maintenance = Some(chance);
         Ok(())
     }
 
-    /// Has a node drained, or all of its region.
-    async fn drain(&mut self, chance: &mut ChaCha8Rng) {
-        let one = &self.machines[chance.random_range(0..self.machines.len())];
+    /// Drains a random node or its whole region.
+    async fn drain_random(&mut self, chance: &mut ChaCha8Rng) {
+        let one = &self.nodes[chance.random_range(0..self.nodes.len())];
         let what = match chance.random_bool(0.3) {
             true => What::RegionId(region_name(one.region)),
             false => What::NodeId(one.id),
         };
         let within_ms = chance.random_range(1_000..15_000);
-        if self.asks(&what, Some(within_ms), chance).await {
-            self.tell(format!("{what:?} is drained within {within_ms} ms"));
-            self.count(Fault::Drained);
+        if self.request_drain(&what, Some(within_ms), chance).await {
+            self.log_event(format!("{what:?} is drained within {within_ms} ms"));
+            self.count_fault(Fault::Drained);
             self.drained = Some(what);
         }
     }
 
-    /// Stops drained nodes, in good order or not, and starts them again after a while.
-    async fn work_on(&mut self, what: What, chance: &mut ChaCha8Rng) -> anyhow::Result<()> {
+    /// Stops or kills the drained nodes, and restarts them after a while.
+    async fn restart_drained(&mut self, what: What, chance: &mut ChaCha8Rng) -> anyhow::Result<()> {
         let drained = |machine: &&Machine| match &what {
             What::NodeId(id) => machine.id == *id,
             What::RegionId(region) => region_name(machine.region) == *region,
         };
-        let drained = self.machines.iter().filter(drained);
+        let drained = self.nodes.iter().filter(drained);
         let ids: Vec<u64> = drained.map(|m| m.id).collect();
         for id in &ids {
             let gently = chance.random_bool(0.6);
-            // Some may have failed since, or others, so that these are needed.
-            let runs = |one: &usize| self.machines[*one].runs() && self.spares_one();
-            let Some(one) = self.place(*id).filter(runs) else {
+            // Skip nodes that have failed meanwhile or are now needed for a majority.
+            let runs = |one: &usize| self.nodes[*one].runs() && self.can_lose_node();
+            let Some(one) = self.index_of(*id).filter(runs) else {
                 continue;
             };
-            self.tell(format!("node {id} is stopped, in good order: {gently}"));
+            self.log_event(format!("node {id} is stopped, gracefully: {gently}"));
             match gently {
-                true => self.machines[one].stop().await?,
-                false => self.machines[one].kill(),
+                true => self.nodes[one].stop().await?,
+                false => self.nodes[one].kill(),
             }
         }
         sleep(Duration::from_millis(chance.random_range(100..5_000))).await;
         for id in ids {
-            if let Some(one) = self.place(id).filter(|one| !self.machines[*one].runs()) {
-                self.start(one).await?;
+            if let Some(one) = self.index_of(id).filter(|one| !self.nodes[*one].runs()) {
+                self.start_or_replace(one).await?;
             }
         }
-        // Who gets no answer forgets about it until the evening.
-        let again = self.asks(&what, None, chance).await;
-        self.tell(format!("{what:?} is back, and takes people in: {again}"));
+        // If this times out, `end_maintenance` undoes the drain.
+        let again = self.request_drain(&what, None, chance).await;
+        self.log_event(format!("{what:?} is back, drain undone: {again}"));
         Ok(())
     }
 
-    /// Has nodes drained within a time, or without one take people in again; whether that was granted soon.
-    async fn asks(&self, what: &What, within_ms: Option<u32>, chance: &mut ChaCha8Rng) -> bool {
-        let asked = operator::drain(self.stage.clone(), what.clone(), within_ms, chance.random());
-        timeout(DRAINED_WITHIN, asked).await.unwrap_or(false)
+    /// Drains nodes, or undoes the drain if `within_ms` is `None`. Returns true if that succeeded
+    /// in time.
+    async fn request_drain(&self, what: &What, within_ms: Option<u32>, chance: &mut ChaCha8Rng) -> bool {
+        let asked = operator::drain(self.harness.clone(), what.clone(), within_ms, chance.random());
+        timeout(DRAIN_TIMEOUT, asked).await.unwrap_or(false)
     }
 
-    /// Has every node take people in again, whatever operators were told of their drains, and drains none any more.
-    pub(super) async fn ends_maintenance(&mut self) -> anyhow::Result<()> {
+    /// Undoes all drains, including unacknowledged ones, and disables further maintenance.
+    pub(super) async fn end_maintenance(&mut self) -> anyhow::Result<()> {
         self.drained = None;
         let Some(mut chance) = self.maintenance.take() else {
             return Ok(());
         };
         for region in 0..3 {
             let region = What::RegionId(region_name(region));
-            let asked = operator::drain(self.stage.clone(), region, None, chance.random());
-            let asked = timeout(CHANGE_WITHIN, asked).await;
-            asked.context("drained nodes do not take people in again")?;
+            let asked = operator::drain(self.harness.clone(), region, None, chance.random());
+            let asked = timeout(MEMBERSHIP_TIMEOUT, asked).await;
+            asked.context("cannot undo the drain")?;
         }
         Ok(())
     }
