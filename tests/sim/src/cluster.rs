@@ -1,4 +1,4 @@
-//! The nodes: real ones, each on its own clock, disk and side of the network.
+//! Real nodes, each with a simulated clock, disk and network interface.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -25,35 +25,35 @@ use meridian_people::ledger::Ledger;
 use meridian_people::stage::{Person, Ways};
 use meridian_people::world::{Day, region_name};
 
-use crate::net::{CLIENTS, Host, Net, PEERS, Side};
+use crate::net::{FIRST_CLIENT_HOST, Host, SimNetwork, PEER_PORT, HostNetwork};
 
-/// When the clocks begin: a Monday, 2026-01-05, at 08:00 UTC.
-pub const DAWN_MS: i64 = 1_767_600_000_000;
+/// The initial time of all clocks: Monday, 2026-01-05, 08:00 UTC.
+pub const ORIGIN_MS: i64 = 1_767_600_000_000;
 
-/// A process that is told to stop is killed after so long, as in `deploy/`.
-const STOPS_WITHIN: Duration = Duration::from_secs(60);
-/// How long a node is watched for something that it writes. One that has no leader may write nothing for long.
-const WRITES_WITHIN: Duration = Duration::from_secs(1);
-/// How long a node is given to write as much as it may.
-const STEPS_WITHIN: Duration = Duration::from_secs(2);
+/// Time limit for a graceful shutdown, as in `deploy/`.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum wait for a node's next write. A node without a leader may not write for a long time.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum wait for a node to reach its crash point.
+const CRASH_POINT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the nodes have in common.
+/// The environment shared by all nodes.
 #[derive(Clone)]
-pub struct Ground {
+pub struct SimEnvironment {
     /// The network.
-    pub net: Net,
-    /// What the clocks show.
-    pub day: Day,
-    /// Where files are kept.
+    pub net: SimNetwork,
+    /// The reference for all clocks.
+    pub calendar: Day,
+    /// The directory for the nodes' files.
     pub dir: PathBuf,
-    /// What they are set up with, apart from who each is and where it stands.
+    /// The settings common to all nodes.
     pub settings: NodeSettings,
-    /// Who sees what they decide, if anybody does; it costs time with every command.
-    pub ledger: Option<Arc<Ledger>>,
+    /// Observes applied commands. Optional because it slows down every command.
+    pub checker: Option<Arc<Ledger>>,
 }
 
-/// What nodes are set up with in a day of minutes: much of what is seldom in life happens in it.
-pub fn settings() -> NodeSettings {
+/// Returns node settings that make rare events, such as snapshots, frequent in a short run.
+pub fn sim_settings() -> NodeSettings {
     NodeSettings {
         cluster: "sim".to_owned(),
         round_trip_ms: 200,
@@ -66,22 +66,22 @@ pub fn settings() -> NodeSettings {
 /// The feature level of the next version, which nodes pretend to be, so that a run has upgrades.
 const NEXT_LEVEL: u32 = feature_level::SUPPORTED + 1;
 
-/// One node, alive or not.
-pub struct Machine {
-    /// Its number, which is also its host.
+/// A simulated node, running or stopped.
+pub struct SimNode {
+    /// The node id, which is also its host number.
     pub id: u64,
-    /// Where it stands.
+    /// The node's region.
     pub region: usize,
-    ground: Ground,
+    environment: SimEnvironment,
     seed: u64,
-    lives: u64,
+    incarnation: u64,
     dir: PathBuf,
     disk: MemoryStorage,
-    sync_takes: Duration,
-    /// The newest feature level that its next life supports.
+    fsync_latency: Duration,
+    /// The newest feature level that it supports after its next start.
     feature_level: u32,
     joining: JoinSettings,
-    clock: Arc<Wrong>,
+    clock: Arc<SkewedClock>,
     running: Option<Node>,
 }
 
@@ -89,34 +89,34 @@ pub struct Machine {
 const FAR_OFF_MS: i64 = 60_000;
 
 /// A clock that may be wrong.
-struct Wrong {
-    day: Day,
-    by: Mutex<Skew>,
+struct SkewedClock {
+    calendar: Day,
+    skew: Mutex<Skew>,
 }
 
-/// How wrong a clock is.
+/// The error of a clock.
 #[derive(Clone, Copy, Debug, Default)]
 struct Skew {
     since: Option<Instant>,
-    /// At that moment.
+    /// The offset at `since`.
     ms: i64,
-    /// What it gains a second since then, in ms.
-    gains: i64,
-    /// Whether it ever was more wrong than clocks get by drifting.
+    /// The drift, in ms per second.
+    drift: i64,
+    /// True if the offset ever exceeded `FAR_OFF_MS`.
     was_far_off: bool,
 }
 
-impl Clock for Wrong {
+impl Clock for SkewedClock {
     fn now(&self) -> i64 {
         let now = Instant::now();
-        self.day.wall_ms(now) + self.by.lock().at(now)
+        self.calendar.wall_ms(now) + self.skew.lock().offset_at(now)
     }
 }
 
 impl Skew {
-    fn at(&self, now: Instant) -> i64 {
+    fn offset_at(&self, now: Instant) -> i64 {
         let since = self.since.map_or(0, |since| millis(now - since));
-        self.ms + since * self.gains / 1_000
+        self.ms + since * self.drift / 1_000
     }
 }
 
@@ -129,43 +129,43 @@ fn client_address(id: u64) -> SocketAddr {
 }
 
 fn peer_address(id: u64) -> SocketAddr {
-    ([10, 0, 0, id as u8], PEERS).into()
+    ([10, 0, 0, id as u8], PEER_PORT).into()
 }
 
-impl Machine {
-    /// A node of a region that does not run yet, with a disk that takes so long for a sync.
+impl SimNode {
+    /// Creates a stopped node with the given fsync latency.
     pub fn new(
-        ground: &Ground,
+        environment: &SimEnvironment,
         (id, region): (u64, usize),
         seed: u64,
-        sync_takes: Duration,
+        fsync_latency: Duration,
     ) -> Self {
         Self {
             id,
             region,
-            ground: ground.clone(),
+            environment: environment.clone(),
             seed,
-            lives: 0,
-            dir: ground.dir.join(format!("node-{id}")),
-            disk: MemoryStorage::simulated(sync_takes),
-            sync_takes,
+            incarnation: 0,
+            dir: environment.dir.join(format!("node-{id}")),
+            disk: MemoryStorage::simulated(fsync_latency),
+            fsync_latency,
             feature_level: NEXT_LEVEL,
             joining: JoinSettings::default(),
-            clock: Arc::new(Wrong {
-                day: ground.day,
-                by: Mutex::default(),
+            clock: Arc::new(SkewedClock {
+                calendar: environment.calendar,
+                skew: Mutex::default(),
             }),
             running: None,
         }
     }
 
-    /// Has its next life run the version before.
+    /// Makes the node run the previous version after its next start.
     pub fn downgrade(&mut self) {
         self.feature_level = feature_level::SUPPORTED;
     }
 
-    /// It shows an invitation to these nodes, and asks them to take it in.
-    pub fn is_invited(&mut self, nodes: impl Iterator<Item = u64>) {
+    /// Makes the node join through `nodes` with an invitation.
+    pub fn set_invitation(&mut self, nodes: impl Iterator<Item = u64>) {
         let token = format!("mjoin.{}.secret", self.id);
         self.joining = JoinSettings {
             join: nodes.map(|id| client_address(id).to_string()).collect(),
@@ -174,12 +174,12 @@ impl Machine {
         };
     }
 
-    /// Starts it on what its disk holds.
+    /// Starts the node from the data on its disk.
     ///
     /// # Errors
-    /// It does not start.
+    /// The node fails to start.
     pub async fn start(&mut self) -> anyhow::Result<()> {
-        self.lives += 1;
+        self.incarnation += 1;
         let settings = NodeSettings {
             node_id: self.id,
             region: region_name(self.region),
@@ -188,33 +188,33 @@ impl Machine {
             peer_listen: peer_address(self.id),
             supported_feature_level: std::mem::replace(&mut self.feature_level, NEXT_LEVEL),
             joining: self.joining.clone(),
-            ..self.ground.settings.clone()
+            ..self.environment.settings.clone()
         };
         let env = Environment {
             clock: self.clock.clone(),
-            random: Arc::new(SeededRandom::new(self.seed ^ (self.lives << 32) ^ self.id)),
-            network: Arc::new(self.ground.net.side(self.id, self.region)),
+            random: Arc::new(SeededRandom::new(self.seed ^ (self.incarnation << 32) ^ self.id)),
+            network: Arc::new(self.environment.net.attach_host(self.id, self.region)),
             storage: Arc::new(self.disk.clone()),
             apply_observer: self
-                .ground
-                .ledger
+                .environment
+                .checker
                 .clone()
-                .map(|ledger| ledger as Arc<dyn ApplyObserver>),
+                .map(|checker| checker as Arc<dyn ApplyObserver>),
         };
         let node = Node::start(&settings, env).await?;
         if let Ok(group) = node.driver().group() {
-            let (mut status, ledger) = (group.watch_status(), self.ground.ledger.clone());
+            let (mut status, checker) = (group.watch_status(), self.environment.checker.clone());
             let (id, driver) = (self.id, node.driver().clone());
             tokio::spawn(async move {
                 loop {
                     let now = status.borrow_and_update().clone();
                     match now.role {
                         RaftRole::Leader => {
-                            if let Some(ledger) = &ledger {
-                                ledger.leads(now.term, id);
+                            if let Some(checker) = &checker {
+                                checker.leads(now.term, id);
                             }
                         }
-                        // As the program does whose Raft has ended.
+                        // Stop as the real program does when Raft ends.
                         RaftRole::Stopped => {
                             driver.set_not_ready();
                             return driver.stop();
@@ -231,86 +231,88 @@ impl Machine {
         Ok(())
     }
 
-    /// Whether it runs.
-    pub fn runs(&self) -> bool {
+    /// Returns true if the node is running.
+    pub fn is_running(&self) -> bool {
         self.running.is_some()
     }
 
-    /// Returns when something written is not on disk yet, or after a while without such a moment.
-    pub async fn caught_writing(&self) {
-        let _ = timeout(WRITES_WITHIN, self.disk.wait_unsynced()).await;
+    /// Waits, with a timeout, until the node has unsynced writes.
+    pub async fn wait_unsynced_write(&self) {
+        let _ = timeout(WRITE_TIMEOUT, self.disk.wait_unsynced()).await;
     }
 
-    /// Lets it do so many more steps of what it writes to its disk, and nothing after them.
+    /// Sets a crash point: the disk ignores all writes after this many steps.
     pub fn set_steps_left(&self, steps: u64) {
         self.disk.crash_after(steps);
     }
 
-    /// The same, counted from the next file that is on its disk: of a new one, the first snapshot it is sent.
+    /// Sets a crash point counted from the next file on disk. For a new node, that is its first
+    /// snapshot.
     pub fn set_steps_left_after_file(&self, steps: u64) {
         self.disk.crash_after_file_sync(steps);
     }
 
-    /// Takes either back, unless it has come to the last step.
+    /// Removes the crash point, unless it was reached.
     pub fn set_steps_unbounded(&self) {
         self.disk.cancel_crash();
     }
 
-    /// Whether it has come to the last of those.
+    /// Returns true if the crash point was reached.
     pub fn has_no_steps_left(&self) -> bool {
         self.disk.has_crashed()
     }
 
-    /// Returns when it has, or after a while in which it did not.
-    pub async fn has_done_its_steps(&self) {
-        let _ = timeout(STEPS_WITHIN, self.disk.wait_crashed()).await;
+    /// Waits, with a timeout, until the crash point is reached.
+    pub async fn wait_crash_point(&self) {
+        let _ = timeout(CRASH_POINT_TIMEOUT, self.disk.wait_crashed()).await;
     }
 
-    /// Stops the process in good order: it hands on what it has, and finishes what it has in hand.
+    /// Shuts the node down gracefully.
     ///
     /// # Errors
-    /// It has not ended when it would be killed.
+    /// The shutdown times out.
     pub async fn stop(&mut self) -> anyhow::Result<()> {
         if let Some(node) = self.running.take() {
-            let stopped = timeout(STOPS_WITHIN, node.stop()).await;
+            let stopped = timeout(STOP_TIMEOUT, node.stop()).await;
             stopped.with_context(|| format!("node {} does not stop", self.id))?;
-            self.leave(MemoryStorage::kill, None);
+            self.carry_over_disk(MemoryStorage::kill, None);
         }
         Ok(())
     }
 
-    /// Kills the process: what was handed to the operating system stays.
+    /// Kills the process. Writes already passed to the operating system survive.
     pub fn kill(&mut self) {
-        self.end(MemoryStorage::kill, None);
+        self.crash(MemoryStorage::kill, None);
     }
 
-    /// Takes the power away: of what was not synced, so many batches had reached the disk by chance, and some of the files.
+    /// Simulates a power loss. Of the unsynced data, `batches` batches and some random files
+    /// survive.
     pub fn lose_power(&mut self, batches: usize) {
-        let chance = ChaCha8Rng::seed_from_u64(self.seed ^ self.lives);
-        self.end(|disk| disk.crash_with(batches), Some(chance));
+        let chance = ChaCha8Rng::seed_from_u64(self.seed ^ self.incarnation);
+        self.crash(|disk| disk.crash_with(batches), Some(chance));
     }
 
-    fn end(&mut self, left: impl FnOnce(&MemoryStorage) -> MemoryStorage, files: Option<ChaCha8Rng>) {
+    fn crash(&mut self, left: impl FnOnce(&MemoryStorage) -> MemoryStorage, files: Option<ChaCha8Rng>) {
         let node = self.running.take();
-        // One that came to nothing while it started leaves a disk behind as well.
+        // A node that crashed during startup also leaves a disk behind.
         if node.is_none() && !self.has_no_steps_left() {
             return;
         }
-        self.leave(left, files);
+        self.carry_over_disk(left, files);
         if let Some(node) = node {
             node.abandon();
         }
     }
 
-    /// What is left for its next life. Without a chance for them all files stay as they are.
-    fn leave(&mut self, left: impl FnOnce(&MemoryStorage) -> MemoryStorage, mut files: Option<ChaCha8Rng>) {
-        self.ground.net.crash(self.id);
-        // What is left of it writes to a disk that is gone, and to files that nobody reads any more.
+    /// Prepares the disk for the next start. If `files` is `None`, all files survive unchanged.
+    fn carry_over_disk(&mut self, left: impl FnOnce(&MemoryStorage) -> MemoryStorage, mut files: Option<ChaCha8Rng>) {
+        self.environment.net.crash(self.id);
+        // Leftover tasks keep writing to the old disk and directory, which are never read again.
         let disk = left(&self.disk);
-        let dir = self.dir.with_extension(self.lives.to_string());
+        let dir = self.dir.with_extension(self.incarnation.to_string());
         let choose = |choices: usize| {
             let chance = files.as_mut();
-            // The first choice is what is there now.
+            // Choice 0 keeps the current content.
             chance.map_or(0, |chance| chance.random_range(0..choices))
         };
         let left = self.disk.write_crash_image(&self.dir, &dir, choose);
@@ -320,13 +322,13 @@ impl Machine {
         self.dir = dir;
     }
 
-    /// Damages what a killed one left on its disk; what was done.
+    /// Corrupts the disk of a killed node. Returns a description.
     ///
     /// # Errors
     /// A file cannot be written.
-    pub fn damage(&self, random: &mut ChaCha8Rng) -> anyhow::Result<String> {
-        // The database itself is none: it is in memory.
-        if random.random_bool(0.3) && filled(&self.dir) {
+    pub fn corrupt_disk(&self, random: &mut ChaCha8Rng) -> anyhow::Result<String> {
+        // The database is in memory, so it is not among the files.
+        if random.random_bool(0.3) && contains_files(&self.dir) {
             let what = damage::damage(&self.dir, random)?;
             self.disk.mark_files_durable(&self.dir)?;
             return Ok(what);
@@ -335,112 +337,112 @@ impl Machine {
         let whose = self.disk.flip_bit(choose);
         Ok(
             whose.map_or("nothing is there to damage".to_owned(), |bit| {
-                format!("{bit} is another")
+                format!("{bit} is flipped")
             }),
         )
     }
 
-    /// Whether it has ended by itself.
-    pub fn has_ended(&self) -> bool {
+    /// Returns true if the node stopped by itself.
+    pub fn has_exited(&self) -> bool {
         let group = self.running.as_ref().and_then(|n| n.driver().group().ok());
         group.is_some_and(|group| group.status().role == RaftRole::Stopped)
     }
 
-    /// Fills its disk up: whatever it writes ends it.
+    /// Fills the disk, so that the next write stops the node.
     pub fn fill_disk(&self) {
         self.disk.set_full(true);
     }
 
-    /// Returns once it has ended by itself, or after a while in which it did not.
-    pub async fn ends(&self) {
+    /// Waits, with a timeout, until the node stops by itself.
+    pub async fn wait_exit(&self) {
         if let Some(node) = &self.running {
             let _ = timeout(Duration::from_secs(5), node.wait_failure()).await;
         }
     }
 
-    /// Returns when it leads in a later term than this.
-    pub async fn leads_after(&self, term: u64) {
+    /// Waits until the node leads in a term after `term`.
+    pub async fn wait_leader_after(&self, term: u64) {
         if let Some(Ok(group)) = self.running.as_ref().map(|node| node.driver().group()) {
             let later = |status: &RaftStatus| status.role == RaftRole::Leader && status.term > term;
             if group.watch_status().wait_for(later).await.is_ok() {
                 return;
             }
         }
-        // Who does not run leads nobody.
+        // A stopped node never becomes leader.
         std::future::pending().await
     }
 
-    /// The term in which it leads, if it does.
-    pub fn leads(&self) -> Option<u64> {
+    /// Returns the current term if the node is leader.
+    pub fn leader_term(&self) -> Option<u64> {
         let group = self.running.as_ref()?.driver().group().ok()?;
         let status = group.watch_status().borrow().clone();
         (status.role == RaftRole::Leader).then_some(status.term)
     }
 
-    /// So many entries of its log are not decided, as far as it knows.
-    pub fn undecided(&self) -> u64 {
+    /// Returns the number of log entries that the node does not know to be committed.
+    pub fn uncommitted_entries(&self) -> u64 {
         let group = self.running.as_ref().map(|node| node.driver().group());
         let Some(Ok(group)) = group else { return 0 };
         let status = group.watch_status().borrow().clone();
         status.last_log.saturating_sub(status.committed)
     }
 
-    /// Sets its clock wrong by so many ms, and so many more every second.
-    pub fn set_clock_wrong(&self, ms: i64, gains: i64) {
-        let mut skew = self.clock.by.lock();
+    /// Sets the clock's offset in ms and its drift in ms per second.
+    pub fn set_clock_skew(&self, ms: i64, gains: i64) {
+        let mut skew = self.clock.skew.lock();
         *skew = Skew {
             since: Some(Instant::now()),
             ms,
-            gains,
+            drift: gains,
             was_far_off: skew.was_far_off || ms.abs() > FAR_OFF_MS,
         };
     }
 
-    /// Whether its clock is more wrong than clocks get by drifting.
+    /// Returns true if the clock is further off than drift can explain.
     pub fn has_far_clock(&self) -> bool {
-        self.clock.by.lock().ms.abs() > FAR_OFF_MS
+        self.clock.skew.lock().ms.abs() > FAR_OFF_MS
     }
 
-    /// Whether its clock ever was.
+    /// Returns true if the clock was ever further off than drift can explain.
     pub fn had_far_clock(&self) -> bool {
-        self.clock.by.lock().was_far_off
+        self.clock.skew.lock().was_far_off
     }
 
-    /// The cluster's time as it knows it.
-    pub fn time(&self) -> Option<i64> {
+    /// Returns the cluster time on this node.
+    pub fn cluster_time(&self) -> Option<i64> {
         Some(self.running.as_ref()?.driver().now())
     }
 
-    /// Makes its disk slower than it is, or as fast as it is.
-    pub fn set_disk_slower(&self, by: Duration) {
-        self.disk.set_sync_latency(self.sync_takes + by);
+    /// Adds latency to every fsync. Zero restores the normal speed.
+    pub fn set_extra_fsync_latency(&self, by: Duration) {
+        self.disk.set_sync_latency(self.fsync_latency + by);
     }
 
-    /// Index and hash of its state.
-    pub fn hash(&self) -> Option<(u64, u64)> {
+    /// Returns the log index and hash of the node's state.
+    pub fn state_hash(&self) -> Option<(u64, u64)> {
         let group = self.running.as_ref()?.driver().group().ok()?;
         Some(group.state_hash())
     }
 
-    /// Whether it runs an older version than there is.
-    pub fn runs_old(&self) -> bool {
+    /// Returns true if the node runs the previous version.
+    pub fn runs_old_version(&self) -> bool {
         let group = self.running.as_ref().and_then(|n| n.driver().group().ok());
         group.is_some_and(|group| group.supported_feature_level() < NEXT_LEVEL)
     }
 
-    /// Whether the newest feature level is in force there.
+    /// Returns true if the newest feature level is active on this node.
     pub fn has_newest_level(&self) -> bool {
         let node = self.running.as_ref();
         node.is_some_and(|node| node.driver().state().meta().feature_level == NEXT_LEVEL)
     }
 
-    /// Whether it lets agents in.
+    /// Returns true if the node accepts agents.
     pub fn is_ready(&self) -> bool {
         let node = self.running.as_ref();
         node.is_some_and(|node| node.driver().not_ready_reason().is_none())
     }
 
-    /// It as a member.
+    /// Returns the node's membership entry.
     pub fn member(&self) -> Member {
         Member {
             node_id: self.id,
@@ -451,19 +453,19 @@ impl Machine {
     }
 }
 
-/// Whether a file is anywhere in there.
-fn filled(dir: &Path) -> bool {
+/// Returns true if there is any file under `dir`.
+fn contains_files(dir: &Path) -> bool {
     let mut entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.any(|entry| entry.path().is_file() || filled(&entry.path()))
+    entries.any(|entry| entry.path().is_file() || contains_files(&entry.path()))
 }
 
-impl Ways for Net {
+impl Ways for SimNetwork {
     fn channel(&self, from: Person, node: u64) -> Channel {
-        way(&self.side(client_host(from.number), from.region), node)
+        connect_to_node(&self.attach_host(client_host(from.number), from.region), node)
     }
 }
 
-fn way(side: &Side, node: u64) -> Channel {
+fn connect_to_node(side: &HostNetwork, node: u64) -> Channel {
     let uri = format!("http://{}", client_address(node));
     let endpoint = Endpoint::from_shared(uri).expect("an address is a URI");
     side.connect(
@@ -474,7 +476,7 @@ fn way(side: &Side, node: u64) -> Channel {
     )
 }
 
-/// The host of a client by its number; apart from those of nodes.
+/// Returns the host of a client. It never collides with a node's host.
 fn client_host(number: u64) -> Host {
-    CLIENTS + number
+    FIRST_CLIENT_HOST + number
 }

@@ -19,20 +19,20 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 
-use crate::cluster::Machine;
-use crate::net::Net;
-use crate::plan::{Fault, Plan};
+use crate::cluster::SimNode;
+use crate::net::SimNetwork;
+use crate::plan::{SimFault, SimPlan};
 
 /// Owns the nodes and injects faults.
 pub struct SimNemesis {
     /// The current nodes.
-    pub nodes: Vec<Machine>,
+    pub nodes: Vec<SimNode>,
     /// Injected faults, by kind.
     pub fault_counts: BTreeMap<String, u32>,
-    environment: crate::cluster::Ground,
+    environment: crate::cluster::SimEnvironment,
     harness: Stage,
     random: ChaCha8Rng,
-    mix: Vec<Fault>,
+    mix: Vec<SimFault>,
     /// Random stream for crash points, if enabled.
     crash_points: Option<ChaCha8Rng>,
     /// Random stream for drains and restarts, if enabled.
@@ -55,13 +55,13 @@ pub struct SimNemesis {
 impl SimNemesis {
     /// Creates a nemesis for the faults of the plan.
     pub fn new(
-        machines: Vec<Machine>,
-        environment: crate::cluster::Ground,
+        machines: Vec<SimNode>,
+        environment: crate::cluster::SimEnvironment,
         harness: Stage,
         mut random: ChaCha8Rng,
-        plan: &Plan,
+        plan: &SimPlan,
     ) -> Self {
-        let mix = plan.mix(&mut random);
+        let mix = plan.choose_faults(&mut random);
         harness.trace.tell(format!("faults: {mix:?}"));
         Self {
             next_id: machines.len() as u64 + 1,
@@ -71,11 +71,11 @@ impl SimNemesis {
             harness,
             random,
             mix,
-            crash_points: plan.later(Fault::CutShort),
-            maintenance: plan.later(Fault::Drained),
-            invitations: plan.later(Fault::Invited),
-            log_conflicts: plan.later(Fault::Overruled),
-            wrong_clocks: plan.later(Fault::ClockFarOff),
+            crash_points: plan.fault_rng(SimFault::CutShort),
+            maintenance: plan.fault_rng(SimFault::Drained),
+            invitations: plan.fault_rng(SimFault::Invited),
+            log_conflicts: plan.fault_rng(SimFault::Overruled),
+            wrong_clocks: plan.fault_rng(SimFault::ClockFarOff),
             replacing: None,
             damaged: None,
             drained: None,
@@ -105,14 +105,14 @@ impl SimNemesis {
                 }
             }
             if self.maybe_crash_mid_write().await? {
-                self.count_fault(Fault::CutShort);
+                self.count_fault(SimFault::CutShort);
             }
             self.maybe_run_maintenance().await?;
             if self.maybe_force_log_conflict().await? {
-                self.count_fault(Fault::Overruled);
+                self.count_fault(SimFault::Overruled);
             }
             if self.maybe_skew_clock() {
-                self.count_fault(Fault::ClockFarOff);
+                self.count_fault(SimFault::ClockFarOff);
             }
             self.check_time_not_ahead()?;
         }
@@ -120,7 +120,7 @@ impl SimNemesis {
     }
 
     /// Counts an injected fault.
-    pub fn count_fault(&mut self, fault: Fault) {
+    pub fn count_fault(&mut self, fault: SimFault) {
         *self.fault_counts.entry(format!("{fault:?}")).or_default() += 1;
     }
 
@@ -131,13 +131,13 @@ impl SimNemesis {
     pub async fn heal_all(&mut self) -> anyhow::Result<()> {
         self.log_event("healing all faults");
         self.heal_network_and_disks();
-        self.nodes.iter().for_each(Machine::set_steps_unbounded);
+        self.nodes.iter().for_each(SimNode::set_steps_unbounded);
         self.reap_crashed();
         // Later replacements start without crash points.
         self.crash_points = None;
         for machine in &mut self.nodes {
-            machine.set_clock_wrong(0, 0);
-            if machine.runs_old() {
+            machine.set_clock_skew(0, 0);
+            if machine.runs_old_version() {
                 machine.kill();
             }
         }
@@ -152,20 +152,20 @@ impl SimNemesis {
         self.harness.trace.tell(what);
     }
 
-    fn net(&self) -> &Net {
+    fn net(&self) -> &SimNetwork {
         &self.environment.net
     }
 
     fn heal_network_and_disks(&mut self) {
         self.log_event("network and disks are healed");
-        self.net().mend();
+        self.net().heal();
         for machine in &self.nodes {
-            machine.set_disk_slower(Duration::ZERO);
+            machine.set_extra_fsync_latency(Duration::ZERO);
         }
     }
 
     async fn start_one_stopped(&mut self) -> anyhow::Result<()> {
-        if let Some(one) = self.nodes.iter().position(|m| !m.runs()) {
+        if let Some(one) = self.nodes.iter().position(|m| !m.is_running()) {
             self.log_event(format!("node {} restarts", self.nodes[one].id));
             self.start_or_replace(one).await?;
         }
@@ -173,7 +173,7 @@ impl SimNemesis {
     }
 
     async fn start_all_stopped(&mut self) -> anyhow::Result<()> {
-        while let Some(one) = self.nodes.iter().position(|m| !m.runs()) {
+        while let Some(one) = self.nodes.iter().position(|m| !m.is_running()) {
             self.start_or_replace(one).await?;
         }
         Ok(())
@@ -196,7 +196,7 @@ impl SimNemesis {
 
     /// Returns true if a majority survives the loss of one more node.
     fn can_lose_node(&self) -> bool {
-        let dead = self.nodes.iter().filter(|m| !m.runs()).count();
+        let dead = self.nodes.iter().filter(|m| !m.is_running()).count();
         let gone = usize::from(self.replacing.is_some());
         dead + gone < self.nodes.len() / 2
     }
@@ -206,33 +206,33 @@ impl SimNemesis {
     }
 
     /// Injects one fault. Returns false if it was skipped.
-    async fn inject_fault(&mut self, fault: Fault) -> anyhow::Result<bool> {
+    async fn inject_fault(&mut self, fault: SimFault) -> anyhow::Result<bool> {
         let one = self.random.random_range(0..self.nodes.len());
-        let (id, runs) = (self.nodes[one].id, self.nodes[one].runs());
+        let (id, runs) = (self.nodes[one].id, self.nodes[one].is_running());
         let ends = matches!(
             fault,
-            Fault::Killed | Fault::LostPower | Fault::DiskFull | Fault::Replaced | Fault::Damaged
+            SimFault::Killed | SimFault::LostPower | SimFault::DiskFull | SimFault::Replaced | SimFault::Damaged
         );
         if ends && !(runs && self.can_lose_node()) {
             return Ok(false);
         }
         // A node with a corrupted disk may be lost permanently at any time.
         let lost = self.damaged.is_some() || self.is_replacing();
-        if lost && matches!(fault, Fault::Replaced | Fault::Damaged) {
+        if lost && matches!(fault, SimFault::Replaced | SimFault::Damaged) {
             return Ok(false);
         }
         match fault {
-            Fault::Killed => {
+            SimFault::Killed => {
                 self.wait_mid_write(one).await;
                 self.log_event(format!("node {id} is killed"));
                 self.nodes[one].kill();
             }
-            Fault::LostPower => {
+            SimFault::LostPower => {
                 self.wait_mid_write(one).await;
                 self.log_event(format!("node {id} loses its power"));
                 self.nodes[one].lose_power(self.random.random_range(0..3));
             }
-            Fault::AllLostPower => {
+            SimFault::AllLostPower => {
                 self.wait_mid_write(one).await;
                 self.log_event("every node loses its power");
                 for machine in &mut self.nodes {
@@ -243,22 +243,22 @@ impl SimNemesis {
                 self.log_event("the power is back");
                 self.start_all_stopped().await?;
             }
-            Fault::CutOff => self.isolate_nodes(|machine| machine.id == id),
-            Fault::RegionCutOff => {
+            SimFault::CutOff => self.isolate_nodes(|machine| machine.id == id),
+            SimFault::RegionCutOff => {
                 let region = self.nodes[one].region;
                 self.isolate_nodes(|machine| machine.region == region);
             }
-            Fault::PairCut => {
+            SimFault::PairCut => {
                 let other = self.nodes[self.random.random_range(0..self.nodes.len())].id;
                 self.log_event(format!("the link between nodes {id} and {other} fails"));
-                self.net().cut(id, other);
-                self.net().cut(other, id);
+                self.net().block_link(id, other);
+                self.net().block_link(other, id);
             }
-            Fault::Snapped => {
+            SimFault::Snapped => {
                 self.log_event(format!("every connection of node {id} breaks"));
-                self.net().snap(id);
+                self.net().reset_connections(id);
             }
-            Fault::SlowWay => {
+            SimFault::SlowWay => {
                 let (a, b) = (
                     self.random.random_range(0..3),
                     self.random.random_range(0..3),
@@ -269,38 +269,38 @@ impl SimNemesis {
                 ));
                 self.net().slow_down(a, b, times);
             }
-            Fault::ClockWrong => {
+            SimFault::ClockWrong => {
                 let wrong = self.random.random_range(-3_000..3_000);
                 self.log_event(format!("the clock of node {id} is wrong by {wrong} ms"));
-                self.nodes[one].set_clock_wrong(wrong, 0);
+                self.nodes[one].set_clock_skew(wrong, 0);
             }
-            Fault::ClockDrifts => {
+            SimFault::ClockDrifts => {
                 let gains = self.random.random_range(-200..200);
                 self.log_event(format!("the clock of node {id} gains {gains} ms a second"));
-                self.nodes[one].set_clock_wrong(0, gains);
+                self.nodes[one].set_clock_skew(0, gains);
             }
-            Fault::DiskSlow => {
+            SimFault::DiskSlow => {
                 let by = self.random_disk_delay();
                 self.log_event(format!("an fsync of node {id} takes {by:?} longer"));
-                self.nodes[one].set_disk_slower(by);
+                self.nodes[one].set_extra_fsync_latency(by);
             }
-            Fault::DiskFull => {
+            SimFault::DiskFull => {
                 self.log_event(format!("the disk of node {id} is full"));
                 self.nodes[one].fill_disk();
-                self.nodes[one].ends().await;
+                self.nodes[one].wait_exit().await;
                 self.nodes[one].kill();
             }
-            Fault::AllDisksFull => {
+            SimFault::AllDisksFull => {
                 self.log_event("every disk is full");
-                let up = self.nodes.iter().filter(|m| m.runs());
-                up.for_each(Machine::fill_disk);
+                let up = self.nodes.iter().filter(|m| m.is_running());
+                up.for_each(SimNode::fill_disk);
                 let full = self.random.random_range(500..5_000);
                 sleep(Duration::from_millis(full)).await;
                 self.log_event("disk space is freed");
-                self.restart(self.running_except(&[]), Machine::kill).await?;
+                self.restart(self.running_except(&[]), SimNode::kill).await?;
             }
-            Fault::Usurped => return self.depose_leader().await,
-            Fault::Transferred => {
+            SimFault::Usurped => return self.depose_leader().await,
+            SimFault::Transferred => {
                 let to = self.nodes[self.random.random_range(0..self.nodes.len())].id;
                 self.log_event(format!("node {id} is asked to have node {to} lead"));
                 let mut admin = self.admin_client(id);
@@ -310,7 +310,7 @@ impl SimNemesis {
                     let _ = admin.transfer_leader(request).await;
                 });
             }
-            Fault::Pinned => {
+            SimFault::Pinned => {
                 let region = match self.random.random_range(0..4) {
                     3 => String::new(),
                     region => region_name(region),
@@ -328,28 +328,28 @@ impl SimNemesis {
                     let _ = admin.pin_leader(request).await;
                 });
             }
-            Fault::Snapshot => {
+            SimFault::Snapshot => {
                 self.log_event(format!("node {id} is asked for a snapshot"));
                 let mut admin = self.admin_client(id);
                 tokio::spawn(async move {
                     let _ = admin.snapshot(SnapshotRequest {}).await;
                 });
             }
-            Fault::Replaced => self.replace_node(one).await?,
-            Fault::Damaged => {
+            SimFault::Replaced => self.replace_node(one).await?,
+            SimFault::Damaged => {
                 self.wait_mid_write(one).await;
                 self.nodes[one].kill();
-                let what = self.nodes[one].damage(&mut self.random)?;
+                let what = self.nodes[one].corrupt_disk(&mut self.random)?;
                 self.log_event(format!("node {id} is killed, and {what}"));
                 self.damaged = Some(id);
             }
             // These faults have their own random streams.
-            Fault::MixedUp
-            | Fault::CutShort
-            | Fault::Drained
-            | Fault::Invited
-            | Fault::Overruled
-            | Fault::ClockFarOff => return Ok(false),
+            SimFault::MixedUp
+            | SimFault::CutShort
+            | SimFault::Drained
+            | SimFault::Invited
+            | SimFault::Overruled
+            | SimFault::ClockFarOff => return Ok(false),
         }
         Ok(true)
     }
@@ -374,7 +374,7 @@ impl SimNemesis {
         let starts = chance.random_bool(0.4);
         let with_all = chance.random_bool(0.2);
         // Skip a corrupted node, because the cause of its exit would be ambiguous.
-        if self.damaged == Some(id) || !self.nodes[one].runs() || !self.can_lose_node() {
+        if self.damaged == Some(id) || !self.nodes[one].is_running() || !self.can_lose_node() {
             return Ok(false);
         }
         if starts {
@@ -384,7 +384,7 @@ impl SimNemesis {
         if starts && let Err(refused) = self.nodes[one].start().await {
             anyhow::ensure!(self.nodes[one].has_no_steps_left(), refused);
         }
-        self.nodes[one].has_done_its_steps().await;
+        self.nodes[one].wait_crash_point().await;
         // The node can still send briefly. Its messages must not depend on the lost writes.
         sleep(Duration::from_micros(chance.random_range(0..20_000))).await;
         let during = if starts { "its start" } else { "a moment" };
@@ -407,7 +407,7 @@ impl SimNemesis {
 
     /// Sometimes crashes a new node while it installs its first snapshot. Other faults rarely hit
     /// that moment.
-    fn maybe_crash_in_snapshot(&mut self, new: &Machine) {
+    fn maybe_crash_in_snapshot(&mut self, new: &SimNode) {
         let Some(chance) = &mut self.crash_points else { return };
         if chance.random_bool(0.6) {
             new.set_steps_left_after_file(chance.random_range(0..8));
@@ -419,12 +419,12 @@ impl SimNemesis {
         for one in 0..self.nodes.len() {
             let machine = &mut self.nodes[one];
             if let Some(chance) = &mut self.crash_points
-                && machine.runs()
+                && machine.is_running()
                 && machine.has_no_steps_left()
             {
                 machine.lose_power(chance.random_range(0..4));
                 self.log_event(format!("node {} crashes while catching up", self.nodes[one].id));
-                self.count_fault(Fault::CutShort);
+                self.count_fault(SimFault::CutShort);
             }
         }
     }
@@ -436,7 +436,7 @@ impl SimNemesis {
 
     /// Returns the ids of the running nodes, except the given ones.
     fn running_except(&self, but: &[u64]) -> Vec<u64> {
-        let running = self.nodes.iter().filter(|m| m.runs());
+        let running = self.nodes.iter().filter(|m| m.is_running());
         running
             .map(|m| m.id)
             .filter(|id| !but.contains(id))
@@ -444,7 +444,7 @@ impl SimNemesis {
     }
 
     /// Stops and restarts nodes one after another.
-    async fn restart(&mut self, ids: Vec<u64>, end: impl Fn(&mut Machine)) -> anyhow::Result<()> {
+    async fn restart(&mut self, ids: Vec<u64>, end: impl Fn(&mut SimNode)) -> anyhow::Result<()> {
         for id in ids {
             if let Some(one) = self.index_of(id) {
                 end(&mut self.nodes[one]);
@@ -464,12 +464,12 @@ impl SimNemesis {
     /// Waits for the worst moment to fail: during a write, or just after some nodes acknowledged
     /// it.
     async fn wait_mid_write(&mut self, one: usize) {
-        self.nodes[one].caught_writing().await;
+        self.nodes[one].wait_unsynced_write().await;
         let later = self.random.random_range(0..300);
         sleep(Duration::from_millis(later)).await;
     }
 
-    fn isolate_nodes(&mut self, inside: impl Fn(&Machine) -> bool) {
+    fn isolate_nodes(&mut self, inside: impl Fn(&SimNode) -> bool) {
         // Block outbound traffic, inbound traffic or both.
         let (mute, deaf) = match self.random.random_range(0..4) {
             0 => (true, false),
@@ -486,10 +486,10 @@ impl SimNemesis {
             .flat_map(|a| outside.iter().map(|b| (a.id, b.id)))
         {
             if mute {
-                self.net().cut(a, b);
+                self.net().block_link(a, b);
             }
             if deaf {
-                self.net().cut(b, a);
+                self.net().block_link(b, a);
             }
         }
     }

@@ -1,15 +1,17 @@
-//! A whole cluster in one thread: the real nodes over a clock, a network and disks that a seed decides. What runs is
-//! what ships, from the gRPC services and openraft down to the log and the state on an engine in memory; only RocksDB,
-//! whose threads no simulator can order, is left out.
+//! Deterministic simulation of a whole cluster in one thread. A seed controls the clocks, network
+//! and disks.
+//!
+//! It runs the production code, from the gRPC services and openraft down to the log and the state.
+//! An in-memory engine replaces RocksDB, whose threads cannot be scheduled deterministically.
 
 pub mod cluster;
-pub mod day;
+pub mod run;
 pub mod faults;
-pub mod many;
+pub mod batch;
 #[cfg(feature = "mutants")]
 pub mod mutation;
 pub mod net;
 pub mod plan;
-pub mod played;
-pub mod relay;
+pub mod runtime;
+pub mod message_faults;
 pub mod sun;

@@ -1,4 +1,4 @@
-//! `sim`: a whole cluster in one thread, on a clock, a network and disks that a seed decides.
+//! `sim`: deterministic simulation of a whole cluster in one thread.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -6,66 +6,66 @@ use std::time::Duration;
 
 use clap::{Parser, ValueEnum as _};
 use meridian_people::trace::Trace;
-use meridian_sim::day::live;
-use meridian_sim::many::{self, Days};
-use meridian_sim::plan::{Fault, Plan, Report};
-use meridian_sim::played::played;
+use meridian_sim::run::run_simulation;
+use meridian_sim::batch::{self, BatchConfig};
+use meridian_sim::plan::{SimFault, SimPlan, SimReport};
+use meridian_sim::runtime::run_deterministic;
 
 #[global_allocator]
 static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Lives through one simulated day; the same seed tells the same story, byte for byte.
+/// Run a simulation. The same seed produces the same trace, byte for byte.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "sim")]
-struct Options {
-    /// What decides everything; without it, or with --seeds, one that was never tried
+struct SimOptions {
+    /// Random seed, or the first seed with --seeds [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// So many seeds, from that one on, by as many processes as there are processors
+    /// Run this many consecutive seeds, with one process per CPU
     #[arg(long, conflicts_with = "trace")]
     seeds: Option<u64>,
-    /// So many seeds, from that one on, one after another in this process, up to the first that fails
+    /// Run this many consecutive seeds in this process, stopping at the first failure
     #[arg(long, hide = true, default_value_t = 1, conflicts_with_all = ["trace", "seeds"])]
     in_turn: u64,
-    /// How many minutes the day takes, from the first shift to the last
+    /// Simulated length of a run in minutes
     #[arg(long, default_value_t = 0.5)]
     minutes: f64,
-    /// What may fail; without it, everything
+    /// Faults to inject [default: all]
     #[arg(long, value_delimiter = ',', conflicts_with = "no_faults")]
-    faults: Option<Vec<Fault>>,
-    /// Nothing fails
+    faults: Option<Vec<SimFault>>,
+    /// Inject no faults
     #[arg(long)]
     no_faults: bool,
-    /// Print what happens; with RUST_LOG what the nodes log, too
+    /// Print events; with RUST_LOG, also the nodes' logs
     #[arg(long)]
     trace: bool,
-    /// Look for the shortest day with the fewest kinds of faults on which this seed still fails
+    /// Find the shortest run with the fewest kinds of faults in which this seed still fails
     #[arg(long, requires = "seed", conflicts_with_all = ["trace", "seeds"])]
     shrink: bool,
-    /// Choose a deliberate bug by its name
+    /// Enable a mutant (a deliberate bug) by name
     #[cfg(feature = "mutants")]
     #[arg(long, value_parser = meridian_sim::mutation::named)]
     mutant: Option<meridian_routing::mutants::Mutant>,
-    /// Look for the first seed that shows each deliberate bug, among so many at most
+    /// Find the first seed that catches each mutant, trying at most this many seeds
     #[cfg(feature = "mutants")]
     #[arg(long, value_name = "SEEDS", conflicts_with_all = ["trace", "seeds", "shrink", "mutant"])]
     mutants: Option<u64>,
 }
 
-impl Options {
-    fn faults(&self) -> Vec<Fault> {
+impl SimOptions {
+    fn faults(&self) -> Vec<SimFault> {
         match &self.faults {
             _ if self.no_faults => Vec::new(),
             Some(faults) => faults.clone(),
-            None => Fault::value_variants().to_vec(),
+            None => SimFault::value_variants().to_vec(),
         }
     }
 }
 
 fn main() -> ExitCode {
-    let options = Options::parse();
+    let options = SimOptions::parse();
     let seed = options.seed.unwrap_or_else(|| rand::random::<u64>() >> 32);
-    let days = || Days::new(options.minutes, options.faults());
+    let config = || BatchConfig::new(options.minutes, options.faults());
     #[cfg(feature = "mutants")]
     if let Some(most) = options.mutants {
         return meridian_sim::mutation::hunt(seed, most, &days());
@@ -75,14 +75,14 @@ fn main() -> ExitCode {
         meridian_routing::mutants::choose(mutant);
     }
     if options.shrink {
-        return many::shrink(seed, days());
+        return batch::shrink(seed, config());
     }
     if let Some(count) = options.seeds {
-        return many::live(seed, count, &days());
+        return batch::run_batch(seed, count, &config());
     }
     for seed in (seed..).take(options.in_turn as usize) {
         let options = options.clone();
-        match played(seed, move |dir| day(seed, options, dir)) {
+        match run_deterministic(seed, move |dir| run_seed(seed, options, dir)) {
             Ok(report) => println!("{}", serde_json::json!(report)),
             Err(broken) => {
                 eprintln!("{broken:#}");
@@ -93,10 +93,10 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Milliseconds since the day began.
-struct Simulated;
+/// Formats log timestamps as simulated milliseconds.
+struct SimulatedTimer;
 
-impl tracing_subscriber::fmt::time::FormatTime for Simulated {
+impl tracing_subscriber::fmt::time::FormatTime for SimulatedTimer {
     fn format_time(&self, out: &mut tracing_subscriber::fmt::format::Writer) -> std::fmt::Result {
         let began = BEGAN.get_or_init(tokio::time::Instant::now);
         write!(out, "{:>9}", began.elapsed().as_millis())
@@ -105,20 +105,20 @@ impl tracing_subscriber::fmt::time::FormatTime for Simulated {
 
 static BEGAN: std::sync::OnceLock<tokio::time::Instant> = std::sync::OnceLock::new();
 
-async fn day(seed: u64, options: Options, dir: PathBuf) -> anyhow::Result<Report> {
-    let plan = Plan {
+async fn run_seed(seed: u64, options: SimOptions, dir: PathBuf) -> anyhow::Result<SimReport> {
+    let plan = SimPlan {
         seed,
-        lasts: Duration::from_secs_f64(60.0 * options.minutes),
+        duration: Duration::from_secs_f64(60.0 * options.minutes),
         faults: options.faults().into_iter().collect(),
     };
     if options.trace && std::env::var_os("RUST_LOG").is_some() {
-        // What the nodes log, with the simulated time.
+        // Print the nodes' logs with simulated timestamps.
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         let log = tracing_subscriber::fmt()
             .with_env_filter(filter)
-            .with_timer(Simulated);
+            .with_timer(SimulatedTimer);
         log.with_writer(std::io::stderr).init();
     }
-    let lived = live(plan, &dir, Trace::new(options.trace)).await;
-    lived.map_err(|broken| broken.context(format!("seed {seed}, {} minutes", options.minutes)))
+    let outcome = run_simulation(plan, &dir, Trace::new(options.trace)).await;
+    outcome.map_err(|broken| broken.context(format!("seed {seed}, {} minutes", options.minutes)))
 }

@@ -1,4 +1,4 @@
-//! Whether the simulation notices what it promises to notice: each deliberate bug in turn, until a day shows it.
+//! Tests the simulation itself: each mutant must make some run fail.
 
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -8,20 +8,21 @@ use meridian_routing::mutants::{ALL, Mutant};
 
 use crate::many::Days;
 
-/// Characters told of what a day shows.
+/// Maximum number of characters printed for a failure.
 const SHOWN_MAX: usize = 300;
 
-/// A deliberate bug by its name.
+/// Parses the name of a mutant.
 ///
 /// # Errors
-/// There is none of that name.
+/// The name is unknown.
 pub fn named(name: &str) -> Result<Mutant, String> {
     let found = ALL.into_iter().find(|mutant| format!("{mutant:?}") == name);
-    found.ok_or_else(|| format!("no such bug; there are {ALL:?}"))
+    found.ok_or_else(|| format!("unknown mutant; use one of {ALL:?}"))
 }
 
-/// Lives through days, from a seed on, until each bug has shown itself, but through so many at most; tells of each how
-/// many it took. A day that fails without the bug as well shows none, and ends everything.
+/// Runs up to `most` seeds per mutant and prints the number needed to catch it.
+///
+/// Aborts if a run also fails without the mutant.
 pub fn hunt(first: u64, most: u64, days: &Days) -> ExitCode {
     let mut unseen = Vec::new();
     let mut table = Vec::new();
@@ -31,14 +32,15 @@ pub fn hunt(first: u64, most: u64, days: &Days) -> ExitCode {
             Some((seed, why)) => {
                 if let Err(why) = days.live(seed) {
                     println!(
-                        "{mutant:?}: day {} fails without it: {why}",
+                        "{mutant:?}: run {} also fails without the mutant: {why}",
                         seed - first + 1
                     );
                     return ExitCode::FAILURE;
                 }
-                // A command may be a whole configuration; `--seed N --mutant NAME` tells all of it.
+                // A failure may quote a whole configuration. `--seed N --mutant NAME` prints it in
+                // full.
                 let why: String = why.chars().take(SHOWN_MAX).collect();
-                println!("{mutant:?}: day {} shows it: {why}", seed - first + 1);
+                println!("{mutant:?}: caught by run {}: {why}", seed - first + 1);
                 table.push(serde_json::json!({
                     "mutant": format!("{mutant:?}"),
                     "days": seed - first + 1,
@@ -46,7 +48,7 @@ pub fn hunt(first: u64, most: u64, days: &Days) -> ExitCode {
                 }));
             }
             None => {
-                println!("{mutant:?}: no day of {most} shows it");
+                println!("{mutant:?}: not caught in {most} runs");
                 unseen.push(format!("{mutant:?}"));
             }
         }
@@ -59,7 +61,7 @@ pub fn hunt(first: u64, most: u64, days: &Days) -> ExitCode {
     }
 }
 
-/// The first day that fails, and why.
+/// Returns the first failing seed and its error.
 fn first_to_fail(first: u64, most: u64, days: &Days) -> Option<(u64, String)> {
     let next = AtomicU64::new(first);
     // Later seeds need not be tried any more.

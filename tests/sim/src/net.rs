@@ -1,5 +1,7 @@
-//! A network in memory: every byte arrives, in order, after a delay that a seed decides, or not before a cut is
-//! mended, or the connection breaks and takes along what was under way. A host that crashes takes its connections along.
+//! An in-memory network that delivers bytes in order after a seeded delay.
+//!
+//! A partition holds data back until it heals. A connection reset or a host crash drops the data in
+//! flight.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -17,133 +19,133 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use crate::relay::{Mixer, relay};
+use crate::message_faults::{MessageFaults, proxy_connection};
 
 /// A machine on the network: a node or a client.
 pub type Host = u64;
 
 /// Hosts below this are nodes.
-pub const CLIENTS: Host = 1_000;
+pub const FIRST_CLIENT_HOST: Host = 1_000;
 /// The port on which nodes listen for each other.
-pub const PEERS: u16 = 7101;
+pub const PEER_PORT: u16 = 7101;
 
-/// Bytes under way in one direction before the writer has to wait.
+/// Bytes buffered in one direction before the writer blocks.
 const WINDOW: usize = 256 << 10;
-/// How long a host waits for an answer to its first packet.
-const CONNECT_WITHIN: Duration = Duration::from_secs(2);
-/// One way within a region, at least and at most.
-const NEAR: (Duration, Duration) = (Duration::from_micros(100), Duration::from_micros(400));
+/// Time limit for establishing a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Minimum and maximum one-way delay within a region.
+const LOCAL_DELAY: (Duration, Duration) = (Duration::from_micros(100), Duration::from_micros(400));
 
-/// The whole network. Clones are the same one.
+/// The simulated network. Clones share it.
 #[derive(Clone)]
-pub struct Net(Arc<Mutex<Wires>>);
+pub struct SimNetwork(Arc<Mutex<SimNetworkState>>);
 
-struct Wires {
+struct SimNetworkState {
     random: ChaCha8Rng,
     listeners: BTreeMap<SocketAddr, (Host, mpsc::UnboundedSender<io::Result<IncomingConnection>>)>,
     regions: BTreeMap<Host, usize>,
-    /// One way between two regions, at least and at most.
+    /// Minimum and maximum one-way delay between two regions.
     delay: BTreeMap<(usize, usize), (Duration, Duration)>,
-    /// So many times as far as they are.
+    /// Multipliers of the delay.
     slower: BTreeMap<(usize, usize), f64>,
     /// Directions in which nothing arrives.
     cut: BTreeSet<(Host, Host)>,
-    mended: Arc<Notify>,
-    /// Counts the lives of each host.
-    lives: BTreeMap<Host, u64>,
-    /// What breaks each connection.
-    ties: Vec<((Host, Host), watch::Sender<bool>)>,
-    /// What mixes up all that nodes say to each other, if anything does.
-    mixer: Option<Mixer>,
+    healed: Arc<Notify>,
+    /// The number of crashes of each host.
+    incarnations: BTreeMap<Host, u64>,
+    /// The reset signal of each connection.
+    resets: Vec<((Host, Host), watch::Sender<bool>)>,
+    /// Injects faults into peer messages, if enabled.
+    message_faults: Option<MessageFaults>,
 }
 
-impl Net {
-    /// A network in which nothing listens.
+impl SimNetwork {
+    /// Creates an empty network.
     pub fn new(seed: u64) -> Self {
-        Self(Arc::new(Mutex::new(Wires {
+        Self(Arc::new(Mutex::new(SimNetworkState {
             random: ChaCha8Rng::seed_from_u64(seed),
             listeners: BTreeMap::new(),
             regions: BTreeMap::new(),
             delay: BTreeMap::new(),
             slower: BTreeMap::new(),
             cut: BTreeSet::new(),
-            mended: Arc::new(Notify::new()),
-            lives: BTreeMap::new(),
-            ties: Vec::new(),
-            mixer: None,
+            healed: Arc::new(Notify::new()),
+            incarnations: BTreeMap::new(),
+            resets: Vec::new(),
+            message_faults: None,
         })))
     }
 
-    /// Sets how far two regions are apart, one way.
-    pub fn distance(&self, a: usize, b: usize, least: Duration, most: Duration) {
-        let mut wires = self.0.lock();
-        wires.delay.insert((a, b), (least, most));
-        wires.delay.insert((b, a), (least, most));
+    /// Sets the one-way delay between two regions.
+    pub fn set_delay(&self, a: usize, b: usize, least: Duration, most: Duration) {
+        let mut state = self.0.lock();
+        state.delay.insert((a, b), (least, most));
+        state.delay.insert((b, a), (least, most));
     }
 
-    /// What is sent between two regions takes so many times as long, until it is mended.
+    /// Multiplies the delay between two regions until the network heals.
     pub fn slow_down(&self, a: usize, b: usize, times: f64) {
-        let mut wires = self.0.lock();
-        wires.slower.insert((a, b), times);
-        wires.slower.insert((b, a), times);
+        let mut state = self.0.lock();
+        state.slower.insert((a, b), times);
+        state.slower.insert((b, a), times);
     }
 
-    /// Has all that nodes say to each other as such, over connections made from now on, mixed up.
-    pub fn mix_up(&self, mixer: Mixer) {
-        self.0.lock().mixer = Some(mixer);
+    /// Enables message faults on new peer connections.
+    pub fn set_message_faults(&self, message_faults: MessageFaults) {
+        self.0.lock().message_faults = Some(message_faults);
     }
 
-    /// The network as a host in a region sees it.
-    pub fn side(&self, host: Host, region: usize) -> Side {
-        let mut wires = self.0.lock();
-        wires.regions.insert(host, region);
-        let life = wires.life(host);
-        Side {
+    /// Places a host in a region and returns its view of the network.
+    pub fn attach_host(&self, host: Host, region: usize) -> HostNetwork {
+        let mut state = self.0.lock();
+        state.regions.insert(host, region);
+        let life = state.incarnation(host);
+        HostNetwork {
             net: self.clone(),
             host,
-            life,
+            incarnation: life,
         }
     }
 
-    /// Nothing that one host sends arrives at the other, until it is mended.
-    pub fn cut(&self, from: Host, to: Host) {
+    /// Blocks traffic in one direction until the network heals.
+    pub fn block_link(&self, from: Host, to: Host) {
         self.0.lock().cut.insert((from, to));
     }
 
-    /// Everything arrives again, what was sent meanwhile too.
-    pub fn mend(&self) {
-        let mut wires = self.0.lock();
-        wires.cut.clear();
-        wires.slower.clear();
-        wires.mended.notify_waiters();
+    /// Removes all partitions and slowdowns. Data that was held back is delivered.
+    pub fn heal(&self) {
+        let mut state = self.0.lock();
+        state.cut.clear();
+        state.slower.clear();
+        state.healed.notify_waiters();
     }
 
-    /// Every connection of a host ends, and nothing listens there.
+    /// Closes all connections and listeners of a host.
     pub fn crash(&self, host: Host) {
-        let mut wires = self.0.lock();
-        wires.listeners.retain(|_, (h, _)| *h != host);
-        *wires.lives.entry(host).or_default() += 1;
-        wires.snap(|a, b| a == host || b == host);
+        let mut state = self.0.lock();
+        state.listeners.retain(|_, (h, _)| *h != host);
+        *state.incarnations.entry(host).or_default() += 1;
+        state.reset_connections(|a, b| a == host || b == host);
     }
 
-    /// Every connection of a host breaks; what was under way never arrives.
-    pub fn snap(&self, host: Host) {
-        self.0.lock().snap(|a, b| a == host || b == host);
+    /// Resets all connections of a host and drops the data in flight.
+    pub fn reset_connections(&self, host: Host) {
+        self.0.lock().reset_connections(|a, b| a == host || b == host);
     }
 
-    fn takes(&self, from: Host, to: Host) -> Duration {
-        self.0.lock().takes(from, to)
+    fn sample_delay(&self, from: Host, to: Host) -> Duration {
+        self.0.lock().sample_delay(from, to)
     }
 
-    /// Returns once what one host sends arrives at the other.
-    async fn passable(&self, from: Host, to: Host) {
+    /// Waits until traffic from one host to the other is not blocked.
+    async fn wait_unblocked(&self, from: Host, to: Host) {
         loop {
             let mended = {
-                let wires = self.0.lock();
-                if !wires.cut.contains(&(from, to)) {
+                let state = self.0.lock();
+                if !state.cut.contains(&(from, to)) {
                     return;
                 }
-                wires.mended.clone()
+                state.healed.clone()
             };
             let waits = mended.notified();
             tokio::pin!(waits);
@@ -155,83 +157,84 @@ impl Net {
         }
     }
 
-    /// What mixes up the calls of one node to another, if anything does, and the network as seen from beside the other.
-    fn beside(&self, from: Host, to: Host) -> Option<(Mixer, Side)> {
-        let (mixer, region) = {
-            let wires = self.0.lock();
-            let mixer = wires.mixer.clone().filter(|_| from < CLIENTS)?;
-            (mixer, wires.region(to))
+    /// Returns the fault injector for calls between two nodes, if enabled, and a proxy host in the
+    /// callee's region.
+    fn fault_proxy(&self, from: Host, to: Host) -> Option<(MessageFaults, HostNetwork)> {
+        let (message_faults, region) = {
+            let state = self.0.lock();
+            let message_faults = state.message_faults.clone().filter(|_| from < FIRST_CLIENT_HOST)?;
+            (message_faults, state.region_of(to))
         };
-        Some((mixer, self.side(Host::MAX - to, region)))
+        Some((message_faults, self.attach_host(Host::MAX - to, region)))
     }
 
     async fn dial(self, from: Host, life: u64, address: SocketAddr) -> io::Result<DuplexStream> {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let there = {
-            let mut wires = self.0.lock();
-            let found = wires.listeners.get(&address).cloned();
-            found.map(|(to, listener)| (to, wires.life(to), listener))
+            let mut state = self.0.lock();
+            let found = state.listeners.get(&address).cloned();
+            found.map(|(to, listener)| (to, state.incarnation(to), listener))
         };
         let Some((to, its_life, listener)) = there else {
             tokio::time::sleep(Duration::from_millis(1)).await;
             return Err(refused());
         };
         let reached = async {
-            self.passable(from, to).await;
-            self.passable(to, from).await;
-            tokio::time::sleep(self.takes(from, to) + self.takes(to, from)).await;
+            self.wait_unblocked(from, to).await;
+            self.wait_unblocked(to, from).await;
+            tokio::time::sleep(self.sample_delay(from, to) + self.sample_delay(to, from)).await;
         };
-        if tokio::time::timeout(CONNECT_WITHIN, reached).await.is_err() {
+        if tokio::time::timeout(CONNECT_TIMEOUT, reached).await.is_err() {
             return Err(io::ErrorKind::TimedOut.into());
         }
         let (near, near_end) = tokio::io::duplex(WINDOW);
         let (far, far_end) = tokio::io::duplex(WINDOW);
         let (tie, broken) = watch::channel(false);
         {
-            let mut wires = self.0.lock();
-            if wires.life(from) != life || wires.life(to) != its_life {
+            let mut state = self.0.lock();
+            if state.incarnation(from) != life || state.incarnation(to) != its_life {
                 return Err(refused());
             }
-            wires.ties.retain(|(_, tie)| !tie.is_closed());
-            wires.ties.push(((from, to), tie));
+            state.resets.retain(|(_, tie)| !tie.is_closed());
+            state.resets.push(((from, to), tie));
         }
-        // A new node calls others as a client does, to be taken in.
-        let as_peers = address.port() == PEERS;
-        match self.beside(from, to).filter(|_| as_peers) {
+        // A joining node uses the client port, which has no message faults.
+        let as_peers = address.port() == PEER_PORT;
+        match self.fault_proxy(from, to).filter(|_| as_peers) {
             Some((mixer, beside)) => {
-                tokio::spawn(relay(mixer, far, beside, address));
+                tokio::spawn(proxy_connection(mixer, far, beside, address));
             }
             None if listener.send(Ok(IncomingConnection::new(far))).is_err() => return Err(refused()),
             None => {}
         }
         let (near_read, near_write) = tokio::io::split(near_end);
         let (far_read, far_write) = tokio::io::split(far_end);
-        let there = carry(self.clone(), (from, to), near_read, far_write);
-        let back = carry(self, (to, from), far_read, near_write);
-        tokio::spawn(until(broken.clone(), there));
-        tokio::spawn(until(broken, back));
+        let there = forward_bytes(self.clone(), (from, to), near_read, far_write);
+        let back = forward_bytes(self, (to, from), far_read, near_write);
+        tokio::spawn(run_until_reset(broken.clone(), there));
+        tokio::spawn(run_until_reset(broken, back));
         Ok(near)
     }
 }
 
-impl Wires {
-    fn life(&mut self, host: Host) -> u64 {
-        *self.lives.entry(host).or_default()
+impl SimNetworkState {
+    fn incarnation(&mut self, host: Host) -> u64 {
+        *self.incarnations.entry(host).or_default()
     }
 
-    fn snap(&mut self, which: impl Fn(Host, Host) -> bool) {
-        for (_, tie) in self.ties.iter().filter(|((a, b), _)| which(*a, *b)) {
+    fn reset_connections(&mut self, which: impl Fn(Host, Host) -> bool) {
+        for (_, tie) in self.resets.iter().filter(|((a, b), _)| which(*a, *b)) {
             tie.send_replace(true);
         }
     }
 
-    fn region(&self, host: Host) -> usize {
+    fn region_of(&self, host: Host) -> usize {
         self.regions.get(&host).copied().unwrap_or(0)
     }
 
-    fn takes(&mut self, from: Host, to: Host) -> Duration {
-        let between = (self.region(from), self.region(to));
-        let (least, most) = self.delay.get(&between).copied().unwrap_or(NEAR);
+    fn sample_delay(&mut self, from: Host, to: Host) -> Duration {
+        let between = (self.region_of(from), self.region_of(to));
+        let (least, most) = self.delay.get(&between).copied().unwrap_or(LOCAL_DELAY);
         let times = self.slower.get(&between).copied().unwrap_or(1.0);
         let spread = (most - least).as_micros() as u64;
         let takes = least + Duration::from_micros(self.random.random_range(0..=spread));
@@ -239,16 +242,17 @@ impl Wires {
     }
 }
 
-/// What is sent in one moment travels as one, as it mostly does: HTTP/2 writes the head of a call, its message and its end one
-/// by one.
-struct Packet {
+/// Bytes written at the same instant, which travel together as they usually do on a real network.
+///
+/// HTTP/2 writes the headers, message and end of a call separately.
+struct SimPacket {
     sent: Instant,
     arrives: Instant,
     bytes: Vec<u8>,
 }
 
-/// Carries until the connection breaks.
-async fn until(mut broken: watch::Receiver<bool>, carrying: impl Future<Output = ()>) {
+/// Runs a transfer until the connection is reset.
+async fn run_until_reset(mut broken: watch::Receiver<bool>, carrying: impl Future<Output = ()>) {
     tokio::select! {
         biased;
         _ = broken.wait_for(|broken| *broken) => {}
@@ -256,26 +260,26 @@ async fn until(mut broken: watch::Receiver<bool>, carrying: impl Future<Output =
     }
 }
 
-/// Carries one direction of a connection.
-async fn carry(
-    net: Net,
+/// Forwards one direction of a connection.
+async fn forward_bytes(
+    net: SimNetwork,
     (from, to): (Host, Host),
     mut read: ReadHalf<DuplexStream>,
     mut write: WriteHalf<DuplexStream>,
 ) {
-    let mut under_way: VecDeque<Packet> = VecDeque::new();
+    let mut in_flight: VecDeque<SimPacket> = VecDeque::new();
     let mut open = true;
     let mut buffer = vec![0; 16 << 10];
     loop {
-        let next = under_way.front().map(|packet| packet.arrives);
+        let next = in_flight.front().map(|packet| packet.arrives);
         if next.is_none() && !open {
             let _ = write.shutdown().await;
             return;
         }
         tokio::select! {
             biased;
-            () = arrives(&net, from, to, next), if next.is_some() => {
-                if let Some(packet) = under_way.pop_front()
+            () = wait_arrival(&net, from, to, next), if next.is_some() => {
+                if let Some(packet) = in_flight.pop_front()
                     && write.write_all(&packet.bytes).await.is_err()
                 {
                     return;
@@ -285,13 +289,13 @@ async fn carry(
                 Ok(0) | Err(_) => open = false,
                 Ok(n) => {
                     let (now, bytes) = (Instant::now(), &buffer[..n]);
-                    match under_way.back_mut().filter(|last| last.sent == now) {
+                    match in_flight.back_mut().filter(|last| last.sent == now) {
                         Some(last) => last.bytes.extend_from_slice(bytes),
                         None => {
-                            let after = under_way.back().map_or(now, |last| last.arrives);
-                            under_way.push_back(Packet {
+                            let after = in_flight.back().map_or(now, |last| last.arrives);
+                            in_flight.push_back(SimPacket {
                                 sent: now,
-                                arrives: after.max(now + net.takes(from, to)),
+                                arrives: after.max(now + net.sample_delay(from, to)),
                                 bytes: bytes.to_vec(),
                             });
                         }
@@ -302,35 +306,35 @@ async fn carry(
     }
 }
 
-async fn arrives(net: &Net, from: Host, to: Host, at: Option<Instant>) {
+async fn wait_arrival(net: &SimNetwork, from: Host, to: Host, at: Option<Instant>) {
     if let Some(at) = at {
         tokio::time::sleep_until(at).await;
     }
-    net.passable(from, to).await;
+    net.wait_unblocked(from, to).await;
 }
 
 /// The network as one host sees it.
 #[derive(Clone)]
-pub struct Side {
-    net: Net,
+pub struct HostNetwork {
+    net: SimNetwork,
     host: Host,
-    /// Which life of the host: what is left of an earlier one reaches nobody.
-    life: u64,
+    /// The host's incarnation. Leftover tasks of an earlier one cannot connect.
+    incarnation: u64,
 }
 
 #[tonic::async_trait]
-impl Network for Side {
+impl Network for HostNetwork {
     fn is_private(&self, _: &str) -> bool {
         true
     }
 
     async fn listen(&self, address: SocketAddr) -> io::Result<(Connections, SocketAddr)> {
         let (send, receive) = mpsc::unbounded_channel();
-        let mut wires = self.net.0.lock();
-        if wires.listeners.contains_key(&address) {
+        let mut state = self.net.0.lock();
+        if state.listeners.contains_key(&address) {
             return Err(io::ErrorKind::AddrInUse.into());
         }
-        wires.listeners.insert(address, (self.host, send));
+        state.listeners.insert(address, (self.host, send));
         let incoming = tokio_stream::wrappers::UnboundedReceiverStream::new(receive);
         Ok((Box::pin(incoming), address))
     }
@@ -343,10 +347,10 @@ impl Network for Side {
                 let authority = uri.authority().map(ToString::to_string);
                 let address = authority.and_then(|a| a.parse::<SocketAddr>().ok());
                 let address = address.ok_or(io::ErrorKind::InvalidInput)?;
-                if side.net.0.lock().life(side.host) != side.life {
+                if side.net.0.lock().incarnation(side.host) != side.incarnation {
                     return Err(io::ErrorKind::NotConnected.into());
                 }
-                let stream = side.net.dial(side.host, side.life, address).await?;
+                let stream = side.net.dial(side.host, side.incarnation, address).await?;
                 Ok::<_, io::Error>(TokioIo::new(stream))
             }
         }))

@@ -1,4 +1,4 @@
-//! What a seed decides, and what came of it.
+//! The plan and the report of a simulation run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,90 +8,92 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-/// What may fail.
+/// A fault that the simulation can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub enum Fault {
-    /// A process is killed: what the operating system has stays.
+pub enum SimFault {
+    /// A process is killed. Writes passed to the operating system survive.
     Killed,
-    /// A machine loses its power: what was not synced stays in part, by chance.
+    /// A node loses power. A random part of its unsynced writes survives.
     LostPower,
-    /// All of them do, at once.
+    /// All nodes lose power at once.
     AllLostPower,
-    /// A node hears the others no more, or they do not hear it, or both.
+    /// A node is isolated in one or both directions.
     CutOff,
-    /// A region is cut off from the others.
+    /// A region is isolated.
     RegionCutOff,
-    /// Two nodes hear each other no more.
+    /// The link between two nodes fails.
     PairCut,
-    /// Every connection of a node breaks; what was under way is lost.
+    /// All connections of a node are reset, and data in flight is lost.
     Snapped,
-    /// Two regions are much further apart.
+    /// The latency between two regions rises sharply.
     SlowWay,
     /// A clock jumps.
     ClockWrong,
     /// A clock goes too fast or too slow.
     ClockDrifts,
-    /// A leader is cut off, and so is the next one as soon as it is elected, while those who voted lose their power for
-    /// a moment; the old one is heard again, and loses its power while it learns what it missed.
+    /// The leader is isolated, then its successor, while the voters briefly lose power. The old
+    /// leader reconnects and loses power while catching up.
     Usurped,
-    /// A disk takes longer for a sync.
+    /// A node's fsync slows down.
     DiskSlow,
-    /// A disk is full, which ends the node.
+    /// A disk is full, which stops the node.
     DiskFull,
-    /// All of them are.
+    /// All disks are full.
     AllDisksFull,
     /// Leadership is moved by hand.
     Transferred,
-    /// Leadership is pinned to a region, or let go.
+    /// Leadership is pinned to a region, or unpinned.
     Pinned,
     /// A snapshot is taken by hand.
     Snapshot,
-    /// A machine is lost for good, and another takes its place in the membership.
+    /// A node is lost permanently and replaced.
     Replaced,
-    /// A node is killed, and a bit of its database, or a file beside it, is damaged before it comes back. Who refuses to
-    /// start on that, or ends on it later, is lost for good.
+    /// A node is killed, and its database or another file is corrupted. It is replaced if it then
+    /// fails to start or exits.
     Damaged,
-    /// All day what nodes say to each other comes late, out of order, and again, or is lost.
+    /// Peer messages are delayed, reordered, duplicated and lost throughout the run.
     MixedUp,
-    /// A node, or by chance all of them with it, dies between two steps of one moment, while it runs or as it starts.
+    /// A node crashes between two disk operations, while running or starting. Sometimes all nodes
+    /// crash with it.
     CutShort,
-    /// An operator has a node or a region drained; some time later they are stopped and started, and take people in again.
+    /// An operator drains a node or region, later restarts it and undoes the drain.
     Drained,
-    /// Who takes the place of a lost machine was invited, and comes in by itself.
+    /// A replacement node joins by invitation.
     Invited,
-    /// A leader is cut off with commands that only it has, and is killed while it learns that others stand in their place.
+    /// A leader is isolated with uncommitted entries and is killed while they are overwritten.
     Overruled,
-    /// One clock is hours or days off, from the first moment on or from any later one, on the leader or another node.
+    /// One node's clock is hours or days off, from the start or from a later time.
     ClockFarOff,
 }
 
-/// What came later is drawn from a chance of its own, so that the plan of a seed stays what it was.
-const LATER: [Fault; 6] = [
-    Fault::MixedUp,
-    Fault::CutShort,
-    Fault::Drained,
-    Fault::Invited,
-    Fault::Overruled,
-    Fault::ClockFarOff,
+/// Faults with their own random streams, so that adding one does not change the plan of a seed.
+const INDEPENDENT_FAULTS: [SimFault; 6] = [
+    SimFault::MixedUp,
+    SimFault::CutShort,
+    SimFault::Drained,
+    SimFault::Invited,
+    SimFault::Overruled,
+    SimFault::ClockFarOff,
 ];
 
-/// What a seed decides.
+/// The parameters of a simulation run.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct SimPlan {
     /// The seed.
     pub seed: u64,
-    /// How long the day is.
-    pub lasts: Duration,
-    /// What may fail; nothing else does.
-    pub faults: BTreeSet<Fault>,
+    /// The simulated length of the run.
+    pub duration: Duration,
+    /// The faults that may be injected.
+    pub faults: BTreeSet<SimFault>,
 }
 
-impl Plan {
-    /// What fails on this day, each as often as it stands there. Not everything fails on every day: faults that happen
-    /// all the time hide what others show.
-    pub fn mix(&self, random: &mut ChaCha8Rng) -> Vec<Fault> {
+impl SimPlan {
+    /// Chooses the faults of this run, each repeated according to its weight.
+    ///
+    /// A run uses only a subset, because constant faults can mask the effects of others.
+    pub fn choose_faults(&self, random: &mut ChaCha8Rng) -> Vec<SimFault> {
         let mut mix = Vec::new();
-        for &fault in self.faults.iter().filter(|fault| !LATER.contains(fault)) {
+        for &fault in self.faults.iter().filter(|fault| !INDEPENDENT_FAULTS.contains(fault)) {
             if random.random_bool(0.6) {
                 let times = random.random_range(1..4);
                 mix.extend(std::iter::repeat_n(fault, times));
@@ -100,8 +102,8 @@ impl Plan {
         mix
     }
 
-    /// Whether a fault of those that are not in the mix is one of this day, and its chance if so.
-    pub fn later(&self, fault: Fault) -> Option<ChaCha8Rng> {
+    /// Returns the random stream of an independent fault, if this run includes it.
+    pub fn fault_rng(&self, fault: SimFault) -> Option<ChaCha8Rng> {
         let mut random = ChaCha8Rng::seed_from_u64(self.seed);
         random.set_stream(1 + fault as u64);
         let comes = random.random_bool(0.5);
@@ -109,33 +111,33 @@ impl Plan {
     }
 }
 
-/// What came of a day.
+/// The results of a simulation run.
 #[derive(Debug, Serialize)]
-pub struct Report {
+pub struct SimReport {
     /// The seed.
     pub seed: u64,
     /// Nodes at the beginning.
     pub nodes: u64,
     /// Simulated seconds.
     pub seconds: u64,
-    /// Chats taken in.
+    /// Admitted chats.
     pub chats: usize,
-    /// Requests of which nobody knows what became.
+    /// Requests with an unknown outcome.
     pub unknown: u64,
-    /// Times an agent was told that a chat is theirs.
+    /// Assignments that agents saw.
     pub accepted: usize,
-    /// What failed, by kind.
+    /// Injected faults, by kind.
     pub faults: BTreeMap<String, u32>,
-    /// Calls between nodes and answers that were lost while their connection stood.
+    /// Peer requests and responses dropped on open connections.
     pub lost: u64,
-    /// Messages between nodes that came again, by what they ask.
+    /// Duplicated peer messages, by method.
     pub again: BTreeMap<String, u64>,
-    /// Commands carried out, by kind.
+    /// Applied commands, by kind.
     pub commands: BTreeMap<&'static str, u64>,
     /// Log index at the end.
     pub index: u64,
     /// Hash of the state, the same on every node.
     pub state: String,
-    /// Hash of everything that was told, in order.
+    /// Hash of the trace.
     pub trace: String,
 }

@@ -1,4 +1,4 @@
-//! A day of the world's visitors on a planet: how long writes take where leadership follows the sun, and where it stays.
+//! Measures write latency over a day of global traffic, with follow-the-sun or fixed leadership.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,74 +20,74 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::transport::Channel;
 
-use crate::cluster::{DAWN_MS, Ground, Machine, settings};
-use crate::net::Net;
+use crate::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
+use crate::net::SimNetwork;
 
 /// Regions by their numbers: ap, eu, us.
 const REGIONS: usize = 3;
 /// The nodes and their regions: two in eu, two in us, one in ap.
-const SEATS: [(u64, usize); 5] = [(1, 1), (2, 1), (3, 2), (4, 2), (5, 0)];
-/// What is sent takes up to so much longer than the geography says, as with its links.
+const PLACEMENTS: [(u64, usize); 5] = [(1, 1), (2, 1), (3, 2), (4, 2), (5, 0)];
+/// The maximum delay relative to the geography's, as on its links.
 const JITTER: f64 = 1.02;
-/// A sync of a disk.
-const SYNC: Duration = Duration::from_millis(1);
-/// The day whose visitors come: 2026-11-24, UTC, a working day; the demo's.
+/// The latency of an fsync.
+const FSYNC_LATENCY: Duration = Duration::from_millis(1);
+/// The simulated date: 2026-11-24 UTC, a working day, as in the demo.
 const DATE_MS: i64 = 1_795_478_400_000;
 const DAY_MS: i64 = 86_400_000;
-/// So often, a second apart, is looked whether something is done.
-const LOOKS: usize = 60;
+/// The maximum number of polls, one second apart.
+const POLLS_MAX: usize = 60;
 
-/// A day as it is to be.
+/// The parameters of a follow-the-sun run.
 #[derive(Clone, Debug)]
-pub struct Plan {
-    /// What decides everything.
+pub struct SunPlan {
+    /// The random seed.
     pub seed: u64,
-    /// Chats that are asked for, each with two writes: one to come, one to leave.
+    /// The number of chats. Each makes two writes: start and leave.
     pub chats: u64,
-    /// How long the day takes. Distances and everything that nodes wait for keep their lengths, so leadership has less
-    /// time to follow in a shorter one.
-    pub lasts: Duration,
+    /// The length of the day. Latencies and timeouts are not scaled, so a shorter day gives
+    /// leadership less time to follow.
+    pub duration: Duration,
     /// The region that leads all day; without it, leadership follows the sun.
-    pub stays: Option<String>,
+    pub fixed_region: Option<String>,
 }
 
-/// How a day was.
+/// The results of a follow-the-sun run.
 #[derive(Clone, Debug, Serialize)]
-pub struct Lived {
+pub struct SunReport {
     /// All writes.
-    pub all: Took,
+    pub all: WriteLatencyStats,
     /// By the hour in which they began.
-    pub hours: Vec<Hour>,
+    pub hours: Vec<HourlyWrites>,
     /// By the region in which they began.
-    pub regions: BTreeMap<String, Took>,
-    /// Where leadership was, from which hour on.
+    pub regions: BTreeMap<String, WriteLatencyStats>,
+    /// The hour and new region of each leadership change.
     pub led: Vec<(f64, String)>,
 }
 
 /// An hour of the day.
 #[derive(Clone, Debug, Serialize)]
-pub struct Hour {
+pub struct HourlyWrites {
     /// All its writes.
-    pub all: Took,
-    /// How many began in each region.
+    pub all: WriteLatencyStats,
+    /// The number of writes from each region.
     pub from: BTreeMap<String, usize>,
 }
 
-/// How long some writes took, as their clients felt it.
+/// Write latency as measured by clients.
 #[derive(Clone, Debug, Serialize)]
-pub struct Took {
-    /// How many.
+pub struct WriteLatencyStats {
+    /// The number of writes.
     pub writes: usize,
-    /// On average, in ms.
+    /// The mean, in ms.
     pub mean_ms: f64,
-    /// Half of them no longer.
+    /// The median, in ms.
     pub p50_ms: f64,
-    /// Ninety-nine in a hundred no longer.
+    /// The 99th percentile, in ms.
     pub p99_ms: f64,
 }
 
-impl Took {
-    fn of<'a>(writes: impl Iterator<Item = &'a Write>) -> Self {
+impl WriteLatencyStats {
+    fn from_samples<'a>(writes: impl Iterator<Item = &'a WriteSample>) -> Self {
         let mut took: Vec<f64> = writes.map(|w| w.took.as_secs_f64() * 1_000.0).collect();
         took.sort_unstable_by(f64::total_cmp);
         let no_longer = |percent: usize| {
@@ -103,18 +103,18 @@ impl Took {
     }
 }
 
-struct Write {
+struct WriteSample {
     hour: usize,
     region: usize,
     took: Duration,
 }
 
-/// Lives through a day in which nothing fails.
+/// Simulates a day without faults.
 ///
 /// # Errors
-/// A write fails, or leadership does not stay where it is to stay.
-pub async fn live(plan: Plan, dir: PathBuf) -> anyhow::Result<Lived> {
-    let planet = Planet::start(&plan, dir).await?;
+/// A write fails, or fixed leadership moves.
+pub async fn simulate_day(plan: SunPlan, dir: PathBuf) -> anyhow::Result<SunReport> {
+    let cluster = SunCluster::start(&plan, dir).await?;
     let world = World::load()?;
     let arrivals = Arrivals::new(&world, Parameters::day(plan.seed, DATE_MS, plan.chats))?;
     let begins = Instant::now();
@@ -122,20 +122,20 @@ pub async fn live(plan: Plan, dir: PathBuf) -> anyhow::Result<Lived> {
     let (mut visitors, mut writes) = (JoinSet::new(), Vec::new());
     for (number, arrival) in arrivals.enumerate() {
         let part = (arrival.at_ms - DATE_MS) as f64 / DAY_MS as f64;
-        sleep_until(begins + plan.lasts.mul_f64(part)).await;
+        sleep_until(begins + plan.duration.mul_f64(part)).await;
         let region = region_number(arrival.region.as_str())?;
-        let ways = &planet.ways[region];
-        let way = ways[number % ways.len()].clone();
+        let channels = &cluster.channels[region];
+        let way = channels[number % channels.len()].clone();
         let hour = (part * 24.0) as usize;
         visitors.spawn(async move {
-            let both = visit(way, number).await?;
-            anyhow::Ok(both.map(|took| Write { hour, region, took }))
+            let both = start_and_leave(way, number).await?;
+            anyhow::Ok(both.map(|took| WriteSample { hour, region, took }))
         });
         while let Some(visited) = visitors.try_join_next() {
             writes.extend(visited??);
         }
-        // While leadership is handed over nobody leads.
-        if let Some(leads) = planet.leads()
+        // There is no leader during a transfer.
+        if let Some(leads) = cluster.leader_region()
             && led.last().is_none_or(|(_, region)| *region != leads)
         {
             led.push((part * 24.0, leads));
@@ -144,24 +144,24 @@ pub async fn live(plan: Plan, dir: PathBuf) -> anyhow::Result<Lived> {
     while let Some(visited) = visitors.join_next().await {
         writes.extend(visited??);
     }
-    if let Some(stays) = &plan.stays {
+    if let Some(stays) = &plan.fixed_region {
         let stayed = led.iter().all(|(_, region)| region == stays);
         ensure!(stayed, "leadership did not stay in {stays}: {led:?}");
     }
-    let of = |chosen: &dyn Fn(&&Write) -> bool| Took::of(writes.iter().filter(chosen));
+    let of = |chosen: &dyn Fn(&&WriteSample) -> bool| WriteLatencyStats::from_samples(writes.iter().filter(chosen));
     let from = |hour: usize, region: usize| {
         let there = writes.iter();
         there
             .filter(|w| w.hour == hour && w.region == region)
             .count()
     };
-    let hour = |hour: usize| Hour {
+    let hour = |hour: usize| HourlyWrites {
         all: of(&|w| w.hour == hour),
         from: (0..REGIONS)
             .map(|region| (region_name(region), from(hour, region)))
             .collect(),
     };
-    Ok(Lived {
+    Ok(SunReport {
         all: of(&|_| true),
         hours: (0..24).map(hour).collect(),
         regions: (0..REGIONS)
@@ -171,25 +171,25 @@ pub async fn live(plan: Plan, dir: PathBuf) -> anyhow::Result<Lived> {
     })
 }
 
-/// Somebody asks for a chat and leaves again: how long both took.
-async fn visit(way: Channel, number: usize) -> anyhow::Result<[Duration; 2]> {
+/// Starts and leaves a chat. Returns both latencies.
+async fn start_and_leave(way: Channel, number: usize) -> anyhow::Result<[Duration; 2]> {
     let mut client = VisitorServiceClient::new(way);
     let began = Instant::now();
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         request_id: format!("come {number}"),
         visitor_id: format!("come {number}"),
         queue_id: "q".to_owned(),
         languages: vec!["en".to_owned()],
         ..Default::default()
     };
-    let started = client.start_chat(ask).await.context("to come")?;
+    let started = client.start_chat(request).await.context("starting a chat")?;
     let came = began.elapsed();
     let began = Instant::now();
-    let ask = LeaveChatRequest {
+    let request = LeaveChatRequest {
         request_id: format!("go {number}"),
         chat_id: started.into_inner().chat.context("no chat")?.chat_id,
     };
-    client.leave_chat(ask).await.context("to leave")?;
+    client.leave_chat(request).await.context("leaving a chat")?;
     Ok([came, began.elapsed()])
 }
 
@@ -198,37 +198,37 @@ fn region_number(name: &str) -> anyhow::Result<usize> {
     number.with_context(|| format!("there is no region {name}"))
 }
 
-/// The nodes, and the ways to them.
-struct Planet {
-    machines: Vec<Machine>,
-    /// By region, one to each node that stands there.
-    ways: Vec<Vec<Channel>>,
+/// The nodes and their client channels.
+struct SunCluster {
+    machines: Vec<SimNode>,
+    /// One channel per node, grouped by region.
+    channels: Vec<Vec<Channel>>,
 }
 
-impl Planet {
-    async fn start(plan: &Plan, dir: PathBuf) -> anyhow::Result<Self> {
-        let net = Net::new(plan.seed);
+impl SunCluster {
+    async fn start(plan: &SunPlan, dir: PathBuf) -> anyhow::Result<Self> {
+        let net = SimNetwork::new(plan.seed);
         let geography = Geography::default();
         let mut farthest = Duration::ZERO;
         for a in 0..REGIONS {
             for b in 0..=a {
                 let there_and_back = geography.round_trip(&region_name(a), &region_name(b))?;
                 let way = there_and_back / 2;
-                net.distance(a, b, way, way.mul_f64(JITTER));
+                net.set_delay(a, b, way, way.mul_f64(JITTER));
                 farthest = farthest.max(there_and_back.mul_f64(JITTER));
             }
         }
-        let dawn = Instant::now();
-        let follows = plan.stays.is_none();
-        let usual = settings();
-        let ground = Ground {
+        let origin = Instant::now();
+        let follows = plan.fixed_region.is_none();
+        let usual = sim_settings();
+        let environment = SimEnvironment {
             net: net.clone(),
-            day: Day {
-                dawn,
-                dawn_ms: DAWN_MS,
-                begins: dawn,
-                lasts: plan.lasts,
-                ends: dawn + plan.lasts,
+            calendar: Day {
+                dawn: origin,
+                dawn_ms: ORIGIN_MS,
+                begins: origin,
+                lasts: plan.duration,
+                ends: origin + plan.duration,
             },
             dir,
             settings: NodeSettings {
@@ -238,20 +238,20 @@ impl Planet {
                 } else {
                     LeadershipMode::Stay
                 },
-                // As rarely as nodes take them in life.
+                // As rare as in production.
                 snapshot_every: 50_000,
                 past_mib: 0,
                 ..usual
             },
-            ledger: None,
+            checker: None,
         };
         let mut machines = Vec::new();
-        for seat in SEATS {
-            let mut machine = Machine::new(&ground, seat, plan.seed, SYNC);
+        for seat in PLACEMENTS {
+            let mut machine = SimNode::new(&environment, seat, plan.seed, FSYNC_LATENCY);
             machine.start().await.context("a node starts")?;
             machines.push(machine);
         }
-        form(&net, machines.iter().map(Machine::member).collect()).await?;
+        form(&net, machines.iter().map(SimNode::member).collect()).await?;
         let way = |(node, region): (u64, usize)| {
             let there = Person {
                 number: node,
@@ -259,67 +259,67 @@ impl Planet {
             };
             net.channel(there, node)
         };
-        let ways = |region| {
-            SEATS
+        let channels = |region| {
+            PLACEMENTS
                 .into_iter()
                 .filter(move |seat| seat.1 == region)
                 .map(way)
         };
-        let planet = Self {
+        let cluster = Self {
             machines,
-            ways: (0..REGIONS).map(|region| ways(region).collect()).collect(),
+            channels: (0..REGIONS).map(|region| channels(region).collect()).collect(),
         };
-        planet
-            .until("the feature level is in force", async || {
-                planet.machines.iter().all(Machine::has_newest_level)
+        cluster
+            .wait_until("the feature level is in force", async || {
+                cluster.machines.iter().all(SimNode::has_newest_level)
             })
             .await?;
-        let mut admin = AdminServiceClient::new(net.channel(OPERATOR, SEATS[0].0));
-        admin.apply(world()).await.context("a queue")?;
-        if let Some(stays) = &plan.stays {
+        let mut admin = AdminServiceClient::new(net.channel(OPERATOR, PLACEMENTS[0].0));
+        admin.apply(minimal_configuration()).await.context("a queue")?;
+        if let Some(stays) = &plan.fixed_region {
             let region = region_number(stays)?;
-            let seat = SEATS.iter().find(|seat| seat.1 == region);
-            let node_id = seat.context("nobody stands there")?.0;
-            planet
-                .until("it leads", async || {
-                    // Refused while others do not know yet how far it has come.
+            let seat = PLACEMENTS.iter().find(|seat| seat.1 == region);
+            let node_id = seat.context("the region has no node")?.0;
+            cluster
+                .wait_until("the region leads", async || {
+                    // The transfer is rejected until the target's log position is known.
                     let mut admin = admin.clone();
                     let asked = admin.transfer_leader(TransferLeaderRequest { node_id });
-                    asked.await.is_ok() && planet.leads().as_ref() == Some(stays)
+                    asked.await.is_ok() && cluster.leader_region().as_ref() == Some(stays)
                 })
                 .await?;
         }
-        Ok(planet)
+        Ok(cluster)
     }
 
-    /// The region that leads.
-    fn leads(&self) -> Option<String> {
+    /// Returns the leader's region.
+    fn leader_region(&self) -> Option<String> {
         let leaders = self.machines.iter();
-        let leaders = leaders.filter_map(|m| Some((m.leads()?, m.region)));
+        let leaders = leaders.filter_map(|m| Some((m.leader_term()?, m.region)));
         leaders.max().map(|(_, region)| region_name(region))
     }
 
-    /// Waits, looking now and then: these are seconds of a clock that jumps.
-    async fn until(&self, what: &str, ask: impl AsyncFn() -> bool) -> anyhow::Result<()> {
-        for _ in 0..LOOKS {
-            if ask().await {
+    /// Polls a condition once per simulated second.
+    async fn wait_until(&self, what: &str, condition: impl AsyncFn() -> bool) -> anyhow::Result<()> {
+        for _ in 0..POLLS_MAX {
+            if condition().await {
                 return Ok(());
             }
             sleep(Duration::from_secs(1)).await;
         }
-        bail!("in vain: {what}")
+        bail!("timed out waiting until {what}")
     }
 }
 
-/// One queue, at which nobody works.
-fn world() -> ApplyRequest {
+/// Returns a configuration with one queue and no agents.
+fn minimal_configuration() -> ApplyRequest {
     let region = |n| Region {
         id: region_name(n),
         zone: "Etc/UTC".to_owned(),
         schedule: "none".to_owned(),
         ..Default::default()
     };
-    // Nobody works by it, as there is nobody; a region must name one.
+    // Unused, but every region needs a schedule.
     let schedule = Schedule {
         id: "none".to_owned(),
         spans: vec![UtcSpan {

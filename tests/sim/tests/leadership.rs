@@ -1,5 +1,5 @@
-//! Leadership follows the sun, on real nodes over a simulated planet: to where writes begin, not to and fro, and to where
-//! an operator pins it. Minutes pass in seconds, since the clock jumps.
+//! Tests leader placement on a simulated network: it follows the writes, does not flap, and
+//! respects a pin.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,87 +16,88 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::feature_level;
-use meridian_sim::cluster::{DAWN_MS, Ground, Machine, settings};
-use meridian_sim::net::Net;
+use meridian_sim::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
+use meridian_sim::net::SimNetwork;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-/// A region, and the number of the node that stands in it.
-type Region = (usize, u64);
-const AP: Region = (0, 3);
-const EU: Region = (1, 1);
-const US: Region = (2, 2);
+/// A region and the id of its node.
+type RegionNode = (usize, u64);
+const AP: RegionNode = (0, 3);
+const EU: RegionNode = (1, 1);
+const US: RegionNode = (2, 2);
 
-/// Between two looks at who leads.
-const LOOK: Duration = Duration::from_millis(200);
+/// Interval between checks of the leader.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-struct Planet {
-    net: Net,
-    day: Day,
-    machines: Vec<Machine>,
-    /// Where the next visitors come from, by turns.
-    come_from: Arc<Mutex<Vec<Region>>>,
-    /// How long visitors waited for an answer, since it was last asked for.
+struct ThreeRegionCluster {
+    net: SimNetwork,
+    calendar: Day,
+    machines: Vec<SimNode>,
+    /// The regions of new visitors, used in rotation.
+    visitor_regions: Arc<Mutex<Vec<RegionNode>>>,
+    /// Response times since they were last taken.
     waits: Arc<Mutex<Vec<Duration>>>,
     _dir: tempfile::TempDir,
 }
 
-impl Planet {
-    /// A node in each region of a planet, or all of them in one room; their disks take so long for a sync.
-    async fn quiet(told: NodeSettings, sync_takes: Duration) -> Self {
-        let net = Net::new(1);
-        let near = told.round_trip_ms == 0;
+impl ThreeRegionCluster {
+    /// Starts one node per region, without traffic. A round trip of 0 in the settings removes the
+    /// latency.
+    async fn start_idle(node_settings: NodeSettings, fsync_latency: Duration) -> Self {
+        let net = SimNetwork::new(1);
+        let near = node_settings.round_trip_ms == 0;
         for (a, b, ms) in [(EU, US, 40), (US, AP, 75), (EU, AP, 100)] {
             let way = Duration::from_millis(if near { 0 } else { ms });
-            net.distance(a.0, b.0, way, way.mul_f64(1.02));
+            net.set_delay(a.0, b.0, way, way.mul_f64(1.02));
         }
         let dir = tempfile::tempdir().expect("a directory");
-        let dawn = Instant::now();
+        let origin = Instant::now();
         let lasts = Duration::from_secs(24 * 3_600);
         let day = Day {
-            dawn,
-            dawn_ms: DAWN_MS,
-            begins: dawn,
+            dawn: origin,
+            dawn_ms: ORIGIN_MS,
+            begins: origin,
             lasts,
-            ends: dawn + lasts,
+            ends: origin + lasts,
         };
-        let ground = Ground {
+        let environment = SimEnvironment {
             net: net.clone(),
-            day,
+            calendar: day,
             dir: dir.path().to_owned(),
-            settings: told,
-            ledger: Some(Arc::new(Ledger::new(Trace::new(false)))),
+            settings: node_settings,
+            checker: Some(Arc::new(Ledger::new(Trace::new(false)))),
         };
         let mut machines = Vec::new();
         for (region, id) in [EU, US, AP] {
-            let mut machine = Machine::new(&ground, (id, region), id, sync_takes);
+            let mut machine = SimNode::new(&environment, (id, region), id, fsync_latency);
             machine.start().await.expect("a node starts");
             machines.push(machine);
         }
-        let members = machines.iter().map(Machine::member).collect();
+        let members = machines.iter().map(SimNode::member).collect();
         form(&net, members).await.expect("a cluster");
         Self {
             net,
-            day,
+            calendar: day,
             machines,
-            come_from: Arc::new(Mutex::new(vec![EU])),
+            visitor_regions: Arc::new(Mutex::new(vec![EU])),
             waits: Arc::default(),
             _dir: dir,
         }
     }
 
-    /// The same on fast disks, and visitors who come twice a second and go again at once.
+    /// Starts a cluster with fast disks. Two visitors per second arrive and leave at once.
     async fn start() -> Self {
-        let told = NodeSettings {
+        let node_settings = NodeSettings {
             slowest_sync_ms: 30,
-            ..settings()
+            ..sim_settings()
         };
-        let planet = Self::quiet(told, Duration::from_millis(1)).await;
-        planet
-            .until("the feature level is in force", 30, async || {
-                let status = planet
+        let cluster = Self::start_idle(node_settings, Duration::from_millis(1)).await;
+        cluster
+            .wait_until("the feature level is in force", 30, async || {
+                let status = cluster
                     .admin(EU)
                     .cluster_status(ClusterStatusRequest {})
                     .await;
@@ -105,255 +106,256 @@ impl Planet {
             .await;
         let world = ApplyRequest {
             request_id: "world".to_owned(),
-            put: Some(configuration(&planet.day, AGENTS, false)),
+            put: Some(configuration(&cluster.calendar, AGENTS, false)),
             ..Default::default()
         };
-        planet.admin(EU).apply(world).await.expect("a world");
-        tokio::spawn(visitors(
-            planet.net.clone(),
-            planet.come_from.clone(),
-            planet.waits.clone(),
+        cluster.admin(EU).apply(world).await.expect("the configuration is applied");
+        tokio::spawn(run_visitors(
+            cluster.net.clone(),
+            cluster.visitor_regions.clone(),
+            cluster.waits.clone(),
         ));
-        planet
+        cluster
     }
 
-    fn admin(&self, at: Region) -> AdminServiceClient<Channel> {
+    fn admin(&self, at: RegionNode) -> AdminServiceClient<Channel> {
         AdminServiceClient::new(self.net.channel(OPERATOR, at.1))
     }
 
-    fn machine(&mut self, id: u64) -> &mut Machine {
+    fn machine(&mut self, id: u64) -> &mut SimNode {
         let mut machines = self.machines.iter_mut();
         machines
             .find(|m| m.id == id)
             .expect("a node of that number")
     }
 
-    fn come_from(&self, regions: &[Region]) {
-        *self.come_from.lock() = regions.to_vec();
+    fn set_visitor_regions(&self, regions: &[RegionNode]) {
+        *self.visitor_regions.lock() = regions.to_vec();
     }
 
     fn leader(&self) -> Option<(u64, u64)> {
         self.machines
             .iter()
-            .filter_map(|m| Some((m.leads()?, m.id)))
+            .filter_map(|m| Some((m.leader_term()?, m.id)))
             .max()
     }
 
-    /// Waits until a region leads; how many seconds that took.
-    async fn leads(&self, region: Region, within: u64) -> u64 {
+    /// Waits until a region leads. Returns the elapsed seconds.
+    async fn wait_leader_in(&self, region: RegionNode, within: u64) -> u64 {
         let began = Instant::now();
         let what = format!("region {} leads", region_name(region.0));
         let leads = async || self.leader().is_some_and(|(_, id)| id == region.1);
-        self.until(&what, within, leads).await;
+        self.wait_until(&what, within, leads).await;
         began.elapsed().as_secs()
     }
 
-    /// Waits, looking now and then: these are seconds of a clock that jumps.
-    async fn until(&self, what: &str, within: u64, ask: impl AsyncFn() -> bool) {
+    /// Polls a condition for at most `within` simulated seconds.
+    async fn wait_until(&self, what: &str, within: u64, condition: impl AsyncFn() -> bool) {
         let asked = async {
-            while !ask().await {
-                sleep(LOOK).await;
+            while !condition().await {
+                sleep(POLL_INTERVAL).await;
             }
         };
         let asked = timeout(Duration::from_secs(within), asked).await;
         assert!(
             asked.is_ok(),
-            "{within} s in vain: {what}; it is {:?}",
+            "timed out after {within} s waiting until {what}; the leader is {:?}",
             self.leader()
         );
     }
 
-    /// Lets so many seconds pass, in which leadership does not move.
-    async fn rests(&self, seconds: u64) {
+    /// Asserts that the leader does not change for this many seconds.
+    async fn assert_stable_for(&self, seconds: u64) {
         let before = self.leader();
         sleep(Duration::from_secs(seconds)).await;
         assert_eq!(self.leader(), before);
     }
 
-    fn slowest(&self) -> Duration {
+    fn take_max_latency(&self) -> Duration {
         let waits = std::mem::take(&mut *self.waits.lock());
         waits.into_iter().max().unwrap_or_default()
     }
 
-    async fn pin(&self, at: Region, region: Option<&str>) -> Result<Leadership, Status> {
-        let ask = PinLeaderRequest {
+    async fn pin(&self, at: RegionNode, region: Option<&str>) -> Result<Leadership, Status> {
+        let request = PinLeaderRequest {
             request_id: format!("{region:?} {:?}", Instant::now()),
             actor: "ann".to_owned(),
             region_id: region.unwrap_or_default().to_owned(),
             unpin: region.is_none(),
         };
-        let pinned = self.admin(at).pin_leader(ask).await?.into_inner();
-        Ok(pinned.leadership.expect("what there is now"))
+        let pinned = self.admin(at).pin_leader(request).await?.into_inner();
+        Ok(pinned.leadership.expect("the leadership status"))
     }
 
-    async fn leadership(&self, at: Region) -> Leadership {
-        let ask = GetLeadershipRequest {};
-        let told = self.admin(at).get_leadership(ask).await;
-        told.expect("it is told")
+    async fn leadership(&self, at: RegionNode) -> Leadership {
+        let request = GetLeadershipRequest {};
+        let response = self.admin(at).get_leadership(request).await;
+        response.expect("a response")
             .into_inner()
             .leadership
-            .expect("it")
+            .expect("the leadership status")
     }
 }
 
-/// Everybody who was let in is known when they leave again: nothing that was acknowledged is lost on the way.
-async fn visitors(net: Net, come_from: Arc<Mutex<Vec<Region>>>, waits: Arc<Mutex<Vec<Duration>>>) {
+/// Starts and leaves chats forever. Leaving succeeds only if the acknowledged chat was not lost.
+async fn run_visitors(net: SimNetwork, come_from: Arc<Mutex<Vec<RegionNode>>>, waits: Arc<Mutex<Vec<Duration>>>) {
     let person = |region: usize| Person {
         number: region as u64,
         region,
     };
-    let ways = [EU, US, AP].map(|(region, node)| (node, net.channel(person(region), node)));
-    let ways = BTreeMap::from(ways);
+    let channels = [EU, US, AP].map(|(region, node)| (node, net.channel(person(region), node)));
+    let channels = BTreeMap::from(channels);
     for number in 0_usize.. {
         let from = come_from.lock().clone();
         let (_, node) = from[number % from.len()];
-        let way = ways[&node].clone();
+        let way = channels[&node].clone();
         let waits = waits.clone();
         tokio::spawn(async move {
             let mut client = VisitorServiceClient::new(way);
             let began = Instant::now();
-            let ask = StartChatRequest {
+            let request = StartChatRequest {
                 request_id: format!("come {number}"),
                 visitor_id: format!("come {number}"),
                 queue_id: "q".to_owned(),
                 languages: vec!["en".to_owned()],
                 ..Default::default()
             };
-            let started = client.start_chat(ask).await.expect("taken in");
+            let started = client.start_chat(request).await.expect("admitted");
             let took = began.elapsed();
             waits.lock().push(took);
             let chat = started.into_inner().chat.expect("a chat");
-            let ask = LeaveChatRequest {
+            let request = LeaveChatRequest {
                 request_id: format!("go {number}"),
                 chat_id: chat.chat_id,
             };
-            client.leave_chat(ask).await.expect("known");
+            client.leave_chat(request).await.expect("known");
         });
         sleep(Duration::from_millis(500)).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_goes_where_writes_begin_and_does_not_go_to_and_fro() {
-    let planet = Planet::start().await;
-    planet.leads(EU, 240).await;
-    planet.rests(120).await;
-    planet.slowest();
-    let told = planet.leadership(AP).await;
-    assert!(told.follows_sun && told.pin.is_none(), "{told:?}");
-    assert_eq!((told.leader_id, told.region_id.as_str()), (EU.1, "eu"));
-    assert!(told.led_ms >= Some(120_000), "{told:?}");
-    let writes = |told: &Leadership, of: Region| {
-        let mut members = told.members.iter();
+async fn leadership_follows_writes_without_flapping() {
+    let cluster = ThreeRegionCluster::start().await;
+    cluster.wait_leader_in(EU, 240).await;
+    cluster.assert_stable_for(120).await;
+    cluster.take_max_latency();
+    let response = cluster.leadership(AP).await;
+    assert!(response.follows_sun && response.pin.is_none(), "{response:?}");
+    assert_eq!((response.leader_id, response.region_id.as_str()), (EU.1, "eu"));
+    assert!(response.led_ms >= Some(120_000), "{response:?}");
+    let writes = |response: &Leadership, of: RegionNode| {
+        let mut members = response.members.iter();
         members.find(|m| m.node_id == of.1).map_or(0, |m| m.writes)
     };
-    assert!(writes(&told, EU) * 10 > told.writes * 9, "{told:?}");
-    // A write in eu takes the way to us and back alone.
-    let us = told.members.iter().find(|m| m.node_id == EU.1);
+    assert!(writes(&response, EU) * 10 > response.writes * 9, "{response:?}");
+    // A write in eu takes only one round trip to us.
+    let us = response.members.iter().find(|m| m.node_id == EU.1);
     let ms = us.and_then(|m| m.write_us).expect("known") / 1_000;
-    assert!((80..95).contains(&ms), "{told:?}");
+    assert!((80..95).contains(&ms), "{response:?}");
 
-    // A burst from elsewhere is not the sun.
-    planet.come_from(&[US]);
+    // A short burst from another region does not move leadership.
+    cluster.set_visitor_regions(&[US]);
     sleep(Duration::from_secs(15)).await;
-    planet.come_from(&[EU]);
-    planet.rests(120).await;
+    cluster.set_visitor_regions(&[EU]);
+    cluster.assert_stable_for(120).await;
 
     for region in [US, AP] {
-        planet.slowest();
-        planet.come_from(&[region]);
-        let took = planet.leads(region, 300).await;
-        planet.rests(5).await;
-        let slowest = planet.slowest();
-        // Three ways there and back without writes at most, and the way to the leader and to a majority.
+        cluster.take_max_latency();
+        cluster.set_visitor_regions(&[region]);
+        let took = cluster.wait_leader_in(region, 300).await;
+        cluster.assert_stable_for(5).await;
+        let slowest = cluster.take_max_latency();
+        // The transfer blocks writes for at most three round trips, on top of forwarding and
+        // replication.
         println!(
-            "{} leads after {took} s, and nobody waited longer than {slowest:?}",
+            "{} leads after {took} s; maximum latency {slowest:?}",
             region_name(region.0)
         );
         assert!(took >= 30, "{took} s");
         assert!(slowest < Duration::from_secs(1), "{slowest:?}");
-        planet.rests(60).await;
+        cluster.assert_stable_for(60).await;
     }
 
-    // Half of them from each: us is nearer to a majority, and between us and eu there is nothing to choose.
-    planet.come_from(&[AP, US]);
-    planet.leads(US, 300).await;
-    planet.come_from(&[EU, US]);
-    planet.rests(240).await;
+    // With an even split, us beats ap because it is closer to a majority. It ties with eu.
+    cluster.set_visitor_regions(&[AP, US]);
+    cluster.wait_leader_in(US, 300).await;
+    cluster.set_visitor_regions(&[EU, US]);
+    cluster.assert_stable_for(240).await;
 }
 
-/// The first campaign wins. Once it was refused at the very end of the lease, and the next ones took each other's votes.
+/// Regression test: a campaign rejected at the very end of the lease led to split votes.
 #[tokio::test(start_paused = true)]
 async fn the_first_campaign_wins_however_slow_the_disks() {
-    let planet = settings().round_trip_ms;
+    let planet = sim_settings().round_trip_ms;
     let slow = [1, 100, 200, 300, 400, 450, 490].map(|ms| (planet, 500, ms));
-    // In one room, and slower than the nodes are told, as on a busy machine.
+    // No network latency, and disks slower than configured, as on a busy machine.
     let busy = [1, 40, 60, 80, 100].map(|ms| (0, 50, ms));
     for (round_trip_ms, slowest_sync_ms, ms) in slow.into_iter().chain(busy) {
         let timing = Timing::derive(round_trip_ms, slowest_sync_ms).expect("it may be so slow");
-        let told = NodeSettings {
+        let node_settings = NodeSettings {
             round_trip_ms,
             slowest_sync_ms,
-            ..settings()
+            ..sim_settings()
         };
-        let mut planet = Planet::quiet(told, Duration::from_millis(ms)).await;
-        planet
-            .until("one leads", 30, async || planet.leader().is_some())
+        let mut cluster = ThreeRegionCluster::start_idle(node_settings, Duration::from_millis(ms)).await;
+        cluster
+            .wait_until("one leads", 30, async || cluster.leader().is_some())
             .await;
-        let (_, old) = planet.leader().expect("one leads");
-        planet.machine(old).lose_power(0);
+        let (_, old) = cluster.leader().expect("one leads");
+        cluster.machine(old).lose_power(0);
         let began = Instant::now();
         let what = format!("another leads, on disks that take {ms} ms of {slowest_sync_ms}");
-        planet
-            .until(&what, 30, async || planet.leader().is_some())
+        cluster
+            .wait_until(&what, 30, async || cluster.leader().is_some())
             .await;
         // The voters can talk, so none waits for a random time.
         let slower = Duration::from_millis(ms.saturating_sub(slowest_sync_ms)) * 4;
-        let within = timing.failover_bound() - timing.election_max() + slower + LOOK;
+        let within = timing.failover_bound() - timing.election_max() + slower + POLL_INTERVAL;
         assert!(began.elapsed() <= within, "{what}: {:?}", began.elapsed());
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_stays_where_it_is_pinned_and_comes_back_there() {
-    let mut planet = Planet::start().await;
-    planet.leads(EU, 240).await;
+async fn leadership_returns_to_the_pinned_region() {
+    let mut cluster = ThreeRegionCluster::start().await;
+    cluster.wait_leader_in(EU, 240).await;
     for (region, says) in [("mars", "no node"), ("", "is empty")] {
-        let refused = planet.pin(US, Some(region)).await.expect_err("refused");
+        let refused = cluster.pin(US, Some(region)).await.expect_err("refused");
         assert_eq!(refused.code(), Code::InvalidArgument);
         let text = refused.message();
         assert!(text.contains("region_id") && text.contains(says), "{text}");
         assert!(text.contains("ap, eu, us"), "{text}");
     }
-    let pinned = planet.pin(US, Some("ap")).await.expect("pinned");
+    let pinned = cluster.pin(US, Some("ap")).await.expect("pinned");
     let pin = pinned.pin.expect("a pin");
     assert_eq!(
         (pin.region_id.as_str(), pin.by.as_str()),
         ("ap", "operator:ann")
     );
-    planet.leads(AP, 30).await;
+    cluster.wait_leader_in(AP, 30).await;
     // Writes come from eu all the time.
-    planet.rests(150).await;
+    cluster.assert_stable_for(150).await;
     let to_us = TransferLeaderRequest { node_id: US.1 };
-    let refused = planet.admin(EU).transfer_leader(to_us).await;
+    let refused = cluster.admin(EU).transfer_leader(to_us).await;
     let refused = refused.expect_err("it would come back at once");
     assert!(refused.message().contains("pinned to 'ap'"), "{refused:?}");
 
-    // Its only node is lost: somebody else leads meanwhile.
-    planet.machine(AP.1).lose_power(0);
-    planet
-        .until("another leads", 30, async || {
-            planet.leader().is_some_and(|(_, id)| id != AP.1)
+    // While the region's only node is down, another node leads.
+    cluster.machine(AP.1).lose_power(0);
+    cluster
+        .wait_until("another leads", 30, async || {
+            cluster.leader().is_some_and(|(_, id)| id != AP.1)
         })
         .await;
-    planet.rests(100).await;
-    planet.machine(AP.1).start().await.expect("it comes back");
-    planet.leads(AP, 60).await;
-    assert_eq!(planet.leadership(US).await.pin, Some(pin));
+    cluster.assert_stable_for(100).await;
+    cluster.machine(AP.1).start().await.expect("it comes back");
+    cluster.wait_leader_in(AP, 60).await;
+    assert_eq!(cluster.leadership(US).await.pin, Some(pin));
 
-    // Let go, it follows the sun again.
-    planet.pin(EU, None).await.expect("let go");
-    assert_eq!(planet.leadership(US).await.pin, None);
-    planet.leads(EU, 240).await;
-    planet.rests(60).await;
+    // Once unpinned, leadership follows the sun again.
+    cluster.pin(EU, None).await.expect("unpinned");
+    assert_eq!(cluster.leadership(US).await.pin, None);
+    cluster.wait_leader_in(EU, 240).await;
+    cluster.assert_stable_for(60).await;
 }

@@ -1,20 +1,19 @@
-//! A short day with leadership that stays, on a planet without noise: writes take what distance takes, wherever they
-//! begin.
+//! Tests that, with a fixed leader and no faults, network distance alone determines write latency.
 
 use std::process::Command;
 
 #[test]
-fn a_write_takes_the_way_to_the_leader_and_from_there_to_a_majority_and_no_more() {
+fn write_latency_is_forwarding_plus_replication() {
     let args = ["--stays", "us", "--hours", "0.1", "--chats", "300"];
-    let lived = Command::new(env!("CARGO_BIN_EXE_sun")).args(args).output();
-    let lived = lived.expect("it runs");
-    let said = String::from_utf8_lossy(&lived.stderr);
-    assert!(lived.status.success(), "{said}");
-    let lived: serde_json::Value = serde_json::from_slice(&lived.stdout).expect("a report");
-    assert_eq!(lived["all"]["writes"], 600);
-    // To us and back, and from us to eu and back, as distances were set; syncs and jitter come on top.
+    let outcome = Command::new(env!("CARGO_BIN_EXE_sun")).args(args).output();
+    let outcome = outcome.expect("it runs");
+    let stderr = String::from_utf8_lossy(&outcome.stderr);
+    assert!(outcome.status.success(), "{stderr}");
+    let outcome: serde_json::Value = serde_json::from_slice(&outcome.stdout).expect("a report");
+    assert_eq!(outcome["all"]["writes"], 600);
+    // One round trip to us and one from us to eu. Fsync and jitter come on top.
     for (region, limit_ms) in [("us", 80.0), ("eu", 80.0 + 80.0), ("ap", 150.0 + 80.0)] {
-        let took = |part: &str| lived["regions"][region][part].as_f64().expect("a figure");
+        let took = |part: &str| outcome["regions"][region][part].as_f64().expect("a figure");
         let (half, most) = (took("p50_ms"), took("p99_ms"));
         assert!(
             half >= limit_ms && half <= 1.1 * limit_ms && most <= 1.2 * limit_ms,

@@ -1,26 +1,27 @@
-//! `sun`: a simulated day of the world's visitors, and how long their writes took with leadership here or there.
+//! `sun`: measures write latency over a simulated day of global traffic, with moving or fixed
+//! leadership.
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use meridian_sim::played::played;
-use meridian_sim::sun::{Plan, live};
+use meridian_sim::runtime::run_deterministic;
+use meridian_sim::sun::{SunPlan, simulate_day};
 
 #[global_allocator]
 static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Lives through a day on five nodes in three regions, and prints as JSON how long writes took
+/// Simulate a day on five nodes in three regions and print write latencies as JSON
 #[derive(Debug, Parser)]
 #[command(name = "sun")]
-struct Options {
-    /// What decides everything
+struct SunOptions {
+    /// Random seed
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Chats that are asked for and left again
+    /// Number of chats to start and leave
     #[arg(long, default_value_t = 10_000)]
     chats: u64,
-    /// How many hours the day takes
+    /// Length of the day in hours
     #[arg(long, default_value_t = 24.0)]
     hours: f64,
     /// The region that leads all day; without it, leadership follows the sun
@@ -29,16 +30,16 @@ struct Options {
 }
 
 fn main() -> ExitCode {
-    let options = Options::parse();
-    let plan = Plan {
+    let options = SunOptions::parse();
+    let plan = SunPlan {
         seed: options.seed,
         chats: options.chats,
-        lasts: Duration::from_secs_f64(3_600.0 * options.hours),
-        stays: options.stays,
+        duration: Duration::from_secs_f64(3_600.0 * options.hours),
+        fixed_region: options.stays,
     };
-    match played(options.seed, move |dir| live(plan, dir)) {
-        Ok(lived) => {
-            println!("{}", serde_json::json!(lived));
+    match run_deterministic(options.seed, move |dir| simulate_day(plan, dir)) {
+        Ok(outcome) => {
+            println!("{}", serde_json::json!(outcome));
             ExitCode::SUCCESS
         }
         Err(broken) => {

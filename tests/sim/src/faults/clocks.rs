@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 
 use super::SimNemesis;
-use crate::cluster::Machine;
+use crate::cluster::SimNode;
 
 const HOUR_MS: i64 = 3_600_000;
 /// The tolerated error of the cluster time. Slightly wrong clocks are trusted and may drift for the
@@ -35,14 +35,14 @@ impl SimNemesis {
         let Some(mut chance) = self.wrong_clocks.clone() else {
             return false;
         };
-        let wrong = self.nodes.iter().position(Machine::has_far_clock);
+        let wrong = self.nodes.iter().position(SimNode::has_far_clock);
         let struck = match (chance.random_range(0..10), wrong) {
             (0..3, Some(wrong)) => {
                 self.log_event(format!(
                     "the clock of node {} is right again",
                     self.nodes[wrong].id
                 ));
-                self.nodes[wrong].set_clock_wrong(0, 0);
+                self.nodes[wrong].set_clock_skew(0, 0);
                 false
             }
             (0..4, None) => {
@@ -51,14 +51,14 @@ impl SimNemesis {
                 let one = leader.filter(|_| chance.random_bool(0.5)).unwrap_or(any);
                 // Nodes remember a silent node's clock for a minute, so a second wrong clock could
                 // form a majority.
-                let before = self.nodes.iter().position(Machine::had_far_clock);
+                let before = self.nodes.iter().position(SimNode::had_far_clock);
                 let one = before.unwrap_or(one);
                 let (id, wrong) = (self.nodes[one].id, random_large_skew(&mut chance));
                 self.log_event(format!(
                     "the clock of node {id} is {} h off",
                     wrong / HOUR_MS
                 ));
-                self.nodes[one].set_clock_wrong(wrong, 0);
+                self.nodes[one].set_clock_skew(wrong, 0);
                 true
             }
             (9, _) => {
@@ -92,11 +92,11 @@ impl SimNemesis {
     }
 
     fn check_time(&self, least: i64) -> anyhow::Result<()> {
-        let right = self.environment.day.wall_ms(Instant::now());
+        let right = self.environment.calendar.wall_ms(Instant::now());
         // A drifting clock gains at most 200 ms per second.
-        let most = TIME_OFF_MAX + self.environment.day.lasts / 5;
+        let most = TIME_OFF_MAX + self.environment.calendar.lasts / 5;
         for machine in &self.nodes {
-            let Some(time) = machine.time() else { continue };
+            let Some(time) = machine.cluster_time() else { continue };
             let off = time - right;
             ensure!(
                 (least..=most.as_millis() as i64).contains(&off),

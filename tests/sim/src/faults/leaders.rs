@@ -12,13 +12,13 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
 
 use super::SimNemesis;
-use crate::cluster::Machine;
+use crate::cluster::SimNode;
 
 impl SimNemesis {
     /// Returns the term and index of the node that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<(u64, usize)> {
         let machines = self.nodes.iter().enumerate();
-        machines.filter_map(|(n, m)| Some((m.leads()?, n))).max()
+        machines.filter_map(|(n, m)| Some((m.leader_term()?, n))).max()
     }
 
     /// Deposes the leader in a way that exposes votes or log entries that are not durable.
@@ -29,7 +29,7 @@ impl SimNemesis {
         self.heal_network_and_disks();
         // Keep votes unsynced for a while.
         for machine in &self.nodes {
-            machine.set_disk_slower(Duration::from_millis(100));
+            machine.set_extra_fsync_latency(Duration::from_millis(100));
         }
         let is_old = self.nodes[old].id;
         self.isolate_fully(old);
@@ -38,7 +38,7 @@ impl SimNemesis {
         };
         let later = self.random.random_range(0..80);
         sleep(Duration::from_millis(later)).await;
-        self.net().mend();
+        self.net().heal();
         self.isolate_fully(new);
         let is_new = self.nodes[new].id;
         self.log_event(format!(
@@ -63,7 +63,7 @@ impl SimNemesis {
         let others = self.nodes.iter().enumerate().filter(|(n, _)| *n != old);
         let mut lead: FuturesUnordered<_> = others
             .map(async |(n, machine)| {
-                machine.leads_after(term).await;
+                machine.wait_leader_after(term).await;
                 n
             })
             .collect();
@@ -120,23 +120,23 @@ impl SimNemesis {
         if self.wait_successor(term, old).await.is_none() {
             return Ok(false);
         }
-        let undecided = self.nodes[old].undecided();
+        let undecided = self.nodes[old].uncommitted_entries();
         self.log_event(format!(
             "node {id} was isolated with {undecided} uncommitted entries and will be killed while \
              they are overwritten"
         ));
-        self.net().mend();
-        self.nodes[old].caught_writing().await;
+        self.net().heal();
+        self.nodes[old].wait_unsynced_write().await;
         sleep(Duration::from_millis(chance.random_range(0..300))).await;
-        self.restart(vec![id], Machine::kill).await?;
+        self.restart(vec![id], SimNode::kill).await?;
         Ok(undecided > 0)
     }
 
     fn isolate_fully(&self, one: usize) {
         let id = self.nodes[one].id;
         for other in self.nodes.iter().filter(|m| m.id != id) {
-            self.net().cut(id, other.id);
-            self.net().cut(other.id, id);
+            self.net().block_link(id, other.id);
+            self.net().block_link(other.id, id);
         }
     }
 }

@@ -11,8 +11,8 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
 
 use super::SimNemesis;
-use crate::cluster::Machine;
-use crate::plan::Fault;
+use crate::cluster::SimNode;
+use crate::plan::SimFault;
 
 /// Time limit for a membership change after the last fault.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -42,7 +42,7 @@ impl SimNemesis {
 
     fn exited_corrupt_node(&self) -> Option<usize> {
         let one = self.index_of(self.damaged?)?;
-        self.nodes[one].has_ended().then_some(one)
+        self.nodes[one].has_exited().then_some(one)
     }
 
     /// Replaces the corrupted node if it has exited.
@@ -80,12 +80,12 @@ impl SimNemesis {
         }
         let fsync_latency = Duration::from_micros(self.random.random_range(300..30_000));
         let at = (id, old.region);
-        let mut new = Machine::new(&self.environment, at, self.random.random(), fsync_latency);
+        let mut new = SimNode::new(&self.environment, at, self.random.random(), fsync_latency);
         let chance = self.invitations.as_mut();
         let invited = chance.is_some_and(|chance| chance.random_bool(0.6));
         if invited {
-            new.is_invited(self.nodes.iter().map(|m| m.id));
-            self.count_fault(Fault::Invited);
+            new.set_invitation(self.nodes.iter().map(|m| m.id));
+            self.count_fault(SimFault::Invited);
         }
         new.start().await.context("a new node starts")?;
         self.maybe_crash_in_snapshot(&new);
@@ -128,14 +128,14 @@ impl SimNemesis {
         let within_ms = chance.random_range(1_000..15_000);
         if self.request_drain(&what, Some(within_ms), chance).await {
             self.log_event(format!("{what:?} is drained within {within_ms} ms"));
-            self.count_fault(Fault::Drained);
+            self.count_fault(SimFault::Drained);
             self.drained = Some(what);
         }
     }
 
     /// Stops or kills the drained nodes, and restarts them after a while.
     async fn restart_drained(&mut self, what: What, chance: &mut ChaCha8Rng) -> anyhow::Result<()> {
-        let drained = |machine: &&Machine| match &what {
+        let drained = |machine: &&SimNode| match &what {
             What::NodeId(id) => machine.id == *id,
             What::RegionId(region) => region_name(machine.region) == *region,
         };
@@ -144,7 +144,7 @@ impl SimNemesis {
         for id in &ids {
             let gently = chance.random_bool(0.6);
             // Skip nodes that have failed meanwhile or are now needed for a majority.
-            let runs = |one: &usize| self.nodes[*one].runs() && self.can_lose_node();
+            let runs = |one: &usize| self.nodes[*one].is_running() && self.can_lose_node();
             let Some(one) = self.index_of(*id).filter(runs) else {
                 continue;
             };
@@ -156,7 +156,7 @@ impl SimNemesis {
         }
         sleep(Duration::from_millis(chance.random_range(100..5_000))).await;
         for id in ids {
-            if let Some(one) = self.index_of(id).filter(|one| !self.nodes[*one].runs()) {
+            if let Some(one) = self.index_of(id).filter(|one| !self.nodes[*one].is_running()) {
                 self.start_or_replace(one).await?;
             }
         }

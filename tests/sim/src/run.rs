@@ -1,0 +1,177 @@
+//! One simulation run: runs the workload under faults, heals the cluster, finishes open chats and
+//! checks the invariants.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use meridian_node::settings::NodeSettings;
+use meridian_people::ledger::Ledger;
+use meridian_people::stage::{Promises, Stage, Turn};
+use meridian_people::trace::Trace;
+use meridian_people::world::{AGENTS, Day};
+use meridian_people::{agents, audit, onlookers, operator, visitors};
+use parking_lot::Mutex;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
+use crate::faults::SimNemesis;
+use crate::faults::clocks::random_large_skew;
+use crate::net::SimNetwork;
+use crate::plan::{SimFault, SimPlan, SimReport};
+use crate::message_faults::MessageFaults;
+
+/// Runs one simulation.
+///
+/// # Errors
+/// An invariant is violated, or the cluster does not converge.
+pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::Result<SimReport> {
+    let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
+    let net = SimNetwork::new(random.random());
+    for (a, b) in [(0, 1), (0, 2), (1, 2)] {
+        let least = Duration::from_millis(random.random_range(5..60));
+        trace.tell(format!("regions {a} and {b} are {least:?} apart"));
+        net.set_delay(a, b, least, least.mul_f64(1.3));
+    }
+    let message_faults = plan.fault_rng(SimFault::MixedUp).map(MessageFaults::new);
+    if let Some(message_faults) = &message_faults {
+        trace.tell("peer messages are delayed, reordered, duplicated and lost");
+        net.set_message_faults(message_faults.clone());
+    }
+    // Prefer three nodes: five run slower and find no more rare bugs in the same time.
+    let nodes: u64 = if random.random_bool(0.9) { 3 } else { 5 };
+    let checker = Arc::new(Ledger::new(trace.clone()));
+    let origin = Instant::now();
+    let day = Day {
+        dawn: origin,
+        dawn_ms: ORIGIN_MS,
+        begins: origin,
+        lasts: plan.duration,
+        ends: origin + plan.duration,
+    };
+    let environment = SimEnvironment {
+        net: net.clone(),
+        calendar: day,
+        dir: dir.to_owned(),
+        // Slow disks expose responses that are sent before the fsync.
+        settings: NodeSettings {
+            slowest_sync_ms: if random.random_bool(0.3) { 500 } else { 30 },
+            ..sim_settings()
+        },
+        checker: Some(checker.clone()),
+    };
+    let mut machines: Vec<SimNode> = (1..=nodes)
+        .map(|id| {
+            let slowest = environment.settings.slowest_sync_ms * 1_000;
+            let fsync_latency = Duration::from_micros(random.random_range(300..slowest));
+            let at = (id, id as usize % 3);
+            trace.tell(format!("an fsync of node {id} takes {fsync_latency:?}"));
+            SimNode::new(&environment, at, random.random(), fsync_latency)
+        })
+        .collect();
+    if let Some(mut chance) = plan.fault_rng(SimFault::ClockFarOff) {
+        let one = chance.random_range(0..machines.len());
+        let wrong = random_large_skew(&mut chance);
+        let id = machines[one].id;
+        trace.tell(format!(
+            "the clock of node {id} is wrong by {wrong} ms from the start"
+        ));
+        machines[one].set_clock_skew(wrong, 0);
+    }
+    // A node always restarts with the newest version.
+    let old = random.random_bool(0.5);
+    trace.tell(format!("nodes begin as an older version: {old}"));
+    for machine in &mut machines {
+        if old {
+            machine.downgrade();
+        }
+        machine.start().await.context("a node starts")?;
+    }
+    let members = machines.iter().map(SimNode::member).collect();
+    operator::form(&net, members).await?;
+    let begins = Instant::now();
+    let day = Day {
+        begins,
+        ends: begins + plan.duration,
+        ..day
+    };
+    let (phase, phases) = watch::channel(Turn::Day);
+    let harness = Stage {
+        ways: Arc::new(net),
+        trace: trace.clone(),
+        promises: Arc::new(Mutex::new(Promises::default())),
+        ledger: checker.clone(),
+        nodes: Arc::new(Mutex::new((1..=nodes).collect())),
+        agents: AGENTS,
+        day,
+        turn: phases,
+    };
+    operator::apply(&harness, "world", &day, random.random_bool(0.5)).await?;
+    let mut clients = Vec::new();
+    for number in 0..AGENTS {
+        clients.push(tokio::spawn(agents::agent(
+            harness.clone(),
+            number,
+            random.random(),
+        )));
+    }
+    // Keep visitors few, so that many of their requests meet a fault.
+    let every = plan.duration / random.random_range(10..50);
+    let come = visitors::come(harness.clone(), random.random(), every);
+    let come = tokio::spawn(come);
+    clients.extend(onlookers::come(&harness, &mut random));
+
+    let mut nemesis = SimNemesis::new(machines, environment, harness.clone(), random, &plan);
+    nemesis.run_until(day.ends).await?;
+    if let Some(message_faults) = &message_faults {
+        message_faults.stop();
+        nemesis.count_fault(SimFault::MixedUp);
+    }
+    nemesis.heal_all().await?;
+    while let Err(late) = visitors::try_every_node(&harness).await {
+        // The corrupted node may have just hit the corruption.
+        anyhow::ensure!(nemesis.has_corrupt_node_exited(), late);
+        nemesis.finish_replacement().await?;
+    }
+    phase.send_replace(Turn::Evening);
+    come.await.context("a visitor panicked")?;
+    audit::finished(&harness).await?;
+    phase.send_replace(Turn::Over);
+    for person in clients {
+        person.await.context("a client panicked")?;
+    }
+    // A node that is not ready or has an older feature level has not converged.
+    let state = |m: &SimNode| m.state_hash().filter(|_| m.is_ready() && m.has_newest_level());
+    let (index, hash) = loop {
+        nemesis.finish_replacement().await?;
+        let states = async || nemesis.nodes.iter().map(state).collect();
+        match audit::rest(&trace, states).await {
+            // The corrupted node has just hit the corruption.
+            Err(_) if nemesis.has_corrupt_node_exited() => {}
+            rest => break rest?,
+        }
+    };
+    audit::kept(&checker)?;
+    audit::judged(&checker)?;
+    let (chats, accepted) = audit::stories(&harness).await?;
+    let unknown = harness.promises.lock().unknown;
+    Ok(SimReport {
+        seed: plan.seed,
+        nodes,
+        seconds: day.dawn.elapsed().as_secs(),
+        chats,
+        unknown,
+        accepted,
+        faults: nemesis.fault_counts,
+        lost: message_faults.as_ref().map_or(0, MessageFaults::lost),
+        again: message_faults.map(|message_faults| message_faults.duplicated()).unwrap_or_default(),
+        commands: checker.kinds(),
+        index,
+        state: format!("{hash:016x}"),
+        trace: format!("{:016x}", trace.hash()),
+    })
+}
