@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_people::stage::{Person, Stage};
-use meridian_people::world::QUEUES;
+use meridian_people::harness::{Person, Stage};
+use meridian_people::fixture::QUEUES;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -155,7 +155,7 @@ async fn check_staleness(harness: &Stage, channel: Channel, split: Instant) -> a
         "a node isolated for {:?} reported a staleness of {age} ms",
         sent - split
     );
-    let before = harness.ledger.asked_at(as_of);
-    harness.ledger.reads(before, shown.into_inner().log_index);
+    let before = harness.ledger.begin_request_at(as_of);
+    harness.ledger.check_read_index(before, shown.into_inner().log_index);
     Ok(())
 }

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use meridian_node::driver::isolation_rejection_bound;
 use meridian_people::damage;
 use meridian_people::operator;
-use meridian_people::stage::Stage;
+use meridian_people::harness::Stage;
 use meridian_proto::livechat::v1::ClusterStatusResponse;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -259,12 +259,12 @@ impl ChaosNemesis {
     pub async fn wait_converged(&mut self) -> anyhow::Result<u64> {
         let began = Instant::now();
         loop {
-            meridian_people::audit::kept(&self.harness.ledger)?;
+            meridian_people::audit::check_no_violation(&self.harness.ledger)?;
             let statuses = self.statuses().await;
             let known: Vec<_> = statuses.iter().flatten().collect();
             for status in &known {
                 if status.leader_id == status.node_id {
-                    self.harness.ledger.leads(status.term, status.node_id);
+                    self.harness.ledger.record_leader(status.term, status.node_id);
                 }
             }
             if let Some(first) = known.first()

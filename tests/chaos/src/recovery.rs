@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_people::stage::{Person, Stage};
+use meridian_people::harness::{Person, Stage};
 use meridian_people::visitors;
-use meridian_people::world::QUEUES;
+use meridian_people::fixture::QUEUES;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde::Serialize;
@@ -96,7 +96,7 @@ pub async fn measure_recovery(
     survivors: &[(u64, usize)],
     since: Instant,
 ) -> anyhow::Result<Duration> {
-    let asked = harness.ledger.asks();
+    let asked = harness.ledger.begin_request();
     let request = StartChatRequest {
         request_id: name.to_owned(),
         queue_id: QUEUES[0].to_owned(),
@@ -145,8 +145,8 @@ pub async fn measure_recovery(
     };
     let took = since.elapsed();
     let (id, who) = (chat.chat_id, format!("visitor:{name}"));
-    harness.ledger.answers(&who, name, asked, true, None);
-    harness.ledger.answers_with(&who, name, &id);
+    harness.ledger.check_response(&who, name, asked, true, None);
+    harness.ledger.check_chat_id(&who, name, &id);
     harness.takes_in(name, &id);
     // Spare the agents this chat. If leaving fails, they serve it.
     if let Some(client) = clients.first() {

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use meridian_people::ledger::Ledger;
-use meridian_people::stage::{Promises, Stage, Turn};
+use meridian_people::history_checker::HistoryChecker;
+use meridian_people::harness::{Promises, Stage, Turn};
 use meridian_people::trace::Trace;
-use meridian_people::world::Day;
-use meridian_people::{agents, audit, onlookers, operator, visitors};
+use meridian_people::fixture::Day;
+use meridian_people::{agents, audit, observers, operator, visitors};
 use meridian_proto::livechat::v1::ClusterStatusResponse;
 use parking_lot::Mutex;
 use rand::seq::SliceRandom as _;
@@ -68,7 +68,7 @@ pub async fn run_rounds(
     let sandbox = Sandbox::new(plan.sandbox, dir, random.random())?;
     let watch = Arc::new(TraceReader::default());
     let reader = watch.clone();
-    let checker = Ledger::reading(trace.clone(), Box::new(move || reader.catch_up()));
+    let checker = HistoryChecker::with_catch_up(trace.clone(), Box::new(move || reader.catch_up()));
     let checker = Arc::new(checker);
     watch.set_checker(checker.clone());
     let context = ProcessContext {
@@ -115,7 +115,7 @@ pub async fn run_rounds(
     }
     let come = visitors::come(harness.clone(), random.random(), VISITOR_EVERY);
     let come = tokio::spawn(come);
-    clients.extend(onlookers::come(&harness, &mut random));
+    clients.extend(observers::come(&harness, &mut random));
     clients.push(tokio::spawn(poll_traces(harness.clone(), watch.clone())));
 
     let chance = ChaCha8Rng::seed_from_u64(random.random());
@@ -133,7 +133,7 @@ pub async fn run_rounds(
             }
             let Some(fault) = bag.pop() else { break };
             let (before, since) = (checker.acknowledged(), Instant::now());
-            open.push(checker.open().len() as u64);
+            open.push(checker.open_chats().len() as u64);
             let round = nemesis.run_round(number, fault).await;
             round.with_context(|| format!("round {number}, {fault:?}"))?;
             let more = (checker.acknowledged() - before) as f64;
@@ -151,7 +151,7 @@ pub async fn run_rounds(
         phase.send_replace(Turn::Evening);
         come.await.context("a visitor panicked")?;
         watch.catch_up();
-        audit::finished(&harness).await?;
+        audit::wait_chats_finished(&harness).await?;
         phase.send_replace(Turn::Over);
         for person in clients {
             person.await.context("a client panicked")?;
@@ -160,18 +160,18 @@ pub async fn run_rounds(
             status.map(|response| (response.applied_index, response.state_hash))
         };
         let states = async || nemesis.statuses().await.into_iter().map(state).collect();
-        let rest = audit::rest(&trace, states).await?;
+        let rest = audit::wait_converged(&trace, states).await?;
         watch.catch_up();
-        audit::stories(&harness).await?;
+        audit::check_timelines(&harness).await?;
         trace.tell("every node knows every chat");
         anyhow::Ok(rest)
     };
     let outcome = outcome.await;
-    let tally = checker.tally();
+    let tally = checker.summarize();
     trace.tell("the history is checked");
     let broken = match &outcome {
         Err(broken) => Some(format!("{broken:#}")),
-        Ok(_) => checker.broken().or(tally.unexplained),
+        Ok(_) => checker.violation().or(tally.unexplained),
     };
     let results = harness.promises.lock();
     Ok(ChaosReport {
@@ -194,7 +194,7 @@ pub async fn run_rounds(
         faults: failed,
         damaged_refused: nemesis.corrupt_refused,
         damaged_unharmed: nemesis.corrupt_started,
-        commands: checker.kinds(),
+        commands: checker.command_counts(),
         round_trip_ms: sandbox.round_trip().as_millis(),
         bound_ms: bound.as_millis(),
         bound_one_lost_ms: bound_one_lost.as_millis(),

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_people::onlookers::SUPERVISOR;
-use meridian_people::stage::{Person, Ways};
+use meridian_people::observers::SUPERVISOR;
+use meridian_people::harness::{Person, Ways};
 use meridian_tls::ClientConfig;
 use meridian_tls::ca::{CA_DAYS, CertificateAuthority, CLIENT_DAYS, NODE_DAYS};
 use meridian_tls::config::client_config;

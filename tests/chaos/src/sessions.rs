@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
-use meridian_people::stage::{Person, Stage, answered};
+use meridian_people::harness::{Person, Stage, answered};
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde::Serialize;

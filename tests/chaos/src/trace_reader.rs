@@ -10,14 +10,14 @@ use meridian_node::subscriptions::Subscriptions;
 use meridian_node::replica::RoutingStateMachine;
 use meridian_node::raft::StateMachine as _;
 use meridian_node::apply_observer::ApplyTraceRecord;
-use meridian_people::ledger::Ledger;
+use meridian_people::history_checker::HistoryChecker;
 use meridian_routing::feature_level;
 use parking_lot::Mutex;
 
 /// Feeds apply traces to a history checker.
 #[derive(Default)]
 pub struct TraceReader {
-    checker: OnceLock<Arc<Ledger>>,
+    checker: OnceLock<Arc<HistoryChecker>>,
     state: Mutex<TraceReaderState>,
 }
 
@@ -52,7 +52,7 @@ const SHADOW_NODE_ID: u64 = 0;
 
 impl TraceReader {
     /// Sets the checker that receives the records.
-    pub fn set_checker(&self, checker: Arc<Ledger>) {
+    pub fn set_checker(&self, checker: Arc<HistoryChecker>) {
         let (machine, ..) = RoutingStateMachine::new(
             (SHADOW_NODE_ID, feature_level::SUPPORTED),
             Arc::new(Subscriptions::default()),
@@ -105,12 +105,12 @@ impl TraceReader {
 
 impl TraceReaderState {
     /// Reads new records from all files.
-    fn read_files(&mut self, checker: &Ledger) {
+    fn read_files(&mut self, checker: &HistoryChecker) {
         let done = self.replica.as_ref().map_or(0, |f| f.index);
         for life in &mut self.files {
             for record in life.read_records(checker) {
                 let by = format_args!("from the apply trace");
-                checker.comes_to(life.node, record.index, record.hash, &by);
+                checker.check_state_hash(life.node, record.index, record.hash, &by);
                 if record.index > done {
                     self.pending.entry(record.index).or_insert(record.entry);
                 }
@@ -137,19 +137,19 @@ impl TraceReaderState {
 
 impl ApplyTraceFile {
     /// Returns the records written since the last read.
-    fn read_records(&mut self, checker: &Ledger) -> Vec<ApplyTraceRecord> {
+    fn read_records(&mut self, checker: &HistoryChecker) -> Vec<ApplyTraceRecord> {
         if self.file.is_none() {
             match File::open(&self.path) {
                 Ok(file) => self.file = Some(file),
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => checker.breaks(format!("{}: {error}", self.path.display())),
+                Err(error) => checker.record_violation(format!("{}: {error}", self.path.display())),
             }
         }
         let Some(file) = &mut self.file else {
             return Vec::new();
         };
         if let Err(error) = file.read_to_end(&mut self.partial) {
-            checker.breaks(format!("{}: {error}", self.path.display()));
+            checker.record_violation(format!("{}: {error}", self.path.display()));
         }
         let (mut records, mut bytes) = (Vec::new(), self.partial.as_slice());
         loop {
@@ -157,7 +157,7 @@ impl ApplyTraceFile {
                 Ok(Some(record)) => records.push(record),
                 Ok(None) => break,
                 Err(error) => {
-                    checker.breaks(format!("{}: {error}", self.path.display()));
+                    checker.record_violation(format!("{}: {error}", self.path.display()));
                     break;
                 }
             }

@@ -1,28 +1,30 @@
-//! Invariant 3: an acknowledged command is never lost. What somebody was told stands in the log as they were told it, and a
-//! request makes one chat however often it is repeated.
+//! Checks invariant 3: an acknowledged command is never lost.
+//!
+//! Every response matches the log, and a request creates one chat however often it is retried.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_routing::command::StampedCommand;
 use meridian_routing::effect::{Answer, Reject};
 
-/// Who asked, and their request id.
-type Key = (String, String);
+/// Actor and request id.
+type ActorRequest = (String, String);
 
-/// What requests came to, and which of them somebody was told were carried out.
+/// Tracks the result of each request and its acknowledgement to the client.
 #[derive(Default)]
-pub(crate) struct Acknowledged {
-    /// Where each was carried out first, and what came of it.
-    requests: BTreeMap<Key, (u64, Result<Answer, Reject>)>,
-    told: BTreeSet<Key>,
+pub(crate) struct Acknowledgements {
+    /// Log index and result of the first execution of each request.
+    requests: BTreeMap<ActorRequest, (u64, Result<Answer, Reject>)>,
+    acknowledged: BTreeSet<ActorRequest>,
 }
 
-impl Acknowledged {
-    /// A command was carried out and made this state; whether its request was granted for the first time.
+impl Acknowledgements {
+    /// Records an applied command. Returns true if its request succeeded for the first time.
     ///
     /// # Errors
-    /// 3: a repeat made something else. 6: it opened a session in place of one that others had followed.
-    pub(crate) fn carried_out(
+    /// A retry created a different chat (invariant 3) or reopened a superseded session (invariant
+    /// 6).
+    pub(crate) fn record_applied(
         &mut self,
         command: &StampedCommand,
         result: &Result<Answer, Reject>,
@@ -32,71 +34,72 @@ impl Acknowledged {
         }
         let index = command.index;
         let key = (command.actor.clone(), command.request_id.clone());
-        // A refusal is not remembered: the same request may be granted later, once.
+        // Rejections are not cached, so the same request may succeed later, once.
         let Some((at, Ok(first))) = self.requests.get(&key) else {
             self.requests.insert(key, (index, result.clone()));
             return Ok(result.is_ok());
         };
         match (first, result) {
             (Answer::Chat { chat: one, .. }, Ok(Answer::Chat { chat, .. })) if chat != one => Err(
-                format!("3: {key:?} made '{one}' at {at} and '{chat}' at {index}"),
+                format!("3: {key:?} created '{one}' at {at} and '{chat}' at {index}"),
             ),
-            // One that is over may be followed by another, but not once others have followed it.
+            // A retry may replace an ended session, unless newer sessions were opened in between.
             (Answer::Session { epoch: one }, Ok(Answer::Session { epoch })) if epoch != one => {
-                let broken = format!(
-                    "6: {key:?} had session {one}, which others have followed, and opened {epoch} at {index}"
+                let violation = format!(
+                    "6: {key:?} had the superseded session {one} and opened {epoch} at {index}"
                 );
                 let late = *epoch > one + 1;
                 self.requests.insert(key, (index, result.clone()));
-                if late { Err(broken) } else { Ok(false) }
+                if late { Err(violation) } else { Ok(false) }
             }
             _ => Ok(false),
         }
     }
 
-    /// A request was answered with yes (at this log index, where it was told), or refused by the state. The log index at which
-    /// it took place; `None` where a node refused by itself, which binds nobody.
+    /// Checks a response against the log. `index` is the log index in the response, if any.
+    ///
+    /// Returns the log index of the request, or `None` if a node rejected it locally.
     ///
     /// # Errors
-    /// 3: the log does not have it so.
-    pub(crate) fn answered(
+    /// The log contradicts the response (invariant 3).
+    pub(crate) fn check_response(
         &mut self,
         actor: &str,
         request: &str,
-        yes: bool,
+        succeeded: bool,
         index: Option<u64>,
     ) -> Result<Option<u64>, String> {
         let key = (actor.to_owned(), request.to_owned());
-        if yes {
-            self.told.insert(key.clone());
+        if succeeded {
+            self.acknowledged.insert(key.clone());
         }
         let Some((at, result)) = self.requests.get(&key) else {
-            // What never came before the state may be refused, but not granted.
-            return match yes {
+            // A request that was never applied may be rejected, but not acknowledged.
+            return match succeeded {
                 true => Err(format!(
-                    "3: {actor} was told yes to {request}, which no node has carried out"
+                    "3: {request} of {actor} was acknowledged, but no node applied it"
                 )),
                 false => Ok(None),
             };
         };
-        match (yes, result) {
+        match (succeeded, result) {
             (true, Err(_)) => Err(format!(
-                "3: {actor} was told yes to {request}, which was refused at {at}: {result:?}"
+                "3: {request} of {actor} was acknowledged, but rejected at {at}: {result:?}"
             )),
-            // A node may refuse by itself what another took.
+            // A node may locally reject a request that another node accepted.
             (false, Ok(_)) => Ok(None),
-            _ if index.is_some_and(|told| told != 0 && told < *at) => Err(format!(
-                "3: {actor} was told that {request} took place at {index:?}, and not at {at}"
+            _ if index.is_some_and(|response| response != 0 && response < *at) => Err(format!(
+                "3: {request} of {actor} was acknowledged at {index:?}, but applied at {at}"
             )),
             _ => Ok(Some(*at)),
         }
     }
 
-    /// A request was answered with this chat.
+    /// Checks the chat id in a response.
     ///
     /// # Errors
-    /// 3: it made another.
-    pub(crate) fn answered_with(
+    /// The request created a different chat (invariant 3).
+    pub(crate) fn check_chat_id(
         &self,
         actor: &str,
         request: &str,
@@ -105,20 +108,20 @@ impl Acknowledged {
         let found = self.requests.get(&(actor.to_owned(), request.to_owned()));
         match found {
             Some((at, Ok(Answer::Chat { chat: made, .. }))) if made.as_str() != chat => Err(
-                format!("3: {actor} was told that {request} is {chat}, and at {at} it made {made}"),
+                format!("3: {request} of {actor} returned {chat}, but at {at} it created {made}"),
             ),
             _ => Ok(()),
         }
     }
 
-    /// Of how many requests somebody was told that they were carried out.
+    /// Returns the number of acknowledged requests.
     pub(crate) fn len(&self) -> usize {
-        self.told.len()
+        self.acknowledged.len()
     }
 
-    /// How many of these the log does not have so.
+    /// Returns the number of acknowledged requests that did not succeed in the log.
     pub(crate) fn lost(&self) -> usize {
-        let granted = |key: &Key| matches!(self.requests.get(key), Some((_, Ok(_))));
-        self.told.iter().filter(|key| !granted(key)).count()
+        let granted = |key: &ActorRequest| matches!(self.requests.get(key), Some((_, Ok(_))));
+        self.acknowledged.iter().filter(|key| !granted(key)).count()
     }
 }

@@ -13,11 +13,11 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::deed::Deed;
-use crate::ledger::Asked;
-use crate::stage::{ANSWER_WITHIN, Person, Stage, Turn, between};
-use crate::talk;
-use crate::world::home;
+use crate::chat_model::ChatOp;
+use crate::history_checker::RequestStart;
+use crate::harness::{ANSWER_WITHIN, Person, Stage, Turn, between};
+use crate::agent_actions;
+use crate::fixture::home;
 
 /// One agent.
 struct Agent {
@@ -217,19 +217,19 @@ impl Agent {
     }
 
     /// Right before a message is sent for the first time.
-    fn asks(&self, message: &AgentMessage) -> Asked {
+    fn asks(&self, message: &AgentMessage) -> RequestStart {
         let name = self.name.clone();
         let (chat, deed) = match &message.action {
-            Some(Action::AcceptOffer(a)) => (&a.chat_id, Deed::Accept(name, a.assignment)),
-            Some(Action::DeclineOffer(d)) => (&d.chat_id, Deed::Decline(name, d.assignment)),
-            Some(Action::EndChat(e)) => (&e.chat_id, Deed::End(name)),
-            Some(Action::FinishWrapUp(f)) => (&f.chat_id, Deed::Finish(name)),
-            Some(Action::TransferChat(t)) => (&t.chat_id, Deed::HandOn(name)),
-            Some(Action::Escalate(e)) => (&e.chat_id, Deed::HandOn(name)),
-            _ => return self.stage.ledger.asks(),
+            Some(Action::AcceptOffer(a)) => (&a.chat_id, ChatOp::Accept(name, a.assignment)),
+            Some(Action::DeclineOffer(d)) => (&d.chat_id, ChatOp::Decline(name, d.assignment)),
+            Some(Action::EndChat(e)) => (&e.chat_id, ChatOp::End(name)),
+            Some(Action::FinishWrapUp(f)) => (&f.chat_id, ChatOp::Finish(name)),
+            Some(Action::TransferChat(t)) => (&t.chat_id, ChatOp::Transfer(name)),
+            Some(Action::Escalate(e)) => (&e.chat_id, ChatOp::Transfer(name)),
+            _ => return self.stage.ledger.begin_request(),
         };
         let request = &message.request_id;
-        self.stage.ledger.acts(&self.actor(), request, chat, deed)
+        self.stage.ledger.begin_chat_op(&self.actor(), request, chat, deed)
     }
 
     /// Something about a chat that may be none of theirs.
@@ -299,7 +299,7 @@ impl Agent {
                     let (yes, index) = (reply.code == 0, Some(reply.log_index));
                     self.stage
                         .ledger
-                        .answers(&who, &reply.request_id, asked, yes, index);
+                        .check_response(&who, &reply.request_id, asked, yes, index);
                 }
             }
             Event::Fenced(_) => return Some(End::Lost("another session took over".to_owned())),
@@ -326,7 +326,7 @@ struct Desk {
     plan: BTreeMap<(Instant, u64), Action>,
     planned: u64,
     /// What was asked and not answered yet.
-    asked: BTreeMap<String, Asked>,
+    asked: BTreeMap<String, RequestStart>,
     /// They neither break, nor lie, nor dawdle.
     calm: bool,
 }
@@ -345,11 +345,11 @@ impl Desk {
     /// Goes on with a chat of theirs, of so many agents.
     fn talks(&mut self, random: &mut ChaCha8Rng, chat: &Chat, agents: u64) {
         if !self.calm
-            && let Some(first) = talk::first(chat, agents, random)
+            && let Some(first) = agent_actions::first(chat, agents, random)
         {
             self.later(random, 100, 5_000, first);
         }
-        if let Some(next) = talk::next(chat) {
+        if let Some(next) = agent_actions::next(chat) {
             self.later(random, 300, 10_000, next);
         }
     }

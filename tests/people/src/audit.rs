@@ -1,4 +1,4 @@
-//! What is looked at in the end: everything open is finished, and every node tells of what anybody was told.
+//! Final checks of a run: all open chats finish, and every node knows every admitted chat.
 
 use std::time::Duration;
 
@@ -10,63 +10,63 @@ use tokio::time::{Instant, sleep};
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::ledger::Ledger;
+use crate::history_checker::HistoryChecker;
 use crate::operator::{OPERATOR, failover_takes};
-use crate::stage::{ANSWER_WITHIN, Stage};
+use crate::harness::{ANSWER_WITHIN, Stage};
 use crate::trace::Trace;
-use crate::world;
+use crate::fixture;
 
-/// How long agents may be on their way back once there is a leader: twice nobody answers them, and they pause for 3 s.
-const BACK_WITHIN: Duration = Duration::from_secs(2 * (ANSWER_WITHIN.as_secs() + 3));
-/// How long one agent needs for one chat in the evening: an offer of the day that is left to lapse, then an offer taken,
-/// a talk, and a wrap-up, each a second at most, and the ways between.
-const CHAT_TAKES: Duration = Duration::from_secs(12);
-/// How long everything may take to come to rest once nothing fails any more.
-const REST_WITHIN: Duration = Duration::from_secs(60);
-/// How many stories are asked for at the same time.
-const ASKED_AT_ONCE: usize = 64;
+/// Time for agents to reconnect once there is a leader: two timeouts, each followed by a 3 s pause.
+const RECONNECT_TIME: Duration = Duration::from_secs(2 * (ANSWER_WITHIN.as_secs() + 3));
+/// Time per chat during cooldown. Covers an expiring old offer, network delay, and up to a second
+/// each for accept, conversation and wrap-up.
+const TIME_PER_CHAT: Duration = Duration::from_secs(12);
+/// Time limit for the nodes to converge after the last fault.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The number of timelines requested concurrently.
+const CONCURRENT_READS: usize = 64;
 
-/// Whether every promise was kept so far.
+/// Checks that no invariant was violated so far.
 ///
 /// # Errors
-/// The first that was not.
-pub fn kept(ledger: &Ledger) -> anyhow::Result<()> {
-    match ledger.broken() {
-        Some(broken) => bail!(broken),
+/// The first violation.
+pub fn check_no_violation(checker: &HistoryChecker) -> anyhow::Result<()> {
+    match checker.violation() {
+        Some(violation) => bail!(violation),
         None => Ok(()),
     }
 }
 
-/// Whether one order explains what people asked and were told, by a checker that knows nothing of the log.
+/// Checks that all histories are linearizable, without relying on the log order.
 ///
 /// # Errors
-/// What none explains.
-pub fn judged(ledger: &Ledger) -> anyhow::Result<()> {
-    match ledger.tally().unexplained {
+/// The first non-linearizable or undecided history.
+pub fn check_linearizable(checker: &HistoryChecker) -> anyhow::Result<()> {
+    match checker.summarize().unexplained {
         Some(unexplained) => bail!(unexplained),
         None => Ok(()),
     }
 }
 
-/// Once nothing fails any more, every open chat is served in a time that its like before it and the nodes' own times
-/// determine.
+/// Waits until all open chats are served. The time limit follows from the backlog and the failover
+/// time.
 ///
 /// # Errors
-/// Some are not, or a promise was not kept meanwhile.
-pub async fn finished(stage: &Stage) -> anyhow::Result<()> {
-    let (ledger, trace) = (&stage.ledger, &stage.trace);
-    let open = ledger.open().len();
-    let hands: u32 = (0..stage.agents).map(world::capacity).sum();
-    // Every language is spoken by a third of all hands at least.
-    let rounds = 1 + open as u32 / (hands / 3);
-    let within = failover_takes(stage).await? + BACK_WITHIN + CHAT_TAKES * rounds;
+/// Chats stay open too long, or an invariant is violated.
+pub async fn wait_chats_finished(harness: &Stage) -> anyhow::Result<()> {
+    let (checker, trace) = (&harness.ledger, &harness.trace);
+    let open = checker.open_chats().len();
+    let capacity: u32 = (0..harness.agents).map(fixture::capacity).sum();
+    // Every language has at least a third of the total capacity.
+    let rounds = 1 + open as u32 / (capacity / 3);
+    let within = failover_takes(harness).await? + RECONNECT_TIME + TIME_PER_CHAT * rounds;
     trace.tell(format!(
         "{open} chats are open, to be finished within {within:?}"
     ));
     let began = Instant::now();
-    while !ledger.open().is_empty() {
-        kept(ledger)?;
-        let open = ledger.open();
+    while !checker.open_chats().is_empty() {
+        check_no_violation(checker)?;
+        let open = checker.open_chats();
         ensure!(
             began.elapsed() < within,
             "5: still open after {within:?}: {open:?}"
@@ -77,11 +77,11 @@ pub async fn finished(stage: &Stage) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until all nodes have the same state, and nothing more is about to come: its log index and hash.
+/// Waits until all nodes stay in the same state. Returns its log index and hash.
 ///
 /// # Errors
-/// That does not come to be.
-pub async fn rest(
+/// The nodes do not converge in time.
+pub async fn wait_converged(
     trace: &Trace,
     states: impl AsyncFn() -> Vec<Option<(u64, u64)>>,
 ) -> anyhow::Result<(u64, u64)> {
@@ -91,58 +91,59 @@ pub async fn rest(
         let states = states().await;
         let equal = states.windows(2).all(|pair| pair[0] == pair[1]);
         match states.first().copied().flatten().filter(|_| equal) {
-            // Three times in a row, so that nothing was about to come.
+            // Require three matches in a row, in case a command was in flight.
             Some(at) if same == 2 => {
-                trace.tell(format!("at rest at log index {}", at.0));
+                trace.tell(format!("converged at log index {}", at.0));
                 return Ok(at);
             }
             Some(_) => same += 1,
             None => same = 0,
         }
         ensure!(
-            began.elapsed() < REST_WITHIN,
-            "the cluster does not come to rest: {states:?}"
+            began.elapsed() < CONVERGENCE_TIMEOUT,
+            "the cluster did not converge: {states:?}"
         );
         sleep(Duration::from_secs(1)).await;
     }
 }
 
-/// Every chat that was taken in is known to every node, and had one owner at a time; how many chats, and how often an
-/// agent was told that one is theirs.
+/// Checks that every node knows every admitted chat, with one owner at a time.
+///
+/// Returns the number of chats and of assignments that agents saw.
 ///
 /// # Errors
-/// What is not known, or not so.
-pub async fn stories(stage: &Stage) -> anyhow::Result<(usize, usize)> {
+/// A timeline is missing or wrong.
+pub async fn check_timelines(harness: &Stage) -> anyhow::Result<(usize, usize)> {
     let (chats, accepted) = {
-        let promises = stage.promises.lock();
-        (promises.chats.clone(), promises.accepted.clone())
+        let results = harness.promises.lock();
+        (results.chats.clone(), results.accepted.clone())
     };
-    let (chats, accepted, ledger) = (&chats, &accepted, &*stage.ledger);
-    let nodes = stage.nodes.lock().clone();
+    let (chats, accepted, checker) = (&chats, &accepted, &*harness.ledger);
+    let nodes = harness.nodes.lock().clone();
     let clients = nodes.into_iter().map(|node| {
-        let way = stage.ways.channel(OPERATOR, node);
-        (node, SupervisorServiceClient::new(way))
+        let channel = harness.ways.channel(OPERATOR, node);
+        (node, SupervisorServiceClient::new(channel))
     });
-    let stories = clients.flat_map(|(node, supervisor)| {
+    let timelines = clients.flat_map(|(node, supervisor)| {
         chats.iter().map(move |(request, chat_id)| {
             let owners = accepted.get(chat_id).map_or(&[][..], Vec::as_slice);
-            story(
-                ledger,
+            check_timeline(
+                checker,
                 (node, supervisor.clone()),
                 (request, chat_id),
                 owners,
             )
         })
     });
-    let told = stream::iter(stories).buffer_unordered(ASKED_AT_ONCE);
-    told.try_collect::<()>().await?;
-    kept(ledger)?;
+    let checks = stream::iter(timelines).buffer_unordered(CONCURRENT_READS);
+    checks.try_collect::<()>().await?;
+    check_no_violation(checker)?;
     Ok((chats.len(), accepted.values().map(Vec::len).sum()))
 }
 
-/// A node knows of a chat, of one owner at a time, and of everybody who was told that it is theirs.
-async fn story(
-    ledger: &Ledger,
+/// Checks that a chat's timeline on one node has one owner at a time and includes all `owners`.
+async fn check_timeline(
+    checker: &HistoryChecker,
     (node, mut supervisor): (u64, SupervisorServiceClient<Channel>),
     (request, chat_id): (&str, &str),
     owners: &[String],
@@ -153,18 +154,18 @@ async fn story(
         then: None,
     };
     let events = match supervisor.explain_chat(ask).await {
-        Ok(told) => told.into_inner().events,
+        Ok(response) => response.into_inner().events,
         Err(status) if status.code() == Code::NotFound => {
-            ledger.loses(
+            checker.record_lost_chat(
                 chat_id,
                 format!("3: node {node} lost {chat_id} of {request}"),
             );
             return Ok(());
         }
-        Err(status) => bail!("node {node} cannot be asked of {chat_id}: {status}"),
+        Err(status) => bail!("cannot read {chat_id} from node {node}: {status}"),
     };
-    if let Err(two) = one_owner(chat_id, &events) {
-        ledger.shares(chat_id, format!("1: {two}: {}", told_of(&events)));
+    if let Err(two) = check_single_owner(chat_id, &events) {
+        checker.record_double_owner(chat_id, format!("1: {two}: {}", format_timeline(&events)));
     }
     for agent in owners {
         let was = |e: &ChatEvent| {
@@ -172,20 +173,20 @@ async fn story(
         };
         ensure!(
             events.len() >= 64 || events.iter().any(was),
-            "{agent} was told that {chat_id} is theirs, and node {node} does not know: {}",
-            told_of(&events)
+            "{agent} was assigned {chat_id}, but the timeline on node {node} omits it: {}",
+            format_timeline(&events)
         );
     }
     Ok(())
 }
 
-/// A chat's story in short.
-fn told_of(events: &[ChatEvent]) -> String {
+/// Formats a timeline on one line.
+fn format_timeline(events: &[ChatEvent]) -> String {
     let short = |e: &ChatEvent| format!("{} {} {}", e.log_index, e.what, e.agent_id);
     events.iter().map(short).collect::<Vec<_>>().join(", ")
 }
 
-fn one_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()> {
+fn check_single_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()> {
     let mut owner: Option<&str> = None;
     for event in events {
         match event.what.as_str() {
@@ -197,7 +198,7 @@ fn one_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()> {
                 );
                 owner = Some(by);
             }
-            // Whoever comes to help takes it from whoever goes.
+            // A handover moves the chat directly to the assisting agent.
             "handed over" => owner = Some(&event.agent_id),
             "agent lost"
             | "transferred"

@@ -1,19 +1,21 @@
-//! Everybody who uses a cluster under test: visitors who insist, agents who lose their desktops and sometimes lie, a
-//! supervisor and an operator; and the ledger, which checks what they are told against what the cluster decided. The same
-//! people live on simulated clusters and on real ones.
+//! The workload for a cluster under test: visitors, unreliable agents, a supervisor and an
+//! operator.
+//!
+//! The history checker compares their responses with the committed log. The simulation and the
+//! chaos test share this workload.
 
 mod acknowledged;
 pub mod agents;
 pub mod audit;
 pub mod damage;
-pub mod deed;
-pub mod judge;
-pub mod ledger;
-pub mod onlookers;
+pub mod chat_model;
+pub mod linearizability;
+pub mod history_checker;
+pub mod observers;
 pub mod operator;
-pub mod order;
-pub mod stage;
-mod talk;
+pub mod search;
+pub mod harness;
+mod agent_actions;
 pub mod trace;
 pub mod visitors;
-pub mod world;
+pub mod fixture;

@@ -12,8 +12,8 @@ use tokio::time::sleep;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::stage::{Person, Stage, Ways, answered};
-use crate::world::{Day, configuration};
+use crate::harness::{Person, Stage, Ways, answered};
+use crate::fixture::{Day, configuration};
 
 /// How often it is looked whether a node votes that was invited.
 const LOOKS_EVERY: Duration = Duration::from_secs(1);

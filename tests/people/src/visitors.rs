@@ -12,11 +12,11 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::deed::Deed;
-use crate::onlookers::follow;
+use crate::chat_model::ChatOp;
+use crate::observers::follow;
 use crate::operator::failover_takes;
-use crate::stage::{Person, Stage, Turn, answered, between};
-use crate::world::{LANGUAGES, QUEUES};
+use crate::harness::{Person, Stage, Turn, answered, between};
+use crate::fixture::{LANGUAGES, QUEUES};
 
 /// How long a visitor goes on trying to be taken in.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -66,7 +66,7 @@ async fn visit(stage: Stage, number: u64, seed: u64) {
         ..Default::default()
     };
     let (mut began, mut turn) = (Instant::now(), stage.now());
-    let asked = stage.ledger.asks();
+    let asked = stage.ledger.begin_request();
     let mut sent = 0;
     let chat = loop {
         let now = stage.now();
@@ -80,7 +80,7 @@ async fn visit(stage: Stage, number: u64, seed: u64) {
             stage.promises.lock().unknown += 1;
             if turn > Turn::Day {
                 let what = format!("5: {gives_up}, {PATIENCE:?} after the last fault");
-                stage.ledger.breaks(what);
+                stage.ledger.record_violation(what);
             }
             return;
         }
@@ -93,7 +93,7 @@ async fn visit(stage: Stage, number: u64, seed: u64) {
                 start(&stage, me, other, ask.clone())
             );
             for told in [&one, &two].into_iter().flatten() {
-                stage.ledger.answers_with(&who, &request, &told.chat_id);
+                stage.ledger.check_chat_id(&who, &request, &told.chat_id);
             }
             one.or(two)
         } else {
@@ -113,8 +113,8 @@ async fn visit(stage: Stage, number: u64, seed: u64) {
     stage
         .trace
         .tell(format!("{request} is {id} after {sent} tries"));
-    stage.ledger.answers(&who, &request, asked, true, None);
-    stage.ledger.answers_with(&who, &request, &id);
+    stage.ledger.check_response(&who, &request, asked, true, None);
+    stage.ledger.check_chat_id(&who, &request, &id);
     stage.takes_in(&request, &id);
     if visitor.is_empty() && random.random_bool(0.5) {
         repeat_as_stranger(&stage, &mut random, &ask, &id).await;
@@ -160,7 +160,7 @@ async fn repeat_as_stranger(
     };
     let node = stage.some_node(random);
     if let Ok(given) = start(stage, stranger, node, ask).await {
-        stage.ledger.breaks(format!(
+        stage.ledger.record_violation(format!(
             "13: a stranger who repeated the request id of {chat} was given {}",
             given.chat_id
         ));
@@ -175,10 +175,10 @@ pub async fn leave(stage: &Stage, client: &mut VisitorServiceClient<Channel>, ch
         chat_id: chat.to_owned(),
     };
     let who = format!("chat:{chat}");
-    let asked = stage.ledger.acts(&who, &request, chat, Deed::Leave);
+    let asked = stage.ledger.begin_chat_op(&who, &request, chat, ChatOp::Leave);
     let left = answered(client.leave_chat(ask)).await.is_ok();
     if left {
-        stage.ledger.answers(&who, &request, asked, true, None);
+        stage.ledger.check_response(&who, &request, asked, true, None);
     }
     left
 }
@@ -197,11 +197,11 @@ async fn leave_message(
         contact: "by phone".to_owned(),
         call_back_at_ms: 0,
     };
-    let asked = stage.ledger.asks();
+    let asked = stage.ledger.begin_request();
     let left = answered(client.leave_message(ask)).await.is_ok();
     if left {
         let who = format!("chat:{chat}");
-        stage.ledger.answers(&who, &request, asked, true, None);
+        stage.ledger.check_response(&who, &request, asked, true, None);
     }
     left
 }
@@ -239,7 +239,7 @@ pub async fn try_every_node(stage: &Stage) -> anyhow::Result<()> {
         visitor_id: request.clone(),
         ..Default::default()
     };
-    let (who, asked) = (format!("visitor:{request}"), stage.ledger.asks());
+    let (who, asked) = (format!("visitor:{request}"), stage.ledger.begin_request());
     let taken_in = nodes.iter().map(|&node| async move {
         let insists = async {
             loop {
@@ -256,8 +256,8 @@ pub async fn try_every_node(stage: &Stage) -> anyhow::Result<()> {
     });
     let chats = try_join_all(taken_in).await?;
     for chat in &chats {
-        stage.ledger.answers(&who, request, asked, true, None);
-        stage.ledger.answers_with(&who, request, &chat.chat_id);
+        stage.ledger.check_response(&who, request, asked, true, None);
+        stage.ledger.check_chat_id(&who, request, &chat.chat_id);
     }
     let id = &chats.first().context("there are no nodes")?.chat_id;
     stage.takes_in(request, id);

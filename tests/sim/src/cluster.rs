@@ -21,9 +21,9 @@ use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
 
 use meridian_people::damage;
-use meridian_people::ledger::Ledger;
-use meridian_people::stage::{Person, Ways};
-use meridian_people::world::{Day, region_name};
+use meridian_people::history_checker::HistoryChecker;
+use meridian_people::harness::{Person, Ways};
+use meridian_people::fixture::{Day, region_name};
 
 use crate::net::{FIRST_CLIENT_HOST, Host, SimNetwork, PEER_PORT, HostNetwork};
 
@@ -49,7 +49,7 @@ pub struct SimEnvironment {
     /// The settings common to all nodes.
     pub settings: NodeSettings,
     /// Observes applied commands. Optional because it slows down every command.
-    pub checker: Option<Arc<Ledger>>,
+    pub checker: Option<Arc<HistoryChecker>>,
 }
 
 /// Returns node settings that make rare events, such as snapshots, frequent in a short run.
@@ -211,7 +211,7 @@ impl SimNode {
                     match now.role {
                         RaftRole::Leader => {
                             if let Some(checker) = &checker {
-                                checker.leads(now.term, id);
+                                checker.record_leader(now.term, id);
                             }
                         }
                         // Stop as the real program does when Raft ends.

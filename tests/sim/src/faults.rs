@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_people::operator::OPERATOR;
-use meridian_people::stage::{Person, Stage, Ways as _};
-use meridian_people::world::region_name;
+use meridian_people::harness::{Person, Stage, Ways as _};
+use meridian_people::fixture::region_name;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::What;
 use meridian_proto::livechat::v1::*;

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_node::settings::NodeSettings;
-use meridian_people::ledger::Ledger;
-use meridian_people::stage::{Promises, Stage, Turn};
+use meridian_people::history_checker::HistoryChecker;
+use meridian_people::harness::{Promises, Stage, Turn};
 use meridian_people::trace::Trace;
-use meridian_people::world::{AGENTS, Day};
-use meridian_people::{agents, audit, onlookers, operator, visitors};
+use meridian_people::fixture::{AGENTS, Day};
+use meridian_people::{agents, audit, observers, operator, visitors};
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -44,7 +44,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     }
     // Prefer three nodes: five run slower and find no more rare bugs in the same time.
     let nodes: u64 = if random.random_bool(0.9) { 3 } else { 5 };
-    let checker = Arc::new(Ledger::new(trace.clone()));
+    let checker = Arc::new(HistoryChecker::new(trace.clone()));
     let origin = Instant::now();
     let day = Day {
         dawn: origin,
@@ -123,7 +123,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     let every = plan.duration / random.random_range(10..50);
     let come = visitors::come(harness.clone(), random.random(), every);
     let come = tokio::spawn(come);
-    clients.extend(onlookers::come(&harness, &mut random));
+    clients.extend(observers::come(&harness, &mut random));
 
     let mut nemesis = SimNemesis::new(machines, environment, harness.clone(), random, &plan);
     nemesis.run_until(day.ends).await?;
@@ -139,7 +139,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     }
     phase.send_replace(Turn::Evening);
     come.await.context("a visitor panicked")?;
-    audit::finished(&harness).await?;
+    audit::wait_chats_finished(&harness).await?;
     phase.send_replace(Turn::Over);
     for person in clients {
         person.await.context("a client panicked")?;
@@ -149,15 +149,15 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     let (index, hash) = loop {
         nemesis.finish_replacement().await?;
         let states = async || nemesis.nodes.iter().map(state).collect();
-        match audit::rest(&trace, states).await {
+        match audit::wait_converged(&trace, states).await {
             // The corrupted node has just hit the corruption.
             Err(_) if nemesis.has_corrupt_node_exited() => {}
             rest => break rest?,
         }
     };
-    audit::kept(&checker)?;
-    audit::judged(&checker)?;
-    let (chats, accepted) = audit::stories(&harness).await?;
+    audit::check_no_violation(&checker)?;
+    audit::check_linearizable(&checker)?;
+    let (chats, accepted) = audit::check_timelines(&harness).await?;
     let unknown = harness.promises.lock().unknown;
     Ok(SimReport {
         seed: plan.seed,
@@ -169,7 +169,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         faults: nemesis.fault_counts,
         lost: message_faults.as_ref().map_or(0, MessageFaults::lost),
         again: message_faults.map(|message_faults| message_faults.duplicated()).unwrap_or_default(),
-        commands: checker.kinds(),
+        commands: checker.command_counts(),
         index,
         state: format!("{hash:016x}"),
         trace: format!("{:016x}", trace.hash()),

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use meridian_node::raft::Timing;
 use meridian_node::settings::NodeSettings;
-use meridian_people::ledger::Ledger;
+use meridian_people::history_checker::HistoryChecker;
 use meridian_people::operator::{OPERATOR, form};
-use meridian_people::stage::{Person, Ways as _};
+use meridian_people::harness::{Person, Ways as _};
 use meridian_people::trace::Trace;
-use meridian_people::world::{AGENTS, Day, configuration, region_name};
+use meridian_people::fixture::{AGENTS, Day, configuration, region_name};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -68,7 +68,7 @@ impl ThreeRegionCluster {
             calendar: day,
             dir: dir.path().to_owned(),
             settings: node_settings,
-            checker: Some(Arc::new(Ledger::new(Trace::new(false)))),
+            checker: Some(Arc::new(HistoryChecker::new(Trace::new(false)))),
         };
         let mut machines = Vec::new();
         for (region, id) in [EU, US, AP] {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use meridian_people::operator::OPERATOR;
-use meridian_people::stage::{Person, Ways as _};
+use meridian_people::harness::{Person, Ways as _};
 use meridian_proto::livechat::v1::LeaveChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use rand::RngExt as _;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_people::operator;
-use meridian_people::world::region_name;
+use meridian_people::fixture::region_name;
 use meridian_proto::livechat::v1::drain_nodes_request::What;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;

@@ -7,7 +7,7 @@ use meridian_proto::livechat::v1::*;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::world::{QUEUES, home, region_name};
+use crate::fixture::{QUEUES, home, region_name};
 
 /// How long they wait for a second agent, and a region has a chat for itself, in ms.
 const HOLD_MS: u32 = 2_000;

@@ -13,10 +13,10 @@ use tokio::time::sleep;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::deed::Deed;
-use crate::ledger::Asked;
-use crate::stage::{ANSWER_WITHIN, Person, Stage, Turn, answered, between};
-use crate::talk;
+use crate::chat_model::ChatOp;
+use crate::history_checker::RequestStart;
+use crate::harness::{ANSWER_WITHIN, Person, Stage, Turn, answered, between};
+use crate::agent_actions;
 
 /// Pages that follow chats at a time.
 const PAGES: u64 = 3;
@@ -58,7 +58,7 @@ async fn page(stage: Stage, number: u64, seed: u64) {
             () = follow(&stage, &mut random, me, &chat) => {}
             () = too_late => {
                 let what = format!("5: a page that follows {chat} was not told that it is over");
-                return stage.ledger.breaks(what);
+                return stage.ledger.record_violation(what);
             }
         }
     }
@@ -100,7 +100,7 @@ async fn is_told(stage: &Stage, random: &mut ChaCha8Rng, me: Person, chat: &str)
         let Ok(Some(told)) = told else {
             return false;
         };
-        stage.ledger.tells_visitor(chat, &seen_by_visitor(&told));
+        stage.ledger.check_visitor_view(chat, &seen_by_visitor(&told));
         if told.phase() == ChatPhase::Closed {
             return true;
         }
@@ -157,7 +157,7 @@ impl Supervisor {
     async fn looks(&mut self, chat_id: String) {
         let (node, mut client) = self.some_node();
         let ledger = &self.stage.ledger;
-        let look = ledger.looks(&chat_id);
+        let look = ledger.begin_chat_read(&chat_id);
         let ask = GetChatRequest {
             consistency: Consistency::Linearizable.into(),
             chat_id: chat_id.clone(),
@@ -165,11 +165,11 @@ impl Supervisor {
         match answered(client.get_chat(ask)).await {
             Ok(told) => {
                 let chat = told.chat.unwrap_or_default();
-                ledger.tells(&chat_id, chat.log_index, &seen(&chat));
-                ledger.shows(&look, told.log_index, seen(&chat));
+                ledger.check_chat_at(&chat_id, chat.log_index, &seen(&chat));
+                ledger.complete_chat_read(&look, told.log_index, seen(&chat));
             }
             Err(status) if status.code() == Code::NotFound => {
-                ledger.breaks(format!(
+                ledger.record_violation(format!(
                     "3: node {node} knows nothing of {chat_id}, which was taken in"
                 ));
             }
@@ -179,9 +179,9 @@ impl Supervisor {
 
     /// Sends a chat elsewhere, whoever has it.
     async fn moves(&mut self, chat: &str) {
-        let to = talk::destination(self.stage.agents, &mut self.random);
+        let to = agent_actions::destination(self.stage.agents, &mut self.random);
         let (request_id, (_, mut client)) = (self.next_request(), self.some_node());
-        let asked = self.stage.ledger.asks();
+        let asked = self.stage.ledger.begin_request();
         let ask = MoveChatRequest {
             request_id: request_id.clone(),
             supervisor_id: SUPERVISOR.to_owned(),
@@ -206,7 +206,7 @@ impl Supervisor {
         };
         for chat in told.chats {
             let request_id = self.next_request();
-            let asked = self.stage.ledger.asks();
+            let asked = self.stage.ledger.begin_request();
             let ask = CloseTrackedRequest {
                 request_id: request_id.clone(),
                 supervisor_id: SUPERVISOR.to_owned(),
@@ -224,25 +224,25 @@ impl Supervisor {
         format!("{SUPERVISOR}-{}", self.asked)
     }
 
-    fn is_told(&self, request: &str, asked: Asked) {
+    fn is_told(&self, request: &str, asked: RequestStart) {
         let who = format!("supervisor:{SUPERVISOR}");
-        self.stage.ledger.answers(&who, request, asked, true, None);
+        self.stage.ledger.check_response(&who, request, asked, true, None);
     }
 }
 
 /// The same as its visitor sees it. Agents are named as their ids are.
-fn seen_by_visitor(chat: &VisitorChat) -> Deed {
+fn seen_by_visitor(chat: &VisitorChat) -> ChatOp {
     let phase = chat.phase();
-    Deed::Seen {
+    ChatOp::Read {
         owner: (phase == ChatPhase::Active).then(|| chat.agent_name.clone()),
         over: matches!(phase, ChatPhase::WrapUp | ChatPhase::Closed),
     }
 }
 
 /// What a node shows of a chat.
-fn seen(chat: &Chat) -> Deed {
+fn seen(chat: &Chat) -> ChatOp {
     let phase = chat.phase();
-    Deed::Seen {
+    ChatOp::Read {
         owner: (phase == ChatPhase::Active).then(|| chat.agent_id.clone()),
         over: matches!(phase, ChatPhase::WrapUp | ChatPhase::Closed),
     }

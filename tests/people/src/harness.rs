@@ -12,9 +12,9 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use crate::ledger::Ledger;
+use crate::history_checker::HistoryChecker;
 use crate::trace::Trace;
-use crate::world::Day;
+use crate::fixture::Day;
 
 /// How long anybody waits for one answer.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -69,7 +69,7 @@ pub struct Stage {
     /// What was promised.
     pub promises: Arc<Mutex<Promises>>,
     /// What was decided.
-    pub ledger: Arc<Ledger>,
+    pub ledger: Arc<HistoryChecker>,
     /// The nodes there are.
     pub nodes: Arc<Mutex<Vec<u64>>>,
     /// How many agents there are.

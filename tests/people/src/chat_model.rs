@@ -1,53 +1,54 @@
-//! What happens to a chat, and what may, by rules much plainer than the core's: one owner at a time, by an offer made to them.
+//! A minimal sequential model of a chat: it has one owner at a time, and only an offer can be
+//! accepted.
 
 use meridian_routing::command::Command;
 use meridian_routing::model::Phase;
 use meridian_routing::state::Chat;
 use stateright::semantics::SequentialSpec;
 
-/// What happens to a chat.
+/// An operation on a chat.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum ChatOp {
     /// The cluster offers it.
     Offered {
-        /// To whom.
+        /// The agents that receive the offer.
         to: Vec<String>,
-        /// Which offer it is.
+        /// The number of the offer.
         assignment: u64,
     },
     /// The cluster withdraws the offer.
     Withdrawn,
-    /// The cluster takes it from its owner, back into the line.
-    Freed,
-    /// The cluster gives it to an agent without asking.
-    Given(String),
+    /// The cluster takes the chat from its owner and requeues it.
+    Requeued,
+    /// The cluster assigns the chat without an offer.
+    Assigned(String),
     /// The cluster ends it.
-    Over,
+    Ended,
     /// An agent accepts an offer.
     Accept(String, u64),
     /// An agent declines an offer.
     Decline(String, u64),
-    /// Its owner ends the talk.
+    /// The owner ends the conversation.
     End(String),
-    /// Its owner hands it on, to others or to where it goes on.
-    HandOn(String),
-    /// Its owner finishes what comes after.
+    /// The owner transfers or escalates the chat.
+    Transfer(String),
+    /// The owner finishes wrap-up.
     Finish(String),
     /// Its visitor leaves.
     Leave,
-    /// Somebody sees how it is.
-    Seen {
-        /// Whose it is, if anybody's.
+    /// A client reads the chat.
+    Read {
+        /// The owner, if any.
         owner: Option<String>,
-        /// Whether the talk is over.
+        /// True if the conversation has ended.
         over: bool,
     },
 }
 
-impl Deed {
-    /// What somebody asks for by a command, and of which chat.
-    pub(crate) fn of(command: &Command) -> Option<(String, Self)> {
-        let (chat, deed) = match command {
+impl ChatOp {
+    /// Returns the chat id and the operation that a command requests.
+    pub(crate) fn from_command(command: &Command) -> Option<(String, Self)> {
+        let (chat, op) = match command {
             Command::AcceptOffer {
                 agent,
                 chat,
@@ -63,26 +64,26 @@ impl Deed {
             Command::EndChat { agent, chat, .. } => (chat, Self::End(agent.to_string())),
             Command::FinishWrapUp { agent, chat, .. } => (chat, Self::Finish(agent.to_string())),
             Command::TransferChat { agent, chat, .. } | Command::Escalate { agent, chat, .. } => {
-                (chat, Self::HandOn(agent.to_string()))
+                (chat, Self::Transfer(agent.to_string()))
             }
             Command::LeaveChat { chat } => (chat, Self::Leave),
             _ => return None,
         };
-        Some((chat.to_string(), deed))
+        Some((chat.to_string(), op))
     }
 }
 
-/// A chat, by the plainest rules there are.
+/// The model state of one chat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct OneChat {
+pub(crate) struct ChatModel {
     offer: Option<(Vec<String>, u64)>,
-    /// Who owns it, and by which offer; 0 where there was none.
+    /// The owner and the number of the accepted offer, or 0 if there was no offer.
     owner: Option<(String, u64)>,
     over: bool,
 }
 
-impl OneChat {
-    pub(crate) fn of(chat: &Chat) -> Self {
+impl ChatModel {
+    pub(crate) fn from_chat(chat: &Chat) -> Self {
         let name = ToString::to_string;
         Self {
             offer: match &chat.phase {
@@ -97,37 +98,37 @@ impl OneChat {
         }
     }
 
-    /// What the cluster must have done by itself to come from here to there.
-    pub(crate) fn becomes(&self, there: &Self) -> Vec<Deed> {
+    /// Returns the cluster's own operations that lead from this state to the given one.
+    pub(crate) fn ops_to_reach(&self, there: &Self) -> Vec<ChatOp> {
         let owner = |chat: &Self| chat.owner.as_ref().map(|(agent, _)| agent.clone());
-        let mut deeds = Vec::new();
+        let mut ops = Vec::new();
         if there.over {
             if !self.over {
-                deeds.push(Deed::Over);
+                ops.push(ChatOp::Ended);
             }
-            return deeds;
+            return ops;
         }
         let changed = owner(self) != owner(there);
         if changed && self.owner.is_some() {
-            deeds.push(Deed::Freed);
+            ops.push(ChatOp::Requeued);
         }
         match &there.offer {
-            Some((to, assignment)) if self.offer != there.offer => deeds.push(Deed::Offered {
+            Some((to, assignment)) if self.offer != there.offer => ops.push(ChatOp::Offered {
                 to: to.clone(),
                 assignment: *assignment,
             }),
-            None if self.offer.is_some() => deeds.push(Deed::Withdrawn),
+            None if self.offer.is_some() => ops.push(ChatOp::Withdrawn),
             _ => {}
         }
         if changed && let Some(agent) = owner(there) {
-            deeds.push(Deed::Given(agent));
+            ops.push(ChatOp::Assigned(agent));
         }
-        deeds
+        ops
     }
 
-    /// What somebody sees who looks at it.
-    pub(crate) fn seen(&self) -> Deed {
-        Deed::Seen {
+    /// Returns the result of reading the chat in this state.
+    pub(crate) fn as_read(&self) -> ChatOp {
+        ChatOp::Read {
             owner: self.owner.as_ref().map(|(agent, _)| agent.clone()),
             over: self.over,
         }
@@ -139,28 +140,28 @@ impl OneChat {
     }
 }
 
-impl SequentialSpec for OneChat {
-    type Op = Deed;
-    /// Whether it was done.
+impl SequentialSpec for ChatModel {
+    type Op = ChatOp;
+    /// True if the operation succeeded.
     type Ret = bool;
 
-    fn invoke(&mut self, deed: &Deed) -> bool {
+    fn invoke(&mut self, op: &ChatOp) -> bool {
         let free = self.owner.is_none() && !self.over;
-        let done = match deed {
-            Deed::Offered { .. } | Deed::Withdrawn | Deed::Given(_) => free,
-            Deed::Freed => self.owner.is_some(),
-            Deed::Over => !self.over,
-            Deed::Accept(agent, assignment) => {
+        let done = match op {
+            ChatOp::Offered { .. } | ChatOp::Withdrawn | ChatOp::Assigned(_) => free,
+            ChatOp::Requeued => self.owner.is_some(),
+            ChatOp::Ended => !self.over,
+            ChatOp::Accept(agent, assignment) => {
                 let again = self.owner == Some((agent.clone(), *assignment));
                 again || free && self.is_offered(agent, *assignment)
             }
-            Deed::Decline(agent, assignment) => free && self.is_offered(agent, *assignment),
-            Deed::End(agent) | Deed::HandOn(agent) => {
+            ChatOp::Decline(agent, assignment) => free && self.is_offered(agent, *assignment),
+            ChatOp::End(agent) | ChatOp::Transfer(agent) => {
                 self.owner.as_ref().is_some_and(|(owner, _)| owner == agent)
             }
-            Deed::Finish(_) => self.over,
-            Deed::Leave => true,
-            Deed::Seen { owner, over } => {
+            ChatOp::Finish(_) => self.over,
+            ChatOp::Leave => true,
+            ChatOp::Read { owner, over } => {
                 let own = self.owner.as_ref().map(|(agent, _)| agent);
                 own == owner.as_ref() && self.over == *over
             }
@@ -168,21 +169,21 @@ impl SequentialSpec for OneChat {
         if !done {
             return false;
         }
-        match deed {
-            Deed::Offered { to, assignment } => self.offer = Some((to.clone(), *assignment)),
-            Deed::Withdrawn | Deed::Decline(..) => self.offer = None,
-            Deed::Freed | Deed::HandOn(_) => self.owner = None,
-            Deed::Given(agent) => (self.owner, self.offer) = (Some((agent.clone(), 0)), None),
-            Deed::Accept(agent, number) => {
+        match op {
+            ChatOp::Offered { to, assignment } => self.offer = Some((to.clone(), *assignment)),
+            ChatOp::Withdrawn | ChatOp::Decline(..) => self.offer = None,
+            ChatOp::Requeued | ChatOp::Transfer(_) => self.owner = None,
+            ChatOp::Assigned(agent) => (self.owner, self.offer) = (Some((agent.clone(), 0)), None),
+            ChatOp::Accept(agent, number) => {
                 (self.owner, self.offer) = (Some((agent.clone(), *number)), None);
             }
-            Deed::Over | Deed::End(_) | Deed::Leave => {
+            ChatOp::Ended | ChatOp::End(_) | ChatOp::Leave => {
                 *self = Self {
                     over: true,
                     ..Self::default()
                 };
             }
-            Deed::Finish(_) | Deed::Seen { .. } => {}
+            ChatOp::Finish(_) | ChatOp::Read { .. } => {}
         }
         true
     }
