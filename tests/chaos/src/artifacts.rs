@@ -58,7 +58,7 @@ mod tests {
         std::fs::write(from.join("node-1/000004.log"), "a database's").expect("a file");
 
         let trace = Trace::new(false);
-        trace.tell("something broke");
+        trace.log_event("something broke");
         save_artifacts(&trace, &from, &to).expect("kept");
         let state = std::fs::read_dir(&to).expect("a directory");
         let state: BTreeSet<_> = state.map(|file| file.expect("a file").file_name()).collect();

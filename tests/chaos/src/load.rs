@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_people::harness::{ANSWER_WITHIN, Person, Stage};
+use meridian_people::harness::{RESPONSE_TIMEOUT, ClientHost, WorkloadHarness};
 use meridian_proto::livechat::v1::LeaveChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use tokio::sync::watch;
@@ -26,18 +26,18 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 /// # Errors
 /// No node responds.
 pub async fn start_load(
-    harness: &Stage,
+    harness: &WorkloadHarness,
     nodes: &[(u64, usize)],
     answered: &watch::Sender<u64>,
 ) -> anyhow::Result<JoinSet<()>> {
     let begun = *answered.borrow() + u64::from(CLIENTS_PER_NODE);
     let mut clients = JoinSet::new();
     for &(node, region) in nodes {
-        let host = Person {
+        let host = ClientHost {
             number: 7_600_000,
             region,
         };
-        let channel = harness.ways.channel(host, node);
+        let channel = harness.channels.channel(host, node);
         for n in 0..CLIENTS_PER_NODE {
             let visitor = VisitorServiceClient::new(channel.clone());
             let from = Instant::now() + REQUEST_INTERVAL * n / CLIENTS_PER_NODE;
@@ -45,7 +45,7 @@ pub async fn start_load(
         }
     }
     let mut count = answered.subscribe();
-    let begins = timeout(ANSWER_WITHIN, count.wait_for(|count| *count >= begun));
+    let begins = timeout(RESPONSE_TIMEOUT, count.wait_for(|count| *count >= begun));
     let begins = begins.await;
     begins.context("5: the nodes have converged, but writes time out")??;
     Ok(clients)

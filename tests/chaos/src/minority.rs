@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_people::harness::{Person, Stage};
+use meridian_people::harness::{ClientHost, WorkloadHarness};
 use meridian_people::fixture::QUEUES;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -75,7 +75,7 @@ impl RejectionSamples {
 /// # Errors
 /// A node accepts a write, exceeds [`BOUND_FACTOR`] times the bound, or misreports its staleness.
 pub async fn probe_minority(
-    harness: &Stage,
+    harness: &WorkloadHarness,
     name: &str,
     smaller: &[(u64, usize)],
     (since, bound): (Instant, Duration),
@@ -83,11 +83,11 @@ pub async fn probe_minority(
     let split = Instant::now();
     let mut probes = JoinSet::new();
     for &(node, region) in smaller {
-        let host = Person {
+        let host = ClientHost {
             number: 7_500_000,
             region,
         };
-        let channel = harness.ways.channel(host, node);
+        let channel = harness.channels.channel(host, node);
         let (harness, name) = (harness.clone(), format!("{name}-alone-{node}"));
         probes.spawn(async move {
             let first = wait_rejection(&channel, &name, since + bound * BOUND_FACTOR).await?;
@@ -140,7 +140,7 @@ fn is_isolation_error(status: &Status) -> bool {
 
 /// Checks that a read is dated before the partition and includes all writes acknowledged by that
 /// date.
-async fn check_staleness(harness: &Stage, channel: Channel, split: Instant) -> anyhow::Result<()> {
+async fn check_staleness(harness: &WorkloadHarness, channel: Channel, split: Instant) -> anyhow::Result<()> {
     let sent = Instant::now();
     let mut supervisor = SupervisorServiceClient::new(channel);
     let shown = supervisor.list_chats(ListChatsRequest::default()).await;
@@ -155,7 +155,7 @@ async fn check_staleness(harness: &Stage, channel: Channel, split: Instant) -> a
         "a node isolated for {:?} reported a staleness of {age} ms",
         sent - split
     );
-    let before = harness.ledger.begin_request_at(as_of);
-    harness.ledger.check_read_index(before, shown.into_inner().log_index);
+    let before = harness.checker.begin_request_at(as_of);
+    harness.checker.check_read_index(before, shown.into_inner().log_index);
     Ok(())
 }

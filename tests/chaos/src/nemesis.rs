@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use meridian_node::driver::isolation_rejection_bound;
 use meridian_people::damage;
 use meridian_people::operator;
-use meridian_people::harness::Stage;
+use meridian_people::harness::WorkloadHarness;
 use meridian_proto::livechat::v1::ClusterStatusResponse;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -47,7 +47,7 @@ pub struct ChaosNemesis {
     /// The bound on the time from a partition until the minority rejects writes.
     pub rejection_bound: Duration,
     context: ProcessContext,
-    harness: Stage,
+    harness: WorkloadHarness,
     random: ChaCha8Rng,
     next_id: u64,
     /// True if the last region outage lasted until its sessions expired.
@@ -62,7 +62,7 @@ impl ChaosNemesis {
     pub fn new(
         machines: Vec<NodeProcess>,
         context: ProcessContext,
-        harness: Stage,
+        harness: WorkloadHarness,
         random: ChaCha8Rng,
     ) -> anyhow::Result<Self> {
         let round_trip = context.sandbox.round_trip();
@@ -259,12 +259,12 @@ impl ChaosNemesis {
     pub async fn wait_converged(&mut self) -> anyhow::Result<u64> {
         let began = Instant::now();
         loop {
-            meridian_people::audit::check_no_violation(&self.harness.ledger)?;
+            meridian_people::audit::check_no_violation(&self.harness.checker)?;
             let statuses = self.statuses().await;
             let known: Vec<_> = statuses.iter().flatten().collect();
             for status in &known {
                 if status.leader_id == status.node_id {
-                    self.harness.ledger.record_leader(status.term, status.node_id);
+                    self.harness.checker.record_leader(status.term, status.node_id);
                 }
             }
             if let Some(first) = known.first()
@@ -312,7 +312,7 @@ impl ChaosNemesis {
     }
 
     fn log_event(&self, what: impl AsRef<str>) {
-        self.harness.trace.tell(what);
+        self.harness.trace.log_event(what);
     }
 
     fn index_of(&self, id: u64) -> anyhow::Result<usize> {
@@ -411,7 +411,7 @@ impl ChaosNemesis {
     /// The node must refuse to start, unless it does not need the corrupted data yet.
     async fn corrupt_node(&mut self, one: usize) -> anyhow::Result<()> {
         let id = self.nodes[one].id;
-        let what = damage::damage(&self.nodes[one].data_dir(), &mut self.random)?;
+        let what = damage::corrupt_file(&self.nodes[one].data_dir(), &mut self.random)?;
         self.log_event(format!("node {id}: {what}"));
         self.nodes[one].start()?;
         let began = Instant::now();
@@ -454,7 +454,7 @@ impl ChaosNemesis {
         *self.harness.nodes.lock() = self.nodes.iter().map(|m| m.id).collect();
         self.log_event(format!("node {id} replaces node {}", old.id));
         let seed = self.random.random();
-        let change = operator::replace(self.harness.clone(), (old.id, member), seed);
+        let change = operator::replace_node(self.harness.clone(), (old.id, member), seed);
         let changed = timeout(REPLACE_TIMEOUT, change).await;
         let changed = changed.context("5: the members cannot be changed")?;
         changed.map_err(anyhow::Error::msg)?;

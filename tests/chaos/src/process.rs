@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use meridian_node::raft::{Timing, TimingError};
 use meridian_people::operator::OPERATOR;
-use meridian_people::harness::{Person, Ways as _};
+use meridian_people::harness::{ClientHost, ClusterChannels as _};
 use meridian_people::fixture::region_name;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -274,7 +274,7 @@ impl NodeProcess {
     /// Returns the node's cluster status, if it responds.
     pub async fn status(&self) -> Option<ClusterStatusResponse> {
         let region = self.region;
-        let near = Person { region, ..OPERATOR };
+        let near = ClientHost { region, ..OPERATOR };
         let mut admin = AdminServiceClient::new(self.context.sandbox.channel(near, self.id));
         let asks = admin.cluster_status(ClusterStatusRequest {});
         let response = timeout(Duration::from_secs(2), asks).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_people::harness::{Person, Stage};
+use meridian_people::harness::{ClientHost, WorkloadHarness};
 use meridian_people::visitors;
 use meridian_people::fixture::QUEUES;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -91,12 +91,12 @@ fn count_over(took: &[Duration], bound: Duration) -> usize {
 /// # Errors
 /// No node admits the chat in time.
 pub async fn measure_recovery(
-    harness: &Stage,
+    harness: &WorkloadHarness,
     name: &str,
     survivors: &[(u64, usize)],
     since: Instant,
 ) -> anyhow::Result<Duration> {
-    let asked = harness.ledger.begin_request();
+    let asked = harness.checker.begin_request();
     let request = StartChatRequest {
         request_id: name.to_owned(),
         queue_id: QUEUES[0].to_owned(),
@@ -108,11 +108,11 @@ pub async fn measure_recovery(
     let clients: Vec<_> = survivors
         .iter()
         .map(|&(node, region)| {
-            let host = Person {
+            let host = ClientHost {
                 number: 7_000_000,
                 region,
             };
-            VisitorServiceClient::new(harness.ways.channel(host, node))
+            VisitorServiceClient::new(harness.channels.channel(host, node))
         })
         .collect();
     let chat = loop {
@@ -145,12 +145,12 @@ pub async fn measure_recovery(
     };
     let took = since.elapsed();
     let (id, who) = (chat.chat_id, format!("visitor:{name}"));
-    harness.ledger.check_response(&who, name, asked, true, None);
-    harness.ledger.check_chat_id(&who, name, &id);
-    harness.takes_in(name, &id);
+    harness.checker.check_response(&who, name, asked, true, None);
+    harness.checker.check_chat_id(&who, name, &id);
+    harness.record_admitted(name, &id);
     // Spare the agents this chat. If leaving fails, they serve it.
     if let Some(client) = clients.first() {
-        visitors::leave(harness, &mut client.clone(), &id).await;
+        visitors::leave_chat(harness, &mut client.clone(), &id).await;
     }
     Ok(took)
 }

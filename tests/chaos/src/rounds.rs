@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use meridian_people::history_checker::HistoryChecker;
-use meridian_people::harness::{Promises, Stage, Turn};
+use meridian_people::harness::{ClientResults, WorkloadHarness, RunPhase};
 use meridian_people::trace::Trace;
-use meridian_people::fixture::Day;
+use meridian_people::fixture::RunCalendar;
 use meridian_people::{agents, audit, observers, operator, visitors};
 use meridian_proto::livechat::v1::ClusterStatusResponse;
 use parking_lot::Mutex;
@@ -84,38 +84,38 @@ pub async fn run_rounds(
         machines.push(machine);
     }
     let members = machines.iter().map(NodeProcess::member).collect();
-    operator::form(&*sandbox, members).await?;
-    trace.tell("the cluster is formed");
+    operator::form_cluster(&*sandbox, members).await?;
+    trace.log_event("the cluster is formed");
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let begins = Instant::now();
-    let day = Day {
-        dawn: begins,
-        dawn_ms: i64::try_from(now.as_millis())?,
+    let day = RunCalendar {
+        origin: begins,
+        origin_ms: i64::try_from(now.as_millis())?,
         begins,
-        lasts: DAY,
+        day_length: DAY,
         ends: begins + ROUND * plan.rounds.max(1),
     };
-    let (phase, phases) = watch::channel(Turn::Day);
-    let harness = Stage {
-        ways: sandbox.clone(),
+    let (phase, phases) = watch::channel(RunPhase::Faults);
+    let harness = WorkloadHarness {
+        channels: sandbox.clone(),
         trace: trace.clone(),
-        promises: Arc::new(Mutex::new(Promises::default())),
-        ledger: checker.clone(),
+        results: Arc::new(Mutex::new(ClientResults::default())),
+        checker: checker.clone(),
         nodes: Arc::new(Mutex::new((1..=NODES).collect())),
         agents: AGENTS,
-        day,
-        turn: phases,
+        calendar: day,
+        phase: phases,
     };
     let handover = random.random_bool(0.5);
-    operator::apply(&harness, "world", &day, handover).await?;
+    operator::apply_configuration(&harness, "world", &day, handover).await?;
     let mut clients = Vec::new();
     for number in 0..AGENTS {
-        let agent = agents::agent(harness.clone(), number, random.random());
+        let agent = agents::run_agent(harness.clone(), number, random.random());
         clients.push(tokio::spawn(agent));
     }
-    let come = visitors::come(harness.clone(), random.random(), VISITOR_EVERY);
+    let come = visitors::run_arrivals(harness.clone(), random.random(), VISITOR_EVERY);
     let come = tokio::spawn(come);
-    clients.extend(observers::come(&harness, &mut random));
+    clients.extend(observers::spawn_observers(&harness, &mut random));
     clients.push(tokio::spawn(poll_traces(harness.clone(), watch.clone())));
 
     let chance = ChaCha8Rng::seed_from_u64(random.random());
@@ -142,17 +142,17 @@ pub async fn run_rounds(
         }
         nemesis.heal_all().await?;
         nemesis.wait_converged().await?;
-        trace.tell("all faults are healed");
-        let over = Day {
+        trace.log_event("all faults are healed");
+        let over = RunCalendar {
             ends: Instant::now(),
             ..day
         };
-        operator::apply(&harness, "evening", &over, handover).await?;
-        phase.send_replace(Turn::Evening);
+        operator::apply_configuration(&harness, "evening", &over, handover).await?;
+        phase.send_replace(RunPhase::Cooldown);
         come.await.context("a visitor panicked")?;
         watch.catch_up();
         audit::wait_chats_finished(&harness).await?;
-        phase.send_replace(Turn::Over);
+        phase.send_replace(RunPhase::Done);
         for person in clients {
             person.await.context("a client panicked")?;
         }
@@ -163,17 +163,17 @@ pub async fn run_rounds(
         let rest = audit::wait_converged(&trace, states).await?;
         watch.catch_up();
         audit::check_timelines(&harness).await?;
-        trace.tell("every node knows every chat");
+        trace.log_event("every node knows every chat");
         anyhow::Ok(rest)
     };
     let outcome = outcome.await;
     let tally = checker.summarize();
-    trace.tell("the history is checked");
+    trace.log_event("the history is checked");
     let broken = match &outcome {
         Err(broken) => Some(format!("{broken:#}")),
         Ok(_) => checker.violation().or(tally.unexplained),
     };
-    let results = harness.promises.lock();
+    let results = harness.results.lock();
     Ok(ChaosReport {
         ground: plan.sandbox,
         seed: plan.seed,
@@ -208,8 +208,8 @@ pub async fn run_rounds(
 }
 
 /// Reads the apply traces periodically until the run ends.
-async fn poll_traces(harness: Stage, watch: Arc<TraceReader>) {
-    while !harness.rests(READ_EVERY, Turn::Over).await {
+async fn poll_traces(harness: WorkloadHarness, watch: Arc<TraceReader>) {
+    while !harness.sleep_or_phase(READ_EVERY, RunPhase::Done).await {
         watch.catch_up();
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use meridian_people::observers::SUPERVISOR;
-use meridian_people::harness::{Person, Ways};
+use meridian_people::harness::{ClientHost, ClusterChannels};
 use meridian_tls::ClientConfig;
 use meridian_tls::ca::{CA_DAYS, CertificateAuthority, CLIENT_DAYS, NODE_DAYS};
 use meridian_tls::config::client_config;
@@ -295,8 +295,8 @@ fn run_command(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-impl Ways for Sandbox {
-    fn channel(&self, from: Person, node: u64) -> Channel {
+impl ClusterChannels for Sandbox {
+    fn channel(&self, from: ClientHost, node: u64) -> Channel {
         let uri = format!("https://{}:{CLIENT_PORT}", self.node_address(node));
         let trust = self.client_tls.clone();
         let dialler = Dialler::new(move || trust.clone(), None);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
-use meridian_people::harness::{Person, Stage, answered};
+use meridian_people::harness::{ClientHost, WorkloadHarness, await_response};
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde::Serialize;
@@ -61,16 +61,16 @@ impl ExpirySummary {
 /// # Errors
 /// The wait times out, or a chat loses its arrival time.
 pub async fn wait_sessions_expired(
-    harness: &Stage,
+    harness: &WorkloadHarness,
     (survivor, region): (u64, usize),
     lost: &[(u64, usize)],
     since: Instant,
 ) -> anyhow::Result<SessionExpiry> {
-    let host = Person {
+    let host = ClientHost {
         number: 7_700_000,
         region,
     };
-    let mut supervisor = SupervisorServiceClient::new(harness.ways.channel(host, survivor));
+    let mut supervisor = SupervisorServiceClient::new(harness.channels.channel(host, survivor));
     let mut there: Option<StrandedSessions> = None;
     loop {
         let left = match AgentsAndChats::fetch(&mut supervisor).await {
@@ -110,7 +110,7 @@ impl AgentsAndChats {
             page_size: PAGE,
             ..Default::default()
         };
-        let agents = answered(supervisor.list_agents(request)).await?.agents;
+        let agents = await_response(supervisor.list_agents(request)).await?.agents;
         let mut request = ListChatsRequest {
             consistency,
             page_size: PAGE,
@@ -118,7 +118,7 @@ impl AgentsAndChats {
         };
         let mut chats = BTreeMap::new();
         loop {
-            let page = answered(supervisor.list_chats(request.clone())).await?;
+            let page = await_response(supervisor.list_chats(request.clone())).await?;
             chats.extend(page.chats.into_iter().map(|c| (c.chat_id.clone(), c)));
             request.page_token = page.next_page_token;
             if request.page_token.is_empty() {

@@ -1,5 +1,5 @@
-//! What agents do with a chat of theirs: most talks come to an end, some are handed on, to others or to where they go on, and
-//! for some a second agent is asked for.
+//! Chooses an agent's actions on a chat: usually end it, sometimes transfer, escalate or request an
+//! assist.
 
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::transfer_chat::To;
@@ -7,15 +7,15 @@ use meridian_proto::livechat::v1::*;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::fixture::{QUEUES, home, region_name};
+use crate::fixture::{QUEUES, home_region, region_name};
 
-/// How long they wait for a second agent, and a region has a chat for itself, in ms.
+/// Time to wait for an assisting agent, and to hold a chat for a region, in ms.
 const HOLD_MS: u32 = 2_000;
-/// When what goes on elsewhere must be closed there, in ms: as soon as may be.
+/// The deadline of an escalation in ms, set to the minimum allowed.
 const DUE_MS: u32 = 60_000;
 
-/// What comes next in a chat of theirs; `None` = it is not theirs any more.
-pub(crate) fn next(chat: &Chat) -> Option<Action> {
+/// Returns the action that advances a chat, or `None` unless it is active or in wrap-up.
+pub(crate) fn next_action(chat: &Chat) -> Option<Action> {
     let chat_id = chat.chat_id.clone();
     match chat.phase() {
         ChatPhase::Active => Some(Action::EndChat(EndChat { chat_id })),
@@ -24,9 +24,10 @@ pub(crate) fn next(chat: &Chat) -> Option<Action> {
     }
 }
 
-/// What they may do before that, of so many agents: mostly nothing.
-pub(crate) fn first(chat: &Chat, agents: u64, random: &mut ChaCha8Rng) -> Option<Action> {
-    // Who came to help has nothing to hand on.
+/// Occasionally returns a transfer, assist request or escalation. `agents` is the total number of
+/// agents.
+pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng) -> Option<Action> {
+    // An assisting agent cannot transfer the chat.
     if chat.phase() != ChatPhase::Active || !chat.assist_of.is_empty() {
         return None;
     }
@@ -34,7 +35,7 @@ pub(crate) fn first(chat: &Chat, agents: u64, random: &mut ChaCha8Rng) -> Option
     Some(match random.random_range(0..24) {
         0 | 1 => Action::TransferChat(TransferChat {
             chat_id,
-            to: Some(match destination(agents, random) {
+            to: Some(match random_destination(agents, random) {
                 destination::To::QueueId(queue) => To::QueueId(queue),
                 destination::To::AgentId(agent) => To::AgentId(agent),
                 destination::To::Skills(skills) => To::Skills(skills),
@@ -50,7 +51,7 @@ pub(crate) fn first(chat: &Chat, agents: u64, random: &mut ChaCha8Rng) -> Option
                 chat_id,
                 purpose: purpose.into(),
                 to: Some(Destination {
-                    to: Some(destination(agents, random)),
+                    to: Some(random_destination(agents, random)),
                 }),
                 patience_ms: HOLD_MS,
                 note: "help".to_owned(),
@@ -67,14 +68,14 @@ pub(crate) fn first(chat: &Chat, agents: u64, random: &mut ChaCha8Rng) -> Option
     })
 }
 
-/// Some place to send a chat to.
-pub(crate) fn destination(agents: u64, random: &mut ChaCha8Rng) -> destination::To {
+/// Returns a random queue, agent or region.
+pub(crate) fn random_destination(agents: u64, random: &mut ChaCha8Rng) -> destination::To {
     let agent = random.random_range(0..agents);
     match random.random_range(0..3) {
         0 => destination::To::QueueId(QUEUES[random.random_range(0..QUEUES.len())].to_owned()),
         1 => destination::To::AgentId(format!("a{agent}")),
         _ => destination::To::Region(ToRegion {
-            region_id: region_name(home(agent)),
+            region_id: region_name(home_region(agent)),
             hold_ms: HOLD_MS,
         }),
     }

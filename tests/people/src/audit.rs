@@ -11,13 +11,13 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::history_checker::HistoryChecker;
-use crate::operator::{OPERATOR, failover_takes};
-use crate::harness::{ANSWER_WITHIN, Stage};
+use crate::operator::{OPERATOR, failover_bound};
+use crate::harness::{RESPONSE_TIMEOUT, WorkloadHarness};
 use crate::trace::Trace;
 use crate::fixture;
 
 /// Time for agents to reconnect once there is a leader: two timeouts, each followed by a 3 s pause.
-const RECONNECT_TIME: Duration = Duration::from_secs(2 * (ANSWER_WITHIN.as_secs() + 3));
+const RECONNECT_TIME: Duration = Duration::from_secs(2 * (RESPONSE_TIMEOUT.as_secs() + 3));
 /// Time per chat during cooldown. Covers an expiring old offer, network delay, and up to a second
 /// each for accept, conversation and wrap-up.
 const TIME_PER_CHAT: Duration = Duration::from_secs(12);
@@ -53,14 +53,14 @@ pub fn check_linearizable(checker: &HistoryChecker) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// Chats stay open too long, or an invariant is violated.
-pub async fn wait_chats_finished(harness: &Stage) -> anyhow::Result<()> {
-    let (checker, trace) = (&harness.ledger, &harness.trace);
+pub async fn wait_chats_finished(harness: &WorkloadHarness) -> anyhow::Result<()> {
+    let (checker, trace) = (&harness.checker, &harness.trace);
     let open = checker.open_chats().len();
     let capacity: u32 = (0..harness.agents).map(fixture::capacity).sum();
     // Every language has at least a third of the total capacity.
     let rounds = 1 + open as u32 / (capacity / 3);
-    let within = failover_takes(harness).await? + RECONNECT_TIME + TIME_PER_CHAT * rounds;
-    trace.tell(format!(
+    let within = failover_bound(harness).await? + RECONNECT_TIME + TIME_PER_CHAT * rounds;
+    trace.log_event(format!(
         "{open} chats are open, to be finished within {within:?}"
     ));
     let began = Instant::now();
@@ -73,7 +73,7 @@ pub async fn wait_chats_finished(harness: &Stage) -> anyhow::Result<()> {
         );
         sleep(Duration::from_millis(200)).await;
     }
-    trace.tell(format!("finished after {:?}", began.elapsed()));
+    trace.log_event(format!("finished after {:?}", began.elapsed()));
     Ok(())
 }
 
@@ -93,7 +93,7 @@ pub async fn wait_converged(
         match states.first().copied().flatten().filter(|_| equal) {
             // Require three matches in a row, in case a command was in flight.
             Some(at) if same == 2 => {
-                trace.tell(format!("converged at log index {}", at.0));
+                trace.log_event(format!("converged at log index {}", at.0));
                 return Ok(at);
             }
             Some(_) => same += 1,
@@ -113,15 +113,15 @@ pub async fn wait_converged(
 ///
 /// # Errors
 /// A timeline is missing or wrong.
-pub async fn check_timelines(harness: &Stage) -> anyhow::Result<(usize, usize)> {
+pub async fn check_timelines(harness: &WorkloadHarness) -> anyhow::Result<(usize, usize)> {
     let (chats, accepted) = {
-        let results = harness.promises.lock();
+        let results = harness.results.lock();
         (results.chats.clone(), results.accepted.clone())
     };
-    let (chats, accepted, checker) = (&chats, &accepted, &*harness.ledger);
+    let (chats, accepted, checker) = (&chats, &accepted, &*harness.checker);
     let nodes = harness.nodes.lock().clone();
     let clients = nodes.into_iter().map(|node| {
-        let channel = harness.ways.channel(OPERATOR, node);
+        let channel = harness.channels.channel(OPERATOR, node);
         (node, SupervisorServiceClient::new(channel))
     });
     let timelines = clients.flat_map(|(node, supervisor)| {

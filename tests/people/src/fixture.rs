@@ -1,5 +1,5 @@
-//! The world: three regions through which short days pass, so that each opens and closes while the others carry on;
-//! two queues, one of them with opening hours; agents who speak a language or two.
+//! The test configuration: three regions with overlapping shifts, two queues, and agents with one
+//! or two languages.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,60 +9,61 @@ use tokio::time::Instant;
 
 /// Languages spoken.
 pub const LANGUAGES: [&str; 3] = ["en", "pt-BR", "de"];
-/// Queues there are; the second has opening hours.
+/// Queue ids. The second queue has opening hours.
 pub const QUEUES: [&str; 2] = ["q", "desk"];
-/// Agents who are enough for a short day.
+/// The number of agents for a short run.
 pub const AGENTS: u64 = 9;
 /// Longest wait in the first queue, in ms. Then a chat is deferred and must still be offered to the next free agent.
 const WAIT_MS_MAX: u32 = 8_000;
-/// Units that agent `n` carries.
+/// Returns the capacity of agent `n`.
 pub fn capacity(n: u64) -> u32 {
     1 + n as u32 % 2
 }
 
-/// A region's name by its number.
+/// Returns the name of a region.
 pub fn region_name(region: usize) -> String {
     ["ap", "eu", "us"][region % 3].to_owned()
 }
 
-/// Days, when they begin and how long they take.
+/// Divides a run into compressed days with shifts.
 #[derive(Clone, Copy, Debug)]
-pub struct Day {
+pub struct RunCalendar {
     /// The moment that the clocks count from.
-    pub dawn: Instant,
-    /// What a clock that is right shows at that moment.
-    pub dawn_ms: i64,
-    /// When the first day begins.
+    pub origin: Instant,
+    /// The correct wall-clock time at `origin`, in ms.
+    pub origin_ms: i64,
+    /// The start of the first day.
     pub begins: Instant,
-    /// How long a day takes.
-    pub lasts: Duration,
-    /// When the last one ends.
+    /// The length of a day.
+    pub day_length: Duration,
+    /// The end of the last day.
     pub ends: Instant,
 }
 
-impl Day {
-    /// What a clock that is right shows at a moment.
+impl RunCalendar {
+    /// Returns the correct wall-clock time at an instant, in ms.
     pub fn wall_ms(&self, at: Instant) -> i64 {
-        let passed = (at - self.dawn).as_millis();
-        self.dawn_ms + i64::try_from(passed).unwrap_or(i64::MAX)
+        let passed = (at - self.origin).as_millis();
+        self.origin_ms + i64::try_from(passed).unwrap_or(i64::MAX)
     }
 
     /// The shifts of a region's agents: ten of 24 hours, eight hours later in each region.
     pub fn shifts(&self, region: usize) -> Vec<(Instant, Instant)> {
         let days = (self.ends - self.begins)
-            .div_duration_f64(self.lasts)
+            .div_duration_f64(self.day_length)
             .ceil() as i32;
         let hour = |n: i32| {
-            let at = self.begins + self.lasts.mul_f64(f64::from(n.max(0)) / 24.0);
+            let at = self.begins + self.day_length.mul_f64(f64::from(n.max(0)) / 24.0);
             at.min(self.ends)
         };
-        let firsts = (-1..days).map(|day| 24 * day + 8 * region as i32);
+        let firsts = (-1..days).map(|calendar| 24 * calendar + 8 * region as i32);
         let shifts = firsts.map(|from| (hour(from), hour(from + 10)));
         shifts.filter(|(from, to)| from < to).collect()
     }
 
-    /// Hours as the cluster knows them. Everything is open once the day is over, so that everything can be finished.
-    fn schedule(&self, id: String, shifts: &[(Instant, Instant)], handover: bool) -> Schedule {
+    /// Builds a schedule from shifts. It stays open after the last day, so that all chats can
+    /// finish.
+    fn build_schedule(&self, id: String, shifts: &[(Instant, Instant)], handover: bool) -> Schedule {
         let ms = |at| self.wall_ms(at);
         let shifts = shifts.iter().map(|(from, to)| (ms(*from), ms(*to)));
         let mut spans: Vec<UtcSpan> = Vec::new();
@@ -72,7 +73,7 @@ impl Day {
                 _ => spans.push(UtcSpan { from_ms, to_ms }),
             }
         }
-        let hour = u32::try_from(self.lasts.as_millis() / 24).unwrap_or(u32::MAX);
+        let hour = u32::try_from(self.day_length.as_millis() / 24).unwrap_or(u32::MAX);
         Schedule {
             id,
             zone: "Etc/UTC".to_owned(),
@@ -85,14 +86,14 @@ impl Day {
     }
 }
 
-/// The home of agent `n`.
-pub fn home(n: u64) -> usize {
+/// Returns the region of agent `n`.
+pub fn home_region(n: u64) -> usize {
     n as usize % 3
 }
 
-/// All of it, as a cluster is told, with so many agents; everything is open once the days are over. With `handover`, agents
-/// whose shift ends hand on what they have.
-pub fn configuration(day: &Day, agents: u64, handover: bool) -> Configuration {
+/// Builds the test configuration. With `handover`, agents hand over their chats when their shift
+/// ends.
+pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -> Configuration {
     let region = |n: usize| Region {
         id: region_name(n),
         zone: "Etc/UTC".to_owned(),
@@ -102,8 +103,8 @@ pub fn configuration(day: &Day, agents: u64, handover: bool) -> Configuration {
     let agent = |n: u64| Agent {
         id: format!("a{n}"),
         name: format!("a{n}"),
-        region: region_name(home(n)),
-        schedule: region_name(home(n)),
+        region: region_name(home_region(n)),
+        schedule: region_name(home_region(n)),
         languages: [n, n + n / 3]
             .into_iter()
             .map(|at| LANGUAGES[at as usize % 3])
@@ -128,14 +129,14 @@ pub fn configuration(day: &Day, agents: u64, handover: bool) -> Configuration {
         vip_priority: 2,
         ..Default::default()
     };
-    let region_hours = (0..3).map(|n| day.schedule(region_name(n), &day.shifts(n), handover));
+    let region_hours = (0..3).map(|n| calendar.build_schedule(region_name(n), &calendar.shifts(n), handover));
     Configuration {
         workspace: Some(Workspace {
             name: "sim".to_owned(),
             ..Default::default()
         }),
         schedules: region_hours
-            .chain([day.schedule("desk".to_owned(), &day.shifts(1), false)])
+            .chain([calendar.build_schedule("desk".to_owned(), &calendar.shifts(1), false)])
             .collect(),
         regions: (0..3).map(region).collect(),
         queues: vec![

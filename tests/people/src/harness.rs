@@ -1,4 +1,4 @@
-//! What everybody who uses the cluster shares, and what they were told.
+//! State and helpers shared by all clients of the workload.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,127 +14,127 @@ use tonic::{Response, Status};
 
 use crate::history_checker::HistoryChecker;
 use crate::trace::Trace;
-use crate::fixture::Day;
+use crate::fixture::RunCalendar;
 
-/// How long anybody waits for one answer.
-pub const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// Time limit for one response.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// So many chats came of late: many of them are open still.
-const LATE: usize = 100;
+/// The number of latest chats that count as recent. Many of them are still open.
+const RECENT_CHATS: usize = 100;
 
-/// How people reach nodes.
-pub trait Ways: Send + Sync + 'static {
-    /// The channel of a person to a node, from where they are.
-    fn channel(&self, from: Person, node: u64) -> Channel;
+/// Connects clients to nodes.
+pub trait ClusterChannels: Send + Sync + 'static {
+    /// Returns a channel from the client's region to a node.
+    fn channel(&self, from: ClientHost, node: u64) -> Channel;
 }
 
-/// Somebody, and where they are.
+/// The identity and location of a client.
 #[derive(Clone, Copy, Debug)]
-pub struct Person {
-    /// Nobody else has it.
+pub struct ClientHost {
+    /// A unique number.
     pub number: u64,
-    /// The region they are in.
+    /// The client's region.
     pub region: usize,
 }
 
-/// What the cluster promised to people.
+/// The results that clients received.
 #[derive(Default)]
-pub struct Promises {
-    /// Chats taken in, one after another, each with the request that started it.
+pub struct ClientResults {
+    /// Request id and chat id of each admitted chat, in order.
     pub chats: Vec<(String, String)>,
-    /// Chats that an agent was told are theirs.
+    /// The agents that saw each chat assigned to them.
     pub accepted: BTreeMap<String, Vec<String>>,
-    /// Requests of which nobody knows what became.
+    /// Requests with an unknown outcome.
     pub unknown: u64,
 }
 
-/// Where the day stands.
+/// The phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Turn {
-    /// People come, and things fail.
-    Day,
-    /// Nobody comes any more and nothing fails; agents do their best.
-    Evening,
-    /// Everybody goes home.
-    Over,
+pub enum RunPhase {
+    /// Visitors arrive and faults are injected.
+    Faults,
+    /// Arrivals and faults have stopped. Agents finish the open chats.
+    Cooldown,
+    /// All clients stop.
+    Done,
 }
 
-/// What everybody shares.
+/// State shared by all clients.
 #[derive(Clone)]
-pub struct Stage {
-    /// How they reach the nodes.
-    pub ways: Arc<dyn Ways>,
-    /// What happens, in order.
+pub struct WorkloadHarness {
+    /// Connections to the nodes.
+    pub channels: Arc<dyn ClusterChannels>,
+    /// The event log of the run.
     pub trace: Trace,
-    /// What was promised.
-    pub promises: Arc<Mutex<Promises>>,
-    /// What was decided.
-    pub ledger: Arc<HistoryChecker>,
-    /// The nodes there are.
+    /// The results that clients received.
+    pub results: Arc<Mutex<ClientResults>>,
+    /// Checks responses against the log.
+    pub checker: Arc<HistoryChecker>,
+    /// The ids of the current nodes.
     pub nodes: Arc<Mutex<Vec<u64>>>,
-    /// How many agents there are.
+    /// The number of agents.
     pub agents: u64,
-    /// The day.
-    pub day: Day,
-    /// Where it stands.
-    pub turn: watch::Receiver<Turn>,
+    /// The times of the run and its shifts.
+    pub calendar: RunCalendar,
+    /// The current phase.
+    pub phase: watch::Receiver<RunPhase>,
 }
 
-impl Stage {
-    /// Any node.
-    pub fn some_node(&self, random: &mut ChaCha8Rng) -> u64 {
+impl WorkloadHarness {
+    /// Returns the id of a random node.
+    pub fn random_node(&self, random: &mut ChaCha8Rng) -> u64 {
         let nodes = self.nodes.lock();
         nodes[random.random_range(0..nodes.len())]
     }
 
-    /// Somebody was told that their request made this chat.
-    pub fn takes_in(&self, request: &str, chat: &str) {
-        let chats = &mut self.promises.lock().chats;
+    /// Records that a request created this chat.
+    pub fn record_admitted(&self, request: &str, chat: &str) {
+        let chats = &mut self.results.lock().chats;
         chats.push((request.to_owned(), chat.to_owned()));
     }
 
-    /// Any chat that was taken in of late.
-    pub fn some_chat(&self, random: &mut ChaCha8Rng) -> Option<String> {
-        let promises = self.promises.lock();
-        let late = promises.chats.len().saturating_sub(LATE);
-        let chats = &promises.chats[late..];
+    /// Returns a random, recently admitted chat.
+    pub fn random_recent_chat(&self, random: &mut ChaCha8Rng) -> Option<String> {
+        let results = self.results.lock();
+        let late = results.chats.len().saturating_sub(RECENT_CHATS);
+        let chats = &results.chats[late..];
         let which = (!chats.is_empty()).then(|| random.random_range(0..chats.len()))?;
         Some(chats[which].1.clone())
     }
 
-    /// Where the day stands.
-    pub fn now(&self) -> Turn {
-        *self.turn.borrow()
+    /// Returns the current phase.
+    pub fn current_phase(&self) -> RunPhase {
+        *self.phase.borrow()
     }
 
-    /// Returns when the day has come so far.
-    pub async fn comes(&self, turn: Turn) {
-        let mut turns = self.turn.clone();
-        // An error means that nobody is left to say so.
-        let _ = turns.wait_for(|now| *now >= turn).await;
+    /// Waits until the run reaches a phase.
+    pub async fn wait_for_phase(&self, phase: RunPhase) {
+        let mut phases = self.phase.clone();
+        // An error means that the sender is gone.
+        let _ = phases.wait_for(|now| *now >= phase).await;
     }
 
-    /// Sleeps, but no longer than until the day has come so far; whether it has.
-    pub async fn rests(&self, pause: Duration, turn: Turn) -> bool {
+    /// Sleeps for `pause` or until the run reaches a phase. Returns true if it reached the phase.
+    pub async fn sleep_or_phase(&self, pause: Duration, phase: RunPhase) -> bool {
         tokio::select! {
             biased;
-            () = self.comes(turn) => true,
+            () = self.wait_for_phase(phase) => true,
             () = sleep(pause) => false,
         }
     }
 }
 
-/// Between two amounts of time.
-pub fn between(random: &mut ChaCha8Rng, least: u64, most: u64) -> Duration {
+/// Returns a random duration of `least..most` milliseconds.
+pub fn random_delay(random: &mut ChaCha8Rng, least: u64, most: u64) -> Duration {
     Duration::from_millis(random.random_range(least..most))
 }
 
-/// Waits for an answer, but not for ever.
-pub async fn answered<T>(
-    asks: impl Future<Output = Result<Response<T>, Status>>,
+/// Waits for a response for at most [`RESPONSE_TIMEOUT`].
+pub async fn await_response<T>(
+    call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Status> {
-    match timeout(ANSWER_WITHIN, asks).await {
+    match timeout(RESPONSE_TIMEOUT, call).await {
         Ok(answer) => answer.map(Response::into_inner),
-        Err(_) => Err(Status::deadline_exceeded("nobody answered")),
+        Err(_) => Err(Status::deadline_exceeded("no response in time")),
     }
 }

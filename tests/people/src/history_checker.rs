@@ -251,7 +251,7 @@ impl HistoryChecker {
 
     /// Records a violation.
     pub fn record_violation(&self, what: String) {
-        self.trace.tell(format!("violation: {what}"));
+        self.trace.log_event(format!("violation: {what}"));
         self.state.lock().record_violation(what);
     }
 
@@ -360,7 +360,7 @@ impl ApplyObserver for HistoryChecker {
         };
         let checked = check(moment.state).and_then(|()| state.seen.check_next(moment.state));
         if let Err(violation) = checked {
-            self.trace.tell(format!("violation at {index}: {violation}"));
+            self.trace.log_event(format!("violation at {index}: {violation}"));
             state.record_violation(format!("{violation}, after {:?}", command.command));
         }
         Ok(())

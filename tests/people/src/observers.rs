@@ -1,5 +1,7 @@
-//! Those who look on: a supervisor, who looks at one chat after another, sends some elsewhere and closes what went on by
-//! e-mail; and pages, each of which follows a chat until it is told that the chat is over.
+//! Clients that observe chats.
+//!
+//! A supervisor reads chats, moves some and closes escalated ones. Visitor pages each watch a chat
+//! until it closes.
 
 use std::time::Duration;
 
@@ -15,223 +17,224 @@ use tonic::transport::Channel;
 
 use crate::chat_model::ChatOp;
 use crate::history_checker::RequestStart;
-use crate::harness::{ANSWER_WITHIN, Person, Stage, Turn, answered, between};
+use crate::harness::{RESPONSE_TIMEOUT, ClientHost, WorkloadHarness, RunPhase, await_response, random_delay};
 use crate::agent_actions;
 
-/// Pages that follow chats at a time.
+/// The number of concurrent visitor pages.
 const PAGES: u64 = 3;
-/// How soon a page must know that its chat is over, once all are: twice nobody answers it.
-const TOLD_WITHIN: Duration = Duration::from_secs(2 * ANSWER_WITHIN.as_secs());
-/// How the supervisor signs. Whoever shows a certificate is recorded under its name.
+/// Time limit for a page to see its chat closed once all chats are. Allows two timeouts.
+const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(2 * RESPONSE_TIMEOUT.as_secs());
+/// The supervisor's id. A client certificate must carry the same name, because it takes precedence.
 pub const SUPERVISOR: &str = "boss";
 
-/// Lets them come; they stay until everything is over.
-pub fn come(stage: &Stage, random: &mut ChaCha8Rng) -> Vec<JoinHandle<()>> {
-    let mut all = vec![tokio::spawn(supervisor(stage.clone(), random.random()))];
+/// Spawns the supervisor and the pages. They stop when the run ends.
+pub fn spawn_observers(harness: &WorkloadHarness, random: &mut ChaCha8Rng) -> Vec<JoinHandle<()>> {
+    let mut all = vec![tokio::spawn(run_supervisor(harness.clone(), random.random()))];
     for number in 0..PAGES {
         let seed = random.random();
-        all.push(tokio::spawn(page(stage.clone(), number, seed)));
+        all.push(tokio::spawn(run_page(harness.clone(), number, seed)));
     }
     all
 }
 
-/// Follows one chat after another, and must be told of each that it is over.
-async fn page(stage: Stage, number: u64, seed: u64) {
+/// Watches one chat after another and checks that each is reported closed.
+async fn run_page(harness: WorkloadHarness, number: u64, seed: u64) {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let me = Person {
+    let host = ClientHost {
         number: 6_000_000 + number,
         region: random.random_range(0..3),
     };
-    while !stage
-        .rests(between(&mut random, 100, 3_000), Turn::Over)
+    while !harness
+        .sleep_or_phase(random_delay(&mut random, 100, 3_000), RunPhase::Done)
         .await
     {
-        let Some(chat) = stage.some_chat(&mut random) else {
+        let Some(chat) = harness.random_recent_chat(&mut random) else {
             continue;
         };
         let too_late = async {
-            stage.comes(Turn::Over).await;
-            sleep(TOLD_WITHIN).await;
+            harness.wait_for_phase(RunPhase::Done).await;
+            sleep(NOTIFICATION_TIMEOUT).await;
         };
         tokio::select! {
             biased;
-            () = follow(&stage, &mut random, me, &chat) => {}
+            () = watch_until_closed(&harness, &mut random, host, &chat) => {}
             () = too_late => {
-                let what = format!("5: a page that follows {chat} was not told that it is over");
-                return stage.ledger.record_violation(what);
+                let what = format!("5: a page that watches {chat} never saw it closed");
+                return harness.checker.record_violation(what);
             }
         }
     }
 }
 
-/// Follows a chat as the page of its visitor does, at one node after another, until the page is told that it is over.
-pub(crate) async fn follow(stage: &Stage, random: &mut ChaCha8Rng, me: Person, chat: &str) {
-    while !is_told(stage, random, me, chat).await {
-        sleep(between(random, 100, 1_000)).await;
+/// Watches a chat like a visitor's page, reconnecting to random nodes until the chat closes.
+pub(crate) async fn watch_until_closed(harness: &WorkloadHarness, random: &mut ChaCha8Rng, host: ClientHost, chat: &str) {
+    while !watch_once(harness, random, host, chat).await {
+        sleep(random_delay(random, 100, 1_000)).await;
     }
 }
 
-/// Whether a page is told that a chat is over before it loses its node, or is loaded anew, which it is not once nothing
-/// fails any more: a change that nobody tells of would go unnoticed.
-async fn is_told(stage: &Stage, random: &mut ChaCha8Rng, me: Person, chat: &str) -> bool {
-    let node = stage.some_node(random);
-    let mut client = VisitorServiceClient::new(stage.ways.channel(me, node));
-    let loaded_anew = between(random, 1_000, 60_000);
-    let is_day = stage.now() == Turn::Day;
-    let ask = WatchChatRequest {
+/// Watches a chat on one stream. Returns true if it closed before a disconnect or page reload.
+///
+/// Pages stop reloading after the last fault, because a reload would hide a missed notification.
+async fn watch_once(harness: &WorkloadHarness, random: &mut ChaCha8Rng, host: ClientHost, chat: &str) -> bool {
+    let node = harness.random_node(random);
+    let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
+    let reload_after = random_delay(random, 1_000, 60_000);
+    let faults_active = harness.current_phase() == RunPhase::Faults;
+    let request = WatchChatRequest {
         chat_id: chat.to_owned(),
     };
-    let Ok(mut stream) = answered(client.watch_chat(ask)).await else {
+    let Ok(mut stream) = await_response(client.watch_chat(request)).await else {
         return false;
     };
     let ends = async {
-        match is_day {
-            true => _ = stage.rests(loaded_anew, Turn::Evening).await,
+        match faults_active {
+            true => _ = harness.sleep_or_phase(reload_after, RunPhase::Cooldown).await,
             false => std::future::pending().await,
         }
     };
     tokio::pin!(ends);
     loop {
-        let told = tokio::select! {
+        let response = tokio::select! {
             biased;
             () = &mut ends => return false,
             told = stream.message() => told,
         };
-        let Ok(Some(told)) = told else {
+        let Ok(Some(response)) = response else {
             return false;
         };
-        stage.ledger.check_visitor_view(chat, &seen_by_visitor(&told));
-        if told.phase() == ChatPhase::Closed {
+        harness.checker.check_visitor_view(chat, &visitor_read_op(&response));
+        if response.phase() == ChatPhase::Closed {
             return true;
         }
     }
 }
 
 /// The one supervisor.
-struct Supervisor {
-    stage: Stage,
-    me: Person,
+struct WorkloadSupervisor {
+    harness: WorkloadHarness,
+    me: ClientHost,
     random: ChaCha8Rng,
-    /// What they asked for so far.
-    asked: u64,
+    /// The number of requests sent.
+    requests_sent: u64,
 }
 
-/// Looks at one chat after another and must see all that anybody was told before.
-async fn supervisor(stage: Stage, seed: u64) {
+/// Reads one chat after another and checks that the reads are linearizable.
+async fn run_supervisor(harness: WorkloadHarness, seed: u64) {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let me = Person {
+    let host = ClientHost {
         number: 8_000_000,
         region: random.random_range(0..3),
     };
-    let mut boss = Supervisor {
-        stage: stage.clone(),
-        me,
+    let mut supervisor = WorkloadSupervisor {
+        harness: harness.clone(),
+        me: host,
         random,
-        asked: 0,
+        requests_sent: 0,
     };
-    while !stage
-        .rests(between(&mut boss.random, 200, 2_000), Turn::Over)
+    while !harness
+        .sleep_or_phase(random_delay(&mut supervisor.random, 200, 2_000), RunPhase::Done)
         .await
     {
-        // Some of it is late, and comes back to the line.
-        if stage.now() > Turn::Day || boss.random.random_bool(0.05) {
-            boss.closes_tracked().await;
+        // Close rarely during faults, so that some escalations become overdue and are requeued.
+        if harness.current_phase() > RunPhase::Faults || supervisor.random.random_bool(0.05) {
+            supervisor.close_tracked().await;
         }
-        let Some(chat) = stage.some_chat(&mut boss.random) else {
+        let Some(chat) = harness.random_recent_chat(&mut supervisor.random) else {
             continue;
         };
-        if stage.now() == Turn::Day && boss.random.random_bool(0.05) {
-            boss.moves(&chat).await;
+        if harness.current_phase() == RunPhase::Faults && supervisor.random.random_bool(0.05) {
+            supervisor.move_chat(&chat).await;
         }
-        boss.looks(chat).await;
+        supervisor.read_chat(chat).await;
     }
 }
 
-impl Supervisor {
-    fn some_node(&mut self) -> (u64, SupervisorServiceClient<Channel>) {
-        let node = self.stage.some_node(&mut self.random);
-        let way = self.stage.ways.channel(self.me, node);
-        (node, SupervisorServiceClient::new(way))
+impl WorkloadSupervisor {
+    fn connect_to_random_node(&mut self) -> (u64, SupervisorServiceClient<Channel>) {
+        let node = self.harness.random_node(&mut self.random);
+        let channel = self.harness.channels.channel(self.me, node);
+        (node, SupervisorServiceClient::new(channel))
     }
 
-    async fn looks(&mut self, chat_id: String) {
-        let (node, mut client) = self.some_node();
-        let ledger = &self.stage.ledger;
-        let look = ledger.begin_chat_read(&chat_id);
-        let ask = GetChatRequest {
+    async fn read_chat(&mut self, chat_id: String) {
+        let (node, mut client) = self.connect_to_random_node();
+        let checker = &self.harness.checker;
+        let look = checker.begin_chat_read(&chat_id);
+        let request = GetChatRequest {
             consistency: Consistency::Linearizable.into(),
             chat_id: chat_id.clone(),
         };
-        match answered(client.get_chat(ask)).await {
-            Ok(told) => {
-                let chat = told.chat.unwrap_or_default();
-                ledger.check_chat_at(&chat_id, chat.log_index, &seen(&chat));
-                ledger.complete_chat_read(&look, told.log_index, seen(&chat));
+        match await_response(client.get_chat(request)).await {
+            Ok(response) => {
+                let chat = response.chat.unwrap_or_default();
+                checker.check_chat_at(&chat_id, chat.log_index, &read_op(&chat));
+                checker.complete_chat_read(&look, response.log_index, read_op(&chat));
             }
             Err(status) if status.code() == Code::NotFound => {
-                ledger.record_violation(format!(
-                    "3: node {node} knows nothing of {chat_id}, which was taken in"
+                checker.record_violation(format!(
+                    "3: node {node} does not know the admitted chat {chat_id}"
                 ));
             }
             Err(_) => {}
         }
     }
 
-    /// Sends a chat elsewhere, whoever has it.
-    async fn moves(&mut self, chat: &str) {
-        let to = agent_actions::destination(self.stage.agents, &mut self.random);
-        let (request_id, (_, mut client)) = (self.next_request(), self.some_node());
-        let asked = self.stage.ledger.begin_request();
-        let ask = MoveChatRequest {
+    /// Moves a chat to a random destination, regardless of its owner.
+    async fn move_chat(&mut self, chat: &str) {
+        let to = agent_actions::random_destination(self.harness.agents, &mut self.random);
+        let (request_id, (_, mut client)) = (self.next_request(), self.connect_to_random_node());
+        let started = self.harness.checker.begin_request();
+        let request = MoveChatRequest {
             request_id: request_id.clone(),
             supervisor_id: SUPERVISOR.to_owned(),
             chat_id: chat.to_owned(),
             to: Some(Destination { to: Some(to) }),
             note: String::new(),
         };
-        if answered(client.move_chat(ask)).await.is_ok() {
-            self.is_told(&request_id, asked);
+        if await_response(client.move_chat(request)).await.is_ok() {
+            self.check_acknowledgement(&request_id, started);
         }
     }
 
-    /// Closes all that went on elsewhere.
-    async fn closes_tracked(&mut self) {
-        let ask = ListChatsRequest {
+    /// Closes all escalated chats.
+    async fn close_tracked(&mut self) {
+        let request = ListChatsRequest {
             phase: ChatPhase::Tracked.into(),
             ..Default::default()
         };
-        let (_, mut client) = self.some_node();
-        let Ok(told) = answered(client.list_chats(ask)).await else {
+        let (_, mut client) = self.connect_to_random_node();
+        let Ok(response) = await_response(client.list_chats(request)).await else {
             return;
         };
-        for chat in told.chats {
+        for chat in response.chats {
             let request_id = self.next_request();
-            let asked = self.stage.ledger.begin_request();
-            let ask = CloseTrackedRequest {
+            let started = self.harness.checker.begin_request();
+            let request = CloseTrackedRequest {
                 request_id: request_id.clone(),
                 supervisor_id: SUPERVISOR.to_owned(),
                 chat_id: chat.chat_id,
                 outcome: "answered by e-mail".to_owned(),
             };
-            if answered(client.close_tracked(ask)).await.is_ok() {
-                self.is_told(&request_id, asked);
+            if await_response(client.close_tracked(request)).await.is_ok() {
+                self.check_acknowledgement(&request_id, started);
             }
         }
     }
 
     fn next_request(&mut self) -> String {
-        self.asked += 1;
-        format!("{SUPERVISOR}-{}", self.asked)
+        self.requests_sent += 1;
+        format!("{SUPERVISOR}-{}", self.requests_sent)
     }
 
-    fn is_told(&self, request: &str, asked: RequestStart) {
-        let who = format!("supervisor:{SUPERVISOR}");
-        self.stage.ledger.check_response(&who, request, asked, true, None);
+    fn check_acknowledgement(&self, request: &str, started: RequestStart) {
+        let actor = format!("supervisor:{SUPERVISOR}");
+        self.harness.checker.check_response(&actor, request, started, true, None);
     }
 }
 
-/// The same as its visitor sees it. Agents are named as their ids are.
-fn seen_by_visitor(chat: &VisitorChat) -> ChatOp {
+/// Converts a visitor's view of a chat to a model read. Agent names equal agent ids here.
+fn visitor_read_op(chat: &VisitorChat) -> ChatOp {
     let phase = chat.phase();
     ChatOp::Read {
         owner: (phase == ChatPhase::Active).then(|| chat.agent_name.clone()),
@@ -239,8 +242,8 @@ fn seen_by_visitor(chat: &VisitorChat) -> ChatOp {
     }
 }
 
-/// What a node shows of a chat.
-fn seen(chat: &Chat) -> ChatOp {
+/// Converts a chat to a model read.
+fn read_op(chat: &Chat) -> ChatOp {
     let phase = chat.phase();
     ChatOp::Read {
         owner: (phase == ChatPhase::Active).then(|| chat.agent_id.clone()),

@@ -1,4 +1,4 @@
-//! The operator: forms the cluster, tells it of the world, replaces machines that are lost, and drains those that are worked on.
+//! The simulated operator: forms and configures the cluster, and replaces and drains nodes.
 
 use std::time::Duration;
 
@@ -12,25 +12,25 @@ use tokio::time::sleep;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::harness::{Person, Stage, Ways, answered};
-use crate::fixture::{Day, configuration};
+use crate::harness::{ClientHost, WorkloadHarness, ClusterChannels, await_response};
+use crate::fixture::{RunCalendar, test_configuration};
 
-/// How often it is looked whether a node votes that was invited.
-const LOOKS_EVERY: Duration = Duration::from_secs(1);
+/// Interval between checks that an invited node has become a voter.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Who it is.
-pub const OPERATOR: Person = Person {
+/// The operator's client.
+pub const OPERATOR: ClientHost = ClientHost {
     number: 9_000_000,
     region: 0,
 };
 
-/// Makes nodes one cluster.
+/// Initializes a cluster with these members.
 ///
 /// # Errors
-/// Nobody does it.
-pub async fn form(ways: &dyn Ways, members: Vec<Member>) -> anyhow::Result<()> {
+/// All attempts fail.
+pub async fn form_cluster(channels: &dyn ClusterChannels, members: Vec<Member>) -> anyhow::Result<()> {
     let first = members.first().map_or(1, |member| member.node_id);
-    let mut admin = AdminServiceClient::new(ways.channel(OPERATOR, first));
+    let mut admin = AdminServiceClient::new(channels.channel(OPERATOR, first));
     let ask = InitializeClusterRequest { members };
     for _ in 0..100 {
         match admin.initialize_cluster(ask.clone()).await {
@@ -41,45 +41,45 @@ pub async fn form(ways: &dyn Ways, members: Vec<Member>) -> anyhow::Result<()> {
     bail!("the cluster cannot be formed")
 }
 
-/// Tells the cluster of the world, once a name.
+/// Applies the test configuration. `name` is the request id.
 ///
 /// # Errors
-/// It is refused, or nobody takes it.
-pub async fn apply(stage: &Stage, name: &str, day: &Day, handover: bool) -> anyhow::Result<()> {
+/// The configuration is rejected, or all attempts fail.
+pub async fn apply_configuration(harness: &WorkloadHarness, name: &str, calendar: &RunCalendar, handover: bool) -> anyhow::Result<()> {
     let ask = ApplyRequest {
         request_id: name.to_owned(),
-        put: Some(configuration(day, stage.agents, handover)),
+        put: Some(test_configuration(calendar, harness.agents, handover)),
         ..Default::default()
     };
     let mut last = String::new();
     for attempt in 0..100 {
         let node = {
-            let nodes = stage.nodes.lock();
+            let nodes = harness.nodes.lock();
             nodes[attempt % nodes.len()]
         };
-        let mut admin = AdminServiceClient::new(stage.ways.channel(OPERATOR, node));
-        match answered(admin.apply(ask.clone())).await {
+        let mut admin = AdminServiceClient::new(harness.channels.channel(OPERATOR, node));
+        match await_response(admin.apply(ask.clone())).await {
             Ok(_) => return Ok(()),
             Err(status) if is_final(&status) => {
-                bail!("the world is refused: {}", status.message())
+                bail!("the configuration was rejected: {}", status.message())
             }
             Err(status) => last = status.to_string(),
         }
         sleep(Duration::from_millis(300)).await;
     }
-    bail!("the world cannot be applied: {last}")
+    bail!("cannot apply the configuration: {last}")
 }
 
-/// Adds a node, gives it a vote and takes another out, however often that takes.
+/// Adds and promotes a node, then removes the old one. Retries each step.
 ///
 /// # Errors
-/// What is refused for good.
-pub async fn replace(stage: Stage, (old, new): (u64, Member), seed: u64) -> Result<(), String> {
-    let trace = stage.trace.clone();
-    let mut errand = Errand::new(stage, seed);
+/// A step is rejected permanently.
+pub async fn replace_node(harness: WorkloadHarness, (old, new): (u64, Member), seed: u64) -> Result<(), String> {
+    let trace = harness.trace.clone();
+    let mut retrying = RetryingAdmin::new(harness, seed);
     let id = new.node_id;
     for step in 0..3 {
-        let done = errand.insists(&[Code::InvalidArgument], |mut admin| {
+        let done = retrying.retry_request(&[Code::InvalidArgument], |mut admin| {
             let member = Some(new.clone());
             async move {
                 match step {
@@ -94,67 +94,67 @@ pub async fn replace(stage: Stage, (old, new): (u64, Member), seed: u64) -> Resu
         });
         let refused = |status: Status| format!("node {id} for {old}, step {step}: {status}");
         done.await.map_err(refused)?;
-        trace.tell(format!("node {id} for {old}: step {step} is done"));
+        trace.log_event(format!("node {id} for {old}: step {step} is done"));
     }
     Ok(())
 }
 
-/// Invites a node in the place of another, and returns once it votes there.
+/// Invites a node to replace another and waits until it is a voter.
 ///
 /// # Errors
-/// What is refused for good.
-pub async fn invite(stage: Stage, (old, new): (u64, u64), seed: u64) -> Result<(), String> {
-    let trace = stage.trace.clone();
-    let mut errand = Errand::new(stage, seed);
+/// The invitation is rejected permanently.
+pub async fn invite_replacement(harness: WorkloadHarness, (old, new): (u64, u64), seed: u64) -> Result<(), String> {
+    let trace = harness.trace.clone();
+    let mut retrying = RetryingAdmin::new(harness, seed);
     let ask = InviteNodeRequest {
         request_id: format!("invite {new}"),
         node_id: new,
         replaces_node_id: old,
         until_ms: 1 << 47,
-        // Nobody checks the secret where nobody is asked who they are.
+        // The secret is not checked when authentication is off.
         secret_sha256: vec![7; 32],
         ..Default::default()
     };
-    let invited = errand.insists(&[Code::InvalidArgument], |mut admin| {
+    let invited = retrying.retry_request(&[Code::InvalidArgument], |mut admin| {
         let ask = ask.clone();
         async move { admin.invite_node(ask).await }
     });
     let refused = |status: Status| format!("node {new} is not invited in place of {old}: {status}");
     let invited = invited.await.map_err(refused)?;
-    trace.tell(format!("node {new} is invited in place of {old}"));
+    trace.log_event(format!("node {new} is invited in place of {old}"));
     loop {
-        let status = errand.insists(&[], |mut admin| async move {
+        let status = retrying.retry_request(&[], |mut admin| async move {
             admin.cluster_status(ClusterStatusRequest {}).await
         });
         let status = status.await.map_err(refused)?;
         // The leader ends the invitation once the other is out.
         let awaited = status.invited.iter().any(|one| one.node_id == new);
         if status.applied_index >= invited.log_index && !awaited {
-            trace.tell(format!("node {new} votes in place of {old}"));
+            trace.log_event(format!("node {new} votes in place of {old}"));
             return Ok(());
         }
-        sleep(LOOKS_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// How long a leader may be missing by the nodes' own times, if one election is lost.
+/// Returns the failover bound of the nodes, allowing for one failed election.
 ///
 /// # Errors
-/// No node tells.
-pub async fn failover_takes(stage: &Stage) -> anyhow::Result<Duration> {
-    let nodes = stage.nodes.lock().clone();
+/// No node responds.
+pub async fn failover_bound(harness: &WorkloadHarness) -> anyhow::Result<Duration> {
+    let nodes = harness.nodes.lock().clone();
     for node in nodes {
-        let mut admin = AdminServiceClient::new(stage.ways.channel(OPERATOR, node));
-        if let Ok(told) = answered(admin.cluster_status(ClusterStatusRequest {})).await {
-            // What they tell is without one, which adds less than half.
-            return Ok(Duration::from_millis(told.failover_ms_max.into()) * 3 / 2);
+        let mut admin = AdminServiceClient::new(harness.channels.channel(OPERATOR, node));
+        if let Ok(response) = await_response(admin.cluster_status(ClusterStatusRequest {})).await {
+            // The reported bound assumes no failed election, which adds less than half.
+            return Ok(Duration::from_millis(response.failover_ms_max.into()) * 3 / 2);
         }
     }
-    bail!("no node tells how long a leader may be missing")
+    bail!("no node reported its failover time")
 }
 
-/// Has nodes drained within a time, or without one take people in again; whether that was granted.
-pub async fn drain(stage: Stage, what: What, within_ms: Option<u32>, seed: u64) -> bool {
+/// Drains nodes within `within_ms`, or undoes the drain if it is `None`. Returns true on success.
+pub async fn drain_nodes(harness: WorkloadHarness, what: What, within_ms: Option<u32>, seed: u64) -> bool {
     let ask = DrainNodesRequest {
         request_id: format!("drain {seed:016x}"),
         what: Some(what),
@@ -162,43 +162,43 @@ pub async fn drain(stage: Stage, what: What, within_ms: Option<u32>, seed: u64) 
         undo: within_ms.is_none(),
         ..Default::default()
     };
-    // Too few would be left, say, or a node is no member any more.
+    // For example, too few nodes would remain, or a node is no longer a member.
     let refusals = [
         Code::InvalidArgument,
         Code::FailedPrecondition,
         Code::NotFound,
     ];
-    let mut errand = Errand::new(stage, seed);
-    let drained = errand.insists(&refusals, |mut admin| {
+    let mut retrying = RetryingAdmin::new(harness, seed);
+    let drained = retrying.retry_request(&refusals, |mut admin| {
         let ask = ask.clone();
         async move { admin.drain_nodes(ask).await }
     });
     drained.await.is_ok()
 }
 
-/// Something to be done, for which one node after another is asked, from somewhere.
-struct Errand {
-    stage: Stage,
-    me: Person,
+/// An admin client in a random region that retries on random nodes.
+struct RetryingAdmin {
+    harness: WorkloadHarness,
+    me: ClientHost,
     random: ChaCha8Rng,
 }
 
-impl Errand {
-    fn new(stage: Stage, seed: u64) -> Self {
+impl RetryingAdmin {
+    fn new(harness: WorkloadHarness, seed: u64) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let region = random.random_range(0..3);
         Self {
-            stage,
-            me: Person { region, ..OPERATOR },
+            harness,
+            me: ClientHost { region, ..OPERATOR },
             random,
         }
     }
 
-    /// Asks until it is done.
+    /// Retries a request until it succeeds.
     ///
     /// # Errors
-    /// A refusal of these kinds; after any other somebody is asked again.
-    async fn insists<T, F>(
+    /// A rejection with one of the given codes.
+    async fn retry_request<T, F>(
         &mut self,
         refusals: &[Code],
         ask: impl Fn(AdminServiceClient<Channel>) -> F,
@@ -207,9 +207,9 @@ impl Errand {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         loop {
-            let node = self.stage.some_node(&mut self.random);
-            let admin = AdminServiceClient::new(self.stage.ways.channel(self.me, node));
-            match answered(ask(admin)).await {
+            let node = self.harness.random_node(&mut self.random);
+            let admin = AdminServiceClient::new(self.harness.channels.channel(self.me, node));
+            match await_response(ask(admin)).await {
                 Err(status) if !refusals.contains(&status.code()) => {
                     let pause = self.random.random_range(200..1_000);
                     sleep(Duration::from_millis(pause)).await;
@@ -220,7 +220,7 @@ impl Errand {
     }
 }
 
-/// Trying again would not help.
+/// Returns true if a retry would not help.
 fn is_final(status: &Status) -> bool {
     status.code() == Code::InvalidArgument
 }

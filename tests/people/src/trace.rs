@@ -1,4 +1,4 @@
-//! What happened, in order, on the simulated clock.
+//! The event log of a run, timed by the runtime's clock.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -6,41 +6,41 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A story. Clones write into the same one.
+/// An event log. Clones share it.
 #[derive(Clone)]
 pub struct Trace {
     began: Instant,
     text: Arc<Mutex<String>>,
-    aloud: bool,
+    echo: bool,
 }
 
 impl Trace {
-    /// An empty one; `aloud` prints each line at once, too.
-    pub fn new(aloud: bool) -> Self {
+    /// Creates an empty log. With `echo`, each line is also printed.
+    pub fn new(echo: bool) -> Self {
         Self {
             began: Instant::now(),
             text: Arc::default(),
-            aloud,
+            echo,
         }
     }
 
     /// Adds a line.
-    pub fn tell(&self, what: impl AsRef<str>) {
+    pub fn log_event(&self, what: impl AsRef<str>) {
         let at = self.began.elapsed().as_millis();
         let what = what.as_ref();
-        if self.aloud {
+        if self.echo {
             println!("{at:>9} {what}");
         }
-        // A string takes everything.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(self.text.lock(), "{at:>9} {what}");
     }
 
-    /// All of it.
+    /// Returns the whole log.
     pub fn text(&self) -> String {
         self.text.lock().clone()
     }
 
-    /// A hash of all of it (FNV-1a).
+    /// Returns the FNV-1a hash of the log.
     pub fn hash(&self) -> u64 {
         let text = self.text.lock();
         text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {

@@ -1,4 +1,5 @@
-//! Visitors, who insist on being taken in: most stay until they are served, some leave, some want to be called back.
+//! Simulated visitors that retry until admitted. Most wait for an agent; some leave or request a
+//! callback.
 
 use std::time::Duration;
 
@@ -13,45 +14,45 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::chat_model::ChatOp;
-use crate::observers::follow;
-use crate::operator::failover_takes;
-use crate::harness::{Person, Stage, Turn, answered, between};
+use crate::observers::watch_until_closed;
+use crate::operator::failover_bound;
+use crate::harness::{ClientHost, WorkloadHarness, RunPhase, await_response, random_delay};
 use crate::fixture::{LANGUAGES, QUEUES};
 
-/// How long a visitor goes on trying to be taken in.
+/// Time after which a visitor stops retrying.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Before a node is asked again that must take people in.
-const AGAIN: Duration = Duration::from_millis(100);
+/// Pause between attempts on a node that must admit a chat.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Lets visitors come, one after another, until the evening.
-pub async fn come(stage: Stage, seed: u64, every: Duration) {
+/// Spawns visitors at random intervals until the cooldown.
+pub async fn run_arrivals(harness: WorkloadHarness, seed: u64, every: Duration) {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let mut tasks = Vec::new();
     for number in 0.. {
         let pause = every.mul_f64(random.random_range(0.1..2.0));
-        if stage.rests(pause, Turn::Evening).await {
+        if harness.sleep_or_phase(pause, RunPhase::Cooldown).await {
             break;
         }
         let seed = random.random();
-        tasks.push(tokio::spawn(visit(stage.clone(), number, seed)));
+        tasks.push(tokio::spawn(run_visitor(harness.clone(), number, seed)));
     }
     for task in tasks {
         let _ = task.await;
     }
 }
 
-/// One visitor: asks to be taken in, again and again under one request id, at whichever node answers, and sometimes at
-/// two at once; some leave.
-async fn visit(stage: Stage, number: u64, seed: u64) {
+/// Runs one visitor. It retries with one request id on random nodes, sometimes two at once, and may
+/// leave early.
+async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let region = random.random_range(0..3);
-    let me = Person { number, region };
-    // A visitor without a name is known by a request id that nobody can guess.
+    let host = ClientHost { number, region };
+    // An anonymous visitor is identified by an unguessable request id.
     let (request, visitor) = match random.random_bool(0.3) {
         true => (format!("{:032x}", random.random::<u128>()), String::new()),
         false => (format!("visit-{number}"), format!("v{}", number % 17)),
     };
-    let who = match visitor.as_str() {
+    let actor = match visitor.as_str() {
         "" => "visitor".to_owned(),
         name => format!("visitor:{name}"),
     };
@@ -65,127 +66,129 @@ async fn visit(stage: Stage, number: u64, seed: u64) {
         lease_ms: if random.random_bool(0.2) { 5_000 } else { 0 },
         ..Default::default()
     };
-    let (mut began, mut turn) = (Instant::now(), stage.now());
-    let asked = stage.ledger.begin_request();
+    let (mut began, mut phase) = (Instant::now(), harness.current_phase());
+    let started = harness.checker.begin_request();
     let mut sent = 0;
     let chat = loop {
-        let now = stage.now();
-        if now > turn {
-            // Nothing fails any more: whoever still waits is patient anew, and taken in.
-            (began, turn) = (Instant::now(), now);
+        let now = harness.current_phase();
+        if now > phase {
+            // The faults have ended. Restart the time limit, within which the visitor must be
+            // admitted.
+            (began, phase) = (Instant::now(), now);
         }
         if began.elapsed() > PATIENCE {
             let gives_up = format!("{request} gives up after {sent} tries");
-            stage.trace.tell(&gives_up);
-            stage.promises.lock().unknown += 1;
-            if turn > Turn::Day {
+            harness.trace.log_event(&gives_up);
+            harness.results.lock().unknown += 1;
+            if phase > RunPhase::Faults {
                 let what = format!("5: {gives_up}, {PATIENCE:?} after the last fault");
-                stage.ledger.record_violation(what);
+                harness.checker.record_violation(what);
             }
             return;
         }
         sent += 1;
-        let node = stage.some_node(&mut random);
+        let node = harness.random_node(&mut random);
         let answer = if random.random_bool(0.1) {
-            let other = stage.some_node(&mut random);
+            let other = harness.random_node(&mut random);
             let (one, two) = tokio::join!(
-                start(&stage, me, node, ask.clone()),
-                start(&stage, me, other, ask.clone())
+                start_chat(&harness, host, node, ask.clone()),
+                start_chat(&harness, host, other, ask.clone())
             );
-            for told in [&one, &two].into_iter().flatten() {
-                stage.ledger.check_chat_id(&who, &request, &told.chat_id);
+            for response in [&one, &two].into_iter().flatten() {
+                harness.checker.check_chat_id(&actor, &request, &response.chat_id);
             }
             one.or(two)
         } else {
-            start(&stage, me, node, ask.clone()).await
+            start_chat(&harness, host, node, ask.clone()).await
         };
         match answer {
             Ok(chat) => break chat,
             Err(status) if status.code() == Code::InvalidArgument => {
                 let why = status.message();
-                stage.trace.tell(format!("{request} refused: {why}"));
+                harness.trace.log_event(format!("{request} rejected: {why}"));
                 return;
             }
-            Err(_) => sleep(between(&mut random, 50, 1_000)).await,
+            Err(_) => sleep(random_delay(&mut random, 50, 1_000)).await,
         }
     };
     let id = chat.chat_id;
-    stage
+    harness
         .trace
-        .tell(format!("{request} is {id} after {sent} tries"));
-    stage.ledger.check_response(&who, &request, asked, true, None);
-    stage.ledger.check_chat_id(&who, &request, &id);
-    stage.takes_in(&request, &id);
+        .log_event(format!("{request} is {id} after {sent} tries"));
+    harness.checker.check_response(&actor, &request, started, true, None);
+    harness.checker.check_chat_id(&actor, &request, &id);
+    harness.record_admitted(&request, &id);
     if visitor.is_empty() && random.random_bool(0.5) {
-        repeat_as_stranger(&stage, &mut random, &ask, &id).await;
+        reuse_request_id(&harness, &mut random, &ask, &id).await;
     }
     if ask.lease_ms > 0 {
-        // Their chat lives as long as their page does: until they have had enough, or the evening.
-        let enough = between(&mut random, 1_000, 60_000);
+        // The chat's lease lasts while the page is open: for a random time, or until the cooldown.
+        let enough = random_delay(&mut random, 1_000, 60_000);
         let mut page = ChaCha8Rng::seed_from_u64(random.random());
         tokio::select! {
             biased;
-            _ = stage.rests(enough, Turn::Evening) => {}
-            () = follow(&stage, &mut page, me, &id) => {}
+            _ = harness.sleep_or_phase(enough, RunPhase::Cooldown) => {}
+            () = watch_until_closed(&harness, &mut page, host, &id) => {}
         }
     } else if random.random_bool(0.2) {
-        let pause = between(&mut random, 100, 20_000);
-        stage.rests(pause, Turn::Evening).await;
-        let node = stage.some_node(&mut random);
-        let mut client = VisitorServiceClient::new(stage.ways.channel(me, node));
-        let told = match random.random_bool(0.75) {
-            true => leave(&stage, &mut client, &id).await,
-            false => leave_message(&stage, &mut client, &id).await,
+        let pause = random_delay(&mut random, 100, 20_000);
+        harness.sleep_or_phase(pause, RunPhase::Cooldown).await;
+        let node = harness.random_node(&mut random);
+        let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
+        let acknowledged = match random.random_bool(0.75) {
+            true => leave_chat(&harness, &mut client, &id).await,
+            false => leave_message(&harness, &mut client, &id).await,
         };
-        stage
+        harness
             .trace
-            .tell(format!("{request} leaves, told so: {told}"));
+            .log_event(format!("{request} leaves, acknowledged: {acknowledged}"));
     }
 }
 
-/// A stranger repeats the request id of a chat that was taken in, with other content, and must not get the chat.
-async fn repeat_as_stranger(
-    stage: &Stage,
+/// Reuses a chat's request id from another client with different content. That client must not get
+/// the chat.
+async fn reuse_request_id(
+    harness: &WorkloadHarness,
     random: &mut ChaCha8Rng,
     first: &StartChatRequest,
     chat: &str,
 ) {
-    let stranger = Person {
+    let stranger = ClientHost {
         number: 5_000_000 + random.random_range(0..1_000_000),
         region: random.random_range(0..3),
     };
-    let ask = StartChatRequest {
+    let request = StartChatRequest {
         topic: "somebody else's".to_owned(),
         ..first.clone()
     };
-    let node = stage.some_node(random);
-    if let Ok(given) = start(stage, stranger, node, ask).await {
-        stage.ledger.record_violation(format!(
-            "13: a stranger who repeated the request id of {chat} was given {}",
+    let node = harness.random_node(random);
+    if let Ok(given) = start_chat(harness, stranger, node, request).await {
+        harness.checker.record_violation(format!(
+            "13: another client reused the request id of {chat} and received {}",
             given.chat_id
         ));
     }
 }
 
-/// The visitor of a chat leaves it; whether they were told so.
-pub async fn leave(stage: &Stage, client: &mut VisitorServiceClient<Channel>, chat: &str) -> bool {
+/// Leaves a chat. Returns true if acknowledged.
+pub async fn leave_chat(harness: &WorkloadHarness, client: &mut VisitorServiceClient<Channel>, chat: &str) -> bool {
     let request = format!("leave-{chat}");
     let ask = LeaveChatRequest {
         request_id: request.clone(),
         chat_id: chat.to_owned(),
     };
-    let who = format!("chat:{chat}");
-    let asked = stage.ledger.begin_chat_op(&who, &request, chat, ChatOp::Leave);
-    let left = answered(client.leave_chat(ask)).await.is_ok();
+    let actor = format!("chat:{chat}");
+    let started = harness.checker.begin_chat_op(&actor, &request, chat, ChatOp::Leave);
+    let left = await_response(client.leave_chat(ask)).await.is_ok();
     if left {
-        stage.ledger.check_response(&who, &request, asked, true, None);
+        harness.checker.check_response(&actor, &request, started, true, None);
     }
     left
 }
 
-/// The visitor of a chat leaves, and wants somebody to come back to them; whether they were told so.
+/// Leaves a message with a callback request. Returns true if acknowledged.
 async fn leave_message(
-    stage: &Stage,
+    harness: &WorkloadHarness,
     client: &mut VisitorServiceClient<Channel>,
     chat: &str,
 ) -> bool {
@@ -197,38 +200,39 @@ async fn leave_message(
         contact: "by phone".to_owned(),
         call_back_at_ms: 0,
     };
-    let asked = stage.ledger.begin_request();
-    let left = answered(client.leave_message(ask)).await.is_ok();
+    let started = harness.checker.begin_request();
+    let left = await_response(client.leave_message(ask)).await.is_ok();
     if left {
-        let who = format!("chat:{chat}");
-        stage.ledger.check_response(&who, &request, asked, true, None);
+        let actor = format!("chat:{chat}");
+        harness.checker.check_response(&actor, &request, started, true, None);
     }
     left
 }
 
-async fn start(
-    stage: &Stage,
-    me: Person,
+async fn start_chat(
+    harness: &WorkloadHarness,
+    host: ClientHost,
     node: u64,
-    ask: StartChatRequest,
+    request: StartChatRequest,
 ) -> Result<VisitorChat, Status> {
-    let mut client = VisitorServiceClient::new(stage.ways.channel(me, node));
-    let started = answered(client.start_chat(ask)).await?;
+    let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
+    let started = await_response(client.start_chat(request)).await?;
     let chat = started.chat;
-    chat.ok_or_else(|| Status::internal("no chat in the answer"))
+    chat.ok_or_else(|| Status::internal("no chat in the response"))
 }
 
-/// Once nothing fails any more, every node takes a chat in, the same one: no later than a leader may be missing, and as long
-/// again for a node that has just started and has to learn what it missed.
+/// Checks that every node admits the same chat after the last fault.
+///
+/// The time limit is twice the failover bound, so that a restarted node can catch up.
 ///
 /// # Errors
-/// One does not.
-pub async fn try_every_node(stage: &Stage) -> anyhow::Result<()> {
-    let within = failover_takes(stage).await? * 2;
-    let nodes = stage.nodes.lock().clone();
-    // Whoever tries again has replaced one, and asks for another chat.
+/// A node does not admit the chat in time.
+pub async fn probe_every_node(harness: &WorkloadHarness) -> anyhow::Result<()> {
+    let within = failover_bound(harness).await? * 2;
+    let nodes = harness.nodes.lock().clone();
+    // A second probe follows a node replacement, so it creates a new chat.
     let request = &format!("to all of {nodes:?}");
-    let me = Person {
+    let host = ClientHost {
         number: 7_000_000,
         region: 0,
     };
@@ -239,30 +243,30 @@ pub async fn try_every_node(stage: &Stage) -> anyhow::Result<()> {
         visitor_id: request.clone(),
         ..Default::default()
     };
-    let (who, asked) = (format!("visitor:{request}"), stage.ledger.begin_request());
+    let (actor, started) = (format!("visitor:{request}"), harness.checker.begin_request());
     let taken_in = nodes.iter().map(|&node| async move {
         let insists = async {
             loop {
-                match start(stage, me, node, ask.clone()).await {
+                match start_chat(harness, host, node, ask.clone()).await {
                     Ok(chat) => return chat,
-                    Err(_) => sleep(AGAIN).await,
+                    Err(_) => sleep(RETRY_DELAY).await,
                 }
             }
         };
         let chat = timeout(within, insists).await;
         chat.with_context(|| {
-            format!("5: node {node} takes nobody in within {within:?} after the last fault")
+            format!("5: node {node} admitted no chat within {within:?} after the last fault")
         })
     });
     let chats = try_join_all(taken_in).await?;
     for chat in &chats {
-        stage.ledger.check_response(&who, request, asked, true, None);
-        stage.ledger.check_chat_id(&who, request, &chat.chat_id);
+        harness.checker.check_response(&actor, request, started, true, None);
+        harness.checker.check_chat_id(&actor, request, &chat.chat_id);
     }
     let id = &chats.first().context("there are no nodes")?.chat_id;
-    stage.takes_in(request, id);
-    // Agents have enough to do. Whoever is not told so has left, or is served.
-    let mut client = VisitorServiceClient::new(stage.ways.channel(me, nodes[0]));
-    leave(stage, &mut client, id).await;
+    harness.record_admitted(request, id);
+    // Spare the agents this chat. If leaving fails, they serve it.
+    let mut client = VisitorServiceClient::new(harness.channels.channel(host, nodes[0]));
+    leave_chat(harness, &mut client, id).await;
     Ok(())
 }

@@ -22,8 +22,8 @@ use tonic::transport::{Channel, Endpoint};
 
 use meridian_people::damage;
 use meridian_people::history_checker::HistoryChecker;
-use meridian_people::harness::{Person, Ways};
-use meridian_people::fixture::{Day, region_name};
+use meridian_people::harness::{ClientHost, ClusterChannels};
+use meridian_people::fixture::{RunCalendar, region_name};
 
 use crate::net::{FIRST_CLIENT_HOST, Host, SimNetwork, PEER_PORT, HostNetwork};
 
@@ -43,7 +43,7 @@ pub struct SimEnvironment {
     /// The network.
     pub net: SimNetwork,
     /// The reference for all clocks.
-    pub calendar: Day,
+    pub calendar: RunCalendar,
     /// The directory for the nodes' files.
     pub dir: PathBuf,
     /// The settings common to all nodes.
@@ -90,7 +90,7 @@ const FAR_OFF_MS: i64 = 60_000;
 
 /// A clock that may be wrong.
 struct SkewedClock {
-    calendar: Day,
+    calendar: RunCalendar,
     skew: Mutex<Skew>,
 }
 
@@ -329,7 +329,7 @@ impl SimNode {
     pub fn corrupt_disk(&self, random: &mut ChaCha8Rng) -> anyhow::Result<String> {
         // The database is in memory, so it is not among the files.
         if random.random_bool(0.3) && contains_files(&self.dir) {
-            let what = damage::damage(&self.dir, random)?;
+            let what = damage::corrupt_file(&self.dir, random)?;
             self.disk.mark_files_durable(&self.dir)?;
             return Ok(what);
         }
@@ -459,8 +459,8 @@ fn contains_files(dir: &Path) -> bool {
     entries.any(|entry| entry.path().is_file() || contains_files(&entry.path()))
 }
 
-impl Ways for SimNetwork {
-    fn channel(&self, from: Person, node: u64) -> Channel {
+impl ClusterChannels for SimNetwork {
+    fn channel(&self, from: ClientHost, node: u64) -> Channel {
         connect_to_node(&self.attach_host(client_host(from.number), from.region), node)
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_people::operator::OPERATOR;
-use meridian_people::harness::{Person, Stage, Ways as _};
+use meridian_people::harness::{ClientHost, WorkloadHarness, ClusterChannels as _};
 use meridian_people::fixture::region_name;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::What;
@@ -30,7 +30,7 @@ pub struct SimNemesis {
     /// Injected faults, by kind.
     pub fault_counts: BTreeMap<String, u32>,
     environment: crate::cluster::SimEnvironment,
-    harness: Stage,
+    harness: WorkloadHarness,
     random: ChaCha8Rng,
     mix: Vec<SimFault>,
     /// Random stream for crash points, if enabled.
@@ -57,12 +57,12 @@ impl SimNemesis {
     pub fn new(
         machines: Vec<SimNode>,
         environment: crate::cluster::SimEnvironment,
-        harness: Stage,
+        harness: WorkloadHarness,
         mut random: ChaCha8Rng,
         plan: &SimPlan,
     ) -> Self {
         let mix = plan.choose_faults(&mut random);
-        harness.trace.tell(format!("faults: {mix:?}"));
+        harness.trace.log_event(format!("faults: {mix:?}"));
         Self {
             next_id: machines.len() as u64 + 1,
             nodes: machines,
@@ -149,7 +149,7 @@ impl SimNemesis {
     }
 
     fn log_event(&self, what: impl AsRef<str>) {
-        self.harness.trace.tell(what);
+        self.harness.trace.log_event(what);
     }
 
     fn net(&self) -> &SimNetwork {
@@ -457,7 +457,7 @@ impl SimNemesis {
     /// Returns an admin client for a node, from a random region.
     fn admin_client(&mut self, node: u64) -> AdminServiceClient<Channel> {
         let region = self.random.random_range(0..3);
-        let host = Person { region, ..OPERATOR };
+        let host = ClientHost { region, ..OPERATOR };
         AdminServiceClient::new(self.net().channel(host, node))
     }
 

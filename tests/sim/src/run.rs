@@ -8,9 +8,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use meridian_node::settings::NodeSettings;
 use meridian_people::history_checker::HistoryChecker;
-use meridian_people::harness::{Promises, Stage, Turn};
+use meridian_people::harness::{ClientResults, WorkloadHarness, RunPhase};
 use meridian_people::trace::Trace;
-use meridian_people::fixture::{AGENTS, Day};
+use meridian_people::fixture::{AGENTS, RunCalendar};
 use meridian_people::{agents, audit, observers, operator, visitors};
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
@@ -34,23 +34,23 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     let net = SimNetwork::new(random.random());
     for (a, b) in [(0, 1), (0, 2), (1, 2)] {
         let least = Duration::from_millis(random.random_range(5..60));
-        trace.tell(format!("regions {a} and {b} are {least:?} apart"));
+        trace.log_event(format!("regions {a} and {b} are {least:?} apart"));
         net.set_delay(a, b, least, least.mul_f64(1.3));
     }
     let message_faults = plan.fault_rng(SimFault::MixedUp).map(MessageFaults::new);
     if let Some(message_faults) = &message_faults {
-        trace.tell("peer messages are delayed, reordered, duplicated and lost");
+        trace.log_event("peer messages are delayed, reordered, duplicated and lost");
         net.set_message_faults(message_faults.clone());
     }
     // Prefer three nodes: five run slower and find no more rare bugs in the same time.
     let nodes: u64 = if random.random_bool(0.9) { 3 } else { 5 };
     let checker = Arc::new(HistoryChecker::new(trace.clone()));
     let origin = Instant::now();
-    let day = Day {
-        dawn: origin,
-        dawn_ms: ORIGIN_MS,
+    let day = RunCalendar {
+        origin,
+        origin_ms: ORIGIN_MS,
         begins: origin,
-        lasts: plan.duration,
+        day_length: plan.duration,
         ends: origin + plan.duration,
     };
     let environment = SimEnvironment {
@@ -69,7 +69,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
             let slowest = environment.settings.slowest_sync_ms * 1_000;
             let fsync_latency = Duration::from_micros(random.random_range(300..slowest));
             let at = (id, id as usize % 3);
-            trace.tell(format!("an fsync of node {id} takes {fsync_latency:?}"));
+            trace.log_event(format!("an fsync of node {id} takes {fsync_latency:?}"));
             SimNode::new(&environment, at, random.random(), fsync_latency)
         })
         .collect();
@@ -77,14 +77,14 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         let one = chance.random_range(0..machines.len());
         let wrong = random_large_skew(&mut chance);
         let id = machines[one].id;
-        trace.tell(format!(
+        trace.log_event(format!(
             "the clock of node {id} is wrong by {wrong} ms from the start"
         ));
         machines[one].set_clock_skew(wrong, 0);
     }
     // A node always restarts with the newest version.
     let old = random.random_bool(0.5);
-    trace.tell(format!("nodes begin as an older version: {old}"));
+    trace.log_event(format!("nodes begin as an older version: {old}"));
     for machine in &mut machines {
         if old {
             machine.downgrade();
@@ -92,28 +92,28 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         machine.start().await.context("a node starts")?;
     }
     let members = machines.iter().map(SimNode::member).collect();
-    operator::form(&net, members).await?;
+    operator::form_cluster(&net, members).await?;
     let begins = Instant::now();
-    let day = Day {
+    let day = RunCalendar {
         begins,
         ends: begins + plan.duration,
         ..day
     };
-    let (phase, phases) = watch::channel(Turn::Day);
-    let harness = Stage {
-        ways: Arc::new(net),
+    let (phase, phases) = watch::channel(RunPhase::Faults);
+    let harness = WorkloadHarness {
+        channels: Arc::new(net),
         trace: trace.clone(),
-        promises: Arc::new(Mutex::new(Promises::default())),
-        ledger: checker.clone(),
+        results: Arc::new(Mutex::new(ClientResults::default())),
+        checker: checker.clone(),
         nodes: Arc::new(Mutex::new((1..=nodes).collect())),
         agents: AGENTS,
-        day,
-        turn: phases,
+        calendar: day,
+        phase: phases,
     };
-    operator::apply(&harness, "world", &day, random.random_bool(0.5)).await?;
+    operator::apply_configuration(&harness, "world", &day, random.random_bool(0.5)).await?;
     let mut clients = Vec::new();
     for number in 0..AGENTS {
-        clients.push(tokio::spawn(agents::agent(
+        clients.push(tokio::spawn(agents::run_agent(
             harness.clone(),
             number,
             random.random(),
@@ -121,9 +121,9 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     }
     // Keep visitors few, so that many of their requests meet a fault.
     let every = plan.duration / random.random_range(10..50);
-    let come = visitors::come(harness.clone(), random.random(), every);
+    let come = visitors::run_arrivals(harness.clone(), random.random(), every);
     let come = tokio::spawn(come);
-    clients.extend(observers::come(&harness, &mut random));
+    clients.extend(observers::spawn_observers(&harness, &mut random));
 
     let mut nemesis = SimNemesis::new(machines, environment, harness.clone(), random, &plan);
     nemesis.run_until(day.ends).await?;
@@ -132,15 +132,15 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         nemesis.count_fault(SimFault::MixedUp);
     }
     nemesis.heal_all().await?;
-    while let Err(late) = visitors::try_every_node(&harness).await {
+    while let Err(late) = visitors::probe_every_node(&harness).await {
         // The corrupted node may have just hit the corruption.
         anyhow::ensure!(nemesis.has_corrupt_node_exited(), late);
         nemesis.finish_replacement().await?;
     }
-    phase.send_replace(Turn::Evening);
+    phase.send_replace(RunPhase::Cooldown);
     come.await.context("a visitor panicked")?;
     audit::wait_chats_finished(&harness).await?;
-    phase.send_replace(Turn::Over);
+    phase.send_replace(RunPhase::Done);
     for person in clients {
         person.await.context("a client panicked")?;
     }
@@ -158,11 +158,11 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     audit::check_no_violation(&checker)?;
     audit::check_linearizable(&checker)?;
     let (chats, accepted) = audit::check_timelines(&harness).await?;
-    let unknown = harness.promises.lock().unknown;
+    let unknown = harness.results.lock().unknown;
     Ok(SimReport {
         seed: plan.seed,
         nodes,
-        seconds: day.dawn.elapsed().as_secs(),
+        seconds: day.origin.elapsed().as_secs(),
         chats,
         unknown,
         accepted,

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use meridian_node::settings::{LeadershipMode, NodeSettings};
-use meridian_people::operator::{OPERATOR, form};
-use meridian_people::harness::{Person, Ways as _};
-use meridian_people::fixture::{Day, region_name};
+use meridian_people::operator::{OPERATOR, form_cluster};
+use meridian_people::harness::{ClientHost, ClusterChannels as _};
+use meridian_people::fixture::{RunCalendar, region_name};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -223,11 +223,11 @@ impl SunCluster {
         let usual = sim_settings();
         let environment = SimEnvironment {
             net: net.clone(),
-            calendar: Day {
-                dawn: origin,
-                dawn_ms: ORIGIN_MS,
+            calendar: RunCalendar {
+                origin,
+                origin_ms: ORIGIN_MS,
                 begins: origin,
-                lasts: plan.duration,
+                day_length: plan.duration,
                 ends: origin + plan.duration,
             },
             dir,
@@ -251,9 +251,9 @@ impl SunCluster {
             machine.start().await.context("a node starts")?;
             machines.push(machine);
         }
-        form(&net, machines.iter().map(SimNode::member).collect()).await?;
+        form_cluster(&net, machines.iter().map(SimNode::member).collect()).await?;
         let way = |(node, region): (u64, usize)| {
-            let there = Person {
+            let there = ClientHost {
                 number: node,
                 region,
             };

@@ -8,10 +8,10 @@ use std::time::Duration;
 use meridian_node::raft::Timing;
 use meridian_node::settings::NodeSettings;
 use meridian_people::history_checker::HistoryChecker;
-use meridian_people::operator::{OPERATOR, form};
-use meridian_people::harness::{Person, Ways as _};
+use meridian_people::operator::{OPERATOR, form_cluster};
+use meridian_people::harness::{ClientHost, ClusterChannels as _};
 use meridian_people::trace::Trace;
-use meridian_people::fixture::{AGENTS, Day, configuration, region_name};
+use meridian_people::fixture::{AGENTS, RunCalendar, test_configuration, region_name};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 struct ThreeRegionCluster {
     net: SimNetwork,
-    calendar: Day,
+    calendar: RunCalendar,
     machines: Vec<SimNode>,
     /// The regions of new visitors, used in rotation.
     visitor_regions: Arc<Mutex<Vec<RegionNode>>>,
@@ -56,11 +56,11 @@ impl ThreeRegionCluster {
         let dir = tempfile::tempdir().expect("a directory");
         let origin = Instant::now();
         let lasts = Duration::from_secs(24 * 3_600);
-        let day = Day {
-            dawn: origin,
-            dawn_ms: ORIGIN_MS,
+        let day = RunCalendar {
+            origin,
+            origin_ms: ORIGIN_MS,
             begins: origin,
-            lasts,
+            day_length: lasts,
             ends: origin + lasts,
         };
         let environment = SimEnvironment {
@@ -77,7 +77,7 @@ impl ThreeRegionCluster {
             machines.push(machine);
         }
         let members = machines.iter().map(SimNode::member).collect();
-        form(&net, members).await.expect("a cluster");
+        form_cluster(&net, members).await.expect("a cluster");
         Self {
             net,
             calendar: day,
@@ -106,7 +106,7 @@ impl ThreeRegionCluster {
             .await;
         let world = ApplyRequest {
             request_id: "world".to_owned(),
-            put: Some(configuration(&cluster.calendar, AGENTS, false)),
+            put: Some(test_configuration(&cluster.calendar, AGENTS, false)),
             ..Default::default()
         };
         cluster.admin(EU).apply(world).await.expect("the configuration is applied");
@@ -199,7 +199,7 @@ impl ThreeRegionCluster {
 
 /// Starts and leaves chats forever. Leaving succeeds only if the acknowledged chat was not lost.
 async fn run_visitors(net: SimNetwork, come_from: Arc<Mutex<Vec<RegionNode>>>, waits: Arc<Mutex<Vec<Duration>>>) {
-    let person = |region: usize| Person {
+    let person = |region: usize| ClientHost {
         number: region as u64,
         region,
     };

@@ -94,7 +94,7 @@ impl SimNemesis {
     fn check_time(&self, least: i64) -> anyhow::Result<()> {
         let right = self.environment.calendar.wall_ms(Instant::now());
         // A drifting clock gains at most 200 ms per second.
-        let most = TIME_OFF_MAX + self.environment.calendar.lasts / 5;
+        let most = TIME_OFF_MAX + self.environment.calendar.day_length / 5;
         for machine in &self.nodes {
             let Some(time) = machine.cluster_time() else { continue };
             let off = time - right;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use meridian_people::operator::OPERATOR;
-use meridian_people::harness::{Person, Ways as _};
+use meridian_people::harness::{ClientHost, ClusterChannels as _};
 use meridian_proto::livechat::v1::LeaveChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use rand::RngExt as _;
@@ -100,7 +100,7 @@ impl SimNemesis {
         }
         self.heal_network_and_disks();
         self.isolate_fully(old);
-        let near = Person {
+        let near = ClientHost {
             region: chance.random_range(0..3),
             ..OPERATOR
         };

@@ -95,8 +95,8 @@ impl SimNemesis {
         *self.harness.nodes.lock() = nodes;
         let (harness, seed) = (self.harness.clone(), self.random.random());
         let change = match invited {
-            true => tokio::spawn(operator::invite(harness, (old.id, id), seed)),
-            false => tokio::spawn(operator::replace(harness, (old.id, member), seed)),
+            true => tokio::spawn(operator::invite_replacement(harness, (old.id, id), seed)),
+            false => tokio::spawn(operator::replace_node(harness, (old.id, member), seed)),
         };
         self.replacing = Some((old.id, change));
         self.damaged = None;
@@ -169,7 +169,7 @@ impl SimNemesis {
     /// Drains nodes, or undoes the drain if `within_ms` is `None`. Returns true if that succeeded
     /// in time.
     async fn request_drain(&self, what: &What, within_ms: Option<u32>, chance: &mut ChaCha8Rng) -> bool {
-        let asked = operator::drain(self.harness.clone(), what.clone(), within_ms, chance.random());
+        let asked = operator::drain_nodes(self.harness.clone(), what.clone(), within_ms, chance.random());
         timeout(DRAIN_TIMEOUT, asked).await.unwrap_or(false)
     }
 
@@ -181,7 +181,7 @@ impl SimNemesis {
         };
         for region in 0..3 {
             let region = What::RegionId(region_name(region));
-            let asked = operator::drain(self.harness.clone(), region, None, chance.random());
+            let asked = operator::drain_nodes(self.harness.clone(), region, None, chance.random());
             let asked = timeout(MEMBERSHIP_TIMEOUT, asked).await;
             asked.context("cannot undo the drain")?;
         }
