@@ -39,7 +39,8 @@ async fn lint_names_line_problem_and_fix() {
     assert_eq!(
         out(&output),
         format!(
-            "{world}:21:9: schedules[0].exceptions[1]: 2026-12-26: says what every Saturday says; take it out\n"
+            "{world}:21:9: schedules[0].exceptions[1]: 2026-12-26: has the same hours as every \
+             Saturday; remove it\n"
         )
     );
     assert_eq!(
@@ -83,12 +84,15 @@ schedules:
         [
             "2 schedules[0] no region, queue or agent of this file uses 'night'; delete it, or \
              assign it to one",
-            "6 schedules[0].week[1] sun: starts at 01:30 on 2027-03-28, which the clock skips: it is 2027-03-28 02:30; give that date hours of its own where this is not meant",
-            "6 schedules[0].week[1] sun: starts at 01:30 on 2027-10-31, which comes twice: the first counts; give that date hours of its own where this is not meant",
-            "7 schedules[0].holidays 2025-12-25 has passed; put the coming ones in",
+            "6 schedules[0].week[1] sun: starts at 01:30 on 2027-03-28, which the clock skips: it \
+             is 2027-03-28 02:30; add an exception for that date if this is not intended",
+            "6 schedules[0].week[1] sun: starts at 01:30 on 2027-10-31, which occurs twice: the \
+             first is used; add an exception for that date if this is not intended",
+            "7 schedules[0].holidays 2025-12-25 has passed; add the upcoming holidays",
             "8 schedules[1] no region, queue or agent of this file uses 'never'; delete it, or \
              assign it to one",
-            "8 schedules[1].week has no shifts, so it never opens; give the week some, or take the schedule out",
+            "8 schedules[1].week has no shifts, so it never opens; add shifts, or remove the \
+             schedule",
         ]
     );
 }
@@ -439,7 +443,7 @@ async fn what_is_wrong_is_told_with_its_code() {
                 "UTC",
             ],
             4,
-            "give an iCalendar file of them, or take PH out",
+            "give an iCalendar file of them, or remove PH",
         ),
         (
             vec!["preview", &world],

@@ -142,7 +142,7 @@ pub async fn run_schedule_refresh(driver: Arc<Driver>) {
 }
 
 async fn refresh_schedules(driver: &Driver) {
-    let (now, zone_data) = (driver.now(), calendar::zone_data());
+    let (now, zone_data) = (driver.now(), calendar::zone_data_version());
     let (stale, ending) = {
         let state = driver.state();
         let all = || state.schedules().values();
@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn a_near_horizon_and_older_zone_data_are_stale_and_newer_are_left_alone() {
-        let data = calendar::zone_data();
+        let data = calendar::zone_data_version();
         let mut s = resolved(1, 1, NOW);
         assert!(!is_stale(&s, NOW, data));
         assert!(is_stale(&s, NOW + 20 * DAY_MS, data));
@@ -366,7 +366,7 @@ mod tests {
         }
         let stale = |state: &State| {
             let all = state.schedules().values();
-            all.filter(|s| is_stale(s, later, calendar::zone_data()))
+            all.filter(|s| is_stale(s, later, calendar::zone_data_version()))
                 .map(|s| extend_schedule(s, later).expect("resolved"))
                 .collect::<Vec<_>>()
         };

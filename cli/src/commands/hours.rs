@@ -11,9 +11,9 @@ use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use meridian_calendar::ical::{self, Imported, Mark};
-use meridian_calendar::osm::{self, Known, OsmError};
-use meridian_calendar::{HORIZON_DAYS_MAX, Hours, Plan};
+use meridian_calendar::ical::{self, IcalImport, Mark};
+use meridian_calendar::osm::{self, OsmContext, OsmError};
+use meridian_calendar::{HORIZON_DAYS_MAX, WorkingHours, WeeklyPlan};
 
 use crate::error::{CliError, Violation};
 use crate::output::{Output, printable};
@@ -51,9 +51,9 @@ struct HolidayArgs {
 }
 
 impl HolidayArgs {
-    fn load_calendar(&self, from: Date, days: u32, zone: &str) -> Result<Imported, CliError> {
+    fn load_calendar(&self, from: Date, days: u32, zone: &str) -> Result<IcalImport, CliError> {
         let Some(path) = &self.path else {
-            return Ok(Imported::default());
+            return Ok(IcalImport::default());
         };
         let file = std::fs::read(path)
             .map_err(|error| CliError::Usage(format!("--ics: cannot read {path}: {error}")))?;
@@ -70,7 +70,7 @@ impl HolidayArgs {
     }
 
     /// Prints the judgements made and the parts ignored while reading the file.
-    fn print_import_notes(&self, output: &Output, imported: &Imported) {
+    fn print_import_notes(&self, output: &Output, imported: &IcalImport) {
         let path = self.path.as_deref().unwrap_or_default();
         for (mark, about) in [
             (Mark::Observance, "stays open on observances"),
@@ -105,7 +105,7 @@ fn truncate_list(list: &[String]) -> Vec<String> {
 }
 
 /// Adds imported holidays and closures to a schedule.
-fn add_holidays(hours: &mut Hours, imported: &Imported) {
+fn add_holidays(hours: &mut WorkingHours, imported: &IcalImport) {
     let dates = imported.dates.iter().map(|(date, _)| *date);
     hours.plan.holidays.extend(dates);
     hours.closures.extend(imported.closures.iter().cloned());
@@ -113,7 +113,7 @@ fn add_holidays(hours: &mut Hours, imported: &Imported) {
 
 /// Opening hours with the names of their holidays.
 struct HoursWithNames {
-    hours: Hours,
+    hours: WorkingHours,
     names: BTreeMap<Date, String>,
 }
 
@@ -121,22 +121,22 @@ struct HoursWithNames {
 fn parse_osm(
     text: &str,
     zone: &str,
-    imported: Imported,
+    imported: IcalImport,
     (from, days): (Date, u32),
 ) -> Result<HoursWithNames, CliError> {
     let known = osm_context(&imported, from, days);
     let plan = osm::import(text, zone, &known).map_err(|error| osm_error(&error))?;
     let names = imported.dates.into_iter().collect();
-    let hours = Hours {
+    let hours = WorkingHours {
         closures: imported.closures,
-        ..Hours::from(plan)
+        ..WorkingHours::from(plan)
     };
     Ok(HoursWithNames { hours, names })
 }
 
-fn osm_context(imported: &Imported, from: Date, days: u32) -> Known {
+fn osm_context(imported: &IcalImport, from: Date, days: u32) -> OsmContext {
     let holidays = imported.dates.iter().map(|(date, _)| *date);
-    Known {
+    OsmContext {
         holidays: holidays.collect(),
         from,
         days,
@@ -193,10 +193,10 @@ fn parse_days(text: &str) -> Result<u32, String> {
 }
 
 /// Formats the weekly hours in OpenStreetMap syntax, without exceptions.
-fn format_week(plan: &Plan) -> String {
-    osm::export(&Plan {
+fn format_week(plan: &WeeklyPlan) -> String {
+    osm::export(&WeeklyPlan {
         zone: plan.zone.clone(),
         week: plan.week.clone(),
-        ..Plan::default()
+        ..WeeklyPlan::default()
     })
 }

@@ -2,7 +2,7 @@
 
 use jiff::ToSpan as _;
 use jiff::civil::{Date, DateTime, Time, Weekday};
-use meridian_calendar::{CalendarError, Closure, Hours, Plan, WeeklyShift};
+use meridian_calendar::{CalendarError, ClosedPeriod, WorkingHours, WeeklyPlan, WeeklyShift};
 use meridian_proto::livechat::v1 as api;
 
 use crate::error::CliError;
@@ -21,7 +21,7 @@ pub(super) const DAYS: [(&str, Weekday); 7] = [
 /// Hours of a schedule, and for each shift and break the entry it comes from and the day's name.
 pub struct Read {
     /// As the calendar has them.
-    pub hours: Hours,
+    pub hours: WorkingHours,
     /// Of `week`.
     pub shifts: Vec<(usize, &'static str)>,
     /// Of `breaks`.
@@ -35,10 +35,10 @@ pub struct Read {
 pub fn read(schedule: &api::Schedule) -> Result<Read, CliError> {
     let (week, shifts) = weekly(&schedule.week)?;
     let (pauses, breaks) = weekly(&schedule.breaks)?;
-    let mut plan = Plan {
+    let mut plan = WeeklyPlan {
         zone: schedule.zone.clone(),
         week,
-        ..Plan::default()
+        ..WeeklyPlan::default()
     };
     for text in &schedule.holidays {
         plan.holidays.insert(date(text)?);
@@ -51,13 +51,13 @@ pub fn read(schedule: &api::Schedule) -> Result<Read, CliError> {
     }
     let mut closures = Vec::new();
     for closure in &schedule.closures {
-        closures.push(Closure {
+        closures.push(ClosedPeriod {
             from: local(&closure.from)?,
             to: local(&closure.to)?,
             reason: closure.reason.clone(),
         });
     }
-    let hours = Hours {
+    let hours = WorkingHours {
         plan,
         breaks: pauses,
         closures,
@@ -80,7 +80,7 @@ pub(super) fn check(schedule: &api::Schedule) -> Result<(), CalendarError> {
     let entries = |of: &[(usize, &str)]| of.iter().map(|(entry, _)| *entry).collect::<Vec<_>>();
     let (week, breaks) = (entries(&read.shifts), entries(&read.breaks));
     let checked = read.hours.validate().map(drop);
-    checked.map_err(|e| e.of_entries(&week, &breaks))
+    checked.map_err(|e| e.with_entry_indices(&week, &breaks))
 }
 
 /// Days counted out: what begins on each, and the entry it comes from.
@@ -116,7 +116,7 @@ fn date(text: &str) -> Result<Date, CliError> {
 }
 
 /// Hours as a schedule; days with the same hours stand together, and a closure within a minute takes all of it.
-pub fn write(id: &str, hours: &Hours) -> api::Schedule {
+pub fn write(id: &str, hours: &WorkingHours) -> api::Schedule {
     let plan = &hours.plan;
     let exception = |(date, spans): (&Date, &Vec<(Time, Time)>)| api::ScheduleException {
         date: date.to_string(),
@@ -128,7 +128,7 @@ pub fn write(id: &str, hours: &Hours) -> api::Schedule {
             })
             .collect(),
     };
-    let closure = |c: &Closure| {
+    let closure = |c: &ClosedPeriod| {
         let minute = |t: DateTime| t.strftime("%Y-%m-%dT%H:%M").to_string();
         let begun = c.to.second() > 0 || c.to.subsec_nanosecond() > 0;
         api::ScheduleClosure {

@@ -89,7 +89,7 @@ pub fn schedule(
 
 /// Complains of what the calendar found, at the field it names.
 fn complain(reader: &mut Reader, object: &Object<'_>, error: &CalendarError) {
-    let (field, problem) = error.at_fault();
+    let (field, problem) = error.field_and_problem();
     let (list, rest) = field.split_once('[').unwrap_or((&field, ""));
     let list = object.field(list);
     let number = rest.split(']').next().and_then(|n| n.parse::<usize>().ok());

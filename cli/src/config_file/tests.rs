@@ -385,7 +385,7 @@ fn working_hours_are_checked() {
     for (breaks, problem) in [
         (
             "[{days: [mon, tue], from: '09:00', to: '09:15'}, «{days: [sat], from: '12:00', to: '12:30'}]",
-            "breaks[1]: lies outside the shifts of the week; move it into one or take it out",
+            "breaks[1]: lies outside the shifts of the week; move it into one or remove it",
         ),
         (
             "[{days: [mon], from: '09:00', to: '10:00'}, «{days: [mon], from: '09:30', to: '10:30'}]",

@@ -1,4 +1,4 @@
-//! What interrupts a plan: breaks within shifts, and closures whatever the plan says.
+//! Applies breaks and closures to a weekly plan.
 
 use jiff::ToSpan as _;
 use jiff::civil::{Date, DateTime, Time};
@@ -7,41 +7,43 @@ use meridian_routing::ids::Millis;
 use meridian_routing::model::Span;
 
 use crate::{
-    CalendarError, MINUTES_A_WEEK, Plan, SHIFTS_MAX, WeeklyShift, Window, bounds, instant, merge,
-    on_date, refuse_overlap,
+    CalendarError, MINUTES_A_WEEK, WeeklyPlan, SHIFTS_MAX, WeeklyShift, Window, check_bounds, local_to_millis, merge_spans,
+    spans_on_date, reject_overlap,
 };
 
-/// Most closures of one schedule.
+/// Maximum closures per schedule.
 pub const CLOSURES_MAX: usize = 1_000;
 /// Longest reason of a closure, in bytes.
 pub const REASON_BYTES_MAX: usize = 200;
 
-/// A stretch of local time, in the plan's zone, in which nothing is open: neither the week nor an exception.
+/// A closed period in the plan's time zone. It overrides both weekly shifts and exceptions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Closure {
-    /// Its first moment.
+pub struct ClosedPeriod {
+    /// Start, inclusive.
     pub from: DateTime,
-    /// The first moment after it, later than `from`.
+    /// End, exclusive. Must be later than `from`.
     pub to: DateTime,
-    /// For people, at most [`REASON_BYTES_MAX`] bytes; may be empty.
+    /// Human-readable reason of at most [`REASON_BYTES_MAX`] bytes; may be empty.
     pub reason: String,
 }
 
-/// A plan and what interrupts it.
+/// A weekly plan with its breaks and closures.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Hours {
+pub struct WorkingHours {
     /// The week and its exceptional dates.
-    pub plan: Plan,
-    /// Planned breaks on the day they begin, at most [`SHIFTS_MAX`], each within the week's shifts and clear
-    /// of the others. They are part of the shift, but no time for offers. On a date with other hours
-    /// only what falls into those is a break.
+    pub plan: WeeklyPlan,
+    /// Planned breaks by start day, at most [`SHIFTS_MAX`]. They must lie within shifts and must
+    /// not overlap.
+    ///
+    /// A break is part of its shift, but no offers are made during it. On an exceptional date, only
+    /// the part within that date's hours counts.
     pub breaks: Vec<WeeklyShift>,
-    /// Stretches in which nothing is open, at most [`CLOSURES_MAX`], in any order; they may overlap.
-    pub closures: Vec<Closure>,
+    /// Closed periods, at most [`CLOSURES_MAX`], in any order. They may overlap.
+    pub closures: Vec<ClosedPeriod>,
 }
 
-impl From<Plan> for Hours {
-    fn from(plan: Plan) -> Self {
+impl From<WeeklyPlan> for WorkingHours {
+    fn from(plan: WeeklyPlan) -> Self {
         Self {
             plan,
             ..Self::default()
@@ -49,16 +51,16 @@ impl From<Plan> for Hours {
     }
 }
 
-/// What a local date holds, by the shifts that begin on it.
+/// The spans of the shifts that begin on one local date.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Begun {
+pub(crate) struct DaySpans {
     /// Working spans, without breaks and closures.
     pub(crate) open: Vec<Span>,
     /// Breaks within the shifts.
     pub(crate) breaks: Vec<Span>,
 }
 
-impl Hours {
+impl WorkingHours {
     /// Checks the plan, breaks and closures without resolving.
     ///
     /// # Errors
@@ -66,7 +68,7 @@ impl Hours {
     pub fn validate(&self) -> Result<TimeZone, CalendarError> {
         let zone = self.plan.validate()?;
         self.validate_breaks()?;
-        bounds(
+        check_bounds(
             "closures",
             self.closures.len() as u64,
             0,
@@ -74,7 +76,7 @@ impl Hours {
         )?;
         for (i, closure) in self.closures.iter().enumerate() {
             let bytes = closure.reason.len() as u64;
-            bounds(
+            check_bounds(
                 &format!("closures[{i}].reason"),
                 bytes,
                 0,
@@ -91,8 +93,8 @@ impl Hours {
     }
 
     fn validate_breaks(&self) -> Result<(), CalendarError> {
-        bounds("breaks", self.breaks.len() as u64, 0, SHIFTS_MAX as u64)?;
-        // A shift from 09:00 to 09:00 is a whole day; a break that long is a slip.
+        check_bounds("breaks", self.breaks.len() as u64, 0, SHIFTS_MAX as u64)?;
+        // A shift from 09:00 to 09:00 is a whole day; a break that long is a mistake.
         if let Some(i) = self.breaks.iter().position(|b| b.start == b.end) {
             return Err(CalendarError::Backwards {
                 field: format!("breaks[{i}].to"),
@@ -104,7 +106,7 @@ impl Hours {
             (format!("breaks[{i}]"), start, end)
         };
         let breaks: Vec<_> = self.breaks.iter().enumerate().map(named).collect();
-        // Twice round, so that Sunday's night and Monday's morning are one stretch.
+        // Cover two weeks, so that Sunday night and Monday morning merge into one span.
         let shifts = self.plan.week.iter().flat_map(|s| {
             let (start, end) = s.minutes();
             [0, MINUTES_A_WEEK].map(|week| Span {
@@ -112,7 +114,7 @@ impl Hours {
                 end: end + week,
             })
         });
-        let shifts = merge(shifts.collect());
+        let shifts = merge_spans(shifts.collect());
         for (field, start, end) in &breaks {
             let within = |week: i64| {
                 let mut shifts = shifts.iter();
@@ -123,73 +125,74 @@ impl Hours {
                 return Err(CalendarError::BreakOutside { field });
             }
         }
-        refuse_overlap(breaks, Some(MINUTES_A_WEEK))
+        reject_overlap(breaks, Some(MINUTES_A_WEEK))
     }
 
-    /// The spans in which offers are made, within `from .. from + days` or reaching into it: shifts without
-    /// breaks and closures; ordered, merged where they meet, none empty.
+    /// Returns the shifts, minus breaks and closures, that overlap `from .. from + days`. The spans
+    /// are ordered, merged and non-empty.
     ///
     /// # Errors
-    /// As [`Hours::validate`]; `days` must be 1 to [`crate::HORIZON_DAYS_MAX`].
+    /// See [`WorkingHours::validate`]; `days` must be 1 to [`crate::HORIZON_DAYS_MAX`].
     pub fn resolve(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
-        self.collect(from, days, |begun| begun.open)
+        self.collect_spans(from, days, |day| day.open)
     }
 
-    /// The shifts, breaks included, without closures; otherwise as [`Hours::resolve`].
+    /// Like [`WorkingHours::resolve`], but includes the breaks.
     ///
     /// # Errors
-    /// As [`Hours::resolve`].
-    pub fn shifts(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
-        self.collect(from, days, |begun| [begun.open, begun.breaks].concat())
+    /// See [`WorkingHours::resolve`].
+    pub fn resolve_shifts(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
+        self.collect_spans(from, days, |day| [day.open, day.breaks].concat())
     }
 
-    /// The breaks within shifts, without what a closure takes; otherwise as [`Hours::resolve`].
+    /// Like [`WorkingHours::resolve`], but returns the breaks, minus closures.
     ///
     /// # Errors
-    /// As [`Hours::resolve`].
-    pub fn breaks(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
-        self.collect(from, days, |begun| begun.breaks)
+    /// See [`WorkingHours::resolve`].
+    pub fn resolve_breaks(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
+        self.collect_spans(from, days, |day| day.breaks)
     }
 
-    fn collect(
+    fn collect_spans(
         &self,
         from: Millis,
         days: u32,
-        pick: impl Fn(Begun) -> Vec<Span>,
+        pick: impl Fn(DaySpans) -> Vec<Span>,
     ) -> Result<Vec<Span>, CalendarError> {
         let zone = self.validate()?;
         let window = Window::new(&zone, from, days)?;
-        let closed = self.closed(&zone)?;
+        let closed = self.closed_spans(&zone)?;
         let mut spans = Vec::new();
         for date in window.dates() {
-            spans.extend(pick(self.begun_on(&zone, date?, &closed)?));
+            spans.extend(pick(self.spans_starting_on(&zone, date?, &closed)?));
         }
-        Ok(window.touching(spans))
+        Ok(window.select_overlapping(spans))
     }
 
-    /// The closures as ordered spans that do not touch.
-    pub(crate) fn closed(&self, zone: &TimeZone) -> Result<Vec<Span>, CalendarError> {
+    /// Returns the closures as ordered, merged spans.
+    pub(crate) fn closed_spans(&self, zone: &TimeZone) -> Result<Vec<Span>, CalendarError> {
         let mut spans = Vec::with_capacity(self.closures.len());
         for closure in &self.closures {
-            let at = |t: DateTime| instant(zone, t.date(), t.time());
+            let at = |t: DateTime| local_to_millis(zone, t.date(), t.time());
             let (start, end) = (at(closure.from)?, at(closure.to)?);
             if start < end {
                 spans.push(Span { start, end });
             }
         }
-        Ok(merge(spans))
+        Ok(merge_spans(spans))
     }
 
-    /// What begins on a date; `closed` as [`Hours::closed`] gives it.
-    pub(crate) fn begun_on(
+    /// Returns the spans of the shifts that begin on `date`. `closed` comes from
+    /// [`WorkingHours::closed_spans`].
+    pub(crate) fn spans_starting_on(
         &self,
         zone: &TimeZone,
         date: Date,
         closed: &[Span],
-    ) -> Result<Begun, CalendarError> {
-        let shifts = without(&self.plan.begun_on(zone, date)?, closed);
+    ) -> Result<DaySpans, CalendarError> {
+        let shifts = subtract_spans(&self.plan.spans_starting_on(zone, date)?, closed);
         if self.breaks.is_empty() {
-            return Ok(Begun {
+            return Ok(DaySpans {
                 open: shifts,
                 breaks: Vec::new(),
             });
@@ -200,22 +203,22 @@ impl Hours {
             let day = date
                 .checked_add(away.days())
                 .map_err(|_| CalendarError::OutOfRange)?;
-            breaks.extend(on_date(zone, day, self.breaks_of(day))?);
+            breaks.extend(spans_on_date(zone, day, self.breaks_on(day))?);
         }
-        let breaks = merge(breaks);
-        let open = without(&shifts, &breaks);
-        let breaks = without(&shifts, &merge(open.clone()));
-        Ok(Begun { open, breaks })
+        let breaks = merge_spans(breaks);
+        let open = subtract_spans(&shifts, &breaks);
+        let breaks = subtract_spans(&shifts, &merge_spans(open.clone()));
+        Ok(DaySpans { open, breaks })
     }
 
-    fn breaks_of(&self, date: Date) -> Vec<(Time, Time)> {
+    fn breaks_on(&self, date: Date) -> Vec<(Time, Time)> {
         let today = self.breaks.iter().filter(|b| b.day == date.weekday());
         today.map(|b| (b.start, b.end)).collect()
     }
 }
 
-/// What the holes, ordered and apart, leave of each span.
-pub(crate) fn without(spans: &[Span], holes: &[Span]) -> Vec<Span> {
+/// Subtracts `holes`, which must be ordered and disjoint, from each span.
+pub(crate) fn subtract_spans(spans: &[Span], holes: &[Span]) -> Vec<Span> {
     let mut left = Vec::with_capacity(spans.len());
     for span in spans {
         let mut start = span.start;

@@ -1,17 +1,18 @@
-//! Holidays and closures from an iCalendar file (RFC 5545).
+//! Imports holidays and closures from an iCalendar file (RFC 5545).
 //!
-//! Events of whole days are holidays, events with times are closures. Recurrence, exclusions, moved and
-//! cancelled instances count. Zones are found by their IANA or Windows name, else by their definition in the file.
+//! All-day events are holidays, and timed events are closures. Recurrence, exclusions, and moved or
+//! cancelled instances are supported. Zones are found by their IANA or Windows name, else by their
+//! definition in the file.
 //!
-//! Calendar programs write much that opening hours do not need, and some of it badly. Only the properties that matter
-//! are read. One that cannot be read is ignored with a [`Note`]; a file is refused only if it is incomplete or is no
-//! iCalendar file.
+//! Calendar programs write many irrelevant or malformed properties, so only the relevant ones are
+//! parsed. An invalid property is ignored with an [`IcalNote`]. A file is rejected only if it is
+//! incomplete, too large or not iCalendar.
 //!
-//! A recurrence is worked out on the wall clock of the event's own zone, with the zone data of this program.
+//! Recurrences are expanded in the event's local time, using the bundled zone data.
 
 mod event;
 mod lines;
-mod moment;
+mod time;
 mod recur;
 #[cfg(test)]
 mod tests;
@@ -23,45 +24,45 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 
-use crate::outlook::later;
-use crate::{CLOSURES_MAX, CalendarError, Closure, HORIZON_DAYS_MAX, REASON_BYTES_MAX, bounds};
-use event::Event;
-use moment::Moment;
+use crate::preview::add_days;
+use crate::{CLOSURES_MAX, CalendarError, ClosedPeriod, HORIZON_DAYS_MAX, REASON_BYTES_MAX, check_bounds};
+use event::IcalEvent;
+use time::IcalTime;
 use zone::Zones;
 
 /// Longest file, in bytes.
 pub const BYTES_MAX: usize = 8 << 20;
-/// Most events of one file.
+/// Maximum events per file.
 pub const EVENTS_MAX: usize = 20_000;
 
-/// Holidays and closures of a file for the days asked for.
+/// The holidays and closures within the requested days.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Imported {
-    /// Whole days with their names, each date once; of two names both stand.
+pub struct IcalImport {
+    /// Holidays with their names, one entry per date. Several names are joined with commas.
     pub dates: Vec<(Date, String)>,
-    /// Stretches with times, in the zone asked for, by their beginning; at most [`CLOSURES_MAX`]. Seconds
-    /// are kept. Where an edge falls into an hour that the clock repeats, the closure is longer, not shorter.
-    pub closures: Vec<Closure>,
-    /// Events whose mark decides whether they close, by date. The person who imports should check them.
-    pub marked: Vec<Marked>,
+    /// Timed events in the requested zone, ordered by start; at most [`CLOSURES_MAX`]. Seconds are
+    /// kept. A start or end in a repeated hour lengthens the closure.
+    pub closures: Vec<ClosedPeriod>,
+    /// Events whose mark decides if they close the schedule, by date. The user should review them.
+    pub marked: Vec<MarkedEvent>,
     /// Parts of the file that were ignored or changed, by line.
-    pub notes: Vec<Note>,
+    pub notes: Vec<IcalNote>,
 }
 
-/// An event with a mark: the first time that it takes place within the days asked for.
+/// The first occurrence of a marked event within the requested days.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Marked {
-    /// In the zone asked for.
+pub struct MarkedEvent {
+    /// The first day, in the requested zone.
     pub date: Date,
-    /// The last day of it.
+    /// The last day.
     pub last: Date,
-    /// For people; may be empty.
+    /// Display name; may be empty.
     pub name: String,
     /// Decides whether it closes.
     pub mark: Mark,
 }
 
-impl Marked {
+impl MarkedEvent {
     /// Returns its days, such as `2026-12-25` or `2026-12-25 to 2026-12-26`.
     pub fn days(&self) -> String {
         match self.date == self.last {
@@ -76,7 +77,7 @@ impl Marked {
 pub enum Mark {
     /// A day to remember, not a day off. It stays open.
     Observance,
-    /// Takes up no time of its owner (`TRANSP:TRANSPARENT`). It stays open.
+    /// Does not block time (`TRANSP:TRANSPARENT`). The schedule stays open.
     Free,
     /// A public holiday that is marked as free, as Google marks all of them. It is closed.
     FreeHoliday,
@@ -85,27 +86,27 @@ pub enum Mark {
 /// Something in the file that was ignored or changed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[error("line {line}: {text}")]
-pub struct Note {
-    /// Counted from 1; of a folded line the first.
+pub struct IcalNote {
+    /// Line number, from 1. For a folded line, the first one.
     pub line: usize,
     /// The property, the problem and what was done about it.
     pub text: String,
 }
 
-/// Why a file cannot be read.
+/// An error that rejects the whole file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IcalError {
-    /// It is incomplete, or no iCalendar file.
+    /// The file is incomplete or not in iCalendar format.
     #[error("line {line}: {problem}; {fix}")]
     Syntax {
         /// Counted from 1.
         line: usize,
-        /// The fault.
+        /// The problem.
         problem: String,
-        /// The cure.
+        /// The fix.
         fix: &'static str,
     },
-    /// It is larger than allowed.
+    /// The file exceeds a limit.
     #[error("file: has {given} {what}; give at most {max}")]
     TooMany {
         /// The kind of item, such as events.
@@ -115,34 +116,34 @@ pub enum IcalError {
         /// Largest allowed.
         max: usize,
     },
-    /// The zone or the days asked for are wrong.
+    /// The requested zone or number of days is invalid.
     #[error(transparent)]
     Calendar(#[from] CalendarError),
 }
 
-/// Reads the holidays and closures of a file within `days` local dates from `from` on. `zone` is that of the schedule:
-/// floating times are of it, others are converted to it.
+/// Reads the holidays and closures within `days` local dates starting at `from`. Floating times are
+/// read in `zone`, and other times are converted to it.
 ///
 /// # Errors
-/// If the file is refused as a whole, or `days` is not 1 to [`HORIZON_DAYS_MAX`].
+/// Fails if the whole file is rejected, or `days` is not 1 to [`HORIZON_DAYS_MAX`].
 pub fn holidays_from(
     file: &[u8],
     from: Date,
     days: u32,
     zone: &str,
-) -> Result<Imported, IcalError> {
-    bounds("days", days.into(), 1, HORIZON_DAYS_MAX.into())?;
+) -> Result<IcalImport, IcalError> {
+    check_bounds("days", days.into(), 1, HORIZON_DAYS_MAX.into())?;
     let home = crate::zone(zone)?;
-    let window = (from, later(from, days.into())?);
+    let window = (from, add_days(from, days.into())?);
     let mut notes = Vec::new();
     let mut events = Vec::new();
-    for calendar in lines::read(file, &mut notes)? {
-        let zones = Zones::new(&calendar, &home, later(window.1, 2)?);
+    for calendar in lines::parse_calendars(file, &mut notes)? {
+        let zones = Zones::new(&calendar, &home, add_days(window.1, 2)?);
         let parts = calendar.parts.iter().filter(|p| p.name == "VEVENT");
-        events.extend(parts.filter_map(|e| event::read(e, &zones, from, &mut notes)));
+        events.extend(parts.filter_map(|e| event::parse_event(e, &zones, from, &mut notes)));
     }
-    let replaced = replaced(&events);
-    let mut import = Import {
+    let replaced = replaced_instances(&events);
+    let mut import = IcalImporter {
         window,
         home,
         names: BTreeMap::new(),
@@ -151,15 +152,15 @@ pub fn holidays_from(
     };
     let none = BTreeSet::new();
     for event in events.iter().filter(|e| !e.cancelled) {
-        let skip = match event.instead_of {
+        let skip = match event.recurrence_id {
             None => replaced.get(event.uid.as_str()).unwrap_or(&none),
             Some(_) => &none,
         };
-        let placed = recur::instances(event, skip, window, &mut notes)
-            .and_then(|starts| starts.into_iter().try_for_each(|s| import.place(event, s)));
+        let placed = recur::expand_instances(event, skip, window, &mut notes)
+            .and_then(|starts| starts.into_iter().try_for_each(|s| import.add_instance(event, s)));
         if let Err(error) = placed {
             let text = format!("event ignored: {error}");
-            notes.push(Note {
+            notes.push(IcalNote {
                 line: event.line,
                 text,
             });
@@ -174,7 +175,7 @@ pub fn holidays_from(
     }
     notes.sort();
     let marked = import.marked.into_iter();
-    let marked = marked.map(|((mark, name), (date, last))| Marked {
+    let marked = marked.map(|((mark, name), (date, last))| MarkedEvent {
         last,
         date,
         name: name.to_owned(),
@@ -183,7 +184,7 @@ pub fn holidays_from(
     let mut marked: Vec<_> = marked.collect();
     marked.sort();
     let names = import.names.into_iter();
-    Ok(Imported {
+    Ok(IcalImport {
         dates: names
             .map(|(date, names)| (date, names.join(", ")))
             .collect(),
@@ -193,13 +194,13 @@ pub fn holidays_from(
     })
 }
 
-/// Instances that another event replaces or cancels, by the series.
-fn replaced(events: &[Event]) -> BTreeMap<&str, BTreeSet<DateTime>> {
+/// Returns the instances that another event replaces or cancels, by series UID.
+fn replaced_instances(events: &[IcalEvent]) -> BTreeMap<&str, BTreeSet<DateTime>> {
     let mut replaced: BTreeMap<&str, BTreeSet<DateTime>> = BTreeMap::new();
-    let series = events.iter().filter(|e| e.instead_of.is_none());
+    let series = events.iter().filter(|e| e.recurrence_id.is_none());
     let series: BTreeMap<_, _> = series.map(|e| (e.uid.as_str(), e)).collect();
     for event in events.iter().filter(|e| !e.uid.is_empty()) {
-        if let (Some(instance), Some(series)) = (&event.instead_of, series.get(event.uid.as_str()))
+        if let (Some(instance), Some(series)) = (&event.recurrence_id, series.get(event.uid.as_str()))
             && let Ok(local) = instance.in_zone_of(&series.start)
         {
             replaced.entry(&event.uid).or_default().insert(local);
@@ -208,24 +209,24 @@ fn replaced(events: &[Event]) -> BTreeMap<&str, BTreeSet<DateTime>> {
     replaced
 }
 
-/// Holidays and closures so far.
-struct Import<'a> {
+/// Accumulates holidays and closures.
+struct IcalImporter<'a> {
     window: (Date, Date),
     home: TimeZone,
     names: BTreeMap<Date, Vec<&'a str>>,
-    closures: BTreeSet<Closure>,
+    closures: BTreeSet<ClosedPeriod>,
     /// The first date of each mark and name.
     marked: BTreeMap<(Mark, &'a str), (Date, Date)>,
 }
 
-impl<'a> Import<'a> {
+impl<'a> IcalImporter<'a> {
     /// Adds one instance of an event.
-    fn place(&mut self, event: &'a Event, start: DateTime) -> Result<(), CalendarError> {
+    fn add_instance(&mut self, event: &'a IcalEvent, start: DateTime) -> Result<(), CalendarError> {
         let (first, end) = self.window;
-        if let Moment::Date(_) = event.start {
+        if let IcalTime::Date(_) = event.start {
             let last = start.saturating_add(event.length).date().min(end);
             let mut date = start.date().max(first);
-            if date < last && !self.closes(event, date, later(last, -1)?) {
+            if date < last && !self.closes(event, date, add_days(last, -1)?) {
                 return Ok(());
             }
             while date < last {
@@ -233,23 +234,23 @@ impl<'a> Import<'a> {
                 if !names.contains(&event.name.as_str()) {
                     names.push(&event.name);
                 }
-                date = later(date, 1)?;
+                date = add_days(date, 1)?;
             }
             return Ok(());
         }
         let (from, to) = event.span(start)?;
-        let (from, to) = (before(&self.home, from), after(&self.home, to)?);
+        let (from, to) = (local_start(&self.home, from), local_end(&self.home, to)?);
         let within = from < to && from.date() < end && first.at(0, 0, 0, 0) < to;
         if within && self.closes(event, from.date().max(first), to.date()) {
             let mut reason = event.name.clone();
             reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
-            self.closures.insert(Closure { from, to, reason });
+            self.closures.insert(ClosedPeriod { from, to, reason });
         }
         Ok(())
     }
 
     /// Returns true if an event closes the queue. Records the days of the first instance of one that has a mark.
-    fn closes(&mut self, event: &'a Event, date: Date, last: Date) -> bool {
+    fn closes(&mut self, event: &'a IcalEvent, date: Date, last: Date) -> bool {
         let Some(mark) = event.mark else {
             return true;
         };
@@ -260,21 +261,22 @@ impl<'a> Import<'a> {
     }
 }
 
-/// The local time of an instant; in a repeated hour that of its first showing.
-fn before(zone: &TimeZone, at: Timestamp) -> DateTime {
+/// Returns the local start time for an instant. In a repeated hour, it resolves to the first
+/// occurrence.
+fn local_start(zone: &TimeZone, at: Timestamp) -> DateTime {
     zone.to_datetime(at)
 }
 
-/// A local time that as a plan reads it is no earlier than an instant: in the second showing of a repeated
-/// hour the end of that hour.
-fn after(zone: &TimeZone, at: Timestamp) -> Result<DateTime, CalendarError> {
+/// Returns a local time that resolves to `at` or later. In the second occurrence of a repeated
+/// hour, this is the end of that hour.
+fn local_end(zone: &TimeZone, at: Timestamp) -> Result<DateTime, CalendarError> {
     let local = zone.to_datetime(at);
     let read = zone.to_ambiguous_timestamp(local).compatible();
     let read = read.map_err(|_| CalendarError::OutOfRange)?;
     if read >= at {
         return Ok(local);
     }
-    // The clock was put back before `at`; where it was put back from is where the repetition ends.
+    // The clock went back before `at`. The repeated hour ends at the local time it went back from.
     let change = zone.preceding(at).next();
     Ok(change.map_or(local, |change| {
         let before = change.timestamp() - jiff::SignedDuration::from_nanos(1);

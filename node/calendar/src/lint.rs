@@ -1,27 +1,27 @@
-//! What a plan may say but hardly means.
+//! Finds likely mistakes in a plan.
 
 use jiff::civil::{Date, Time};
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use meridian_routing::model::Span;
 
-use crate::hours::without;
-use crate::outlook::later;
+use crate::hours::subtract_spans;
+use crate::preview::add_days;
 use crate::{
-    CalendarError, HORIZON_DAYS_MAX, Hours, MINUTES_A_DAY, instant, merge, minutes, on_date,
+    CalendarError, HORIZON_DAYS_MAX, WorkingHours, MINUTES_A_DAY, local_to_millis, merge_spans, minute_range, spans_on_date,
 };
 
-/// Something that is allowed but hardly meant.
+/// A setting that is valid but probably a mistake.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Finding {
-    /// Where: a field such as `week[2]`, or a rule.
+pub struct LintFinding {
+    /// The location: a field such as `week[2]`, or a rule.
     pub at: String,
-    /// What is odd about it, with dates where it happens on some.
+    /// The problem, with the affected dates if there are any.
     pub problem: String,
-    /// What to do.
+    /// The suggested fix.
     pub fix: String,
 }
 
-impl Finding {
+impl LintFinding {
     pub(crate) fn new(
         at: impl Into<String>,
         problem: impl Into<String>,
@@ -35,7 +35,7 @@ impl Finding {
     }
 }
 
-impl From<&CalendarError> for Finding {
+impl From<&CalendarError> for LintFinding {
     fn from(error: &CalendarError) -> Self {
         // Every error reads "field: problem; fix".
         let text = error.to_string();
@@ -45,21 +45,22 @@ impl From<&CalendarError> for Finding {
     }
 }
 
-/// Longest shift in minutes that is not questioned.
+/// Longest shift, in minutes, that is not reported.
 pub(crate) const SHIFT_USUAL_MAX: i64 = 16 * 60;
 
-/// Questions a shift that is longer than people work, and suggests another end. A whole day from midnight is fine.
-pub(crate) fn long_shift(start: i64, end: i64) -> Option<(String, String)> {
+/// Returns a problem and a fix if a shift is implausibly long. A whole day from midnight is
+/// allowed.
+pub(crate) fn check_shift_length(start: i64, end: i64) -> Option<(String, String)> {
     let length = end - start;
     if length <= SHIFT_USUAL_MAX || (start, length) == (0, MINUTES_A_DAY) {
         return None;
     }
-    let problem = format!("{} lasts {} hours", written(start, end), length / 60);
+    let problem = format!("{} lasts {} hours", format_range(start, end), length / 60);
     let earlier = end - MINUTES_A_DAY / 2;
     let fix = match end > MINUTES_A_DAY && earlier > start {
         true => format!(
             "write {} if the afternoon is meant",
-            written(start, earlier)
+            format_range(start, earlier)
         ),
         false => "correct its end".to_owned(),
     };
@@ -67,115 +68,116 @@ pub(crate) fn long_shift(start: i64, end: i64) -> Option<(String, String)> {
 }
 
 /// Writes minutes from midnight as hours such as `22:00-06:00`.
-pub(crate) fn written(start: i64, end: i64) -> String {
+pub(crate) fn format_range(start: i64, end: i64) -> String {
     let end = match end > MINUTES_A_DAY {
         true => end - MINUTES_A_DAY,
         false => end,
     };
-    format!("{}-{}", clock(start), clock(end))
+    format!("{}-{}", format_minutes(start), format_minutes(end))
 }
 
 /// Writes minutes from midnight as a time.
-pub(crate) fn clock(minutes: i64) -> String {
+pub(crate) fn format_minutes(minutes: i64) -> String {
     format!("{:02}:{:02}", minutes / 60, minutes % 60)
 }
 
-/// Looks at the [`HORIZON_DAYS_MAX`] days from `today` on. A plan that is not valid has that as its one finding.
-pub fn lint(hours: &Hours, today: Date) -> Vec<Finding> {
-    let look = || {
+/// Checks the [`HORIZON_DAYS_MAX`] days from `today`. For an invalid plan, the validation error is
+/// the only finding.
+pub fn lint(hours: &WorkingHours, today: Date) -> Vec<LintFinding> {
+    let check = || {
         let zone = hours.validate()?;
-        let closed = hours.closed(&zone)?;
-        let look = Look {
+        let closed = hours.closed_spans(&zone)?;
+        let linter = PlanLinter {
             hours,
             zone,
             closed,
             today,
-            end: later(today, HORIZON_DAYS_MAX.into())?,
+            end: add_days(today, HORIZON_DAYS_MAX.into())?,
         };
-        look.all()
+        linter.check_all()
     };
-    match look() {
+    match check() {
         Ok(findings) => findings,
-        Err(error) => vec![Finding::from(&error)],
+        Err(error) => vec![LintFinding::from(&error)],
     }
 }
 
-fn long(at: &str, (start, end): (Time, Time)) -> Option<Finding> {
-    let (start, end) = minutes(start, end);
-    let (problem, fix) = long_shift(start, end)?;
-    Some(Finding::new(at, problem, fix))
+fn long_shift_finding(at: &str, (start, end): (Time, Time)) -> Option<LintFinding> {
+    let (start, end) = minute_range(start, end);
+    let (problem, fix) = check_shift_length(start, end)?;
+    Some(LintFinding::new(at, problem, fix))
 }
 
-struct Look<'a> {
-    hours: &'a Hours,
+struct PlanLinter<'a> {
+    hours: &'a WorkingHours,
     zone: TimeZone,
     closed: Vec<Span>,
     today: Date,
     end: Date,
 }
 
-type Found = Result<Vec<Finding>, CalendarError>;
+type LintResult = Result<Vec<LintFinding>, CalendarError>;
 
-impl Look<'_> {
-    fn all(&self) -> Found {
-        let mut found = self.emptiness()?;
-        found.extend(self.shifts()?);
-        found.extend(self.dates()?);
-        found.extend(self.neighbours()?);
-        found.extend(self.closures()?);
+impl PlanLinter<'_> {
+    fn check_all(&self) -> LintResult {
+        let mut found = self.check_empty()?;
+        found.extend(self.check_shifts()?);
+        found.extend(self.check_dates()?);
+        found.extend(self.check_adjacent_days()?);
+        found.extend(self.check_closures()?);
         Ok(found)
     }
 
     fn days(&self) -> Result<Vec<Date>, CalendarError> {
         let days = 0..i64::from(HORIZON_DAYS_MAX);
-        days.map(|n| later(self.today, n)).collect()
+        days.map(|n| add_days(self.today, n)).collect()
     }
 
-    fn emptiness(&self) -> Found {
+    fn check_empty(&self) -> LintResult {
         let plan = &self.hours.plan;
         let mut found = Vec::new();
         if plan.week.is_empty() && plan.exceptions.values().all(Vec::is_empty) {
-            found.push(Finding::new(
+            found.push(LintFinding::new(
                 "week",
                 "has no shifts, so it never opens",
-                "give the week some, or take the schedule out",
+                "add shifts, or remove the schedule",
             ));
         }
         Ok(found)
     }
 
-    /// Shifts of the week: whether each ever happens, and the edges that the clock moves.
-    fn shifts(&self) -> Found {
+    /// Reports weekly shifts that are too long, never occur, or are moved by a clock change.
+    fn check_shifts(&self) -> LintResult {
         let plan = &self.hours.plan;
         let days = self.days()?;
         let mut found = Vec::new();
         for (i, shift) in plan.week.iter().enumerate() {
             let at = format!("week[{i}]");
-            found.extend(long(&at, (shift.start, shift.end)));
+            found.extend(long_shift_finding(&at, (shift.start, shift.end)));
             let mut happens = false;
             for date in days.iter().filter(|d| d.weekday() == shift.day) {
                 if plan.holidays.contains(date) || plan.exceptions.contains_key(date) {
                     continue;
                 }
                 let hours = (shift.start, shift.end);
-                let spans = on_date(&self.zone, *date, vec![hours])?;
-                happens |= !without(&spans, &self.closed).is_empty();
-                found.extend(self.edges(&at, *date, hours)?);
+                let spans = spans_on_date(&self.zone, *date, vec![hours])?;
+                happens |= !subtract_spans(&spans, &self.closed).is_empty();
+                found.extend(self.check_clock_changes(&at, *date, hours)?);
             }
             if !happens {
-                found.push(Finding::new(
+                found.push(LintFinding::new(
                     at,
-                    "never happens: holidays, exceptions and closures take every one",
-                    "take it out, or free some of its days",
+                    "never happens: holidays, exceptions and closures cover all its days",
+                    "remove it, or free some of its days",
                 ));
             }
         }
         Ok(found)
     }
 
-    /// What becomes of edges the clock skips or shows twice.
-    fn edges(&self, at: &str, date: Date, (start, end): (Time, Time)) -> Found {
-        let last = if end <= start { later(date, 1)? } else { date };
+    /// Reports a start or end in a skipped or repeated hour.
+    fn check_clock_changes(&self, at: &str, date: Date, (start, end): (Time, Time)) -> LintResult {
+        let last = if end <= start { add_days(date, 1)? } else { date };
         let mut found = Vec::new();
         for (day, time, word) in [(date, start, "starts"), (last, end, "ends")] {
             let local = day.to_datetime(time);
@@ -183,7 +185,7 @@ impl Look<'_> {
             let problem = match self.zone.to_ambiguous_timestamp(local).offset() {
                 AmbiguousOffset::Unambiguous { .. } => continue,
                 AmbiguousOffset::Gap { .. } => {
-                    let moved = instant(&self.zone, day, time)?;
+                    let moved = local_to_millis(&self.zone, day, time)?;
                     let moved = jiff::Timestamp::from_millisecond(moved)
                         .map_err(|_| CalendarError::OutOfRange)?
                         .to_zoned_datetime(self.zone.clone())
@@ -192,24 +194,24 @@ impl Look<'_> {
                     format!("{word} at {time_text} on {day}, which the clock skips: it is {moved}")
                 }
                 AmbiguousOffset::Fold { .. } => {
-                    format!("{word} at {time_text} on {day}, which comes twice: the first counts")
+                    format!("{word} at {time_text} on {day}, which occurs twice: the first is used")
                 }
             };
-            let fix = "give that date hours of its own where this is not meant";
-            found.push(Finding::new(at, problem, fix));
+            let fix = "add an exception for that date if this is not intended";
+            found.push(LintFinding::new(at, problem, fix));
         }
-        if on_date(&self.zone, date, vec![(start, end)])?.is_empty() {
-            found.push(Finding::new(
+        if spans_on_date(&self.zone, date, vec![(start, end)])?.is_empty() {
+            found.push(LintFinding::new(
                 at,
                 format!("does not happen on {date}: the clock skips it"),
-                "give that date hours of its own",
+                "add an exception for that date",
             ));
         }
         Ok(found)
     }
 
-    /// Holidays and exceptions.
-    fn dates(&self) -> Found {
+    /// Checks holidays and exceptions.
+    fn check_dates(&self) -> LintResult {
         let plan = &self.hours.plan;
         let mut found = Vec::new();
         let past: Vec<_> = plan.holidays.range(..self.today).collect();
@@ -219,68 +221,68 @@ impl Look<'_> {
                 1 => format!("{last} has passed"),
                 _ => format!("{count} have passed, the last on {last}"),
             };
-            found.push(Finding::new("holidays", problem, "put the coming ones in"));
+            found.push(LintFinding::new("holidays", problem, "add the upcoming holidays"));
         }
         for (date, hours) in &plan.exceptions {
             let at = format!("exceptions[{date}]");
             if *date < self.today {
-                found.push(Finding::new(at, "has passed", "take it out"));
+                found.push(LintFinding::new(at, "has passed", "remove it"));
                 continue;
             }
             if plan.holidays.contains(date) {
-                found.push(Finding::new(
+                found.push(LintFinding::new(
                     &at,
-                    "is a holiday too, which counts for nothing beside it",
-                    "take it out of the holidays",
+                    "is also a holiday, which the exception overrides",
+                    "remove it from the holidays",
                 ));
             }
             let mut own = hours.clone();
-            let mut week: Vec<_> = plan.weekly(*date).collect();
+            let mut week: Vec<_> = plan.weekly_hours_on(*date).collect();
             own.sort();
             week.sort();
             if own == week && !plan.holidays.contains(date) {
                 let day = date.strftime("%A");
-                found.push(Finding::new(
+                found.push(LintFinding::new(
                     &at,
-                    format!("says what every {day} says"),
-                    "take it out",
+                    format!("has the same hours as every {day}"),
+                    "remove it",
                 ));
             }
             if *date < self.end {
                 for hours in hours {
-                    found.extend(long(&at, *hours));
-                    found.extend(self.edges(&at, *date, *hours)?);
+                    found.extend(long_shift_finding(&at, *hours));
+                    found.extend(self.check_clock_changes(&at, *date, *hours)?);
                 }
             }
         }
         Ok(found)
     }
 
-    /// Exceptions that reach into the hours of the day after, or are reached into.
-    fn neighbours(&self) -> Found {
+    /// Reports exceptions that overlap the hours of the previous or next day.
+    fn check_adjacent_days(&self) -> LintResult {
         let plan = &self.hours.plan;
         let mut found = Vec::new();
         for date in plan.exceptions.range(self.today..).map(|(date, _)| *date) {
-            for (first, second) in [(later(date, -1)?, date), (date, later(date, 1)?)] {
-                // Of two exceptions in a row the later one tells.
+            for (first, second) in [(add_days(date, -1)?, date), (date, add_days(date, 1)?)] {
+                // For two consecutive exceptions, report only the later one.
                 if first == date && plan.exceptions.contains_key(&second) {
                     continue;
                 }
                 let longest = plan
-                    .day(first)
+                    .hours_on(first)
                     .into_iter()
-                    .map(|(s, e)| minutes(s, e).1)
+                    .map(|(s, e)| minute_range(s, e).1)
                     .max();
                 let earliest = plan
-                    .day(second)
+                    .hours_on(second)
                     .into_iter()
-                    .map(|(s, _)| minutes(s, s).0)
+                    .map(|(s, _)| minute_range(s, s).0)
                     .min();
                 let (Some(end), Some(start)) = (longest, earliest) else {
                     continue;
                 };
                 if start + MINUTES_A_DAY < end {
-                    found.push(Finding::new(
+                    found.push(LintFinding::new(
                         format!("exceptions[{date}]"),
                         format!("the night of {first} overlaps the hours of {second}"),
                         "end the one where the other begins",
@@ -291,37 +293,37 @@ impl Look<'_> {
         Ok(found)
     }
 
-    fn closures(&self) -> Found {
+    fn check_closures(&self) -> LintResult {
         let mut found = Vec::new();
         if self.hours.closures.is_empty() {
             return Ok(found);
         }
         let mut shifts = Vec::new();
         for date in self.days()? {
-            shifts.extend(self.hours.plan.begun_on(&self.zone, date)?);
+            shifts.extend(self.hours.plan.spans_starting_on(&self.zone, date)?);
         }
-        let shifts = merge(shifts);
-        if !shifts.is_empty() && without(&shifts, &self.closed).is_empty() {
-            found.push(Finding::new(
+        let shifts = merge_spans(shifts);
+        if !shifts.is_empty() && subtract_spans(&shifts, &self.closed).is_empty() {
+            found.push(LintFinding::new(
                 "closures",
-                format!("shut every shift before {}", self.end),
-                "shorten them, or take the schedule out",
+                format!("cover every shift before {}", self.end),
+                "shorten them, or remove the schedule",
             ));
         }
         for (i, closure) in self.hours.closures.iter().enumerate() {
             let at = format!("closures[{i}]");
             if closure.to.date() < self.today {
-                found.push(Finding::new(at, "has passed", "take it out"));
+                found.push(LintFinding::new(at, "has passed", "remove it"));
             } else if closure.to.date() < self.end {
-                let only = Hours {
+                let only = WorkingHours {
                     closures: vec![closure.clone()],
-                    ..Hours::default()
+                    ..WorkingHours::default()
                 };
-                if without(&shifts, &only.closed(&self.zone)?) == shifts {
-                    found.push(Finding::new(
+                if subtract_spans(&shifts, &only.closed_spans(&self.zone)?) == shifts {
+                    found.push(LintFinding::new(
                         at,
-                        "shuts nothing: there is no shift in it",
-                        "take it out or correct its dates",
+                        "has no effect: it overlaps no shift",
+                        "remove it or correct its dates",
                     ));
                 }
             }

@@ -1,14 +1,20 @@
-//! OpenStreetMap's `opening_hours`, such as `Mo-Fr 09:00-13:00,14:00-18:00; PH off`.
+//! Imports and exports OpenStreetMap's `opening_hours`, such as
+//! `Mo-Fr 09:00-13:00,14:00-18:00; PH off`.
 //!
-//! Only the grammar comes from a library. What the rules mean is worked out here for whole local days, and
-//! instants by the plan, since readers of this format disagree about the hour that the clock repeats.
+//! A library provides only the parser, because implementations disagree about repeated hours. This
+//! module evaluates the rules per local day, and the plan resolves the instants.
 //!
-//! What fits a plan: weekdays, times up to a day long, split shifts, nights, `off` for days and for times,
-//! `24/7`, `PH`, months, dates and ranges of dates with or without a year, rules after `;` (which replace) and
-//! after a comma (which add). Dates and holidays become exceptions within [`Known`]'s window.
+//! Supported:
+//! - weekdays, `24/7` and `PH`
+//! - time ranges of up to a day, split shifts and night shifts
+//! - `off` for days and for times
+//! - months, dates and date ranges, with or without a year
+//! - rules after `;`, which replace, and after a comma, which add
 //!
-//! A night runs to its end even where the next day is `off` or has rules of its own, as with every plan;
-//! some readers end it at midnight. [`lint`] tells where that matters.
+//! Dates and holidays become exceptions within the window of [`OsmContext`].
+//!
+//! A night shift runs to its end even if the next day is `off` or has its own rules. Some
+//! implementations end it at midnight; [`lint()`] reports the affected rules.
 
 mod lint;
 mod rules;
@@ -21,9 +27,9 @@ use std::collections::BTreeSet;
 
 use jiff::civil::{Date, Time};
 
-use crate::outlook::later;
-use crate::{CalendarError, HORIZON_DAYS_MAX, MINUTES_A_DAY, Plan, WeeklyShift, bounds};
-use rules::{DAYS, Minutes, Rule};
+use crate::preview::add_days;
+use crate::{CalendarError, HORIZON_DAYS_MAX, MINUTES_A_DAY, WeeklyPlan, WeeklyShift, check_bounds};
+use rules::{DAYS, Minutes, OsmRule};
 
 pub use lint::lint;
 pub use write::export;
@@ -31,93 +37,93 @@ pub use write::export;
 /// Longest text, in bytes: room for an [`export`] with many dates, where OpenStreetMap allows 255 characters.
 pub const TEXT_BYTES_MAX: usize = 32_768;
 
-/// What the text leaves to be known from elsewhere.
+/// The holidays and date window needed to evaluate a text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Known {
+pub struct OsmContext {
     /// Public holidays. Without `PH` in the text they are closed.
     pub holidays: BTreeSet<Date>,
     /// First date for which dates and holidays become exceptions.
     pub from: Date,
-    /// How many days of them, 1 to [`HORIZON_DAYS_MAX`].
+    /// Length of the window in days, 1 to [`HORIZON_DAYS_MAX`].
     pub days: u32,
 }
 
-/// Why a text is no plan. Every message names the part and the fix.
+/// An import error. Every message names the invalid part and the fix.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OsmError {
-    /// It does not follow the grammar.
+    /// The text does not follow the grammar.
     #[error("{at}: {problem}; {fix}")]
     Syntax {
         /// The rule.
         at: String,
-        /// What is wrong.
+        /// The problem.
         problem: String,
-        /// What to write.
+        /// The fix.
         fix: String,
     },
-    /// It means something, but nothing a plan can hold.
+    /// The text is valid, but a plan cannot represent it.
     #[error("{at}: {part}; {fix}")]
     NotRepresentable {
         /// The rule.
         at: String,
-        /// The part and what is the matter with it.
+        /// The unsupported part and the reason.
         part: String,
-        /// What to write.
+        /// The fix.
         fix: &'static str,
     },
     /// `PH` without a list of holidays.
-    #[error("{at}: no public holidays are known; give an iCalendar file of them, or take PH out")]
+    #[error("{at}: no public holidays are known; give an iCalendar file of them, or remove PH")]
     HolidaysUnknown {
         /// The rule.
         at: String,
     },
-    /// The rules make no valid plan.
+    /// The resulting plan is invalid.
     #[error(transparent)]
     Plan(#[from] CalendarError),
 }
 
-/// Reads a text into a plan in `zone`.
+/// Parses a text into a plan in `zone`.
 ///
 /// # Errors
-/// The first thing that is wrong or cannot be represented.
-pub fn import(text: &str, zone: &str, known: &Known) -> Result<Plan, OsmError> {
-    bounds("days", known.days.into(), 1, HORIZON_DAYS_MAX.into())?;
+/// Returns the first part that is invalid or cannot be represented.
+pub fn import(text: &str, zone: &str, context: &OsmContext) -> Result<WeeklyPlan, OsmError> {
+    check_bounds("days", context.days.into(), 1, HORIZON_DAYS_MAX.into())?;
     let mut rules = Vec::new();
-    for rule in rules::read(text)? {
+    for rule in rules::parse_rules(text)? {
         rules.push(rule?);
     }
     let public = rules.iter().find(|r| r.days.holidays);
-    if let Some(rule) = public.filter(|_| known.holidays.is_empty()) {
+    if let Some(rule) = public.filter(|_| context.holidays.is_empty()) {
         let at = rule.at.clone();
         return Err(OsmError::HolidaysUnknown { at });
     }
-    let reading = Reading {
+    let evaluator = OsmEvaluator {
         rules: &rules,
-        known,
+        context,
     };
-    let mut plan = Plan {
+    let mut plan = WeeklyPlan {
         zone: zone.to_owned(),
-        ..Plan::default()
+        ..WeeklyPlan::default()
     };
     for (number, (_, day)) in DAYS.into_iter().enumerate() {
-        reading.refuse_cut_nights(Cell::Weekday(number))?;
-        for (start, end) in reading.hours(Cell::Weekday(number))? {
-            let (start, end) = times(start, end);
+        evaluator.reject_cut_nights(RuleDay::Weekday(number))?;
+        for (start, end) in evaluator.hours_on(RuleDay::Weekday(number))? {
+            let (start, end) = to_times(start, end);
             plan.week.push(WeeklyShift { day, start, end });
         }
     }
-    for date in reading.special_dates()? {
-        reading.refuse_cut_nights(Cell::Date(date))?;
-        let hours = reading.hours(Cell::Date(date))?;
-        let hours: Vec<_> = hours.into_iter().map(|(s, e)| times(s, e)).collect();
+    for date in evaluator.special_dates()? {
+        evaluator.reject_cut_nights(RuleDay::Date(date))?;
+        let hours = evaluator.hours_on(RuleDay::Date(date))?;
+        let hours: Vec<_> = hours.into_iter().map(|(s, e)| to_times(s, e)).collect();
         if hours.is_empty() {
             plan.holidays.insert(date);
-        } else if hours != plan.weekly(date).collect::<Vec<_>>() {
+        } else if hours != plan.weekly_hours_on(date).collect::<Vec<_>>() {
             plan.exceptions.insert(date, hours);
         }
     }
     if public.is_none() {
-        let closed = known.holidays.iter();
+        let closed = context.holidays.iter();
         let closed = closed.filter(|d| !plan.exceptions.contains_key(d)).copied();
         plan.holidays.extend(closed.collect::<Vec<_>>());
     }
@@ -125,44 +131,44 @@ pub fn import(text: &str, zone: &str, known: &Known) -> Result<Plan, OsmError> {
     Ok(plan)
 }
 
-/// A day whose hours are asked for: of the week, or a date and its rules besides.
+/// A day to evaluate: a weekday or a specific date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Cell {
+enum RuleDay {
     /// From Monday, 0 to 6.
     Weekday(usize),
     Date(Date),
 }
 
-impl Cell {
-    fn before(self) -> Result<Self, CalendarError> {
+impl RuleDay {
+    fn previous(self) -> Result<Self, CalendarError> {
         Ok(match self {
-            Cell::Weekday(day) => Cell::Weekday((day + 6) % 7),
-            Cell::Date(date) => Cell::Date(later(date, -1)?),
+            RuleDay::Weekday(day) => RuleDay::Weekday((day + 6) % 7),
+            RuleDay::Date(date) => RuleDay::Date(add_days(date, -1)?),
         })
     }
 }
 
-/// Rules and what they need to be understood.
-struct Reading<'a> {
-    rules: &'a [Rule],
-    known: &'a Known,
+/// Evaluates rules in their context.
+struct OsmEvaluator<'a> {
+    rules: &'a [OsmRule],
+    context: &'a OsmContext,
 }
 
-impl Reading<'_> {
-    fn applies(&self, rule: &Rule, cell: Cell) -> bool {
+impl OsmEvaluator<'_> {
+    fn applies(&self, rule: &OsmRule, cell: RuleDay) -> bool {
         match cell {
-            Cell::Weekday(day) => rule.days.every_week(day),
-            Cell::Date(date) => rule.days.on(date, self.known.holidays.contains(&date)),
+            RuleDay::Weekday(day) => rule.days.every_week(day),
+            RuleDay::Date(date) => rule.days.matches_date(date, self.context.holidays.contains(&date)),
         }
     }
 
-    /// The dates of the window on which more than the rules of the week applies.
+    /// Returns the dates in the window to which a date or holiday rule applies.
     fn special_dates(&self) -> Result<Vec<Date>, CalendarError> {
         let mut dates = Vec::new();
-        for n in 0..i64::from(self.known.days) {
-            let date = later(self.known.from, n)?;
-            let holiday = self.known.holidays.contains(&date);
-            let special = |r: &Rule| r.days.by_date(holiday) && r.days.on(date, holiday);
+        for n in 0..i64::from(self.context.days) {
+            let date = add_days(self.context.from, n)?;
+            let holiday = self.context.holidays.contains(&date);
+            let special = |r: &OsmRule| r.days.by_date(holiday) && r.days.matches_date(date, holiday);
             if self.rules.iter().any(special) {
                 dates.push(date);
             }
@@ -170,8 +176,8 @@ impl Reading<'_> {
         Ok(dates)
     }
 
-    /// Hours of a day in order, as minutes from its midnight.
-    fn hours(&self, cell: Cell) -> Result<Vec<Minutes>, OsmError> {
+    /// Returns a day's hours in order, as minutes from its midnight.
+    fn hours_on(&self, cell: RuleDay) -> Result<Vec<Minutes>, OsmError> {
         let mut hours: Vec<Minutes> = Vec::new();
         for rule in self.rules.iter().filter(|r| self.applies(r, cell)) {
             if rule.replaces() {
@@ -179,9 +185,9 @@ impl Reading<'_> {
             }
             match rule.open {
                 true => hours.extend(&rule.times),
-                false => rule.times.iter().for_each(|t| hours = cut(&hours, *t)),
+                false => rule.times.iter().for_each(|t| hours = subtract_range(&hours, *t)),
             }
-            hours = join(hours);
+            hours = merge_ranges(hours);
             let odd = |h: &&Minutes| h.0 >= MINUTES_A_DAY || h.1 - h.0 > MINUTES_A_DAY;
             if hours.iter().find(odd).is_some() {
                 return Err(OsmError::NotRepresentable {
@@ -195,9 +201,10 @@ impl Reading<'_> {
         Ok(hours)
     }
 
-    /// Readers disagree on whether hours taken from a day are taken from the night before as well.
-    fn refuse_cut_nights(&self, cell: Cell) -> Result<(), OsmError> {
-        let before = self.hours(cell.before()?)?;
+    /// Rejects `off` hours that overlap the previous day's night shift. Implementations disagree on
+    /// their meaning.
+    fn reject_cut_nights(&self, cell: RuleDay) -> Result<(), OsmError> {
+        let before = self.hours_on(cell.previous()?)?;
         for rule in self.rules.iter().filter(|r| !r.open && !r.replaces()) {
             let touches = |n: &Minutes| {
                 let times = rule.times.iter();
@@ -217,8 +224,8 @@ impl Reading<'_> {
     }
 }
 
-/// Orders hours and joins those that overlap; those that only meet stay apart, as they were written.
-fn join(mut hours: Vec<Minutes>) -> Vec<Minutes> {
+/// Sorts ranges and merges those that overlap. Adjacent ranges stay separate, as written.
+fn merge_ranges(mut hours: Vec<Minutes>) -> Vec<Minutes> {
     hours.sort_unstable();
     let mut joined: Vec<Minutes> = Vec::with_capacity(hours.len());
     for (start, end) in hours {
@@ -230,16 +237,16 @@ fn join(mut hours: Vec<Minutes>) -> Vec<Minutes> {
     joined
 }
 
-/// Hours without a stretch.
-fn cut(hours: &[Minutes], (from, to): Minutes) -> Vec<Minutes> {
+/// Subtracts a range from the hours.
+fn subtract_range(hours: &[Minutes], (from, to): Minutes) -> Vec<Minutes> {
     let parts = hours
         .iter()
         .flat_map(|(start, end)| [(*start, (*end).min(from)), ((*start).max(to), *end)]);
     parts.filter(|(start, end)| start < end).collect()
 }
 
-fn times(start: i64, end: i64) -> (Time, Time) {
-    // Below 24 and 60 by the remainders.
+fn to_times(start: i64, end: i64) -> (Time, Time) {
+    // The remainders keep hour and minute in range.
     let time = |m: i64| Time::constant((m / 60 % 24) as i8, (m % 60) as i8, 0, 0);
     (time(start), time(end))
 }

@@ -14,7 +14,7 @@ fn time(text: &str) -> Time {
     text.parse().unwrap()
 }
 
-fn daily(zone: &str, start: &str, end: &str) -> Plan {
+fn daily(zone: &str, start: &str, end: &str) -> WeeklyPlan {
     let mut day = Weekday::Monday;
     let mut week = Vec::new();
     for _ in 0..7 {
@@ -25,7 +25,7 @@ fn daily(zone: &str, start: &str, end: &str) -> Plan {
         });
         day = day.next();
     }
-    Plan {
+    WeeklyPlan {
         zone: zone.into(),
         week,
         holidays: BTreeSet::new(),
@@ -33,8 +33,8 @@ fn daily(zone: &str, start: &str, end: &str) -> Plan {
     }
 }
 
-/// The length in hours of the one span that contains `instant`, times 2 to stay whole at half hours.
-fn half_hours(plan: &Plan, instant: &str) -> i64 {
+/// Returns the length, in half hours, of the span that contains `instant`.
+fn half_hours(plan: &WeeklyPlan, instant: &str) -> i64 {
     let now = at(instant);
     let spans = plan.resolve(now - 48 * HOUR, 4).unwrap();
     let span = spans
@@ -88,7 +88,7 @@ fn a_start_inside_the_gap_moves_forward() {
 fn the_day_samoa_skipped_has_no_shift_of_its_own() {
     let plan = daily("Pacific/Apia", "09:00", "17:00");
     let spans = plan.resolve(at("2011-12-29T10:00:00Z"), 3).unwrap();
-    // 29 December, then 31: the 30th never was. Its hours fold onto the 31st and are merged.
+    // Samoa skipped 30 December. Its hours move to the 31st and are merged.
     assert_eq!(spans[0].start, at("2011-12-29T19:00:00Z"));
     assert_eq!(spans[1].start, at("2011-12-30T19:00:00Z"));
     assert!(spans.windows(2).all(|p| p[0].end < p[1].start));
@@ -121,7 +121,7 @@ fn round_the_clock_is_one_span() {
 }
 
 #[test]
-fn a_night_shift_begun_yesterday_is_seen() {
+fn includes_a_night_shift_from_yesterday() {
     let plan = daily("Europe/London", "22:00", "06:00");
     let spans = plan.resolve(at("2026-01-15T03:00:00Z"), 1).unwrap();
     assert_eq!(spans[0].start, at("2026-01-14T22:00:00Z"));

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::ToSpan as _;
 use jiff::civil::{Date, Time, Weekday};
 use meridian_calendar::ical::{IcalError, holidays_from};
-use meridian_calendar::osm::{self, Known, OsmError};
-use meridian_calendar::outlook::{clock_changes, outlook, total};
+use meridian_calendar::osm::{self, OsmContext, OsmError};
+use meridian_calendar::preview::{clock_changes, preview_days, total_open_ms};
 use meridian_calendar::{
-    CLOSURES_MAX, CalendarError, Closure, Finding, Hours, Plan, Span, WeeklyShift, lint, zone,
+    CLOSURES_MAX, CalendarError, ClosedPeriod, LintFinding, WorkingHours, WeeklyPlan, Span, WeeklyShift, lint, zone,
 };
 
 use crate::assert_names_field;
@@ -28,12 +28,12 @@ const ZONES: [&str; 8] = [
 ];
 
 fn check_calendar_error(error: &CalendarError) {
-    let (field, problem) = error.at_fault();
+    let (field, problem) = error.field_and_problem();
     assert_names_field(&field, error);
     assert!(!problem.is_empty(), "{error}");
 }
 
-fn check_findings(findings: &[Finding]) {
+fn check_findings(findings: &[LintFinding]) {
     for finding in findings {
         assert_names_field(&finding.at, &finding.problem);
         assert!(!finding.fix.is_empty(), "{}", finding.problem);
@@ -66,7 +66,7 @@ pub fn opening_hours(data: &[u8]) {
     let zone = source.choose(&ZONES);
     let from = gen_date(&mut source);
     let holiday = from.saturating_add(3.days());
-    let known = Known {
+    let known = OsmContext {
         holidays: source.once_in(2).then_some(holiday).into_iter().collect(),
         from,
         days: 40,
@@ -75,7 +75,7 @@ pub fn opening_hours(data: &[u8]) {
     match osm::import(text, zone, &known) {
         Ok(plan) => {
             let today = from.saturating_sub(1.day());
-            let hours = Hours::from(plan);
+            let hours = WorkingHours::from(plan);
             check_findings(&lint::lint(&hours, today));
             check_osm_round_trip(&hours.plan, &known);
             check_spans(&hours, from);
@@ -88,9 +88,9 @@ pub fn opening_hours(data: &[u8]) {
 }
 
 /// Checks that exporting and importing a plan preserves the hours of every day.
-fn check_osm_round_trip(plan: &Plan, known: &Known) {
+fn check_osm_round_trip(plan: &WeeklyPlan, known: &OsmContext) {
     let text = osm::export(plan);
-    let known = Known {
+    let known = OsmContext {
         holidays: BTreeSet::new(),
         ..known.clone()
     };
@@ -99,7 +99,7 @@ fn check_osm_round_trip(plan: &Plan, known: &Known) {
         Err(OsmError::Plan(CalendarError::OutOfRange)) => return,
         Err(error) => panic!("the exported '{text}' cannot be imported: {error}"),
     };
-    let day = |plan: &Plan, date: Date| {
+    let day = |plan: &WeeklyPlan, date: Date| {
         let week = plan.week.iter().filter(|s| s.day == date.weekday());
         let mut hours: Vec<_> = match plan.exceptions.get(&date) {
             Some(hours) => hours.clone(),
@@ -123,13 +123,13 @@ fn check_osm_round_trip(plan: &Plan, known: &Known) {
 }
 
 /// Checks that all resolved spans are ordered and consistent.
-fn check_spans(hours: &Hours, from: Date) {
+fn check_spans(hours: &WorkingHours, from: Date) {
     let at = from.to_zoned_datetime(jiff::tz::TimeZone::UTC);
     let from_ms = at.map_or(i64::MAX, |at| at.timestamp().as_millisecond());
     let all = [
         hours.resolve(from_ms, 14),
-        hours.shifts(from_ms, 14),
-        hours.breaks(from_ms, 14),
+        hours.resolve_shifts(from_ms, 14),
+        hours.resolve_breaks(from_ms, 14),
         hours.plan.resolve(from_ms, 14),
     ];
     for spans in &all {
@@ -150,8 +150,8 @@ fn check_spans(hours: &Hours, from: Date) {
             "a span lies outside all shifts"
         );
     }
-    match outlook(hours, from, 14) {
-        Ok(days) => assert!((0..=15 * 24 * 3_600_000 + 86_400_000).contains(&total(&days))),
+    match preview_days(hours, from, 14) {
+        Ok(days) => assert!((0..=15 * 24 * 3_600_000 + 86_400_000).contains(&total_open_ms(&days))),
         Err(error) => check_calendar_error(&error),
     }
 }
@@ -176,13 +176,13 @@ pub fn ical(data: &[u8]) {
             assert!(imported.closures.len() <= CLOSURES_MAX);
             assert!(imported.marked.iter().all(|m| within(m.date)));
             assert!(imported.notes.iter().all(|n| n.line > 0));
-            let hours = Hours {
-                plan: Plan {
+            let hours = WorkingHours {
+                plan: WeeklyPlan {
                     zone: zone.to_owned(),
-                    ..Plan::default()
+                    ..WeeklyPlan::default()
                 },
                 closures: imported.closures,
-                ..Hours::default()
+                ..WorkingHours::default()
             };
             // Imported hours must form a valid schedule.
             hours
@@ -209,13 +209,13 @@ fn gen_shift(source: &mut FuzzInput<'_>) -> WeeklyShift {
     }
 }
 
-fn gen_closure(source: &mut FuzzInput<'_>) -> Closure {
+fn gen_closure(source: &mut FuzzInput<'_>) -> ClosedPeriod {
     let from = gen_date(source).to_datetime(gen_time(source));
     let to = match source.once_in(8) {
         true => gen_date(source).to_datetime(gen_time(source)),
         false => from.saturating_add((1 + source.below(100) as i64).hours()),
     };
-    Closure {
+    ClosedPeriod {
         from,
         to,
         reason: "x".repeat(source.choose(&[0, 1, 200, 201])),
@@ -226,7 +226,7 @@ fn gen_closure(source: &mut FuzzInput<'_>) -> Closure {
 pub fn plan(data: &[u8]) {
     let mut source = FuzzInput::new(data);
     let from = gen_date(&mut source);
-    let plan = Plan {
+    let plan = WeeklyPlan {
         zone: source.choose(&ZONES).to_owned(),
         week: source.vec_of(10, gen_shift),
         holidays: source.vec_of(4, gen_date).into_iter().collect(),
@@ -235,14 +235,14 @@ pub fn plan(data: &[u8]) {
             .into_iter()
             .collect::<BTreeMap<_, _>>(),
     };
-    let hours = Hours {
+    let hours = WorkingHours {
         plan,
         breaks: source.vec_of(4, gen_shift),
         closures: source.vec_of(4, gen_closure),
     };
     check_spans(&hours, from);
     check_findings(&lint::lint(&hours, from));
-    let known = Known {
+    let known = OsmContext {
         holidays: BTreeSet::new(),
         from,
         days: 40,
@@ -262,7 +262,7 @@ pub fn plan(data: &[u8]) {
     let schedule = meridian_cli::config_file::calendar::write("s", &hours);
     let read = meridian_cli::config_file::calendar::read(&schedule);
     // A local time in the API has four digits for the year, and minutes.
-    let representable = |c: &Closure| {
+    let representable = |c: &ClosedPeriod| {
         let (from, to) = (c.from.year(), c.to.year());
         from >= 0 && to >= 0 && c.to.second() == 0
     };

@@ -3,7 +3,7 @@
 use clap::{ArgGroup, Args};
 use jiff::Timestamp;
 use jiff::civil::Date;
-use meridian_calendar::{Finding, HORIZON_DAYS_MAX, osm};
+use meridian_calendar::{LintFinding, HORIZON_DAYS_MAX, osm};
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 use tonic::Code;
@@ -180,7 +180,7 @@ fn empty_violation(field: String) -> Violation {
     }
 }
 
-fn to_violation(field: String, finding: Finding) -> Violation {
+fn to_violation(field: String, finding: LintFinding) -> Violation {
     Violation {
         description: format!("{}; {}", finding.problem, finding.fix),
         ..empty_violation(field)

@@ -6,8 +6,8 @@ use clap::{ArgGroup, Args};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
-use meridian_calendar::outlook::{self, ClockChange, Day, Note};
-use meridian_calendar::{Hours, zone_data};
+use meridian_calendar::preview::{self, ClockChange, CalendarDay, DayNote};
+use meridian_calendar::{WorkingHours, zone_data_version};
 use serde::Serialize;
 
 use super::{HolidayArgs, HoursWithNames, add_holidays, first_day, parse_osm, read_input, format_week};
@@ -97,12 +97,12 @@ pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliEr
         (path, ..) => load_schedule(path.as_deref().unwrap_or("-"), command, output)?,
     };
     let (zone, _) = first_day(&named.hours.plan.zone, Some(from))?;
-    let days = outlook::outlook(&named.hours, from, command.days)
+    let days = preview::preview_days(&named.hours, from, command.days)
         .map_err(|error| CliError::Failed(error.to_string()))?;
     let preview = Preview {
         schedule: name,
         zone: named.hours.plan.zone.clone(),
-        zone_data: zone_data(),
+        zone_data: zone_data_version(),
         week: format_week(&named.hours.plan),
         days: build_days(&named, &zone, &days)?,
         weeks: weekly_totals(&days),
@@ -150,7 +150,7 @@ fn load_schedule(
     Ok((schedule.id.clone(), HoursWithNames { hours, names }, from))
 }
 
-fn build_days(named: &HoursWithNames, zone: &TimeZone, days: &[Day]) -> Result<Vec<PreviewDay>, CliError> {
+fn build_days(named: &HoursWithNames, zone: &TimeZone, days: &[CalendarDay]) -> Result<Vec<PreviewDay>, CliError> {
     let span = |s: &meridian_calendar::Span| -> Result<PreviewSpan, CliError> {
         let at = |ms| {
             Timestamp::from_millisecond(ms).map_err(|e| CliError::Failed(format!("invalid time: {e}")))
@@ -163,46 +163,46 @@ fn build_days(named: &HoursWithNames, zone: &TimeZone, days: &[Day]) -> Result<V
             to_utc,
         })
     };
-    let row = |day: &Day| -> Result<PreviewDay, CliError> {
+    let row = |day: &CalendarDay| -> Result<PreviewDay, CliError> {
         let notes = day.notes.iter();
         Ok(PreviewDay {
             date: day.date,
             weekday: day.date.strftime("%a").to_string(),
             spans: day.open.iter().map(span).collect::<Result<_, _>>()?,
             breaks: day.breaks.iter().map(span).collect::<Result<_, _>>()?,
-            length_ms: outlook::total(std::slice::from_ref(day)),
+            length_ms: preview::total_open_ms(std::slice::from_ref(day)),
             notes: notes.map(|n| format_note(named, day.date, n)).collect(),
         })
     };
     days.iter().map(row).collect()
 }
 
-fn weekly_totals(days: &[Day]) -> Vec<WeekTotal> {
-    let week = |days: &[Day]| WeekTotal {
+fn weekly_totals(days: &[CalendarDay]) -> Vec<WeekTotal> {
+    let week = |days: &[CalendarDay]| WeekTotal {
         from: days[0].date,
         days: days.len(),
-        length_ms: outlook::total(days),
+        length_ms: preview::total_open_ms(days),
     };
     days.chunks(7).map(week).collect()
 }
 
-fn format_note(named: &HoursWithNames, date: Date, note: &Note) -> String {
+fn format_note(named: &HoursWithNames, date: Date, note: &DayNote) -> String {
     match note {
-        Note::Holiday => match named.names.get(&date) {
+        DayNote::Holiday => match named.names.get(&date) {
             Some(name) if !name.is_empty() => format!("holiday: {name}"),
             _ => "holiday".to_owned(),
         },
-        Note::Exception => match named.hours.plan.exceptions.get(&date) {
+        DayNote::Exception => match named.hours.plan.exceptions.get(&date) {
             Some(hours) if hours.is_empty() => "closed on this date".to_owned(),
             _ => "hours of its own".to_owned(),
         },
-        Note::Closure(number) => format_closure(&named.hours, *number, date),
-        Note::Clock(change) => format_clock_change(change),
-        Note::Skipped => "the zone skipped this date".to_owned(),
+        DayNote::Closure(number) => format_closure(&named.hours, *number, date),
+        DayNote::Clock(change) => format_clock_change(change),
+        DayNote::Skipped => "the zone skipped this date".to_owned(),
     }
 }
 
-fn format_closure(hours: &Hours, number: usize, date: Date) -> String {
+fn format_closure(hours: &WorkingHours, number: usize, date: Date) -> String {
     let Some(closure) = hours.closures.get(number) else {
         return "closed".to_owned();
     };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_calendar::{HORIZON_DAYS_MAX, Millis, Span, zone_data};
+use meridian_calendar::{HORIZON_DAYS_MAX, Millis, Span, zone_data_version};
 use meridian_language::{LanguageError, NEAR, Variety, distance, spoken, wanted};
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::command::{Command, ConfigChange, StampedCommand};
@@ -48,7 +48,7 @@ pub(super) fn resolve_schedules(
             id: ScheduleId::from(given.id.clone()),
             spans,
             horizon: first + Millis::from(HORIZON_DAYS_MAX) * DAY_MS,
-            zone_data: zone_data().to_owned(),
+            zone_data: zone_data_version().to_owned(),
             source: Vec::new(),
             last_offer_ms: given.last_offer_ms,
             handover_ms: 0,

@@ -1,7 +1,7 @@
 //! Builds and prints the report of coverage gaps.
 
 use jiff::Timestamp;
-use meridian_calendar::{Millis, Span, zone_data};
+use meridian_calendar::{Millis, Span, zone_data_version};
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
@@ -105,7 +105,7 @@ pub(super) fn find_gaps(
     let mut report = GapReport {
         from: to_timestamp(window.start)?,
         to: to_timestamp(window.end)?,
-        zone_data: zone_data(),
+        zone_data: zone_data_version(),
         unserved: Vec::new(),
         gaps: Vec::new(),
         thin: Vec::new(),

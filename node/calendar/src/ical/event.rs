@@ -1,108 +1,108 @@
-//! Events as the file describes them.
+//! Parses `VEVENT` components.
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanTotal, Timestamp, ToSpan as _, Unit};
 
 use super::lines::Component;
-use super::moment::{Moment, instant, moments};
+use super::time::{IcalTime, resolve_local, parse_times};
 use super::zone::Zones;
-use super::{CalendarError, Mark, Note};
+use super::{CalendarError, Mark, IcalNote};
 
-/// Longest event in days that is followed; longer ones end then.
+/// Maximum event length in days. Longer events are truncated.
 const DAYS_MAX: i64 = 40_000;
 
 /// An event, or one instance of a series in place of the regular one.
 #[derive(Clone, Debug)]
-pub(super) struct Event {
+pub(super) struct IcalEvent {
     /// Shared by a series and its changed instances; may be empty.
     pub(super) uid: String,
-    /// For people; may be empty.
+    /// Display name; may be empty.
     pub(super) name: String,
     /// The line on which the event begins.
     pub(super) line: usize,
-    /// The first beginning.
-    pub(super) start: Moment,
-    /// Days count on the wall clock, hours and shorter by the stopwatch.
+    /// Start of the first instance.
+    pub(super) start: IcalTime,
+    /// Days are calendar days; hours and smaller units are elapsed time.
     pub(super) length: Span,
-    /// The days it may touch, at most one too many.
+    /// Number of days that it may overlap, overestimated by at most one.
     pub(super) days: i64,
     /// The rules by which it repeats, with their lines.
     pub(super) rules: Vec<(String, usize)>,
-    /// Further beginnings.
-    pub(super) also: Vec<Moment>,
-    /// Beginnings that are left out.
-    pub(super) except: Vec<Moment>,
-    /// The regular beginning that this instance replaces.
-    pub(super) instead_of: Option<Moment>,
+    /// Additional starts (`RDATE`).
+    pub(super) extra_starts: Vec<IcalTime>,
+    /// Excluded starts (`EXDATE`).
+    pub(super) excluded_starts: Vec<IcalTime>,
+    /// The regular start that this instance replaces (`RECURRENCE-ID`).
+    pub(super) recurrence_id: Option<IcalTime>,
     pub(super) cancelled: bool,
     /// The mark that decides whether it closes; without one it does.
     pub(super) mark: Option<Mark>,
 }
 
-impl Event {
-    /// First and last instant of the instance that begins at a local time.
+impl IcalEvent {
+    /// Returns the start and end of the instance that begins at a local time.
     pub(super) fn span(&self, start: DateTime) -> Result<(Timestamp, Timestamp), CalendarError> {
         let zone = self.start.zone().cloned().unwrap_or(TimeZone::UTC);
-        let from = instant(&zone, start)?;
+        let from = resolve_local(&zone, start)?;
         let to = from.to_zoned_datetime(zone).checked_add(self.length);
         Ok((from, to.map_err(|_| CalendarError::OutOfRange)?.timestamp()))
     }
 
     /// Returns true if the event ended before a date and does not recur.
-    fn ended(&self, date: Date) -> bool {
-        let last = self.start.local().date().saturating_add(self.days.days());
-        self.rules.is_empty() && self.also.is_empty() && last < date
+    fn ended_before(&self, date: Date) -> bool {
+        let last = self.start.local_time().date().saturating_add(self.days.days());
+        self.rules.is_empty() && self.extra_starts.is_empty() && last < date
     }
 }
 
-/// Reads an event. Properties that cannot be read are ignored with a note, but not those of an event that ended
-/// before `today`.
-pub(super) fn read(
+/// Parses an event. Invalid properties are ignored with a note. Notes are dropped if the event
+/// ended before `today`.
+pub(super) fn parse_event(
     component: &Component,
     zones: &Zones<'_>,
     today: Date,
-    notes: &mut Vec<Note>,
-) -> Option<Event> {
+    notes: &mut Vec<IcalNote>,
+) -> Option<IcalEvent> {
     let mut own = Vec::new();
-    let event = Reader {
+    let event = IcalEventReader {
         component,
         zones,
         notes: &mut own,
     }
-    .event();
-    if event.as_ref().is_none_or(|event| !event.ended(today)) {
+    .read_event();
+    if event.as_ref().is_none_or(|event| !event.ended_before(today)) {
         notes.append(&mut own);
     }
     event
 }
 
-struct Reader<'a> {
+struct IcalEventReader<'a> {
     component: &'a Component,
     zones: &'a Zones<'a>,
-    notes: &'a mut Vec<Note>,
+    notes: &'a mut Vec<IcalNote>,
 }
 
-impl Reader<'_> {
-    fn moments(&mut self, name: &str) -> Vec<Moment> {
-        let properties = self.component.all(name);
-        let read = properties.flat_map(|p| moments(p, self.zones, self.notes));
+impl IcalEventReader<'_> {
+    fn read_times(&mut self, name: &str) -> Vec<IcalTime> {
+        let properties = self.component.properties_named(name);
+        let read = properties.flat_map(|p| parse_times(p, self.zones, self.notes));
         read.collect()
     }
 
-    fn event(mut self) -> Option<Event> {
+    fn read_event(mut self) -> Option<IcalEvent> {
         let component = self.component;
-        let status = component.text("STATUS");
+        let status = component.property_text("STATUS");
         let cancelled = status.trim().eq_ignore_ascii_case("CANCELLED");
-        let instead_of = self.moments("RECURRENCE-ID").into_iter().next();
+        let instead_of = self.read_times("RECURRENCE-ID").into_iter().next();
         let start = match &instead_of {
             Some(instance) if cancelled => Some(instance.clone()),
             None if cancelled => return None,
-            _ => self.moments("DTSTART").into_iter().next(),
+            _ => self.read_times("DTSTART").into_iter().next(),
         };
         let Some(start) = start else {
             if component.property("DTSTART").is_none() {
-                self.notes.push(Note {
+                self.notes.push(IcalNote {
                     line: component.line,
                     text: "DTSTART: is missing; event ignored".into(),
                 });
@@ -112,39 +112,39 @@ impl Reader<'_> {
         let instance = component.property("RECURRENCE-ID");
         if let Some(of) = instance.filter(|p| p.parameter("RANGE").is_some()) {
             let problem = "changes all later instances too; only this one is changed";
-            self.notes.push(of.note(problem));
+            self.notes.push(of.make_note(problem));
         }
-        let length = self.length(&start);
+        let length = self.read_length(&start);
         let days = length.total(SpanTotal::from(Unit::Day).days_are_24_hours());
         let days = days
             .map_or(DAYS_MAX, |days| days.ceil() as i64)
             .min(DAYS_MAX);
-        let whole = matches!(start, Moment::Date(_));
-        let rules = component.all("RRULE").map(|p| (p.value.clone(), p.line));
-        Some(Event {
-            uid: component.text("UID"),
-            name: component.text("SUMMARY").replace(char::is_control, " "),
+        let whole = matches!(start, IcalTime::Date(_));
+        let rules = component.properties_named("RRULE").map(|p| (p.value.clone(), p.line));
+        Some(IcalEvent {
+            uid: component.property_text("UID"),
+            name: component.property_text("SUMMARY").replace(char::is_control, " "),
             line: component.line,
             length: if whole { days.max(1).days() } else { length },
             days: days + 1,
             rules: rules.collect(),
-            also: self.moments("RDATE"),
-            except: self.moments("EXDATE"),
-            instead_of,
+            extra_starts: self.read_times("RDATE"),
+            excluded_starts: self.read_times("EXDATE"),
+            recurrence_id: instead_of,
             cancelled,
-            mark: mark(component, &start),
+            mark: classify_event(component, &start),
             start,
         })
     }
 
-    /// The length of the event. Without an end a date lasts its day, and a time is a moment.
-    fn length(&mut self, start: &Moment) -> Span {
+    /// Returns the event's length, or zero if it has no valid end.
+    fn read_length(&mut self, start: &IcalTime) -> Span {
         let component = self.component;
         let (property, length) = if let Some(end) = component.property("DTEND") {
-            let Some(moment) = self.moments("DTEND").into_iter().next() else {
+            let Some(moment) = self.read_times("DTEND").into_iter().next() else {
                 return Span::new();
             };
-            (end, until(start, &moment))
+            (end, span_between(start, &moment))
         } else if let Some(duration) = component.property("DURATION") {
             let text = duration.value.trim_start_matches('+');
             (duration, text.parse::<Span>().ok())
@@ -152,37 +152,37 @@ impl Reader<'_> {
             return Span::new();
         };
         length.filter(|l| !l.is_negative()).unwrap_or_else(|| {
-            let problem = format!("'{}' is no end after the start; ignored", property.value);
-            self.notes.push(property.note(problem));
+            let problem = format!("'{}' is not an end after the start; ignored", property.value);
+            self.notes.push(property.make_note(problem));
             Span::new()
         })
     }
 }
 
-/// The time between two moments; a date is at midnight in the zone of the other.
-fn until(start: &Moment, end: &Moment) -> Option<Span> {
+/// Returns the time from `start` to `end`. A date means midnight in the other value's zone.
+fn span_between(start: &IcalTime, end: &IcalTime) -> Option<Span> {
     let utc = TimeZone::UTC;
     let zones = (start.zone(), end.zone());
-    let from = instant(zones.0.or(zones.1).unwrap_or(&utc), start.local()).ok()?;
-    let to = instant(zones.1.or(zones.0).unwrap_or(&utc), end.local()).ok()?;
+    let from = resolve_local(zones.0.or(zones.1).unwrap_or(&utc), start.local_time()).ok()?;
+    let to = resolve_local(zones.1.or(zones.0).unwrap_or(&utc), end.local_time()).ok()?;
     Some(Span::new().milliseconds(to.as_millisecond() - from.as_millisecond()))
 }
 
-/// What the file says of an event besides its time.
+/// Classifies an event as an observance, a free event or a free public holiday.
 ///
-/// Google marks all days of its holiday calendars as free. The descriptions of observances end with advice on how to hide
-/// them, which names Google in every language; those of public holidays do not.
-fn mark(event: &Component, start: &Moment) -> Option<Mark> {
+/// Google marks all days in its holiday calendars as free. Only observances have a description that
+/// mentions Google, in every language.
+fn classify_event(event: &Component, start: &IcalTime) -> Option<Mark> {
     let free = event
-        .text("TRANSP")
+        .property_text("TRANSP")
         .trim()
         .eq_ignore_ascii_case("TRANSPARENT");
-    let about = event.text("DESCRIPTION").to_lowercase();
-    let Moment::Date(date) = start else {
+    let about = event.property_text("DESCRIPTION").to_lowercase();
+    let IcalTime::Date(date) = start else {
         return free.then_some(Mark::Free);
     };
     let own = format!("{}_", date.strftime("%Y%m%d"));
-    let uid = event.text("UID");
+    let uid = event.property_text("UID");
     let by_google = uid.starts_with(&own) && uid.ends_with("@google.com");
     if about.starts_with("observance") || by_google && about.contains("google") {
         Some(Mark::Observance)

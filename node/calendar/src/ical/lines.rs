@@ -1,6 +1,6 @@
 //! Content lines of an iCalendar file (RFC 5545, section 3.1) as components and their properties.
 
-use super::{BYTES_MAX, EVENTS_MAX, IcalError, Note};
+use super::{BYTES_MAX, EVENTS_MAX, IcalError, IcalNote};
 
 /// Deepest nesting of components; real files have three.
 const DEPTH_MAX: usize = 16;
@@ -36,23 +36,23 @@ pub(super) struct Component {
 }
 
 impl Component {
-    /// The properties of a name.
-    pub(super) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Property> {
+    /// Returns all properties with this name.
+    pub(super) fn properties_named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Property> {
         self.properties.iter().filter(move |p| p.name == name)
     }
 
-    /// The first property of a name.
+    /// Returns the first property with this name.
     pub(super) fn property(&self, name: &str) -> Option<&Property> {
         self.properties.iter().find(|p| p.name == name)
     }
 
-    /// The text of a property; empty if there is none.
-    pub(super) fn text(&self, name: &str) -> String {
-        self.property(name).map_or_else(String::new, Property::text)
+    /// Returns a property's text, or an empty string if it is missing.
+    pub(super) fn property_text(&self, name: &str) -> String {
+        self.property(name).map_or_else(String::new, Property::unescaped_value)
     }
 }
 
-/// A property with its line; of a folded line the first.
+/// A property with the number of its first line.
 #[derive(Debug)]
 pub(super) struct Property {
     pub(super) name: &'static str,
@@ -64,7 +64,7 @@ pub(super) struct Property {
 
 impl Property {
     /// Splits a line at the first colon outside quotes.
-    fn read(name: &'static str, rest: &str, line: usize) -> Option<Self> {
+    fn parse(name: &'static str, rest: &str, line: usize) -> Option<Self> {
         let mut quoted = false;
         let colon = rest.find(|c| {
             quoted ^= c == '"';
@@ -78,7 +78,7 @@ impl Property {
         })
     }
 
-    /// The value of a parameter, without its quotes.
+    /// Returns the value of a parameter, without quotes.
     pub(super) fn parameter(&self, key: &str) -> Option<&str> {
         let mut quoted = false;
         let parameters = self.parameters.split(move |c| {
@@ -90,8 +90,8 @@ impl Property {
         Some(value.trim().trim_matches('"'))
     }
 
-    /// The value with its escapes resolved.
-    pub(super) fn text(&self) -> String {
+    /// Returns the value with its escapes resolved.
+    pub(super) fn unescaped_value(&self) -> String {
         let mut text = String::with_capacity(self.value.len());
         let mut characters = self.value.chars();
         while let Some(character) = characters.next() {
@@ -107,20 +107,20 @@ impl Property {
         text
     }
 
-    /// A note about this property.
-    pub(super) fn note(&self, problem: impl std::fmt::Display) -> Note {
-        Note {
+    /// Creates a note about this property.
+    pub(super) fn make_note(&self, problem: impl std::fmt::Display) -> IcalNote {
+        IcalNote {
             line: self.line,
             text: format!("{}: {problem}", self.name),
         }
     }
 }
 
-/// The calendars of a file. Lines that cannot be read are skipped with a note.
+/// Parses the calendars of a file. Invalid lines are skipped with a note.
 ///
 /// # Errors
-/// If the file is too large, is not an iCalendar file or is incomplete.
-pub(super) fn read(file: &[u8], notes: &mut Vec<Note>) -> Result<Vec<Component>, IcalError> {
+/// Fails if the file is too large, incomplete or not in iCalendar format.
+pub(super) fn parse_calendars(file: &[u8], notes: &mut Vec<IcalNote>) -> Result<Vec<Component>, IcalError> {
     if file.len() > BYTES_MAX {
         return Err(IcalError::TooMany {
             what: "bytes",
@@ -138,12 +138,12 @@ pub(super) fn read(file: &[u8], notes: &mut Vec<Note>) -> Result<Vec<Component>,
         let name = name.to_ascii_uppercase();
         if open.is_empty() && calendars.is_empty() && name != "BEGIN" {
             let fix = "give an iCalendar file, which begins with BEGIN:VCALENDAR";
-            return Err(wrong("is not of an iCalendar file".into(), fix));
+            return Err(wrong("is not in iCalendar format".into(), fix));
         }
         let legal = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
         if name.is_empty() || !name.bytes().all(legal) {
             let text = "is not NAME:VALUE; ignored".to_owned();
-            notes.push(Note { line, text });
+            notes.push(IcalNote { line, text });
             continue;
         }
         let value = || rest.trim_start_matches(':').trim().to_ascii_uppercase();
@@ -156,7 +156,7 @@ pub(super) fn read(file: &[u8], notes: &mut Vec<Note>) -> Result<Vec<Component>,
                 }
                 if open.len() == DEPTH_MAX {
                     let problem = format!("is nested more than {DEPTH_MAX} deep");
-                    return Err(wrong(problem, "take the innermost out"));
+                    return Err(wrong(problem, "remove the innermost component"));
                 }
                 events += usize::from(name == "VEVENT");
                 if events > EVENTS_MAX {
@@ -177,12 +177,12 @@ pub(super) fn read(file: &[u8], notes: &mut Vec<Note>) -> Result<Vec<Component>,
                 let name = value();
                 let Some(ended) = open.pop() else {
                     let problem = format!("ends {name}, which never began");
-                    return Err(wrong(problem, "take it out"));
+                    return Err(wrong(problem, "remove it"));
                 };
                 if ended.name != name {
                     let (begun, first) = (ended.name, ended.line);
                     let problem = format!("ends {name} where {begun} of line {first} is open");
-                    return Err(wrong(problem, "end what was begun last"));
+                    return Err(wrong(problem, "end the innermost component first"));
                 }
                 let siblings = open.last_mut().map(|outer| &mut outer.parts);
                 siblings.unwrap_or(&mut calendars).push(ended);
@@ -191,9 +191,9 @@ pub(super) fn read(file: &[u8], notes: &mut Vec<Note>) -> Result<Vec<Component>,
                 let Some(name) = USED.into_iter().find(|used| *used == name) else {
                     continue;
                 };
-                match Property::read(name, rest, line) {
+                match Property::parse(name, rest, line) {
                     Some(property) => component.properties.push(property),
-                    None => notes.push(Note {
+                    None => notes.push(IcalNote {
                         line,
                         text: format!("{name}: has no value; ignored"),
                     }),
@@ -219,7 +219,8 @@ pub(super) fn read(file: &[u8], notes: &mut Vec<Note>) -> Result<Vec<Component>,
     Ok(calendars)
 }
 
-/// Whole lines with their numbers. Programs fold lines by bytes, so a fold may cut a character in two.
+/// Returns the unfolded lines with their numbers. Works on bytes, because a fold may split a
+/// character.
 fn unfold(file: &[u8]) -> Vec<(usize, Vec<u8>)> {
     let file = file.strip_prefix(b"\xef\xbb\xbf").unwrap_or(file);
     let mut lines: Vec<(usize, Vec<u8>)> = Vec::new();

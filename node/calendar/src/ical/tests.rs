@@ -1,11 +1,11 @@
 use super::*;
-use crate::Hours;
+use crate::WorkingHours;
 
 fn date(text: &str) -> Date {
     text.parse().unwrap()
 }
 
-fn file(events: &[&str]) -> String {
+fn ical_file(events: &[&str]) -> String {
     let body: String = events
         .iter()
         .map(|e| format!("BEGIN:VEVENT\n{e}\nEND:VEVENT\n"))
@@ -14,37 +14,37 @@ fn file(events: &[&str]) -> String {
     text.replace('\n', "\r\n")
 }
 
-fn import(text: &str, zone: &str) -> Imported {
+fn import(text: &str, zone: &str) -> IcalImport {
     let imported = holidays_from(text.as_bytes(), date("2026-11-25"), 400, zone);
     imported.unwrap_or_else(|e| panic!("{text}: {e}"))
 }
 
-fn read(events: &[&str]) -> Imported {
-    import(&file(events), "Europe/London")
+fn import_events(events: &[&str]) -> IcalImport {
+    import(&ical_file(events), "Europe/London")
 }
 
 fn dates(events: &[&str]) -> Vec<String> {
-    let dates = read(events).dates.into_iter();
+    let dates = import_events(events).dates.into_iter();
     dates
         .map(|(date, name)| format!("{date} {name}").trim_end().to_owned())
         .collect()
 }
 
 fn closures(events: &[&str], zone: &str) -> Vec<String> {
-    let closures = import(&file(events), zone).closures.into_iter();
+    let closures = import(&ical_file(events), zone).closures.into_iter();
     closures
         .map(|c| format!("{} {} {}", c.from, c.to, c.reason))
         .collect()
 }
 
-fn refused(text: &str) -> String {
+fn import_error(text: &str) -> String {
     holidays_from(text.as_bytes(), date("2026-11-25"), 400, "Europe/London")
         .unwrap_err()
         .to_string()
 }
 
-fn notes(imported: &Imported) -> Vec<String> {
-    imported.notes.iter().map(Note::to_string).collect()
+fn notes(imported: &IcalImport) -> Vec<String> {
+    imported.notes.iter().map(IcalNote::to_string).collect()
 }
 
 #[test]
@@ -68,13 +68,13 @@ fn whole_days_are_holidays() {
             "2027-01-04 Two",
         ]
     );
-    // The window cuts a long one on both sides.
+    // The window clips a long event.
     let long = "UID:1\nDTSTART;VALUE=DATE:20261101\nDTEND;VALUE=DATE:20261127";
     assert_eq!(dates(&[long]), ["2026-11-25", "2026-11-26"]);
 }
 
 #[test]
-fn a_year_with_a_feast_that_moves() {
+fn imports_moved_instances() {
     // A yearly day that each year's instance moves, as programs write Easter Monday.
     let series = "UID:e\nDTSTART;VALUE=DATE:20260406\nRRULE:FREQ=YEARLY\nEXDATE;VALUE=DATE:20280406\nSUMMARY:Easter Monday";
     let moved = "UID:e\nRECURRENCE-ID;VALUE=DATE:20270406\nDTSTART;VALUE=DATE:20270329\nSUMMARY:Easter Monday";
@@ -114,13 +114,13 @@ fn rules_are_followed_and_bounded() {
     assert_eq!(dates(&[daily]).len(), 400);
     let also = "UID:1\nDTSTART;VALUE=DATE:20261225\nRDATE;VALUE=DATE:20270102,20270103\nEXDATE;VALUE=DATE:20270103";
     assert_eq!(dates(&[also]), ["2026-12-25", "2027-01-02"]);
-    // It ended before it began: the start alone.
+    // The rule ends before it starts, so only the start remains.
     let early = "UID:1\nDTSTART;VALUE=DATE:20261225\nRRULE:FREQ=DAILY;UNTIL=20200101";
     assert_eq!(dates(&[early]), ["2026-12-25"]);
 }
 
 #[test]
-fn times_are_closures_in_the_zone_asked_for() {
+fn timed_events_become_closures() {
     let eve = "UID:1\nDTSTART;TZID=America/New_York:20261224T140000\nDTEND;TZID=America/New_York:20261227T000000\nSUMMARY:Christmas";
     assert_eq!(
         closures(&[eve], "America/New_York"),
@@ -152,7 +152,7 @@ fn times_are_closures_in_the_zone_asked_for() {
 
 #[test]
 fn a_meeting_stays_on_its_wall_clock_across_the_change() {
-    // 15:00 in New York is 20:00 and then 19:00 UTC; UNTIL is in UTC, as it must be, and takes the last in.
+    // 15:00 in New York is 20:00 UTC, later 19:00. UNTIL is in UTC, as required, and inclusive.
     let weekly = "UID:1\nDTSTART;TZID=America/New_York:20270305T150000\nDTEND;TZID=America/New_York:20270305T160000\nRRULE:FREQ=WEEKLY;UNTIL=20270319T190000Z\nEXDATE;TZID=America/New_York:20270312T150000\nSUMMARY:All hands";
     assert_eq!(
         closures(&[weekly], "UTC"),
@@ -173,22 +173,22 @@ fn a_meeting_stays_on_its_wall_clock_across_the_change() {
 
 #[test]
 fn an_edge_in_the_repeated_hour_closes_longer_not_shorter() {
-    // 01:15 to 01:45 GMT, the second showing, on the night of 31 October 2027.
+    // The second occurrence of 01:15 to 01:45 (GMT) on 31 October 2027.
     let night = "UID:1\nDTSTART:20271031T011500Z\nDTEND:20271031T014500Z";
     assert_eq!(
         closures(&[night], "Europe/London"),
         ["2027-10-31T01:15:00 2027-10-31T02:00:00 "]
     );
-    let imported = import(&file(&[night]), "Europe/London");
-    let hours = Hours {
-        plan: crate::Plan {
+    let imported = import(&ical_file(&[night]), "Europe/London");
+    let hours = WorkingHours {
+        plan: crate::WeeklyPlan {
             zone: "Europe/London".into(),
-            ..crate::Plan::default()
+            ..crate::WeeklyPlan::default()
         },
         closures: imported.closures,
-        ..Hours::default()
+        ..WorkingHours::default()
     };
-    let closed = hours.closed(&hours.validate().unwrap()).unwrap();
+    let closed = hours.closed_spans(&hours.validate().unwrap()).unwrap();
     let at = |text: &str| text.parse::<Timestamp>().unwrap().as_millisecond();
     assert!(
         closed[0].start <= at("2027-10-31T01:15:00Z")
@@ -197,10 +197,10 @@ fn an_edge_in_the_repeated_hour_closes_longer_not_shorter() {
 }
 
 #[test]
-fn a_file_that_is_incomplete_is_refused_by_line() {
-    for (text, told) in [
+fn rejects_an_incomplete_file() {
+    for (text, expected) in [
         ("", "line 1: is empty; give an iCalendar file"),
-        ("<html>", "line 1: is not of an iCalendar file"),
+        ("<html>", "line 1: is not in iCalendar format"),
         (
             "BEGIN:VEVENT\nEND:VEVENT\n",
             "line 1: begins VEVENT outside a calendar",
@@ -218,28 +218,28 @@ fn a_file_that_is_incomplete_is_refused_by_line() {
             "line 17: is nested more than 16 deep",
         ),
     ] {
-        let error = refused(text);
-        assert!(error.starts_with(told), "{text}\n{error}");
+        let error = import_error(text);
+        assert!(error.starts_with(expected), "{text}\n{error}");
     }
     let many = vec!["UID:1\nDTSTART:20270101T090000\nDURATION:PT1H"; EVENTS_MAX + 1];
     assert_eq!(
-        refused(&file(&many)),
+        import_error(&ical_file(&many)),
         "file: has 20001 events; give at most 20000"
     );
     let daily: Vec<_> = (0..3)
         .map(|n| format!("UID:{n}\nDTSTART:20200101T0{n}0000\nDURATION:PT1H\nRRULE:FREQ=DAILY"))
         .collect();
     let daily: Vec<_> = daily.iter().map(String::as_str).collect();
-    assert!(refused(&file(&daily)).contains("closures in these days; give at most 1000"));
+    assert!(import_error(&ical_file(&daily)).contains("closures in these days; give at most 1000"));
     assert!(matches!(
         holidays_from(b"", date("2026-11-25"), 0, "UTC"),
         Err(IcalError::Calendar(CalendarError::OutOfBounds { .. }))
     ));
 }
 
-/// Every event stands beside a holiday, which must be read all the same.
+/// Each invalid event is paired with a holiday, which must still be imported.
 #[test]
-fn a_property_that_cannot_be_read_is_a_note() {
+fn invalid_property_becomes_a_note() {
     let start = "DTSTART:20270101T090000";
     for (event, note) in [
         ("SUMMARY:x", "line 8: DTSTART: is missing; event ignored"),
@@ -258,23 +258,23 @@ fn a_property_that_cannot_be_read_is_a_note() {
         ),
         (
             &format!("{start}\nDTEND:20270101T080000"),
-            "line 10: DTEND: '20270101T080000' is no end after the start; ignored",
+            "line 10: DTEND: '20270101T080000' is not an end after the start; ignored",
         ),
         (
             &format!("{start}\nDURATION:an hour"),
-            "line 10: DURATION: 'an hour' is no end after the start; ignored",
+            "line 10: DURATION: 'an hour' is not an end after the start; ignored",
         ),
         (
             &format!("{start}\nRRULE:FREQ=SOMETIMES"),
-            "line 10: RRULE: 'FREQ=SOMETIMES' is no rule",
+            "line 10: RRULE: 'FREQ=SOMETIMES' is not a valid rule",
         ),
         (
             &format!("{start}\nRRULE:FREQ=DAILY;BYDAY=-éU"),
-            "line 10: RRULE: 'FREQ=DAILY;BYDAY=-éU' is no rule",
+            "line 10: RRULE: 'FREQ=DAILY;BYDAY=-éU' is not a valid rule",
         ),
         (
             &format!("{start}\nRRULE:FREQ=DAILY;UNTIL=never"),
-            "line 10: RRULE: 'FREQ=DAILY;UNTIL=never' ends at 'never', no time",
+            "line 10: RRULE: 'FREQ=DAILY;UNTIL=never' ends at 'never', which is not a valid time",
         ),
         (
             &format!("{start}\nRDATE;VALUE=PERIOD:20270101T090000/PT1H"),
@@ -286,22 +286,22 @@ fn a_property_that_cannot_be_read_is_a_note() {
         ),
         (
             "DTSTART:16000101T090000\nRRULE:FREQ=DAILY\nDURATION:PT1H",
-            "line 10: RRULE: 'FREQ=DAILY' comes more than 50000 times",
+            "line 10: RRULE: 'FREQ=DAILY' repeats more than 50000 times",
         ),
         (
             "DTSTART:99991231T230000\nDURATION:PT9999H\nRDATE:20270101T090000",
             "",
         ),
     ] {
-        let imported = read(&["DTSTART;VALUE=DATE:20270104\nSUMMARY:Holiday", event]);
+        let imported = import_events(&["DTSTART;VALUE=DATE:20270104\nSUMMARY:Holiday", event]);
         assert_eq!(
             imported.dates,
             [(date("2027-01-04"), "Holiday".to_owned())],
             "{event}"
         );
         let notes = notes(&imported);
-        let told = notes.iter().any(|n| n.starts_with(note));
-        assert!(told || note.is_empty() && notes.is_empty(), "{notes:?}");
+        let reported = notes.iter().any(|n| n.starts_with(note));
+        assert!(reported || note.is_empty() && notes.is_empty(), "{notes:?}");
     }
 }
 
@@ -313,13 +313,13 @@ fn events_that_do_not_matter_are_not_reported() {
         "STATUS:CANCELLED",
         "DTSTART:20270101T090000\nATTENDEE:\nX-ODD;=;;\nCLASS",
     ] {
-        let imported = read(&[event]);
-        let kept = Imported {
+        let imported = import_events(&[event]);
+        let kept = IcalImport {
             notes: imported.notes.clone(),
-            ..Imported::default()
+            ..IcalImport::default()
         };
         assert_eq!(imported, kept, "{event}");
-        // A line without a value is none.
+        // A line without a value is invalid.
         let lines = event.matches("CLASS").count();
         assert_eq!(imported.notes.len(), lines, "{event}: {:?}", imported.notes);
     }
@@ -330,7 +330,7 @@ fn days_and_rules_that_are_unusual_are_read() {
     for (event, expected) in [
         ("DTSTART;VALUE=DATE:20270101\nDURATION:PT5H", "1"),
         ("DTSTART;VALUE=DATE:20270101\nDTEND:20270102T120000", "2"),
-        // Longer than what is looked at.
+        // Longer than the window.
         (
             "DTSTART;VALUE=DATE:20200101\nDTEND;VALUE=DATE:20300101",
             "400",
@@ -379,7 +379,7 @@ fn zones_are_found_by_name_or_by_definition() {
         let event = format!(
             "DTSTART;TZID=\"{zone}\":20270304T150000\nDURATION:PT1H\nRRULE:FREQ=WEEKLY;COUNT=3"
         );
-        let text = file(&[&event]).replace("BEGIN:VEVENT", &format!("{CUSTOM}BEGIN:VEVENT"));
+        let text = ical_file(&[&event]).replace("BEGIN:VEVENT", &format!("{CUSTOM}BEGIN:VEVENT"));
         let imported = import(&text, "UTC");
         assert_eq!(notes(&imported), [""; 0], "{zone}");
         imported.closures
@@ -398,14 +398,14 @@ fn zones_are_found_by_name_or_by_definition() {
 }
 
 #[test]
-fn calendars_in_one_file_have_zones_of_their_own() {
+fn zones_are_scoped_to_their_calendar() {
     let event = "DTSTART;TZID=Office:20270104T090000\nDURATION:PT1H";
     let calendar = |offset: &str| {
         let zone = format!(
             "BEGIN:VTIMEZONE\nTZID:Office\nBEGIN:STANDARD\nDTSTART:19700101T000000\n\
              TZOFFSETFROM:{offset}\nTZOFFSETTO:{offset}\nEND:STANDARD\nEND:VTIMEZONE\nBEGIN:VEVENT"
         );
-        file(&[event]).replace("BEGIN:VEVENT", &zone)
+        ical_file(&[event]).replace("BEGIN:VEVENT", &zone)
     };
     let imported = import(&(calendar("+0530") + &calendar("-0300")), "UTC");
     let starts: Vec<_> = imported
@@ -417,8 +417,8 @@ fn calendars_in_one_file_have_zones_of_their_own() {
 }
 
 #[test]
-fn text_that_is_cut_or_no_utf_8_is_read() {
-    let mut text = file(&["DTSTART;VALUE=DATE:20270101\nSUMMARY:Año"]).into_bytes();
+fn reads_split_and_invalid_utf_8() {
+    let mut text = ical_file(&["DTSTART;VALUE=DATE:20270101\nSUMMARY:Año"]).into_bytes();
     // Folded between the two bytes of a character.
     let cut = text.iter().position(|b| *b == 0xc3).unwrap() + 1;
     text.splice(cut..cut, *b"\r\n ");
@@ -458,7 +458,7 @@ fn files_of_calendar_programs() {
 
 #[test]
 fn observances_and_free_events_stay_open_and_are_listed() {
-    let marked = |imported: &Imported| -> Vec<_> {
+    let marked = |imported: &IcalImport| -> Vec<_> {
         let all = imported.marked.iter();
         all.map(|m| format!("{} {:?} {}", m.days(), m.mark, m.name))
             .collect()
@@ -479,7 +479,7 @@ fn observances_and_free_events_stay_open_and_are_listed() {
         ]
     );
 
-    let german = read(&[
+    let german = import_events(&[
         "UID:20270101_a@google.com\nDTSTART;VALUE=DATE:20270101\nSUMMARY:Neujahr\nTRANSP:TRANSPARENT\nDESCRIPTION:Gesetzlicher Feiertag",
         "UID:20270214_b@google.com\nDTSTART;VALUE=DATE:20270214\nSUMMARY:Valentinstag\nTRANSP:TRANSPARENT\nDESCRIPTION:Gedenktag\\nWenn Sie Gedenktage ausblenden möchten\\, rufen Sie die Google Kalender-Einstellungen auf",
         "UID:c\nDTSTART;VALUE=DATE:20270301\nSUMMARY:Ann is away\nTRANSP:TRANSPARENT\nRRULE:FREQ=DAILY;COUNT=5",

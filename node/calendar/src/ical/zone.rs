@@ -9,8 +9,8 @@ use jiff::fmt::strtime;
 use jiff::tz::{Offset, TimeZone};
 
 use super::lines::Component;
-use super::moment;
-use super::recur::repeat;
+use super::time;
+use super::recur::expand_rule;
 
 /// Zones that a calendar can name.
 pub(super) struct Zones<'a> {
@@ -21,11 +21,11 @@ pub(super) struct Zones<'a> {
 }
 
 impl<'a> Zones<'a> {
-    /// Reads the definitions of a calendar. They hold until `until`.
+    /// Reads a calendar's zone definitions and expands their transitions up to `until`.
     pub(super) fn new(calendar: &Component, home: &'a TimeZone, until: Date) -> Self {
         let zones = calendar.parts.iter().filter(|p| p.name == "VTIMEZONE");
-        let unnamed = zones.filter(|z| named(&z.text("TZID")).is_none());
-        let defined = unnamed.filter_map(|z| Some((z.text("TZID"), define(z, until)?)));
+        let unnamed = zones.filter(|z| zone_by_name(&z.property_text("TZID")).is_none());
+        let defined = unnamed.filter_map(|z| Some((z.property_text("TZID"), build_zone(z, until)?)));
         Self {
             home,
             defined: defined.collect(),
@@ -33,18 +33,18 @@ impl<'a> Zones<'a> {
     }
 
     /// Looks a zone up by its name, else by its definition in the file.
-    pub(super) fn find(&self, id: &str) -> Option<TimeZone> {
-        named(id).or_else(|| self.defined.get(id).cloned())
+    pub(super) fn find_zone(&self, id: &str) -> Option<TimeZone> {
+        zone_by_name(id).or_else(|| self.defined.get(id).cloned())
     }
 }
 
-/// The zone of an IANA name or of a Windows name.
-fn named(id: &str) -> Option<TimeZone> {
-    iana(id).or_else(|| crate::zone(windows(id)?).ok())
+/// Looks up a zone by its IANA or Windows name.
+fn zone_by_name(id: &str) -> Option<TimeZone> {
+    iana_zone(id).or_else(|| crate::zone(windows_to_iana(id)?).ok())
 }
 
-/// An IANA zone. Some programs put a path before the name.
-fn iana(id: &str) -> Option<TimeZone> {
+/// Looks up an IANA zone. Some programs put a path before the name.
+fn iana_zone(id: &str) -> Option<TimeZone> {
     let mut name = id;
     loop {
         if let Ok(zone) = crate::zone(name) {
@@ -54,15 +54,15 @@ fn iana(id: &str) -> Option<TimeZone> {
     }
 }
 
-/// The IANA name of a zone that Windows names, such as `W. Europe Standard Time`.
-fn windows(id: &str) -> Option<&'static str> {
+/// Returns the IANA name for a Windows zone name such as `W. Europe Standard Time`.
+fn windows_to_iana(id: &str) -> Option<&'static str> {
     let zone = WindowsParser::new().parse(id, None)?;
     let mut names = IanaParserExtended::new().iter();
     Some(names.find(|name| name.time_zone == zone)?.canonical)
 }
 
-/// A zone from its `VTIMEZONE`, if that has a part that can be read.
-fn define(zone: &Component, until: Date) -> Option<TimeZone> {
+/// Builds a zone from its `VTIMEZONE`. Returns `None` if it has no valid part.
+fn build_zone(zone: &Component, until: Date) -> Option<TimeZone> {
     let mut changes = BTreeMap::new();
     for part in &zone.parts {
         let offset = |name: &str| {
@@ -70,18 +70,18 @@ fn define(zone: &Component, until: Date) -> Option<TimeZone> {
             strtime::parse("%z", text).ok()?.offset()
         };
         let first = part.property("DTSTART");
-        let first = first.and_then(|p| moment::wall_clock(&p.value));
+        let first = first.and_then(|p| time::parse_local_time(&p.value));
         let (Some(first), Some(before), Some(after)) =
             (first, offset("TZOFFSETFROM"), offset("TZOFFSETTO"))
         else {
             continue;
         };
         let mut starts = BTreeSet::from([first]);
-        for rule in part.all("RRULE") {
-            starts.extend(repeat(first, Some(&before.to_time_zone()), &rule.value, until).ok()?);
+        for rule in part.properties_named("RRULE") {
+            starts.extend(expand_rule(first, Some(&before.to_time_zone()), &rule.value, until).ok()?);
         }
-        for dates in part.all("RDATE") {
-            starts.extend(dates.value.split(',').filter_map(moment::wall_clock));
+        for dates in part.properties_named("RDATE") {
+            starts.extend(dates.value.split(',').filter_map(time::parse_local_time));
         }
         for start in starts {
             let at = before.to_timestamp(start).ok()?.as_second();
@@ -89,15 +89,15 @@ fn define(zone: &Component, until: Date) -> Option<TimeZone> {
         }
     }
     let (_, (before, _)) = changes.first_key_value()?;
-    let file = tzif(
+    let file = encode_tzif(
         *before,
         changes.iter().map(|(at, (_, after))| (*at, *after)),
     );
-    TimeZone::tzif(&zone.text("TZID"), &file).ok()
+    TimeZone::tzif(&zone.property_text("TZID"), &file).ok()
 }
 
-/// A zone file (RFC 8536) with an offset and its changes in order.
-fn tzif(first: Offset, changes: impl Iterator<Item = (i64, Offset)>) -> Vec<u8> {
+/// Encodes an initial offset and ordered transitions as a TZif file (RFC 8536).
+fn encode_tzif(first: Offset, changes: impl Iterator<Item = (i64, Offset)>) -> Vec<u8> {
     let (mut offsets, mut times, mut kinds) = (vec![first], Vec::new(), Vec::new());
     for (at, offset) in changes {
         let known = offsets.iter().position(|known| *known == offset);
@@ -106,7 +106,7 @@ fn tzif(first: Offset, changes: impl Iterator<Item = (i64, Offset)>) -> Vec<u8> 
             offsets.push(offset);
         }
         times.extend(at.to_be_bytes());
-        // A zone with more offsets is refused below as a whole.
+        // A zone with more offsets is rejected when the file is parsed.
         kinds.push(u8::try_from(kind).unwrap_or(u8::MAX));
     }
     let header = |changes: usize, offsets: usize| {

@@ -1,4 +1,4 @@
-//! The grammar's tree as rules over whole days, refusing what no plan can hold.
+//! Converts the syntax tree to per-day rules. Rejects constructs that a plan cannot represent.
 
 use jiff::civil::{Date, Weekday};
 use opening_hours_syntax::rules::day::{
@@ -7,7 +7,7 @@ use opening_hours_syntax::rules::day::{
 use opening_hours_syntax::rules::time::{Time, TimeSelector, TimeSpan};
 use opening_hours_syntax::rules::{RuleKind, RuleOperator, RuleSequence};
 
-use super::spelling::misspelt;
+use super::spelling::find_syntax_errors;
 use super::{OsmError, TEXT_BYTES_MAX};
 use crate::MINUTES_A_DAY;
 
@@ -27,29 +27,29 @@ pub(super) type Minutes = (i64, i64);
 
 /// One rule.
 #[derive(Clone, Debug)]
-pub(super) struct Rule {
-    /// Its number and text, to name it.
+pub(super) struct OsmRule {
+    /// The rule's number and text, for messages.
     pub(super) at: String,
     /// Its text alone.
     pub(super) text: String,
-    /// Whether it names days and leaves the hours to be taken as 00:00-24:00.
+    /// True if the rule has days but no hours, which means 00:00-24:00.
     pub(super) hourless: bool,
-    /// On which days.
-    pub(super) days: Days,
-    /// At which times.
+    /// The days that it applies to.
+    pub(super) days: DayFilter,
+    /// The time ranges that it applies to.
     pub(super) times: Vec<Minutes>,
-    /// Whether it opens or closes.
+    /// True if the rule opens, false if it closes.
     pub(super) open: bool,
-    /// Whether it stands after a comma, and adds.
+    /// True if the rule follows a comma and so adds to earlier rules.
     pub(super) adds: bool,
-    /// Whether it writes an end past 26:00.
+    /// True if an end is later than 26:00.
     pub(super) late: bool,
-    /// Whether it has a comment, which a plan does not keep.
+    /// True if the rule has a comment, which a plan does not keep.
     pub(super) comment: bool,
 }
 
-impl Rule {
-    /// Whether nothing of earlier rules is left on its days.
+impl OsmRule {
+    /// True if the rule replaces all earlier rules on its days.
     pub(super) fn replaces(&self) -> bool {
         match self.open {
             true => !self.adds,
@@ -58,10 +58,10 @@ impl Rule {
     }
 }
 
-/// On which days a rule applies.
+/// The days that a rule applies to.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Days {
-    /// No weekday and no holiday is named, so that all are meant.
+pub(super) struct DayFilter {
+    /// True if no weekday or holiday is named, which selects all days.
     any: bool,
     weekdays: [bool; 7],
     /// Public holidays, whatever their weekday.
@@ -78,14 +78,14 @@ enum Dates {
         first: u8,
         last: u8,
     },
-    /// From and to a day of every year, as month and day; may reach over new year.
+    /// A yearly range as (month, day); may span New Year.
     Yearly { from: (i8, i8), to: (i8, i8) },
-    /// From and to a date.
+    /// An inclusive range of dates.
     Once { from: Date, to: Date },
 }
 
-impl Days {
-    /// Whether it names dates or years, or this holiday.
+impl DayFilter {
+    /// True if the rule selects by date or year, or selects holidays and `holiday` is set.
     pub(super) fn by_date(&self, holiday: bool) -> bool {
         self.dated() || self.holidays && holiday
     }
@@ -94,24 +94,24 @@ impl Days {
         !(self.years.is_empty() && self.dates.is_empty())
     }
 
-    /// Whether it applies to a weekday of every week.
+    /// True if the rule applies to this weekday in every week.
     pub(super) fn every_week(&self, weekday: usize) -> bool {
         !self.dated() && (self.any || self.weekdays[weekday])
     }
 
-    /// Whether it applies to a date.
-    pub(super) fn on(&self, date: Date, holiday: bool) -> bool {
+    /// True if the rule applies to `date`.
+    pub(super) fn matches_date(&self, date: Date, holiday: bool) -> bool {
         let weekday = date.weekday().to_monday_zero_offset() as usize;
         let year = |(first, last): &(i16, i16)| (*first..=*last).contains(&date.year());
         (self.any || self.weekdays[weekday] || self.holidays && holiday)
             && (self.years.is_empty() || self.years.iter().any(year))
-            && (self.dates.is_empty() || self.dates.iter().any(|d| d.on(date)))
+            && (self.dates.is_empty() || self.dates.iter().any(|d| d.contains_date(date)))
     }
 }
 
 impl Dates {
-    fn on(&self, date: Date) -> bool {
-        // A stretch that ends before it begins reaches over the end of the year.
+    fn contains_date(&self, date: Date) -> bool {
+        // A range that ends before it starts wraps around the end of the year.
         fn within<T: PartialOrd>(first: T, at: T, last: T) -> bool {
             match first <= last {
                 true => first <= at && at <= last,
@@ -129,8 +129,8 @@ impl Dates {
     }
 }
 
-/// The text's parts between `;` and `||`, with their numbers.
-pub(super) fn parts(text: &str) -> Vec<(usize, &str)> {
+/// Splits the text at `;` and `||`, and numbers the parts from 1.
+pub(super) fn split_parts(text: &str) -> Vec<(usize, &str)> {
     let mut quoted = false;
     let parts = text.split(move |c| {
         quoted ^= c == '"';
@@ -140,8 +140,8 @@ pub(super) fn parts(text: &str) -> Vec<(usize, &str)> {
     parts.enumerate().map(|(i, p)| (i + 1, p)).collect()
 }
 
-/// Every rule, or why it is refused.
-pub(super) fn read(text: &str) -> Result<Vec<Result<Rule, OsmError>>, OsmError> {
+/// Parses a text and returns one result per rule.
+pub(super) fn parse_rules(text: &str) -> Result<Vec<Result<OsmRule, OsmError>>, OsmError> {
     if text.len() > TEXT_BYTES_MAX {
         let bytes = text.len();
         return Err(OsmError::Syntax {
@@ -150,7 +150,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Result<Rule, OsmError>>, OsmError> 
             fix: format!("give at most {TEXT_BYTES_MAX}"),
         });
     }
-    if let Some(error) = misspelt(text).into_iter().next() {
+    if let Some(error) = find_syntax_errors(text).into_iter().next() {
         return Err(error);
     }
     // A ';' at the end is common and harmless.
@@ -160,14 +160,14 @@ pub(super) fn read(text: &str) -> Result<Vec<Result<Rule, OsmError>>, OsmError> 
         problem: "does not follow the grammar of opening_hours".into(),
         fix: "separate rules by '; '".into(),
     })?;
-    let parts = parts(text);
+    let parts = split_parts(text);
     let rules = whole.rules.iter().enumerate().map(|(i, rule)| {
-        // As it was written, unless commas make several rules of a part.
+        // Use the original text, unless commas split a part into several rules.
         let (text, source) = match parts.len() == whole.rules.len() {
             true => (parts[i].1.to_owned(), parts[i].1),
             false => (rule.to_string(), trimmed),
         };
-        let mut read = Rule::read(format!("rule {} '{text}'", i + 1), rule)?;
+        let mut read = OsmRule::from_syntax(format!("rule {} '{text}'", i + 1), rule)?;
         read.hourless = !rule.day_selector.is_empty()
             && rule.time_selector == TimeSelector::default()
             && !source.contains("24:00");
@@ -177,41 +177,41 @@ pub(super) fn read(text: &str) -> Result<Vec<Result<Rule, OsmError>>, OsmError> 
     Ok(rules.collect())
 }
 
-impl Rule {
-    fn read(at: String, rule: &RuleSequence) -> Result<Self, OsmError> {
-        let refuse = |part: &str, fix| OsmError::NotRepresentable {
+impl OsmRule {
+    fn from_syntax(at: String, rule: &RuleSequence) -> Result<Self, OsmError> {
+        let reject = |part: &str, fix| OsmError::NotRepresentable {
             at: at.clone(),
             part: part.into(),
             fix,
         };
         if rule.operator == RuleOperator::Fallback {
             let fix = "write the hours of every day in rules separated by ';'";
-            return Err(refuse(
+            return Err(reject(
                 "'||' gives hours for when nothing else is known",
                 fix,
             ));
         }
         if rule.kind == RuleKind::Unknown {
             let fix = "say open or off";
-            return Err(refuse("'unknown' is neither open nor closed", fix));
+            return Err(reject("'unknown' is neither open nor closed", fix));
         }
         let every = rule.day_selector.is_empty() && rule.time_selector == TimeSelector::default();
         if every && rule.kind == RuleKind::Open && !rule.comment.is_empty() {
-            let fix = "give days and times, or take it out";
-            return Err(refuse(
+            let fix = "give days and times, or remove it";
+            return Err(reject(
                 "a comment alone is read as open round the clock",
                 fix,
             ));
         }
-        let days = days(&rule.day_selector).map_err(|(part, fix)| refuse(part, fix))?;
-        let times = rule.time_selector.spans.iter().map(times);
+        let days = convert_days(&rule.day_selector).map_err(|(part, fix)| reject(part, fix))?;
+        let times = rule.time_selector.spans.iter().map(convert_times);
         let times: Result<Vec<_>, _> = times.collect();
         Ok(Self {
             days,
-            times: times.map_err(|(part, fix)| refuse(part, fix))?,
+            times: times.map_err(|(part, fix)| reject(part, fix))?,
             open: rule.kind == RuleKind::Open,
             adds: rule.operator == RuleOperator::Additional,
-            late: rule.time_selector.spans.iter().any(late),
+            late: rule.time_selector.spans.iter().any(ends_late),
             comment: !rule.comment.is_empty(),
             text: String::new(),
             hourless: false,
@@ -220,12 +220,12 @@ impl Rule {
     }
 }
 
-/// A part that no plan can hold, and the fix.
-type Refused = (&'static str, &'static str);
+/// An unsupported construct and its fix.
+type UnsupportedSyntax = (&'static str, &'static str);
 
 const DATES_FIX: &str = "give the dates themselves, or holidays in an iCalendar file";
 
-fn times(span: &TimeSpan) -> Result<Minutes, Refused> {
+fn convert_times(span: &TimeSpan) -> Result<Minutes, UnsupportedSyntax> {
     if span.open_end {
         return Err(("'+' leaves the end open", "give the time it ends"));
     }
@@ -253,14 +253,14 @@ fn times(span: &TimeSpan) -> Result<Minutes, Refused> {
     Ok((start, end))
 }
 
-fn late(span: &TimeSpan) -> bool {
+fn ends_late(span: &TimeSpan) -> bool {
     matches!(span.range.end, Time::Fixed(end) if end.mins_from_midnight() > 26 * 60)
 }
 
-fn days(selector: &DaySelector) -> Result<Days, Refused> {
-    let mut days = Days {
+fn convert_days(selector: &DaySelector) -> Result<DayFilter, UnsupportedSyntax> {
+    let mut days = DayFilter {
         any: selector.weekday.is_empty(),
-        ..Days::default()
+        ..DayFilter::default()
     };
     if !selector.week.is_empty() {
         return Err(("week numbers move from year to year", DATES_FIX));
@@ -271,7 +271,7 @@ fn days(selector: &DaySelector) -> Result<Days, Refused> {
             return Err(("years with a step", "name each year"));
         }
         days.years
-            .push((year(*years.start())?, year(*years.end())?));
+            .push((convert_year(*years.start())?, convert_year(*years.end())?));
     }
     for range in &selector.weekday {
         match range {
@@ -300,20 +300,20 @@ fn days(selector: &DaySelector) -> Result<Days, Refused> {
         }
     }
     for range in &selector.monthday {
-        days.dates.push(dates(range)?);
+        days.dates.push(convert_dates(range)?);
     }
     Ok(days)
 }
 
-fn year(year: day::Year) -> Result<i16, Refused> {
+fn convert_year(year: day::Year) -> Result<i16, UnsupportedSyntax> {
     i16::try_from(year.0).map_err(|_| ("a year beyond 9999", "give 1900 to 9999"))
 }
 
-fn dates(range: &MonthdayRange) -> Result<Dates, Refused> {
+fn convert_dates(range: &MonthdayRange) -> Result<Dates, UnsupportedSyntax> {
     let (start, end) = match range {
         MonthdayRange::Month { range, year: of } => {
             return Ok(Dates::Months {
-                year: of.map(year).transpose()?,
+                year: of.map(convert_year).transpose()?,
                 first: u8::from(*range.start()),
                 last: u8::from(*range.end()),
             });
@@ -328,7 +328,7 @@ fn dates(range: &MonthdayRange) -> Result<Dates, Refused> {
         } if *offset == DateOffset::default() => {
             // Both within i8: 1 to 12 and 1 to 31.
             Ok((
-                of.map(year).transpose()?,
+                of.map(convert_year).transpose()?,
                 u8::from(*month) as i8,
                 *day as i8,
             ))
@@ -347,7 +347,7 @@ fn dates(range: &MonthdayRange) -> Result<Dates, Refused> {
     };
     match (from_year, to_year) {
         (None, None) => {
-            // A leap year, so that 29 February stands.
+            // Use a leap year, so that 29 February is valid.
             real(2024, from)?;
             real(2024, to)?;
             Ok(Dates::Yearly { from, to })

@@ -1,18 +1,18 @@
-//! Texts that do not follow the grammar: the wrong word, and the right spelling where it can be guessed.
+//! Diagnoses syntax errors and suggests corrections.
 
 use opening_hours_syntax::Error;
 use pest::error::InputLocation;
 
 use super::OsmError;
-use super::rules::{DAYS, parts};
+use super::rules::{DAYS, split_parts};
 use crate::MINUTES_A_DAY;
-use crate::lint::{SHIFT_USUAL_MAX, clock};
+use crate::lint::{SHIFT_USUAL_MAX, format_minutes};
 
 const NOON: i64 = MINUTES_A_DAY / 2;
 
-/// The parts that no reader would take, or not all alike.
-pub(super) fn misspelt(text: &str) -> Vec<OsmError> {
-    let parts = parts(text);
+/// Returns an error for each part that is invalid or ambiguous.
+pub(super) fn find_syntax_errors(text: &str) -> Vec<OsmError> {
+    let parts = split_parts(text);
     if parts.is_empty() {
         return vec![OsmError::Syntax {
             at: "text".into(),
@@ -22,7 +22,7 @@ pub(super) fn misspelt(text: &str) -> Vec<OsmError> {
     }
     let part = |(number, part): (usize, &str)| {
         let at = format!("part {number} '{part}'");
-        if let Some(pair) = both(part) {
+        if let Some(pair) = find_holiday_weekday_pair(part) {
             return Some(OsmError::NotRepresentable {
                 at,
                 part: format!("'{pair}' means holidays on those weekdays only"),
@@ -30,10 +30,10 @@ pub(super) fn misspelt(text: &str) -> Vec<OsmError> {
             });
         }
         let error = opening_hours_syntax::parse(part).err()?;
-        let (problem, fix) = match respelt(part) {
+        let (problem, fix) = match suggest_spelling(part) {
             Some((problem, fixed)) => (problem.to_owned(), format!("write {fixed}")),
             None => (
-                unreadable(part, &error),
+                describe_parse_error(part, &error),
                 "write it like Mo-Fr 09:00-13:00,14:00-18:00".to_owned(),
             ),
         };
@@ -42,8 +42,9 @@ pub(super) fn misspelt(text: &str) -> Vec<OsmError> {
     parts.into_iter().filter_map(part).collect()
 }
 
-/// A holiday and weekdays with a space between, which the grammar's tree cannot tell from a comma.
-fn both(part: &str) -> Option<String> {
+/// Finds a holiday and weekdays separated by a space. The syntax tree does not distinguish this
+/// from a comma.
+fn find_holiday_weekday_pair(part: &str) -> Option<String> {
     let named = |word: &str, names: &[&str]| {
         let mut days = word.split([',', '-']);
         days.any(|d| names.iter().any(|n| n.eq_ignore_ascii_case(d)))
@@ -59,7 +60,7 @@ fn both(part: &str) -> Option<String> {
 }
 
 /// Names the word at which reading stopped.
-fn unreadable(part: &str, error: &Error) -> String {
+fn describe_parse_error(part: &str, error: &Error) -> String {
     let Error::Syntax(error) = error else {
         return error.to_string();
     };
@@ -74,13 +75,13 @@ fn unreadable(part: &str, error: &Error) -> String {
 }
 
 /// Recognizes common spellings of days and times, and writes them as the format does.
-fn respelt(part: &str) -> Option<(&'static str, String)> {
-    type Change = fn(&str) -> String;
-    let steps: [(&str, Change); 4] = [
-        ("has names of days in full", weekday),
-        ("has dots in its times", colon),
-        ("has am and pm", day_half),
-        ("has times without minutes", full_time),
+fn suggest_spelling(part: &str) -> Option<(&'static str, String)> {
+    type SpellingFix = fn(&str) -> String;
+    let steps: [(&str, SpellingFix); 4] = [
+        ("has names of days in full", abbreviate_weekday),
+        ("has dots in its times", dot_to_colon),
+        ("has am and pm", to_24_hour),
+        ("has times without minutes", add_minutes),
     ];
     let mut text = part.replace(['\u{2013}', '\u{2014}'], "-");
     let mut problem = "has a long dash in place of '-'";
@@ -91,19 +92,19 @@ fn respelt(part: &str) -> Option<(&'static str, String)> {
             0 => NOON,
             _ => SHIFT_USUAL_MAX,
         };
-        let words: Vec<_> = text.split(' ').map(|w| afternoon(w, longest)).collect();
+        let words: Vec<_> = text.split(' ').map(|w| shift_to_afternoon(w, longest)).collect();
         let fixed = words.join(" ");
         if fixed != part && opening_hours_syntax::parse(&fixed).is_ok() {
             return Some((problem, fixed));
         }
         let step = steps.next()?;
         problem = step.0;
-        text = each_end(&text, step.1);
+        text = map_range_ends(&text, step.1);
     }
 }
 
-/// The text with both ends of every range changed.
-fn each_end(text: &str, change: fn(&str) -> String) -> String {
+/// Applies `change` to both ends of every range.
+fn map_range_ends(text: &str, change: fn(&str) -> String) -> String {
     let mut changed = String::with_capacity(text.len());
     for end in text.split_inclusive([' ', ',', '-']) {
         let word = end.trim_end_matches([' ', ',', '-']);
@@ -113,8 +114,8 @@ fn each_end(text: &str, change: fn(&str) -> String) -> String {
     changed
 }
 
-/// `Mo` for `Monday` or `mon`.
-fn weekday(word: &str) -> String {
+/// Converts `Monday` or `mon` to `Mo`.
+fn abbreviate_weekday(word: &str) -> String {
     let lower = word.to_lowercase();
     let named = |(_, day): &&(&str, jiff::civil::Weekday)| {
         word.len() > 2 && format!("{day:?}").to_lowercase().starts_with(&lower)
@@ -123,27 +124,27 @@ fn weekday(word: &str) -> String {
     day.map_or(word, |(short, _)| short).to_owned()
 }
 
-/// `9:30` for `9.30`.
-fn colon(word: &str) -> String {
+/// Converts `9.30` to `9:30`.
+fn dot_to_colon(word: &str) -> String {
     match word.split_once('.') {
         Some((hour, minute)) if minute.len() == 2 => format!("{hour}:{minute}"),
         _ => word.to_owned(),
     }
 }
 
-/// `17:00` for `5pm`.
-fn day_half(word: &str) -> String {
+/// Converts `5pm` to `17:00`.
+fn to_24_hour(word: &str) -> String {
     let lower = word.to_lowercase();
     let halves = [("am", 0), ("pm", NOON)];
     let time = halves.into_iter().find_map(|(half, later)| {
-        let time = minutes(&full_time(&colon(lower.strip_suffix(half)?)))?;
-        Some(clock(time % NOON + later))
+        let time = parse_minutes(&add_minutes(&dot_to_colon(lower.strip_suffix(half)?)))?;
+        Some(format_minutes(time % NOON + later))
     });
     time.unwrap_or_else(|| word.to_owned())
 }
 
-/// `09:00` for `9`.
-fn full_time(word: &str) -> String {
+/// Converts `9` to `09:00`.
+fn add_minutes(word: &str) -> String {
     let bare = (1..=2).contains(&word.len()) && word.bytes().all(|b| b.is_ascii_digit());
     match bare {
         true => format!("{word:0>2}:00"),
@@ -152,11 +153,11 @@ fn full_time(word: &str) -> String {
 }
 
 /// Moves times to the afternoon if a night would be longer than `longest`: `09:00-17:00` for `09:00-05:00`.
-fn afternoon(word: &str, longest: i64) -> String {
+fn shift_to_afternoon(word: &str, longest: i64) -> String {
     let mut last = 0;
     let ranges = word.split(',').map(|range| {
         let ends = range.split_once('-');
-        let Some((mut from, mut to)) = ends.and_then(|(f, t)| Some((minutes(f)?, minutes(t)?)))
+        let Some((mut from, mut to)) = ends.and_then(|(f, t)| Some((parse_minutes(f)?, parse_minutes(t)?)))
         else {
             return range.to_owned();
         };
@@ -170,14 +171,14 @@ fn afternoon(word: &str, longest: i64) -> String {
         last = to;
         match given == (from, to) {
             true => range.to_owned(),
-            false => format!("{}-{}", clock(from), clock(to)),
+            false => format!("{}-{}", format_minutes(from), format_minutes(to)),
         }
     });
     ranges.collect::<Vec<_>>().join(",")
 }
 
-/// Minutes from midnight of a time such as `9:30`.
-fn minutes(time: &str) -> Option<i64> {
+/// Parses a time such as `9:30` into minutes from midnight.
+fn parse_minutes(time: &str) -> Option<i64> {
     let (hour, minute) = time.split_once(':')?;
     let (hour, minute): (i64, i64) = (hour.parse().ok()?, minute.parse().ok()?);
     ((0..=24).contains(&hour) && (0..60).contains(&minute)).then_some(hour * 60 + minute)

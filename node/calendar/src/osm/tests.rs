@@ -1,5 +1,5 @@
 use super::*;
-use crate::Hours;
+use crate::WorkingHours;
 use jiff::Timestamp;
 use meridian_routing::model::Span;
 
@@ -7,26 +7,26 @@ fn date(text: &str) -> Date {
     text.parse().unwrap()
 }
 
-fn known(holidays: &[&str]) -> Known {
-    Known {
+fn context_with(holidays: &[&str]) -> OsmContext {
+    OsmContext {
         holidays: holidays.iter().map(|d| date(d)).collect(),
         from: date("2026-11-25"),
         days: 400,
     }
 }
 
-fn plan(text: &str) -> Plan {
-    import(text, "Europe/London", &known(&[])).unwrap_or_else(|e| panic!("{text}: {e}"))
+fn import_plan(text: &str) -> WeeklyPlan {
+    import(text, "Europe/London", &context_with(&[])).unwrap_or_else(|e| panic!("{text}: {e}"))
 }
 
-fn refused(text: &str) -> String {
-    import(text, "Europe/London", &known(&[]))
+fn import_error(text: &str) -> String {
+    import(text, "Europe/London", &context_with(&[]))
         .unwrap_err()
         .to_string()
 }
 
 fn findings(text: &str) -> Vec<String> {
-    let found = lint(text, &known(&["2026-12-25"]));
+    let found = lint(text, &context_with(&["2026-12-25"]));
     found
         .into_iter()
         .map(|f| format!("{}: {}", f.at, f.problem))
@@ -38,7 +38,7 @@ fn ms(text: &str) -> i64 {
 }
 
 #[test]
-fn texts_come_back_as_they_were() {
+fn texts_round_trip() {
     for text in [
         "24/7",
         "off",
@@ -52,9 +52,9 @@ fn texts_come_back_as_they_were() {
         "24/7; 2026 Dec 25 off",
         "Mo-Su 06:00-06:00",
     ] {
-        let first = plan(text);
+        let first = import_plan(text);
         assert_eq!(export(&first), text);
-        assert_eq!(plan(&export(&first)), first, "{text}");
+        assert_eq!(import_plan(&export(&first)), first, "{text}");
     }
     // Other spellings of the same.
     for (text, same) in [
@@ -88,13 +88,13 @@ fn texts_come_back_as_they_were() {
             "Mo 08:00-09:00; 2027 Jan 04 10:00-11:00; 2027 Jan 11 10:00-11:00; 2027 Jan 18 10:00-11:00; 2027 Jan 25 10:00-11:00",
         ),
     ] {
-        assert_eq!(plan(&export(&plan(text))), plan(same), "{text}");
+        assert_eq!(import_plan(&export(&import_plan(text))), import_plan(same), "{text}");
     }
 }
 
 #[test]
-fn a_date_for_which_the_format_has_no_words_is_left_out_of_an_export() {
-    let mut plan = plan("Mo-Fr 09:00-17:00");
+fn export_omits_dates_before_1900() {
+    let mut plan = import_plan("Mo-Fr 09:00-17:00");
     for date in ["-009999-01-01", "1899-12-31", "1900-01-01"] {
         plan.holidays.insert(self::date(date));
     }
@@ -102,8 +102,8 @@ fn a_date_for_which_the_format_has_no_words_is_left_out_of_an_export() {
 }
 
 #[test]
-fn holidays_come_from_elsewhere() {
-    let known = known(&["2026-12-25", "2026-12-28"]);
+fn uses_holidays_from_the_context() {
+    let known = context_with(&["2026-12-25", "2026-12-28"]);
     let read = |text: &str| import(text, "Europe/London", &known).unwrap();
     let closed = read("Mo-Fr 09:00-17:00; PH off");
     assert_eq!(closed.holidays, known.holidays);
@@ -117,18 +117,19 @@ fn holidays_come_from_elsewhere() {
     assert!(short.holidays.is_empty());
     let as_ever = read("Mo-Fr,PH 09:00-17:00");
     assert!(as_ever.exceptions.is_empty() && as_ever.holidays.is_empty());
-    // A date outranks a holiday, as it stands later.
+    // The date overrides the holiday, because its rule comes later.
     let date = read("Mo-Fr 09:00-17:00; PH off; 2026 Dec 28 10:00-11:00");
     assert_eq!((date.holidays.len(), date.exceptions.len()), (1, 1));
     assert_eq!(
-        refused("Mo-Fr 09:00-17:00; PH off"),
-        "rule 2 'PH off': no public holidays are known; give an iCalendar file of them, or take PH out"
+        import_error("Mo-Fr 09:00-17:00; PH off"),
+        "rule 2 'PH off': no public holidays are known; give an iCalendar file of them, or remove \
+         PH"
     );
 }
 
 #[test]
-fn what_no_plan_holds_is_refused_by_part() {
-    for (text, told) in [
+fn rejects_unsupported_parts() {
+    for (text, expected) in [
         ("", "text: is empty; write it like"),
         (
             "Mo-Fr 9-17",
@@ -219,17 +220,17 @@ fn what_no_plan_holds_is_refused_by_part() {
             "week[1]: overlaps week[0]; merge the two or move one",
         ),
     ] {
-        let error = refused(text);
-        assert!(error.contains(told), "{text}: {error}");
+        let error = import_error(text);
+        assert!(error.contains(expected), "{text}: {error}");
         assert!(error.contains("; "), "names no fix: {error}");
-        assert!(!lint(text, &known(&[])).is_empty(), "{text}");
+        assert!(!lint(text, &context_with(&[])).is_empty(), "{text}");
     }
-    assert!(refused(&"Mo 09:00-10:00;".repeat(4_000)).contains("give at most 32768"));
+    assert!(import_error(&"Mo 09:00-10:00;".repeat(4_000)).contains("give at most 32768"));
 }
 
 #[test]
-fn slips_are_found() {
-    for (text, told) in [
+fn finds_likely_mistakes() {
+    for (text, expected) in [
         (
             "Mo-Fr 09:00-12:00; Mo-Fr 13:00-17:00",
             "rule 2 'Mo-Fr 13:00-17:00': replaces rule 1 'Mo-Fr 09:00-12:00' on Mo,Tu,We,Th,Fr, so that 09:00-12:00 is lost",
@@ -244,11 +245,12 @@ fn slips_are_found() {
         ),
         (
             "Mo 09:00-13:00,12:00-17:00",
-            "rule 1 'Mo 09:00-13:00,12:00-17:00': 12:00-17:00 overlaps its own hours before",
+            "rule 1 'Mo 09:00-13:00,12:00-17:00': 12:00-17:00 overlaps an earlier range of the \
+             same rule",
         ),
         (
             "24/7; Mo-Fr 09:00-17:00",
-            "rule 1 '24/7': stands beside other rules",
+            "rule 1 '24/7': is combined with other rules",
         ),
         (
             "Mo 09:00-12:00; Mo off",
@@ -256,7 +258,7 @@ fn slips_are_found() {
         ),
         (
             "Mo 22:00-30:00",
-            "rule 1 'Mo 22:00-30:00': goes on past 26:00",
+            "rule 1 'Mo 22:00-30:00': ends after 26:00",
         ),
         (
             "Mo-Fr 06:00-20:00; Sa;Su 08:00-20:00",
@@ -280,15 +282,17 @@ fn slips_are_found() {
         ),
         (
             "PH off; Mo-Fr 09:00-17:00",
-            "rule 1 'PH off': rule 2 'Mo-Fr 09:00-17:00' stands later and replaces it on 2026-12-25",
+            "rule 1 'PH off': rule 2 'Mo-Fr 09:00-17:00' comes later and replaces it on \
+             2026-12-25",
         ),
         (
             "Mo-Fr 22:00-06:00; Sa off",
-            "rule 1 'Mo-Fr 22:00-06:00': its night goes on until 06:00 on Sa, for which rule 2 'Sa off' speaks; some readers end it at midnight",
+            "rule 1 'Mo-Fr 22:00-06:00': its night shift runs until 06:00 on Sa, which rule 2 'Sa \
+             off' covers; some parsers end it at midnight",
         ),
     ] {
         assert_eq!(
-            findings(text).first().map(|f| f.starts_with(told)),
+            findings(text).first().map(|f| f.starts_with(expected)),
             Some(true),
             "{text}: {:#?}",
             findings(text)
@@ -312,9 +316,9 @@ fn slips_are_found() {
             "correct its end, or write two shifts that meet",
         ),
     ] {
-        assert_eq!(lint(text, &known(&[]))[0].fix, fix, "{text}");
+        assert_eq!(lint(text, &context_with(&[]))[0].fix, fix, "{text}");
     }
-    let unknown = lint("Mo-Fr 09:00-17:00; PH off", &known(&[]));
+    let unknown = lint("Mo-Fr 09:00-17:00; PH off", &context_with(&[]));
     assert_eq!(unknown[0].problem, "no public holidays are known");
     for clean in [
         "24/7",
@@ -329,7 +333,8 @@ fn slips_are_found() {
     }
 }
 
-/// The library's own evaluation, where no clock is changed and no night meets another rule.
+/// Compares with the library's evaluator, for texts without clock changes or conflicting night
+/// shifts.
 #[test]
 fn days_agree_with_the_reference_reader() {
     for text in [
@@ -342,7 +347,7 @@ fn days_agree_with_the_reference_reader() {
         "Nov-Feb Sa 08:00-10:00, 2027 Mo 11:00-12:00",
         "2027 Mar 01-2027 Apr 15 We-Fr 07:00-08:00",
     ] {
-        let plan = import(text, "UTC", &known(&[])).unwrap();
+        let plan = import(text, "UTC", &context_with(&[])).unwrap();
         let ours = plan.resolve(ms("2026-11-25T00:00:00Z"), 399).unwrap();
         let reference: opening_hours::OpeningHours = text.parse().unwrap();
         let day = |text: &str| text.parse().unwrap();
@@ -385,7 +390,7 @@ fn both_hours_of_an_autumn_night_are_open() {
             "2026-11-01T06:30:00Z",
         ),
     ] {
-        let hours = Hours::from(import("Mo-Su 22:00-06:00", zone, &known(&[])).unwrap());
+        let hours = WorkingHours::from(import("Mo-Su 22:00-06:00", zone, &context_with(&[])).unwrap());
         for instant in [first, second] {
             let spans = hours.resolve(ms(instant) - 1, 1).unwrap();
             let night = spans

@@ -1,4 +1,4 @@
-//! A plan as a text.
+//! Exports a plan as `opening_hours`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -6,18 +6,18 @@ use std::fmt::Write as _;
 use jiff::civil::{Date, Time};
 
 use super::rules::DAYS;
-use crate::{Plan, minutes};
+use crate::{WeeklyPlan, minute_range};
 
 /// The first year that the format can write.
 const YEAR_MIN: i16 = 1900;
 
-/// The plan as `opening_hours`: the week, then dates that are closed or have hours of their own, in order.
-/// [`super::import`] reads it back as the same hours. Times are written in whole minutes; dates before
-/// 1900, for which the format has no words, are left out.
-pub fn export(plan: &Plan) -> String {
-    let mut rules = week(plan);
-    for (first, last, hours) in stretches(plan) {
-        rules.push(format!("{} {hours}", dates(first, last)));
+/// Formats a plan as `opening_hours`: the week, then holidays and exceptions by date.
+/// [`super::import`] reads it back as the same hours. Times are in whole minutes. Dates before 1900
+/// are omitted, because the format cannot express them.
+pub fn export(plan: &WeeklyPlan) -> String {
+    let mut rules = format_week(plan);
+    for (first, last, hours) in group_special_dates(plan) {
+        rules.push(format!("{} {hours}", format_dates(first, last)));
     }
     if rules.is_empty() {
         rules.push("off".to_owned());
@@ -25,7 +25,7 @@ pub fn export(plan: &Plan) -> String {
     rules.join("; ")
 }
 
-fn week(plan: &Plan) -> Vec<String> {
+fn format_week(plan: &WeeklyPlan) -> Vec<String> {
     let mut groups: Vec<(String, Vec<usize>)> = Vec::new();
     for (number, (_, weekday)) in DAYS.iter().enumerate() {
         let shifts = plan.week.iter().filter(|s| s.day == *weekday);
@@ -34,7 +34,7 @@ fn week(plan: &Plan) -> Vec<String> {
         if hours.is_empty() {
             continue;
         }
-        let hours = times(&hours);
+        let hours = format_times(&hours);
         match groups.iter_mut().find(|(same, _)| *same == hours) {
             Some((_, days)) => days.push(number),
             None => groups.push((hours, vec![number])),
@@ -42,13 +42,13 @@ fn week(plan: &Plan) -> Vec<String> {
     }
     let rule = |(hours, days): (String, Vec<usize>)| match (days.len(), hours.as_str()) {
         (7, "00:00-24:00") => "24/7".to_owned(),
-        _ => format!("{} {hours}", weekdays(&days)),
+        _ => format!("{} {hours}", format_weekdays(&days)),
     };
     groups.into_iter().map(rule).collect()
 }
 
-/// `Mo-Fr,Su` of numbers in order.
-fn weekdays(days: &[usize]) -> String {
+/// Formats sorted weekday numbers, such as `Mo-Fr,Su`.
+fn format_weekdays(days: &[usize]) -> String {
     let runs = days.chunk_by(|a, b| a + 1 == *b).map(|run| {
         let (first, last) = (DAYS[run[0]].0, DAYS[run[run.len() - 1]].0);
         match run.len() {
@@ -60,12 +60,12 @@ fn weekdays(days: &[usize]) -> String {
     runs.collect::<Vec<_>>().join(",")
 }
 
-/// `09:00-13:00,14:00-18:00`.
-fn times(hours: &[(Time, Time)]) -> String {
+/// Formats hours, such as `09:00-13:00,14:00-18:00`.
+fn format_times(hours: &[(Time, Time)]) -> String {
     let mut text = String::new();
     for (start, end) in hours {
         let comma = if text.is_empty() { "" } else { "," };
-        let end = match minutes(*end, *end).0 {
+        let end = match minute_range(*end, *end).0 {
             0 => "24:00".to_owned(),
             _ => end.strftime("%H:%M").to_string(),
         };
@@ -75,8 +75,8 @@ fn times(hours: &[(Time, Time)]) -> String {
     text
 }
 
-/// Holidays and exceptions, which outrank them; dates in a row with the same hours together.
-fn stretches(plan: &Plan) -> Vec<(Date, Date, String)> {
+/// Groups consecutive holidays and exceptions with equal hours. An exception overrides a holiday.
+fn group_special_dates(plan: &WeeklyPlan) -> Vec<(Date, Date, String)> {
     let mut special: BTreeMap<Date, String> = BTreeMap::new();
     for date in &plan.holidays {
         special.insert(*date, "off".to_owned());
@@ -84,7 +84,7 @@ fn stretches(plan: &Plan) -> Vec<(Date, Date, String)> {
     for (date, hours) in &plan.exceptions {
         let hours = match hours.is_empty() {
             true => "off".to_owned(),
-            false => times(hours),
+            false => format_times(hours),
         };
         special.insert(*date, hours);
     }
@@ -103,8 +103,8 @@ fn stretches(plan: &Plan) -> Vec<(Date, Date, String)> {
     stretches
 }
 
-/// `2026 Dec 24-26`, or with both dates in full where the month changes.
-fn dates(first: Date, last: Date) -> String {
+/// Formats a date range, such as `2026 Dec 24-26`. Writes both dates in full if the months differ.
+fn format_dates(first: Date, last: Date) -> String {
     let full = |d: Date| format!("{} {}", d.strftime("%Y %b"), d.strftime("%d"));
     if first == last {
         full(first)

@@ -1,26 +1,26 @@
 //! Breaks and closures.
 
 use super::{HOUR, at, daily, time};
-use crate::outlook::{Note, outlook, total};
-use crate::{CLOSURES_MAX, Closure, Hours, Plan, REASON_BYTES_MAX, Span, WeeklyShift};
+use crate::preview::{DayNote, preview_days, total_open_ms};
+use crate::{CLOSURES_MAX, ClosedPeriod, WorkingHours, WeeklyPlan, REASON_BYTES_MAX, Span, WeeklyShift};
 use jiff::civil::Weekday;
 
-fn closure(from: &str, to: &str) -> Closure {
-    Closure {
+fn closure(from: &str, to: &str) -> ClosedPeriod {
+    ClosedPeriod {
         from: from.parse().unwrap(),
         to: to.parse().unwrap(),
         reason: "moving".into(),
     }
 }
 
-fn with_breaks(plan: Plan, start: &str, end: &str) -> Hours {
-    Hours {
+fn with_breaks(plan: WeeklyPlan, start: &str, end: &str) -> WorkingHours {
+    WorkingHours {
         breaks: daily(&plan.zone, start, end).week,
-        ..Hours::from(plan)
+        ..WorkingHours::from(plan)
     }
 }
 
-fn text(spans: &[Span]) -> Vec<String> {
+fn format_spans(spans: &[Span]) -> Vec<String> {
     let of = |ms| jiff::Timestamp::from_millisecond(ms).unwrap().to_string();
     spans
         .iter()
@@ -29,22 +29,22 @@ fn text(spans: &[Span]) -> Vec<String> {
 }
 
 #[test]
-fn breaks_are_of_the_shift_but_take_no_offers() {
+fn breaks_are_in_shifts_but_not_open() {
     let hours = with_breaks(daily("Asia/Kolkata", "09:00", "17:00"), "12:30", "13:00");
     let from = at("2026-11-25T00:00:00Z");
     assert_eq!(
-        text(&hours.resolve(from, 1).unwrap()),
+        format_spans(&hours.resolve(from, 1).unwrap()),
         [
             "2026-11-25T03:30:00Z 2026-11-25T07:00:00Z",
             "2026-11-25T07:30:00Z 2026-11-25T11:30:00Z"
         ]
     );
     assert_eq!(
-        text(&hours.shifts(from, 1).unwrap()),
+        format_spans(&hours.resolve_shifts(from, 1).unwrap()),
         ["2026-11-25T03:30:00Z 2026-11-25T11:30:00Z"]
     );
     assert_eq!(
-        text(&hours.breaks(from, 1).unwrap()),
+        format_spans(&hours.resolve_breaks(from, 1).unwrap()),
         ["2026-11-25T07:00:00Z 2026-11-25T07:30:00Z"]
     );
 }
@@ -52,7 +52,7 @@ fn breaks_are_of_the_shift_but_take_no_offers() {
 #[test]
 fn breaks_of_a_night_follow_the_clock() {
     let hours = with_breaks(daily("Europe/London", "22:00", "06:00"), "02:00", "02:30");
-    let breaks = |from| text(&hours.breaks(at(from), 1).unwrap());
+    let breaks = |from| format_spans(&hours.resolve_breaks(at(from), 1).unwrap());
     assert_eq!(
         breaks("2026-03-28T12:00:00Z"),
         ["2026-03-29T01:00:00Z 2026-03-29T01:30:00Z"]
@@ -61,21 +61,21 @@ fn breaks_of_a_night_follow_the_clock() {
         breaks("2026-10-24T12:00:00Z"),
         ["2026-10-25T02:00:00Z 2026-10-25T02:30:00Z"]
     );
-    // Two pieces of one night, also when the question is asked after the break.
+    // The break splits the night, even if the window starts after it.
     let asked_late = hours.resolve(at("2026-10-25T04:00:00Z"), 1).unwrap();
     assert_eq!(
-        text(&asked_late[..1]),
+        format_spans(&asked_late[..1]),
         ["2026-10-25T02:30:00Z 2026-10-25T06:00:00Z"]
     );
 }
 
 #[test]
-fn a_break_over_midnight_of_a_shift_round_the_clock() {
+fn break_may_span_midnight() {
     let hours = with_breaks(daily("Europe/London", "00:00", "00:00"), "23:45", "00:15");
     let from = at("2026-11-25T12:00:00Z");
-    let breaks = hours.breaks(from, 2).unwrap();
+    let breaks = hours.resolve_breaks(from, 2).unwrap();
     assert_eq!(
-        text(&breaks),
+        format_spans(&breaks),
         [
             "2026-11-25T23:45:00Z 2026-11-26T00:15:00Z",
             "2026-11-26T23:45:00Z 2026-11-27T00:15:00Z"
@@ -88,7 +88,7 @@ fn a_break_over_midnight_of_a_shift_round_the_clock() {
         .map(|s| s.end - s.start)
         .sum();
     let shifts: i64 = hours
-        .shifts(from, 2)
+        .resolve_shifts(from, 2)
         .unwrap()
         .iter()
         .map(|s| s.end - s.start)
@@ -97,7 +97,7 @@ fn a_break_over_midnight_of_a_shift_round_the_clock() {
 }
 
 #[test]
-fn closures_shut_everything() {
+fn closures_override_all_hours() {
     let mut hours = with_breaks(daily("Europe/London", "09:00", "17:00"), "12:00", "13:00");
     let day = "2026-12-25".parse().unwrap();
     hours
@@ -110,7 +110,7 @@ fn closures_shut_everything() {
     ];
     let from = at("2026-12-24T00:00:00Z");
     assert_eq!(
-        text(&hours.resolve(from, 4).unwrap()),
+        format_spans(&hours.resolve(from, 4).unwrap()),
         [
             "2026-12-24T09:00:00Z 2026-12-24T12:00:00Z",
             "2026-12-27T09:00:00Z 2026-12-27T12:00:00Z",
@@ -118,17 +118,17 @@ fn closures_shut_everything() {
         ]
     );
     assert_eq!(
-        text(&hours.breaks(from, 4).unwrap()),
+        format_spans(&hours.resolve_breaks(from, 4).unwrap()),
         [
             "2026-12-24T12:00:00Z 2026-12-24T12:30:00Z",
             "2026-12-27T12:00:00Z 2026-12-27T13:00:00Z"
         ]
     );
-    let days = outlook(&hours, "2026-12-24".parse().unwrap(), 4).unwrap();
-    assert_eq!(days[0].notes, [Note::Closure(0)]);
-    assert_eq!(days[1].notes, [Note::Exception, Note::Closure(0)]);
-    assert_eq!(days[2].notes, [Note::Closure(1)]);
-    assert_eq!(total(&days), 10 * HOUR);
+    let days = preview_days(&hours, "2026-12-24".parse().unwrap(), 4).unwrap();
+    assert_eq!(days[0].notes, [DayNote::Closure(0)]);
+    assert_eq!(days[1].notes, [DayNote::Exception, DayNote::Closure(0)]);
+    assert_eq!(days[2].notes, [DayNote::Closure(1)]);
+    assert_eq!(total_open_ms(&days), 10 * HOUR);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn without_interruptions_hours_are_the_plan() {
     let plan = daily("Europe/London", "22:00", "06:00");
     let from = at("2026-03-01T04:00:00Z");
     assert_eq!(
-        Hours::from(plan.clone()).resolve(from, 300),
+        WorkingHours::from(plan.clone()).resolve(from, 300),
         plan.resolve(from, 300)
     );
 }
@@ -144,7 +144,7 @@ fn without_interruptions_hours_are_the_plan() {
 #[test]
 fn wrong_interruptions_name_the_field() {
     let hours = with_breaks(daily("UTC", "09:00", "17:00"), "12:00", "13:00");
-    let told = |change: &dyn Fn(&mut Hours)| {
+    let error_after = |change: &dyn Fn(&mut WorkingHours)| {
         let mut hours = hours.clone();
         change(&mut hours);
         hours.validate().unwrap_err().to_string()
@@ -156,25 +156,25 @@ fn wrong_interruptions_name_the_field() {
     };
     assert!(hours.validate().is_ok());
     assert_eq!(
-        told(&|h| h.breaks[2] = at("08:30", "09:30")),
-        "breaks[2]: lies outside the shifts of the week; move it into one or take it out"
+        error_after(&|h| h.breaks[2] = at("08:30", "09:30")),
+        "breaks[2]: lies outside the shifts of the week; move it into one or remove it"
     );
     assert_eq!(
-        told(&|h| h.breaks.push(at("12:30", "12:45"))),
+        error_after(&|h| h.breaks.push(at("12:30", "12:45"))),
         "breaks[7]: overlaps breaks[6]; merge the two or move one"
     );
     assert_eq!(
-        told(&|h| h.breaks[0] = at("12:00", "12:00")),
+        error_after(&|h| h.breaks[0] = at("12:00", "12:00")),
         "breaks[0].to: ends at 12:00:00, no later than it begins; give a later end"
     );
-    assert!(told(&|h| h.breaks = vec![h.breaks[0]; 71]).starts_with("breaks: 71 is out of bounds"));
+    assert!(error_after(&|h| h.breaks = vec![h.breaks[0]; 71]).starts_with("breaks: 71 is out of bounds"));
     assert_eq!(
-        told(&|h| h.closures = vec![closure("2026-12-24T14:00", "2026-12-24T14:00")]),
+        error_after(&|h| h.closures = vec![closure("2026-12-24T14:00", "2026-12-24T14:00")]),
         "closures[0].to: ends at 2026-12-24T14:00:00, no later than it begins; give a later end"
     );
     let many = vec![closure("2026-12-24T14:00", "2026-12-24T15:00"); CLOSURES_MAX + 1];
-    assert!(told(&|h| h.closures = many.clone()).starts_with("closures: 1001 is out of bounds"));
-    let long = told(&|h| {
+    assert!(error_after(&|h| h.closures = many.clone()).starts_with("closures: 1001 is out of bounds"));
+    let long = error_after(&|h| {
         h.closures = vec![closure("2026-12-24T14:00", "2026-12-24T15:00")];
         h.closures[0].reason = "x".repeat(REASON_BYTES_MAX + 1);
     });

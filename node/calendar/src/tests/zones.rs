@@ -1,12 +1,12 @@
-//! Both edges of the year in zones that are hard each in its own way, to the instant.
+//! Tests both yearly clock changes in zones with unusual rules.
 
 use super::{at, daily};
-use crate::outlook::{ClockChange, Note, clock_changes, outlook, total};
-use crate::{Hours, Plan, Span};
+use crate::preview::{ClockChange, DayNote, clock_changes, preview_days, total_open_ms};
+use crate::{WorkingHours, WeeklyPlan, Span};
 use jiff::civil::Date;
 
-/// The span that contains an instant, as text.
-fn around(plan: &Plan, instant: &str) -> [String; 2] {
+/// Returns the span that contains an instant, as text.
+fn span_containing(plan: &WeeklyPlan, instant: &str) -> [String; 2] {
     let now = at(instant);
     let spans = plan.resolve(now - 1, 1).unwrap();
     let span = spans.iter().find(|s| s.start <= now && now < s.end);
@@ -19,7 +19,7 @@ fn date(text: &str) -> Date {
 }
 
 #[test]
-fn nights_over_both_edges() {
+fn night_shifts_across_clock_changes() {
     for (zone, night, length) in [
         (
             "Europe/London",
@@ -41,7 +41,7 @@ fn nights_over_both_edges() {
             ["2026-11-01T02:00:00Z", "2026-11-01T11:00:00Z"],
             18,
         ),
-        // Half an hour, and the other way round in the year.
+        // A half-hour change, in the southern hemisphere.
         (
             "Australia/Lord_Howe",
             ["2026-10-03T11:30:00Z", "2026-10-03T19:00:00Z"],
@@ -68,7 +68,8 @@ fn nights_over_both_edges() {
             ["2026-03-28T16:30:00Z", "2026-03-29T00:30:00Z"],
             16,
         ),
-        // 30 December 2011 never was; the night leads from the 29th to the 31st and is as long as ever.
+        // 30 December 2011 was skipped. The night runs from the 29th to the 31st at its usual
+        // length.
         (
             "Pacific/Apia",
             ["2011-12-30T08:00:00Z", "2011-12-30T16:00:00Z"],
@@ -76,8 +77,8 @@ fn nights_over_both_edges() {
         ),
     ] {
         let plan = daily(zone, "22:00", "06:00");
-        assert_eq!(around(&plan, night[0]), night, "{zone}");
-        assert_eq!(around(&plan, &minute_before(night[1])), night, "{zone}");
+        assert_eq!(span_containing(&plan, night[0]), night, "{zone}");
+        assert_eq!(span_containing(&plan, &minute_before(night[1])), night, "{zone}");
         let half_hours = (at(night[1]) - at(night[0])) / 1_800_000;
         assert_eq!(half_hours, length, "{zone}");
     }
@@ -89,7 +90,7 @@ fn minute_before(instant: &str) -> String {
 }
 
 #[test]
-fn the_night_no_date_is_lost_or_doubled_in_samoa() {
+fn samoa_loses_and_repeats_no_night() {
     let plan = daily("Pacific/Apia", "22:00", "06:00");
     let spans = plan.resolve(at("2011-12-29T10:00:00Z"), 3).unwrap();
     let starts: Vec<_> = spans.iter().map(|s| s.start).collect();
@@ -104,8 +105,8 @@ fn the_night_no_date_is_lost_or_doubled_in_samoa() {
 
 #[test]
 fn edges_in_the_gap_and_in_the_fold() {
-    let from = |start, end, instant| around(&daily("Europe/London", start, end), instant);
-    // 01:30 does not exist: 02:30. It comes twice: the first.
+    let from = |start, end, instant| span_containing(&daily("Europe/London", start, end), instant);
+    // A skipped 01:30 becomes 02:30. A repeated 01:30 means the first occurrence.
     assert_eq!(
         from("01:30", "05:00", "2026-03-29T02:00:00Z")[0],
         "2026-03-29T01:30:00Z"
@@ -125,7 +126,7 @@ fn edges_in_the_gap_and_in_the_fold() {
     // Lord Howe repeats 01:30 to 02:00, so 01:45 too.
     let plan = daily("Australia/Lord_Howe", "01:45", "05:00");
     assert_eq!(
-        around(&plan, "2026-04-04T15:30:00Z")[0],
+        span_containing(&plan, "2026-04-04T15:30:00Z")[0],
         "2026-04-04T14:45:00Z"
     );
 }
@@ -136,7 +137,7 @@ fn split_shifts_around_the_repeated_hour() {
     plan.week
         .extend(daily("Europe/London", "01:45", "03:00").week);
     let spans = plan.resolve(at("2026-10-24T23:00:00Z"), 1).unwrap();
-    // The second half begins in the first showing of 01:45, so the repeated hour is all in it.
+    // The second half starts at the first 01:45, so it contains the whole repeated hour.
     assert_eq!(
         spans[..2],
         [
@@ -168,7 +169,7 @@ fn split_shifts_around_the_repeated_hour() {
 }
 
 #[test]
-fn clock_changes_are_told() {
+fn lists_clock_changes() {
     let changes = |zone: &str, from: &str, days| {
         clock_changes(&crate::zone(zone).unwrap(), date(from), days).unwrap()
     };
@@ -202,8 +203,8 @@ fn clock_changes_are_told() {
 
 #[test]
 fn coming_days_carry_their_clock_changes() {
-    let hours = Hours::from(daily("Europe/London", "22:00", "06:00"));
-    let days = outlook(&hours, date("2026-10-24"), 2).unwrap();
+    let hours = WorkingHours::from(daily("Europe/London", "22:00", "06:00"));
+    let days = preview_days(&hours, date("2026-10-24"), 2).unwrap();
     assert_eq!(
         days[0].open,
         [Span {
@@ -213,13 +214,13 @@ fn coming_days_carry_their_clock_changes() {
     );
     assert!(days[0].notes.is_empty());
     assert!(
-        matches!(days[1].notes[..], [Note::Clock(change)] if change.at == at("2026-10-25T01:00:00Z"))
+        matches!(days[1].notes[..], [DayNote::Clock(change)] if change.at == at("2026-10-25T01:00:00Z"))
     );
-    assert_eq!(total(&days), 17 * 3_600_000);
+    assert_eq!(total_open_ms(&days), 17 * 3_600_000);
 
-    let hours = Hours::from(daily("Pacific/Apia", "09:00", "17:00"));
-    let days = outlook(&hours, date("2011-12-29"), 3).unwrap();
-    assert_eq!(days[1].notes, [Note::Skipped]);
-    assert!(matches!(days[2].notes[..], [Note::Clock(_)]));
-    assert_eq!(total(&days), 16 * 3_600_000, "two days were worked");
+    let hours = WorkingHours::from(daily("Pacific/Apia", "09:00", "17:00"));
+    let days = preview_days(&hours, date("2011-12-29"), 3).unwrap();
+    assert_eq!(days[1].notes, [DayNote::Skipped]);
+    assert!(matches!(days[2].notes[..], [DayNote::Clock(_)]));
+    assert_eq!(total_open_ms(&days), 16 * 3_600_000, "two days were worked");
 }

@@ -11,10 +11,10 @@ use meridian_routing::model::*;
 use prost::Message as _;
 
 use super::{HORIZON_DAYS, invalid};
-use crate::calendar::{self, CalendarError, Closure, Hours, Plan, WeeklyShift};
+use crate::calendar::{self, CalendarError, ClosedPeriod, WorkingHours, WeeklyPlan, WeeklyShift};
 
 pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
-    let (field, rest) = error.at_fault();
+    let (field, rest) = error.field_and_problem();
     let (problem, fix) = rest.split_once("; ").unwrap_or((&rest, "correct it"));
     invalid(&format!("{at}.{field}"), problem, fix)
 }
@@ -29,7 +29,7 @@ pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Sche
     }
     let (week, shifts) = expand_weekly(&format!("{at}.week"), &s.week)?;
     let (breaks, pauses) = expand_weekly(&format!("{at}.breaks"), &s.breaks)?;
-    let hours = Hours {
+    let hours = WorkingHours {
         plan: parse_plan(at, s, week)?,
         breaks,
         closures: parse_closures(at, s)?,
@@ -37,12 +37,12 @@ pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Sche
     let from = now - 7 * Millis::from(limits::DAY_MS);
     let spans = hours
         .resolve(from, HORIZON_DAYS)
-        .map_err(|e| calendar_error(at, &e.of_entries(&shifts, &pauses)))?;
+        .map_err(|e| calendar_error(at, &e.with_entry_indices(&shifts, &pauses)))?;
     Ok(Schedule {
         id: ScheduleId::from(s.id.clone()),
         spans,
         horizon: from + Millis::from(HORIZON_DAYS) * Millis::from(limits::DAY_MS),
-        zone_data: calendar::zone_data().to_owned(),
+        zone_data: calendar::zone_data_version().to_owned(),
         source: s.encode_to_vec(),
         last_offer_ms: s.last_offer_ms,
         handover_ms: s.handover_ms,
@@ -145,11 +145,11 @@ fn expand_weekly(at: &str, list: &[api::WeeklyShift]) -> Result<(Vec<WeeklyShift
     Ok((week, entries))
 }
 
-fn parse_closures(at: &str, s: &api::Schedule) -> Result<Vec<Closure>, Reject> {
+fn parse_closures(at: &str, s: &api::Schedule) -> Result<Vec<ClosedPeriod>, Reject> {
     let mut closures = Vec::with_capacity(s.closures.len());
     for (i, c) in s.closures.iter().enumerate() {
         let at = format!("{at}.closures[{i}]");
-        closures.push(Closure {
+        closures.push(ClosedPeriod {
             from: parse_local_datetime(&format!("{at}.from"), &c.from)?,
             to: parse_local_datetime(&format!("{at}.to"), &c.to)?,
             reason: c.reason.clone(),
@@ -158,7 +158,7 @@ fn parse_closures(at: &str, s: &api::Schedule) -> Result<Vec<Closure>, Reject> {
     Ok(closures)
 }
 
-fn parse_plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<Plan, Reject> {
+fn parse_plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<WeeklyPlan, Reject> {
     let mut holidays = BTreeSet::new();
     for (i, text) in s.holidays.iter().enumerate() {
         holidays.insert(parse_date(&format!("{at}.holidays[{i}]"), text)?);
@@ -184,7 +184,7 @@ fn parse_plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<Pla
             ));
         }
     }
-    Ok(Plan {
+    Ok(WeeklyPlan {
         zone: s.zone.clone(),
         week,
         holidays,

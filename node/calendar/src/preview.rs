@@ -1,4 +1,4 @@
-//! Coming days as people read them: what begins on each local date, and what is special about it.
+//! Previews upcoming days with their shifts, holidays, closures and clock changes.
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
@@ -6,29 +6,29 @@ use jiff::{Timestamp, ToSpan as _};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::Span;
 
-use crate::{CalendarError, HORIZON_DAYS_MAX, Hours, bounds, merge};
+use crate::{CalendarError, HORIZON_DAYS_MAX, WorkingHours, check_bounds, merge_spans};
 
-/// A local date and the shifts that begin on it. A night that reaches past midnight stands here whole.
+/// A local date and the shifts that begin on it, including any part after midnight.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Day {
+pub struct CalendarDay {
     /// The date in the plan's zone.
     pub date: Date,
     /// Working spans, without breaks and closures, in order; they may meet.
     pub open: Vec<Span>,
     /// Breaks within the shifts, in order.
     pub breaks: Vec<Span>,
-    /// What is special.
-    pub notes: Vec<Note>,
+    /// Special circumstances of this date.
+    pub notes: Vec<DayNote>,
 }
 
-/// What is special about a date.
+/// A special circumstance of a date.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Note {
+pub enum DayNote {
     /// It is in the plan's holidays.
     Holiday,
     /// It has hours of its own.
     Exception,
-    /// A closure, by its number in [`Hours::closures`], takes some of it.
+    /// The closure at this index of [`WorkingHours::closures`] overlaps the date.
     Closure(usize),
     /// The clock is put forward or back.
     Clock(ClockChange),
@@ -39,76 +39,76 @@ pub enum Note {
 /// The clock is put forward or back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockChange {
-    /// When, in UTC milliseconds.
+    /// Time of the change, in UTC milliseconds.
     pub at: Millis,
-    /// The local time that is reached and not shown.
+    /// The local time of the change by the old offset.
     pub from: DateTime,
-    /// The local time that is shown instead.
+    /// The local time of the change by the new offset.
     pub to: DateTime,
 }
 
-/// The days from `from` on.
+/// Returns `days` days starting at `from`.
 ///
 /// # Errors
-/// As [`Hours::validate`]; `days` must be 1 to [`HORIZON_DAYS_MAX`].
-pub fn outlook(hours: &Hours, from: Date, days: u32) -> Result<Vec<Day>, CalendarError> {
+/// See [`WorkingHours::validate`]; `days` must be 1 to [`HORIZON_DAYS_MAX`].
+pub fn preview_days(hours: &WorkingHours, from: Date, days: u32) -> Result<Vec<CalendarDay>, CalendarError> {
     let zone = hours.validate()?;
-    bounds("days", u64::from(days), 1, u64::from(HORIZON_DAYS_MAX))?;
-    let closed = hours.closed(&zone)?;
+    check_bounds("days", u64::from(days), 1, u64::from(HORIZON_DAYS_MAX))?;
+    let closed = hours.closed_spans(&zone)?;
     let changes = clock_changes(&zone, from, days)?;
-    let mut outlook = Vec::new();
+    let mut preview = Vec::new();
     for n in 0..i64::from(days) {
-        let date = later(from, n)?;
-        let mut begun = hours.begun_on(&zone, date, &closed)?;
-        begun.open.sort();
-        begun.breaks.sort();
-        outlook.push(Day {
+        let date = add_days(from, n)?;
+        let mut day_spans = hours.spans_starting_on(&zone, date, &closed)?;
+        day_spans.open.sort();
+        day_spans.breaks.sort();
+        preview.push(CalendarDay {
             date,
-            open: begun.open,
-            breaks: begun.breaks,
-            notes: notes(hours, &zone, date, &changes)?,
+            open: day_spans.open,
+            breaks: day_spans.breaks,
+            notes: notes_for(hours, &zone, date, &changes)?,
         });
     }
-    Ok(outlook)
+    Ok(preview)
 }
 
-/// Milliseconds open in these days, what two of them share counted once.
-pub fn total(days: &[Day]) -> Millis {
+/// Returns the total open time in milliseconds, counting overlaps once.
+pub fn total_open_ms(days: &[CalendarDay]) -> Millis {
     let spans = days.iter().flat_map(|d| d.open.iter().copied());
-    merge(spans.collect()).iter().map(|s| s.end - s.start).sum()
+    merge_spans(spans.collect()).iter().map(|s| s.end - s.start).sum()
 }
 
-fn notes(
-    hours: &Hours,
+fn notes_for(
+    hours: &WorkingHours,
     zone: &TimeZone,
     date: Date,
     changes: &[ClockChange],
-) -> Result<Vec<Note>, CalendarError> {
+) -> Result<Vec<DayNote>, CalendarError> {
     let mut notes = Vec::new();
     if hours.plan.holidays.contains(&date) {
-        notes.push(Note::Holiday);
+        notes.push(DayNote::Holiday);
     }
     if hours.plan.exceptions.contains_key(&date) {
-        notes.push(Note::Exception);
+        notes.push(DayNote::Exception);
     }
-    let (midnight, next) = (date.at(0, 0, 0, 0), later(date, 1)?.at(0, 0, 0, 0));
+    let (midnight, next) = (date.at(0, 0, 0, 0), add_days(date, 1)?.at(0, 0, 0, 0));
     for (i, closure) in hours.closures.iter().enumerate() {
         if closure.from < next && midnight < closure.to {
-            notes.push(Note::Closure(i));
+            notes.push(DayNote::Closure(i));
         }
     }
-    // Of a skipped date the change stands with the date that is shown.
+    // If a date is skipped, the change is listed on the following date.
     let today = changes.iter().filter(|c| c.to.date() == date);
-    notes.extend(today.map(|c| Note::Clock(*c)));
+    notes.extend(today.map(|c| DayNote::Clock(*c)));
     let start = zone.to_ambiguous_timestamp(midnight).compatible();
     let start = start.map_err(|_| CalendarError::OutOfRange)?;
     if start.to_zoned_datetime(zone.clone()).date() != date {
-        notes.push(Note::Skipped);
+        notes.push(DayNote::Skipped);
     }
     Ok(notes)
 }
 
-/// Every time the clock is put forward or back within the local dates from `from` on, in order.
+/// Returns the clock changes within `days` local dates starting at `from`, in order.
 ///
 /// # Errors
 /// [`CalendarError::OutOfRange`].
@@ -121,10 +121,10 @@ pub fn clock_changes(
         let at = zone.to_ambiguous_timestamp(date.at(0, 0, 0, 0));
         at.compatible().map_err(|_| CalendarError::OutOfRange)
     };
-    // Strictly after what is given; a change at midnight itself belongs to the day.
+    // `following` is exclusive, and a change at midnight belongs to the day.
     let first = midnight(from)?.as_millisecond() - 1;
     let first = Timestamp::from_millisecond(first).map_err(|_| CalendarError::OutOfRange)?;
-    let until = midnight(later(from, i64::from(days))?)?;
+    let until = midnight(add_days(from, i64::from(days))?)?;
     let mut changes = Vec::new();
     for change in zone.following(first).take_while(|c| c.timestamp() < until) {
         let at = change.timestamp();
@@ -132,7 +132,7 @@ pub fn clock_changes(
             .checked_sub(1.nanosecond())
             .map_err(|_| CalendarError::OutOfRange)?;
         let (before, after) = (zone.to_offset(before), change.offset());
-        // Some changes are only of the abbreviation.
+        // Some transitions change only the abbreviation.
         if before != after {
             changes.push(ClockChange {
                 at: at.as_millisecond(),
@@ -144,7 +144,7 @@ pub fn clock_changes(
     Ok(changes)
 }
 
-pub(crate) fn later(date: Date, days: i64) -> Result<Date, CalendarError> {
+pub(crate) fn add_days(date: Date, days: i64) -> Result<Date, CalendarError> {
     date.checked_add(days.days())
         .map_err(|_| CalendarError::OutOfRange)
 }
