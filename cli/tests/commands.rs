@@ -1,4 +1,4 @@
-//! The real binary against stand-ins for nodes: what each command sends and prints.
+//! Runs the CLI against mock nodes and checks each command's requests and output.
 
 mod support;
 
@@ -7,9 +7,9 @@ use std::io::BufRead as _;
 use meridian_proto::livechat::v1::*;
 use meridian_stand_in::{MockNode, Script, dead_url, single_node_status};
 use serde_json::Value;
-use support::{command, err, meridian, out, world_file};
+use support::{command, err, meridian, out, test_config_path};
 
-fn json(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
@@ -37,7 +37,7 @@ async fn a_dry_run_prints_a_diff() {
         ..Default::default()
     })
     .await;
-    let file = world_file();
+    let file = test_config_path();
     let args = [
         "apply",
         "-f",
@@ -62,13 +62,13 @@ async fn a_dry_run_prints_a_diff() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removing_asks_first() {
+async fn removal_requires_confirmation() {
     let node = MockNode::start(Script {
         apply: one_removed(),
         ..Default::default()
     })
     .await;
-    let (file, url) = (world_file(), node.url());
+    let (file, url) = (test_config_path(), node.url());
     let output = meridian(&["apply", "-f", &file, "--prune", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(2));
     assert!(err(&output).contains("Remove 1 object? Cannot prompt without a terminal; give --yes"));
@@ -79,10 +79,10 @@ async fn removing_asks_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_config_shows_apply_reads() {
+async fn apply_accepts_config_show_output() {
     let node = MockNode::start(Script::default()).await;
     let url = node.url();
-    meridian(&["apply", "-f", &world_file(), "--endpoint", &url]).await;
+    meridian(&["apply", "-f", &test_config_path(), "--endpoint", &url]).await;
     let sent = node.script().applied[0].put.clone().unwrap();
     node.script().configuration = sent.clone();
     let shown = meridian(&["config", "show", "--endpoint", &url]).await;
@@ -101,7 +101,7 @@ async fn what_config_shows_apply_reads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn status_asks_every_endpoint_and_tells_of_trouble() {
+async fn status_queries_every_endpoint_and_reports_problems() {
     let node = |node_id, state_hash| {
         MockNode::start(Script {
             status: Some(single_node_status(node_id, state_hash)),
@@ -120,7 +120,7 @@ async fn status_asks_every_endpoint_and_tells_of_trouble() {
     let all = format!("{healthy},{dead}");
     let output = meridian(&["cluster", "status", "-o", "json", "--endpoint", &all]).await;
     assert_eq!(output.status.code(), Some(1));
-    let status = json(&out(&output));
+    let status = parse_json(&out(&output));
     assert_eq!(
         (&status["healthy"], &status["nodes"][2]["reachable"]),
         (&false.into(), &false.into())
@@ -136,7 +136,7 @@ async fn status_asks_every_endpoint_and_tells_of_trouble() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cluster_changes_are_told() {
+async fn prints_cluster_changes() {
     let node = MockNode::start(Script::default()).await;
     let url = node.url();
     let moved = meridian(&["cluster", "leader", "--move-to", "2", "--endpoint", &url]).await;
@@ -145,14 +145,14 @@ async fn cluster_changes_are_told() {
         "node 2 leads now; proposals waited 12ms at most\n"
     );
     let shown = meridian(&["cluster", "leader", "--endpoint", &url]).await;
-    let told = out(&shown);
+    let printed = out(&shown);
     for line in [
         "node 1 in eu has led for 3m20s",
         "leadership follows the sun",
         "2     us      voter    74%     101ms",
         "3     ap      learner  0%      -",
     ] {
-        assert!(told.contains(line), "{told}");
+        assert!(printed.contains(line), "{printed}");
     }
     let pinned = [
         "cluster",
@@ -166,7 +166,7 @@ async fn cluster_changes_are_told() {
         "--endpoint",
         &url,
     ];
-    let pinned = json(&out(&meridian(&pinned).await));
+    let pinned = parse_json(&out(&meridian(&pinned).await));
     assert_eq!(pinned["pin"]["region_id"], "us", "{pinned}");
     assert_eq!(pinned["pin"]["by"], "operator:ann", "{pinned}");
     assert_eq!(pinned["members"][0]["writes_percent"], 25, "{pinned}");
@@ -204,7 +204,7 @@ async fn cluster_changes_are_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_started_chat_tells_how_to_watch_it() {
+async fn chats_start_suggests_the_watch_command() {
     let node = MockNode::start(Script::default()).await;
     let url = node.url();
     let args = [
@@ -251,15 +251,15 @@ async fn an_agent_works_and_signs_off() {
     ];
     let mut child = command(&args).spawn().unwrap();
     let mut lines = std::io::BufReader::new(child.stdout.take().unwrap()).lines();
-    let (mut told, lines) = tokio::task::spawn_blocking(move || {
-        let mut told = Vec::new();
+    let (mut printed, lines) = tokio::task::spawn_blocking(move || {
+        let mut printed = Vec::new();
         for line in lines.by_ref() {
-            told.push(line.unwrap());
-            if told.last().unwrap().ends_with("is closed") {
+            printed.push(line.unwrap());
+            if printed.last().unwrap().ends_with("is closed") {
                 break;
             }
         }
-        (told, lines)
+        (printed, lines)
     })
     .await
     .unwrap();
@@ -271,8 +271,8 @@ async fn an_agent_works_and_signs_off() {
         .await
         .unwrap();
     assert_eq!(status.code(), Some(0));
-    told.extend(lines.map(|l| l.unwrap()));
-    let words: Vec<_> = told
+    printed.extend(lines.map(|l| l.unwrap()));
+    let words: Vec<_> = printed
         .iter()
         .filter_map(|l| l.split_once("  "))
         .map(|(_, w)| w)
@@ -296,7 +296,7 @@ async fn an_agent_works_and_signs_off() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_goes_away_is_no_fault() {
+async fn closed_stdout_is_not_an_error() {
     let mut child = command(&["completion", "bash"]).spawn().unwrap();
     drop(child.stdout.take());
     assert_eq!(child.wait().unwrap().code(), Some(0));

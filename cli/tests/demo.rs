@@ -1,4 +1,4 @@
-//! The demo, small: the real binary starts real nodes, plays a short day, loses a region and audits it.
+//! Runs a short demo on real nodes, including the region outage and the audit.
 
 mod support;
 
@@ -8,14 +8,14 @@ use serde_json::Value;
 use support::real::node_binary;
 use support::{command, err, meridian, out, run};
 
-/// One at a time: each has three nodes.
-static ONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+/// Serialises the tests, because each starts three nodes.
+static SERIAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 const SMALL: [&str; 7] = ["demo", "--seconds", "20", "--chats", "80", "--agents", "60"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_short_day_loses_a_region_and_no_chat() {
-    let _one = ONE.lock().await;
+async fn region_outage_loses_no_chat() {
+    let _one = SERIAL.lock().await;
     node_binary();
     let output = meridian(&[&SMALL[..], &["--json"]].concat()).await;
     assert_eq!(
@@ -25,7 +25,7 @@ async fn a_short_day_loses_a_region_and_no_chat() {
         out(&output),
         err(&output)
     );
-    // Nothing but the report: progress goes to stderr.
+    // Stdout has only the report; progress goes to stderr.
     let text = out(&output);
     let report: Value = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{e}: {text}"));
     let number = |key: &str| {
@@ -57,19 +57,19 @@ async fn a_short_day_loses_a_region_and_no_chat() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_stops_the_nodes_and_leaves_nothing_behind() {
-    let _one = ONE.lock().await;
+    let _one = SERIAL.lock().await;
     node_binary();
-    let place = tempfile::tempdir().unwrap();
+    let temp_dir = tempfile::tempdir().unwrap();
     let mut demo = command(&SMALL);
-    demo.env("TMPDIR", place.path());
+    demo.env("TMPDIR", temp_dir.path());
     let mut child = demo.spawn().unwrap();
     let stderr = std::io::BufReader::new(child.stderr.take().unwrap());
     let process = child.id().to_string();
-    let (status, told) = tokio::task::spawn_blocking(move || {
-        let mut told = Vec::new();
+    let (status, printed) = tokio::task::spawn_blocking(move || {
+        let mut printed = Vec::new();
         for line in stderr.lines() {
-            told.push(line.unwrap());
-            if told
+            printed.push(line.unwrap());
+            if printed
                 .last()
                 .is_some_and(|line| line.starts_with("look on with"))
             {
@@ -79,15 +79,15 @@ async fn a_signal_stops_the_nodes_and_leaves_nothing_behind() {
                 assert!(killed.unwrap().success());
             }
         }
-        (child.wait().unwrap(), told)
+        (child.wait().unwrap(), printed)
     })
     .await
     .unwrap();
-    assert_eq!(status.code(), Some(143), "{told:?}");
-    let left = std::fs::read_dir(place.path()).unwrap().count();
-    assert_eq!(left, 0, "{told:?}");
-    // Nobody listens where the nodes were.
-    let endpoints = told
+    assert_eq!(status.code(), Some(143), "{printed:?}");
+    let left = std::fs::read_dir(temp_dir.path()).unwrap().count();
+    assert_eq!(left, 0, "{printed:?}");
+    // The nodes' ports are closed.
+    let endpoints = printed
         .iter()
         .find_map(|l| l.split_once("MERIDIAN_ENDPOINTS="));
     for endpoint in endpoints.unwrap().1.split(',') {
@@ -97,15 +97,15 @@ async fn a_signal_stops_the_nodes_and_leaves_nothing_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wrong_options_are_refused_before_anything_starts() {
+async fn rejects_invalid_options_before_starting() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("mine"), "precious").unwrap();
-    let kept = dir.path().display().to_string();
+    let kept_dir = dir.path().display().to_string();
     let not_empty =
-        format!("error: --keep: {kept} is not empty; name an empty or a new directory\n");
+        format!("error: --keep: {kept_dir} is not empty; name an empty or a new directory\n");
     let unknown = "error: --rtt: there is no region 'mars'; name two of ";
     for (args, words) in [
-        (["--keep", kept.as_str()], not_empty.as_str()),
+        (["--keep", kept_dir.as_str()], not_empty.as_str()),
         (["--rtt", "eu-mars=80"], unknown),
         (
             ["--node-binary", "/nowhere/node"],
@@ -120,21 +120,21 @@ async fn wrong_options_are_refused_before_anything_starts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_logs_are_kept_when_a_node_does_not_start() {
-    let place = tempfile::tempdir().unwrap();
+    let temp_dir = tempfile::tempdir().unwrap();
     let mut demo = command(&["demo", "--node-binary", "/bin/false"]);
-    demo.env("TMPDIR", place.path());
+    demo.env("TMPDIR", temp_dir.path());
     let output = run(demo).await;
     assert_eq!(output.status.code(), Some(1));
-    let told = err(&output);
-    assert!(told.contains("exited unexpectedly (exit status: 1)"), "{told}");
-    let kept = std::fs::read_dir(place.path())
+    let printed = err(&output);
+    assert!(printed.contains("exited unexpectedly (exit status: 1)"), "{printed}");
+    let kept_dir = std::fs::read_dir(temp_dir.path())
         .unwrap()
         .next()
         .unwrap()
         .unwrap();
-    let kept = kept.path().display().to_string();
+    let kept_dir = kept_dir.path().display().to_string();
     assert!(
-        told.contains(&format!("the nodes' data and logs are kept in {kept}")),
-        "{told}"
+        printed.contains(&format!("the nodes' data and logs are kept in {kept_dir}")),
+        "{printed}"
     );
 }

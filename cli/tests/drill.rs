@@ -1,4 +1,4 @@
-//! Drills on real nodes: what is felt is told, and everything is as before.
+//! Runs drills on real nodes. Checks that they report latency and restore the cluster.
 
 mod support;
 
@@ -10,21 +10,21 @@ use support::real::RealNode;
 use support::{command, err, meridian, out};
 use tokio::sync::{Mutex, MutexGuard};
 
-/// What users feel is timed: one cluster at a time has the machine.
-static MACHINE: Mutex<()> = Mutex::const_new(());
+/// Serialises the tests, because drills measure latency.
+static SERIAL: Mutex<()> = Mutex::const_new(());
 
-/// Three nodes, one of `eu`, and two of `us`, which has the majority. Node 1 leads.
-struct Cluster {
+/// Three nodes: one in `eu` and a majority of two in `us`. Node 1 leads.
+struct DrillTestCluster {
     nodes: Vec<RealNode>,
     urls: Vec<String>,
-    /// Where the process of each node is told of, for what stops it.
+    /// One pid file per node, for the stop and start commands.
     pids: tempfile::TempDir,
     _machine: MutexGuard<'static, ()>,
 }
 
-impl Cluster {
+impl DrillTestCluster {
     async fn start() -> Self {
-        let machine = MACHINE.lock().await;
+        let machine = SERIAL.lock().await;
         let places = [(1, "eu"), (2, "us"), (3, "us")];
         let nodes = places.map(|(id, place)| RealNode::start_as(id, place));
         let member =
@@ -41,19 +41,19 @@ impl Cluster {
             std::fs::write(file, node.pid().to_string()).unwrap();
         }
         let init = ["cluster", "init", &members[0], &members[1], &members[2]];
-        let formed = cluster.ask(&init).await;
+        let formed = cluster.run_cli(&init).await;
         assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
-        // Another one may, where nodes were slow to start.
-        if cluster.leader().await != 1 {
-            let moved = cluster.ask(&["cluster", "leader", "--move-to", "1"]).await;
+        // Another node may lead if the nodes started slowly.
+        if cluster.leader_id().await != 1 {
+            let moved = cluster.run_cli(&["cluster", "leader", "--move-to", "1"]).await;
             assert_eq!(moved.status.code(), Some(0), "{}", err(&moved));
         }
-        assert_eq!(cluster.leader().await, 1);
+        assert_eq!(cluster.leader_id().await, 1);
         cluster
     }
 
-    /// The arguments with what every command is given.
-    fn with(&self, args: &[&str]) -> Vec<String> {
+    /// Appends the timeout and endpoint arguments.
+    fn with_common_args(&self, args: &[&str]) -> Vec<String> {
         let mut all: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
         all.extend([
             "--timeout=30s".to_owned(),
@@ -62,61 +62,61 @@ impl Cluster {
         all
     }
 
-    async fn ask(&self, args: &[&str]) -> Output {
-        let args = self.with(args);
+    async fn run_cli(&self, args: &[&str]) -> Output {
+        let args = self.with_common_args(args);
         meridian(&args.iter().map(String::as_str).collect::<Vec<_>>()).await
     }
 
-    /// What a drill reports.
-    async fn drill(&self, args: &[&str]) -> Value {
+    /// Runs a drill and returns its report.
+    async fn run_drill(&self, args: &[&str]) -> Value {
         let drilled = self
-            .ask(&[&["drill"], args, &["--yes", "-o", "json"]].concat())
+            .run_cli(&[&["drill"], args, &["--yes", "-o", "json"]].concat())
             .await;
         let report = out(&drilled);
         serde_json::from_str(&report).unwrap_or_else(|e| panic!("{e}: {report}{}", err(&drilled)))
     }
 
-    /// Expects that a drill is not begun, and why.
-    async fn refuses(&self, args: &[&str], why: &str) {
-        let refused = self.ask(&[&["drill"], args, &["--yes"]].concat()).await;
-        let told = err(&refused);
-        assert_eq!(refused.status.code(), Some(2), "{told}");
-        assert!(told.contains(why), "{told}");
-        assert_eq!(self.leader().await, 1);
+    /// Asserts that a drill is rejected with the message `why`.
+    async fn assert_rejected(&self, args: &[&str], why: &str) {
+        let rejected = self.run_cli(&[&["drill"], args, &["--yes"]].concat()).await;
+        let printed = err(&rejected);
+        assert_eq!(rejected.status.code(), Some(2), "{printed}");
+        assert!(printed.contains(why), "{printed}");
+        assert_eq!(self.leader_id().await, 1);
     }
 
-    /// By whom nodes are drained.
+    /// Returns the actor that drained each drained node.
     async fn drained_by(&self) -> Vec<String> {
-        let asked = self.ask(&["cluster", "members", "-o", "json"]).await;
-        let told: Value = serde_json::from_str(&out(&asked)).unwrap_or_default();
-        let by = told.as_array().into_iter().flatten();
+        let output = self.run_cli(&["cluster", "members", "-o", "json"]).await;
+        let printed: Value = serde_json::from_str(&out(&output)).unwrap_or_default();
+        let by = printed.as_array().into_iter().flatten();
         let by = by.filter_map(|member| member["drained_by"].as_str());
         by.map(str::to_owned).collect()
     }
 
-    async fn leader(&self) -> u64 {
-        let asked = self.ask(&["cluster", "leader", "-o", "json"]).await;
-        let told: Value = serde_json::from_str(&out(&asked)).unwrap_or_default();
-        told["leader_id"].as_u64().unwrap_or(0)
+    async fn leader_id(&self) -> u64 {
+        let output = self.run_cli(&["cluster", "leader", "-o", "json"]).await;
+        let printed: Value = serde_json::from_str(&out(&output)).unwrap_or_default();
+        printed["leader_id"].as_u64().unwrap_or(0)
     }
 
-    /// The command that sends a signal to the node that a drill names.
-    fn signal(&self, name: &str) -> String {
+    /// Returns a shell command that signals the node selected by the drill.
+    fn signal_command(&self, name: &str) -> String {
         let pids = self.pids.path().display();
         format!("kill -{name} $(cat {pids}/$MERIDIAN_NODE_ID)")
     }
 }
 
-/// The steps of a report at the nodes that were stopped themselves, and at the others.
-fn parted<'a>(report: &'a Value, step: &str) -> (Vec<&'a Value>, Vec<&'a Value>) {
+/// Splits the rows of one step into those of stopped nodes and the others.
+fn partition_step<'a>(report: &'a Value, step: &str) -> (Vec<&'a Value>, Vec<&'a Value>) {
     let steps = report["steps"].as_array().into_iter().flatten();
     let of_it = steps.filter(|row| row["step"] == step);
     of_it.partition(|row| row["stopped"] == true)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drill_that_cannot_be_watched_survived_or_led_is_not_begun() {
-    let cluster = Cluster::start().await;
+async fn rejects_unsafe_drills() {
+    let cluster = DrillTestCluster::start().await;
     let (stop, start) = ("--stop=false", "--start=false");
     let blind = ["drill", "leader", "--yes", "--endpoint", &cluster.urls[0]];
     let blind = meridian(&blind).await;
@@ -124,60 +124,60 @@ async fn a_drill_that_cannot_be_watched_survived_or_led_is_not_begun() {
     assert!(err(&blind).contains("node 2"), "{}", err(&blind));
     let nowhere = "region 'mars' has no nodes";
     cluster
-        .refuses(&["region", "mars", stop, start], nowhere)
+        .assert_rejected(&["region", "mars", stop, start], nowhere)
         .await;
     let lost = "of 3 voters 1 would remain, too few for a failover";
-    cluster.refuses(&["region", "us", stop, start], lost).await;
-    cluster.refuses(&["region", "us"], lost).await;
+    cluster.assert_rejected(&["region", "us", stop, start], lost).await;
+    cluster.assert_rejected(&["region", "us"], lost).await;
 
-    // Where leadership is pinned, nobody else is to lead, not even for a drill.
-    let pin = async || cluster.ask(&["cluster", "leader", "--pin", "eu"]).await;
+    // A drill must not move pinned leadership.
+    let pin = async || cluster.run_cli(&["cluster", "leader", "--pin", "eu"]).await;
     let pinned = pin().await;
     assert_eq!(pinned.status.code(), Some(0), "{}", err(&pinned));
     let elsewhere =
         "pinned to 'eu' by operator:tester, but the drill would move it to node 2 in 'us'";
-    cluster.refuses(&["leader"], elsewhere).await;
-    cluster.refuses(&["leader"], "--unpin").await;
+    cluster.assert_rejected(&["leader"], elsewhere).await;
+    cluster.assert_rejected(&["leader"], "--unpin").await;
     cluster
-        .refuses(&["region", "eu", stop, start], elsewhere)
+        .assert_rejected(&["region", "eu", stop, start], elsewhere)
         .await;
-    cluster.refuses(&["region", "eu"], elsewhere).await;
-    // One that has nobody else lead on purpose goes on.
-    let (stop, start) = (cluster.signal("STOP"), cluster.signal("CONT"));
+    cluster.assert_rejected(&["region", "eu"], elsewhere).await;
+    // A drill that does not transfer leadership is allowed.
+    let (stop, start) = (cluster.signal_command("STOP"), cluster.signal_command("CONT"));
     let power = ["--down-for=1s", "--stop", &stop, "--start", &start];
-    let report = cluster.drill(&[&["node", "3"], &power[..]].concat()).await;
+    let report = cluster.run_drill(&[&["node", "3"], &power[..]].concat()).await;
     assert_eq!(
         (&report["failed"], &report["left"]),
         (&Value::Null, &json!([])),
         "{report}"
     );
 
-    // Whoever works on a machine had it drained, and is to find it so.
-    let drained = cluster.ask(&["cluster", "drain", "3"]).await;
+    // A node that an operator drained for maintenance must stay drained.
+    let drained = cluster.run_cli(&["cluster", "drain", "3"]).await;
     assert_eq!(drained.status.code(), Some(0), "{}", err(&drained));
     let worked_on = "operator:tester drained node 3";
-    cluster.refuses(&["node", "3"], worked_on).await;
+    cluster.assert_rejected(&["node", "3"], worked_on).await;
     assert_eq!(cluster.drained_by().await, ["operator:tester"]);
-    let undone = cluster.ask(&["cluster", "drain", "3", "--undo"]).await;
+    let undone = cluster.run_cli(&["cluster", "drain", "3", "--undo"]).await;
     assert_eq!(undone.status.code(), Some(0), "{}", err(&undone));
 
-    // Whom the nodes refuse to drain for is told so at once, and not after the drill.
+    // A rejected drain request is reported immediately, not after the drill.
     let actor = format!("--actor={}", "x".repeat(200));
-    let refused = cluster.ask(&["drill", "node", "3", "--yes", &actor]).await;
-    assert_eq!(refused.status.code(), Some(4), "{}", out(&refused));
-    assert!(err(&refused).contains("actor"), "{}", err(&refused));
+    let rejected = cluster.run_cli(&["drill", "node", "3", "--yes", &actor]).await;
+    assert_eq!(rejected.status.code(), Some(4), "{}", out(&rejected));
+    assert!(err(&rejected).contains("actor"), "{}", err(&rejected));
 
     let dead = meridian_stand_in::dead_url().await;
     let endpoints = format!("--endpoint={},{dead}", cluster.urls[..2].join(","));
-    let refused = meridian(&["drill", "leader", "--yes", "--timeout=30s", &endpoints]).await;
-    assert_eq!(refused.status.code(), Some(1), "{}", err(&refused));
+    let rejected = meridian(&["drill", "leader", "--yes", "--timeout=30s", &endpoints]).await;
+    assert_eq!(rejected.status.code(), Some(1), "{}", err(&rejected));
     let why = format!("{dead} does not answer (");
-    assert!(err(&refused).contains(&why), "{}", err(&refused));
+    assert!(err(&rejected).contains(&why), "{}", err(&rejected));
 
-    let unpinned = cluster.ask(&["cluster", "leader", "--unpin"]).await;
+    let unpinned = cluster.run_cli(&["cluster", "leader", "--unpin"]).await;
     assert_eq!(unpinned.status.code(), Some(0), "{}", err(&unpinned));
-    let report = cluster.drill(&["leader"]).await;
-    // Two others lead, then the first again, and each is felt at three nodes.
+    let report = cluster.run_drill(&["leader"]).await;
+    // Three transfers (to both other nodes and back), each measured at three nodes.
     let steps = report["steps"].as_array().unwrap();
     assert_eq!(steps.len(), 9, "{report}");
     assert!(
@@ -189,18 +189,18 @@ async fn a_drill_that_cannot_be_watched_survived_or_led_is_not_begun() {
         (&Value::Null, &json!([])),
         "{report}"
     );
-    assert_eq!(cluster.leader().await, 1);
+    assert_eq!(cluster.leader_id().await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drill_tells_what_users_felt_and_undoes_itself() {
-    let cluster = Cluster::start().await;
-    let (stop, start) = (cluster.signal("STOP"), cluster.signal("CONT"));
+async fn drill_reports_latency_and_rolls_back() {
+    let cluster = DrillTestCluster::start().await;
+    let (stop, start) = (cluster.signal_command("STOP"), cluster.signal_command("CONT"));
     let power = ["--down-for", "4s", "--stop", &stop, "--start", &start];
 
     // The leader is frozen for longer than an election takes.
-    let report = cluster.drill(&[&["node", "1"], &power[..]].concat()).await;
-    let (own, others) = parted(&report, "node 1 is stopped");
+    let report = cluster.run_drill(&[&["node", "1"], &power[..]].concat()).await;
+    let (own, others) = partition_step(&report, "node 1 is stopped");
     assert_eq!((own.len(), others.len()), (1, 2), "{report}");
     assert!(own[0]["longest_ms"].as_u64() > Some(3_000), "{report}");
     for other in others {
@@ -208,18 +208,18 @@ async fn a_drill_tells_what_users_felt_and_undoes_itself() {
         assert!(longest > Some(200) && longest < Some(4_500), "{report}");
     }
     assert_eq!(report["left"], json!([]), "{report}");
-    assert_eq!(cluster.leader().await, 1);
+    assert_eq!(cluster.leader_id().await, 1);
 
-    // Its whole region is, after another one leads: nobody elsewhere waits for an election.
+    // A region drill transfers leadership first, so other regions do not wait for an election.
     let report = cluster
-        .drill(&[&["region", "eu"], &power[..]].concat())
+        .run_drill(&[&["region", "eu"], &power[..]].concat())
         .await;
     assert_eq!(
-        parted(&report, "node 2 is made the leader").1.len(),
+        partition_step(&report, "node 2 is made the leader").1.len(),
         3,
         "{report}"
     );
-    let (own, others) = parted(&report, "node 1 is stopped");
+    let (own, others) = partition_step(&report, "node 1 is stopped");
     assert_eq!((own.len(), others.len()), (1, 2), "{report}");
     for other in others {
         assert!(other["answered"].as_u64() > Some(20), "{report}");
@@ -230,17 +230,17 @@ async fn a_drill_tells_what_users_felt_and_undoes_itself() {
         (&Value::Null, &json!([])),
         "{report}"
     );
-    assert_eq!(cluster.leader().await, 1);
+    assert_eq!(cluster.leader_id().await, 1);
 
-    // It is drained in place of that: nobody feels it, not even there, and leadership goes by itself.
-    let report = cluster.drill(&["region", "eu", "--down-for=3s"]).await;
-    let (own, all) = parted(&report, "node 1 is drained");
+    // Draining the region disturbs no client, even in that region. Leadership moves automatically.
+    let report = cluster.run_drill(&["region", "eu", "--down-for=3s"]).await;
+    let (own, all) = partition_step(&report, "node 1 is drained");
     assert_eq!((own.len(), all.len()), (0, 3), "{report}");
     for one in all {
         assert!(one["answered"].as_u64() > Some(20), "{report}");
         assert!(one["longest_ms"].as_u64() < Some(2_000), "{report}");
     }
-    let back = parted(&report, "node 1 accepts clients again").1;
+    let back = partition_step(&report, "node 1 accepts clients again").1;
     assert_eq!(back.len(), 3, "{report}");
     assert_eq!(
         (&report["failed"], &report["left"]),
@@ -248,9 +248,9 @@ async fn a_drill_tells_what_users_felt_and_undoes_itself() {
         "{report}"
     );
     assert!(cluster.drained_by().await.is_empty());
-    assert_eq!(cluster.leader().await, 1);
+    assert_eq!(cluster.leader_id().await, 1);
 
-    // What fails is told, and undone: nothing was stopped.
+    // A failed stop command is reported and rolled back.
     let fails = [
         "drill",
         "node",
@@ -258,23 +258,23 @@ async fn a_drill_tells_what_users_felt_and_undoes_itself() {
         "--stop=echo no >&2; false",
         "--start=true",
     ];
-    let fails = cluster.ask(&[&fails[..], &["--yes"]].concat()).await;
+    let fails = cluster.run_cli(&[&fails[..], &["--yes"]].concat()).await;
     assert_eq!(fails.status.code(), Some(1), "{}", out(&fails));
-    let told = "the drill was not finished: 'echo no >&2; false' for node";
-    assert!(err(&fails).contains(told), "{}", err(&fails));
+    let printed = "the drill was not finished: 'echo no >&2; false' for node";
+    assert!(err(&fails).contains(printed), "{}", err(&fails));
     assert!(
         out(&fails).contains("all changes were undone"),
         "{}",
         out(&fails)
     );
-    assert_eq!(cluster.leader().await, 1);
+    assert_eq!(cluster.leader_id().await, 1);
 }
 
-/// Ctrl-C in the middle: the region is started again, and leads again.
+/// After Ctrl-C during a drill, the region is restarted and regains leadership.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drill_that_is_interrupted_undoes_what_it_did() {
-    let cluster = Cluster::start().await;
-    let (stop, start) = (cluster.signal("STOP"), cluster.signal("CONT"));
+async fn interrupted_drill_rolls_back() {
+    let cluster = DrillTestCluster::start().await;
+    let (stop, start) = (cluster.signal_command("STOP"), cluster.signal_command("CONT"));
     let stop = format!("{stop}; echo it is down >&2");
     let drill = [
         "drill",
@@ -287,12 +287,12 @@ async fn a_drill_that_is_interrupted_undoes_what_it_did() {
         "--start",
         &start,
     ];
-    let drill = cluster.with(&drill);
+    let drill = cluster.with_common_args(&drill);
     let mut drill = command(&drill.iter().map(String::as_str).collect::<Vec<_>>());
     let interrupted = tokio::task::spawn_blocking(move || {
         let mut child = drill.spawn().unwrap();
-        let mut said = BufReader::new(child.stderr.take().unwrap()).lines();
-        said.find(|line| line.as_ref().unwrap() == "it is down")
+        let mut stderr_lines = BufReader::new(child.stderr.take().unwrap()).lines();
+        stderr_lines.find(|line| line.as_ref().unwrap() == "it is down")
             .unwrap()
             .unwrap();
         let pid = child.id().to_string();
@@ -300,31 +300,31 @@ async fn a_drill_that_is_interrupted_undoes_what_it_did() {
             .args(["-INT", &pid])
             .status();
         assert!(sent.unwrap().success());
-        let told: Vec<String> = said.map(Result::unwrap).collect();
-        (child.wait_with_output().unwrap(), told.join("\n"))
+        let printed: Vec<String> = stderr_lines.map(Result::unwrap).collect();
+        (child.wait_with_output().unwrap(), printed.join("\n"))
     });
-    let (ended, told) = interrupted.await.unwrap();
-    assert_eq!(ended.status.code(), Some(1), "{told}");
+    let (ended, printed) = interrupted.await.unwrap();
+    assert_eq!(ended.status.code(), Some(1), "{printed}");
     assert!(
-        told.contains("the drill was not finished: it was interrupted"),
-        "{told}"
+        printed.contains("the drill was not finished: it was interrupted"),
+        "{printed}"
     );
-    assert!(told.contains("node 1 is started"), "{told}");
+    assert!(printed.contains("node 1 is started"), "{printed}");
     assert!(
         out(&ended).contains("all changes were undone"),
         "{}",
         out(&ended)
     );
-    assert_eq!(cluster.leader().await, 1);
-    let status = cluster.ask(&["cluster", "status"]).await;
+    assert_eq!(cluster.leader_id().await, 1);
+    let status = cluster.run_cli(&["cluster", "status"]).await;
     assert_eq!(status.status.code(), Some(0), "{}", err(&status));
 }
 
-/// The same while a region is drained: it takes people in again.
+/// After Ctrl-C during a drain drill, the region accepts clients again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drain_that_is_interrupted_is_undone() {
-    let cluster = Cluster::start().await;
-    let drill = cluster.with(&["drill", "region", "eu", "--yes", "--down-for=1h"]);
+async fn interrupted_drain_rolls_back() {
+    let cluster = DrillTestCluster::start().await;
+    let drill = cluster.with_common_args(&["drill", "region", "eu", "--yes", "--down-for=1h"]);
     let mut drill = command(&drill.iter().map(String::as_str).collect::<Vec<_>>());
     let mut drill = drill.spawn().unwrap();
     while cluster.drained_by().await.is_empty() {
@@ -336,14 +336,14 @@ async fn a_drain_that_is_interrupted_is_undone() {
     assert!(sent.unwrap().success());
     let ended = tokio::task::spawn_blocking(|| drill.wait_with_output());
     let ended = ended.await.unwrap().unwrap();
-    let told = err(&ended);
-    assert_eq!(ended.status.code(), Some(1), "{told}");
+    let printed = err(&ended);
+    assert_eq!(ended.status.code(), Some(1), "{printed}");
     assert!(
-        told.contains("the drill was not finished: it was interrupted"),
-        "{told}"
+        printed.contains("the drill was not finished: it was interrupted"),
+        "{printed}"
     );
     let page = out(&ended);
     assert!(page.contains("all changes were undone"), "{page}");
     assert!(cluster.drained_by().await.is_empty());
-    assert_eq!(cluster.leader().await, 1);
+    assert_eq!(cluster.leader_id().await, 1);
 }

@@ -1,11 +1,11 @@
-//! The real binary on working hours: no node is there to ask.
+//! Tests `meridian hours`, which needs no cluster.
 
 mod support;
 
 use serde_json::Value;
-use support::{err, meridian, out, world_file};
+use support::{err, meridian, out, test_config_path};
 
-fn file(name: &str, text: &str) -> (tempfile::TempDir, String) {
+fn temp_file(name: &str, text: &str) -> (tempfile::TempDir, String) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join(name);
     std::fs::write(&path, text).unwrap();
@@ -33,22 +33,22 @@ END:VCALENDAR
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lint_names_line_problem_and_fix() {
-    let world = world_file();
-    let output = meridian(&["hours", "lint", &world, "--from", "2026-11-25"]).await;
+    let config = test_config_path();
+    let output = meridian(&["hours", "lint", &config, "--from", "2026-11-25"]).await;
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(
         out(&output),
         format!(
-            "{world}:21:9: schedules[0].exceptions[1]: 2026-12-26: has the same hours as every \
+            "{config}:21:9: schedules[0].exceptions[1]: 2026-12-26: has the same hours as every \
              Saturday; remove it\n"
         )
     );
     assert_eq!(
         err(&output),
-        format!("error: {world}: 2 schedules: 1 finding\n")
+        format!("error: {config}: 2 schedules: 1 finding\n")
     );
 
-    let (_dir, path) = file(
+    let (_dir, path) = temp_file(
         "world.yaml",
         "\
 schedules:
@@ -66,7 +66,7 @@ schedules:
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(1));
     let report: Value = serde_json::from_str(&out(&output)).unwrap();
-    let told: Vec<_> = report["findings"]
+    let findings: Vec<_> = report["findings"]
         .as_array()
         .unwrap()
         .iter()
@@ -80,7 +80,7 @@ schedules:
         })
         .collect();
     assert_eq!(
-        told,
+        findings,
         [
             "2 schedules[0] no region, queue or agent of this file uses 'night'; delete it, or \
              assign it to one",
@@ -130,12 +130,12 @@ async fn lint_explains_what_openstreetmap_overrides() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn preview_shows_local_time_utc_and_why() {
-    let (_dir, ics) = file("holidays.ics", HOLIDAYS);
-    let world = world_file();
+    let (_dir, ics) = temp_file("holidays.ics", HOLIDAYS);
+    let config = test_config_path();
     let args = [
         "hours",
         "preview",
-        &world,
+        &config,
         "--schedule",
         "lisbon-day",
         "--from",
@@ -169,7 +169,7 @@ total of the 5 days from 2026-12-22: 19h";
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn preview_is_exact_where_the_clock_is_changed() {
+async fn preview_handles_clock_changes() {
     let night = |zone: &'static str, from: &'static str| async move {
         let args = [
             "hours",
@@ -256,9 +256,9 @@ async fn preview_is_exact_where_the_clock_is_changed() {
             vec!["the zone skipped this date"],
         ),
     ] {
-        let (told, notes) = night(zone, from).await;
+        let (actual, notes) = night(zone, from).await;
         assert_eq!(
-            (told, notes),
+            (actual, notes),
             (
                 span.map(str::to_owned),
                 note.into_iter().map(str::to_owned).collect()
@@ -269,8 +269,8 @@ async fn preview_is_exact_where_the_clock_is_changed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_imported_is_a_world_file() {
-    let (_dir, ics) = file("holidays.ics", HOLIDAYS);
+async fn import_writes_a_config_file() {
+    let (_dir, ics) = temp_file("holidays.ics", HOLIDAYS);
     let args = [
         "hours",
         "import",
@@ -300,7 +300,7 @@ async fn what_is_imported_is_a_world_file() {
     );
     let closure = "  closures:\n  - from: 2026-12-24T14:00\n    to: 2026-12-25T00:00\n    reason: Christmas Eve\n";
     assert!(out(&output).contains(closure), "{}", out(&output));
-    let (_dir, path) = file("world.yaml", &out(&output));
+    let (_dir, path) = temp_file("world.yaml", &out(&output));
     let shown = meridian(&[
         "hours",
         "preview",
@@ -320,7 +320,7 @@ async fn what_is_imported_is_a_world_file() {
     assert_eq!(
         rows,
         [
-            // The afternoon is the closure's, which the world file holds as an exception.
+            // The imported closure covers the afternoon.
             "2026-12-24 Thu 09:00-13:00 09:00-13:00 4h closed from 14:00: Christmas Eve",
             "2026-12-25 Fri - - - holiday",
             "2026-12-26 Sat 22:00-Sun 02:00 22:00-Sun 02:00 4h",
@@ -339,8 +339,8 @@ async fn what_is_imported_is_a_world_file() {
     );
 }
 
-/// Files that calendar programs wrote.
-fn calendar(name: &str) -> String {
+/// Returns the path of a file exported by a calendar program.
+fn calendar_path(name: &str) -> String {
     let project = env!("CARGO_MANIFEST_DIR");
     format!("{project}/../node/calendar/testdata/{name}")
 }
@@ -348,7 +348,7 @@ fn calendar(name: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn files_of_calendar_programs_are_read_with_notes() {
     let preview = async |name: &str, zone: &str, from: &str, days: &str| {
-        let ics = calendar(name);
+        let ics = calendar_path(name);
         let osm = "Mo-Fr 09:00-17:00";
         let args = ["hours", "preview", "--osm", osm, "--zone", zone, "--ics"];
         let output =
@@ -393,16 +393,16 @@ observance.ics: closed on public holidays, though marked as free: 2027-05-31 Mem
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_is_told_with_its_code() {
-    let world = world_file();
-    let (_dir, broken) = file(
+async fn reports_errors_with_exit_codes() {
+    let config = test_config_path();
+    let (_dir, broken) = temp_file(
         "broken.ics",
         "BEGIN:VCALENDAR\nBEGIN:VEVENT\nSUMMARY:x\nEND:VEVENT\n",
     );
-    for (args, code, told) in [
+    for (args, code, expected) in [
         (vec!["lint"], 2, "required arguments were not provided"),
         (
-            vec!["lint", &world, "--osm", "24/7"],
+            vec!["lint", &config, "--osm", "24/7"],
             2,
             "cannot be used with",
         ),
@@ -446,19 +446,19 @@ async fn what_is_wrong_is_told_with_its_code() {
             "give an iCalendar file of them, or remove PH",
         ),
         (
-            vec!["preview", &world],
+            vec!["preview", &config],
             2,
             "has lisbon-day, sao-paulo-day; name one of them",
         ),
         (
-            vec!["preview", &world, "--schedule", "paris"],
+            vec!["preview", &config, "--schedule", "paris"],
             2,
             "has lisbon-day, sao-paulo-day; name one of them",
         ),
         (
             vec![
                 "preview",
-                &world,
+                &config,
                 "--schedule",
                 "lisbon-day",
                 "--ics",
@@ -490,6 +490,6 @@ async fn what_is_wrong_is_told_with_its_code() {
             "{args:?}\n{}",
             err(&output)
         );
-        assert!(err(&output).contains(told), "{args:?}\n{}", err(&output));
+        assert!(err(&output).contains(expected), "{args:?}\n{}", err(&output));
     }
 }

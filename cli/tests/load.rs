@@ -1,4 +1,5 @@
-//! `meridian load` on three real nodes: a short scenario, shares of one, thresholds, and whom it refuses to touch.
+//! Tests `meridian load` on three real nodes: scenarios, shares, thresholds and the guard for
+//! configured clusters.
 
 mod support;
 
@@ -8,7 +9,7 @@ use serde_json::Value;
 use support::real::RealNode;
 use support::{err, meridian, out};
 
-/// A few seconds of traffic, with everybody at work.
+/// A few seconds of traffic, with all agents on shift.
 const SHORT: &str = "
 name = 'Short'
 about = 'For a test.'
@@ -29,13 +30,13 @@ count = 60
 shifts = 'always'
 ";
 
-struct Cluster {
+struct LoadTestCluster {
     _nodes: Vec<RealNode>,
     endpoints: String,
-    place: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
-impl Cluster {
+impl LoadTestCluster {
     async fn start() -> Self {
         let places = ["eu", "us", "ap"];
         let nodes: Vec<RealNode> = (1..)
@@ -58,46 +59,46 @@ impl Cluster {
         Self {
             _nodes: nodes,
             endpoints: format!("--endpoint={}", urls.join(",")),
-            place: tempfile::tempdir().unwrap(),
+            dir: tempfile::tempdir().unwrap(),
         }
     }
 
-    fn file(&self, name: &str) -> String {
-        self.place.path().join(name).to_str().unwrap().to_owned()
+    fn temp_path(&self, name: &str) -> String {
+        self.dir.path().join(name).to_str().unwrap().to_owned()
     }
 
-    fn scenario(&self, name: &str, text: &str) -> String {
-        let path = self.file(name);
+    fn write_scenario(&self, name: &str, text: &str) -> String {
+        let path = self.temp_path(name);
         std::fs::write(&path, text).unwrap();
         path
     }
 
-    async fn load(&self, args: &[&str]) -> std::process::Output {
+    async fn run_load(&self, args: &[&str]) -> std::process::Output {
         meridian(&[&["load"], args, &[&self.endpoints]].concat()).await
     }
 }
 
-fn report(path: &str) -> Value {
+fn read_report(path: &str) -> Value {
     let text = std::fs::read_to_string(Path::new(path)).unwrap();
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_short_scenario_is_played_and_told_in_every_form() {
-    let cluster = Cluster::start().await;
-    let scenario = cluster.scenario("short.toml", SHORT);
-    let (page, json) = (cluster.file("report.html"), cluster.file("report.json"));
-    let played = cluster
-        .load(&["--scenario", &scenario, "--html", &page, "--json", &json])
+async fn runs_a_scenario_and_writes_all_report_formats() {
+    let cluster = LoadTestCluster::start().await;
+    let scenario = cluster.write_scenario("short.toml", SHORT);
+    let (page, json) = (cluster.temp_path("report.html"), cluster.temp_path("report.json"));
+    let output = cluster
+        .run_load(&["--scenario", &scenario, "--html", &page, "--json", &json])
         .await;
-    let (told, noted) = (out(&played), err(&played));
-    assert_eq!(played.status.code(), Some(0), "{told}{noted}");
+    let (stdout, stderr) = (out(&output), err(&output));
+    assert_eq!(output.status.code(), Some(0), "{stdout}{stderr}");
     for expected in ["start: a visitor is admitted", "answered on time", "held"] {
-        assert!(told.contains(expected), "{expected} in {told}");
+        assert!(stdout.contains(expected), "{expected} in {stdout}");
     }
-    let report = report(&json);
+    let report = read_report(&json);
     let count = |name: &str| report["counts"][name].as_u64().unwrap();
-    // Three of 24 hours bring two more of what they bring anyway.
+    // The burst triples the arrivals for 3 of 24 hours.
     assert_eq!(count("came"), 120 + 30, "{report}");
     assert_eq!(count("taken_in"), count("came"), "{report}");
     let became = ["answered", "abandoned", "put_off"].map(count);
@@ -120,7 +121,7 @@ async fn a_short_scenario_is_played_and_told_in_every_form() {
             .contains("<title>Short</title>")
     );
 
-    // Nobody is left behind: no chat open, no agent signed on.
+    // No chat is left open.
     for phase in ["waiting", "offered", "active", "wrap_up"] {
         let listed = [
             "chats",
@@ -136,9 +137,9 @@ async fn a_short_scenario_is_played_and_told_in_every_form() {
         assert_eq!(out(&listed), "", "{phase}");
     }
 
-    // Two processes play it together, on the cluster as it is by now.
+    // Two processes share the scenario, on the same cluster.
     let shares = ["1/2", "2/2"].map(|share| {
-        let json = cluster.file(&share.replace('/', "-"));
+        let json = cluster.temp_path(&share.replace('/', "-"));
         (share, json)
     });
     let start = jiff::Timestamp::now() + std::time::Duration::from_secs(8);
@@ -156,14 +157,14 @@ async fn a_short_scenario_is_played_and_told_in_every_form() {
         ];
         let args = args.map(str::to_owned);
         let cluster = &cluster;
-        async move { cluster.load(&args.each_ref().map(String::as_str)).await }
+        async move { cluster.run_load(&args.each_ref().map(String::as_str)).await }
     };
     let (one, two) = tokio::join!(play(&shares[0]), play(&shares[1]));
     for share in [&one, &two] {
         assert_eq!(share.status.code(), Some(0), "{}{}", out(share), err(share));
     }
     let whole = cluster
-        .load(&["--add", &shares[0].1, &shares[1].1, "-o", "json"])
+        .run_load(&["--add", &shares[0].1, &shares[1].1, "-o", "json"])
         .await;
     assert_eq!(whole.status.code(), Some(0), "{}", err(&whole));
     let whole: Value = serde_json::from_str(&out(&whole)).unwrap();
@@ -171,11 +172,11 @@ async fn a_short_scenario_is_played_and_told_in_every_form() {
     assert_eq!(whole["shares"], serde_json::json!([1, 2]));
     assert_eq!(whole["acts"]["sign_on"]["all"]["count"], 60);
 
-    // What must hold and does not is a failure that says so.
+    // A missed threshold fails the run and is named in the error.
     let strict = SHORT.replace("start.p99 <= 30s", "start.p50 <= 0ms");
-    let strict = cluster.scenario("strict.toml", &strict);
+    let strict = cluster.write_scenario("strict.toml", &strict);
     let failed = cluster
-        .load(&["--scenario", &strict, "--chats", "30"])
+        .run_load(&["--scenario", &strict, "--chats", "30"])
         .await;
     assert_eq!(failed.status.code(), Some(1), "{}", out(&failed));
     assert!(
@@ -186,29 +187,29 @@ async fn a_short_scenario_is_played_and_told_in_every_form() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_that_serves_somebody_is_left_alone() {
-    let cluster = Cluster::start().await;
-    let world = support::world_file();
-    let applied = meridian(&["apply", "-f", &world, &cluster.endpoints]).await;
+async fn rejects_a_configured_cluster() {
+    let cluster = LoadTestCluster::start().await;
+    let config = support::test_config_path();
+    let applied = meridian(&["apply", "-f", &config, &cluster.endpoints]).await;
     assert_eq!(applied.status.code(), Some(0), "{}", err(&applied));
-    let scenario = cluster.scenario("short.toml", SHORT);
-    let refused = cluster.load(&["--scenario", &scenario]).await;
-    assert_eq!(refused.status.code(), Some(2), "{}", out(&refused));
+    let scenario = cluster.write_scenario("short.toml", SHORT);
+    let rejected = cluster.run_load(&["--scenario", &scenario]).await;
+    assert_eq!(rejected.status.code(), Some(2), "{}", out(&rejected));
     assert!(
-        err(&refused).contains("--on-configured"),
+        err(&rejected).contains("--on-configured"),
         "{}",
-        err(&refused)
+        err(&rejected)
     );
     let agents = meridian(&["agents", "list", "-q", &cluster.endpoints]).await;
     assert!(out(&agents).lines().count() < 60, "{}", out(&agents));
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_told_before_anything_is_asked() {
+async fn validates_arguments_before_connecting() {
     let dead = meridian_stand_in::dead_url().await;
     let load =
         async |args: &[&str]| meridian(&[&["load"], args, &["--endpoint", &dead]].concat()).await;
-    for (args, code, told) in [
+    for (args, code, expected) in [
         (
             &["--scenario", "no-such-file.toml"][..],
             2,
@@ -240,14 +241,14 @@ async fn what_is_wrong_is_told_before_anything_is_asked() {
         (&["--scenario", "quick"], 3, "cannot reach the cluster"),
         (&[], 2, "--scenario"),
     ] {
-        let refused = load(args).await;
+        let rejected = load(args).await;
         assert_eq!(
-            refused.status.code(),
+            rejected.status.code(),
             Some(code),
             "{args:?}: {}",
-            err(&refused)
+            err(&rejected)
         );
-        assert!(err(&refused).contains(told), "{args:?}: {}", err(&refused));
+        assert!(err(&rejected).contains(expected), "{args:?}: {}", err(&rejected));
     }
     let printed = load(&["--scenario", "outage", "--seed", "9", "--print"]).await;
     assert_eq!(printed.status.code(), Some(0), "{}", err(&printed));

@@ -1,5 +1,7 @@
-//! What people see of the commands they use most. A file in `testdata/output` begins with a command as it is typed; what it
-//! prints and how it ends follow. For another command that first line is enough: `REWRITE=1` writes the rest.
+//! Golden tests for the output of common commands.
+//!
+//! Each file in `testdata/output` has a command line, followed by its output and exit status. To
+//! add a test, write the first line and run with `REWRITE=1`.
 
 mod support;
 
@@ -8,8 +10,8 @@ use std::path::Path;
 use meridian_stand_in::{MockNode, fixture_cluster};
 use support::{command, err, golden, out, run};
 
-/// The library that stops a program's clock, by which ages are told.
-fn stopped_clock() -> String {
+/// Returns the path of libfaketime, which freezes the clock so that relative times are stable.
+fn faketime_library() -> String {
     let arch = std::env::consts::ARCH;
     let path = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
     assert!(
@@ -20,18 +22,18 @@ fn stopped_clock() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_print_what_is_kept() {
+async fn output_matches_golden_files() {
     let nodes = fixture_cluster::start_nodes().await;
     let endpoints: Vec<String> = nodes.iter().map(MockNode::url).collect();
-    let clock = stopped_clock();
+    let clock = faketime_library();
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/output");
-    let mut held = 0;
+    let mut checked = 0;
     for file in std::fs::read_dir(folder).unwrap() {
         let path = file.unwrap().path();
-        let kept = std::fs::read_to_string(&path).unwrap();
-        let typed = kept.lines().next().unwrap_or_default();
-        let Some(words) = typed.strip_prefix("meridian ") else {
-            panic!("{}: its first line is no command", path.display());
+        let expected = std::fs::read_to_string(&path).unwrap();
+        let command_line = expected.lines().next().unwrap_or_default();
+        let Some(words) = command_line.strip_prefix("meridian ") else {
+            panic!("{}: its first line is not a command", path.display());
         };
         let mut program = command(&words.split(' ').collect::<Vec<_>>());
         program
@@ -41,11 +43,11 @@ async fn commands_print_what_is_kept() {
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         let output = run(program).await;
         let (out, err, status) = (out(&output), err(&output), output.status);
-        golden::hold(&path, &format!("{typed}\n{out}{err}{status}\n"));
-        held += 1;
+        golden::hold(&path, &format!("{command_line}\n{out}{err}{status}\n"));
+        checked += 1;
     }
     assert!(
-        held >= 10,
-        "{folder} has only {held} files: `git restore {folder}` brings the others back"
+        checked >= 10,
+        "{folder} has only {checked} files: `git restore {folder}` brings the others back"
     );
 }

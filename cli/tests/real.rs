@@ -1,4 +1,4 @@
-//! The real binary against a real node.
+//! Runs the CLI against a real node.
 
 mod support;
 
@@ -9,73 +9,74 @@ use std::time::Duration;
 
 use serde_json::Value;
 use support::real::RealNode;
-use support::{command, err, meridian, out, world_file};
+use support::{command, err, meridian, out, test_config_path};
 
-fn json(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_is_applied_shown_and_refused_and_a_chat_is_explained() {
+async fn applies_config_and_explains_a_chat() {
     let node = RealNode::start();
     let url = node.url();
-    let ask = async |args: &[&str]| {
+    let cli = async |args: &[&str]| {
         let common = ["--endpoint", &url, "--timeout", "30s"];
         meridian(&[args, &common].concat()).await
     };
     // The node may still be starting; this waits for it.
     let member = format!("1=eu-west@{}", node.peer);
-    let formed = ask(&["cluster", "init", "--member", &member]).await;
+    let formed = cli(&["cluster", "init", "--member", &member]).await;
     assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
 
-    let leader = json(&out(&ask(&["cluster", "leader", "-o", "json"]).await));
+    let leader = parse_json(&out(&cli(&["cluster", "leader", "-o", "json"]).await));
     let who = (&leader["leader_id"], &leader["region_id"]);
     assert_eq!(who, (&1.into(), &"eu-west".into()), "{leader}");
     assert_eq!(leader["follows_sun"], true, "{leader}");
-    let refused = ask(&["cluster", "leader", "--pin", "mars"]).await;
-    let told = err(&refused);
-    assert!(told.contains("region_id: no node"), "{told}");
+    let rejected = cli(&["cluster", "leader", "--pin", "mars"]).await;
+    let printed = err(&rejected);
+    assert!(printed.contains("region_id: no node"), "{printed}");
     assert!(
-        told.contains("name a region with a voter: eu-west"),
-        "{told}"
+        printed.contains("name a region with a voter: eu-west"),
+        "{printed}"
     );
 
-    let file = world_file();
-    let first = ask(&["apply", "-f", &file, "-o", "json"]).await;
+    let file = test_config_path();
+    let first = cli(&["apply", "-f", &file, "-o", "json"]).await;
     assert_eq!(first.status.code(), Some(0), "{}", err(&first));
-    let changes = json(&out(&first));
+    let changes = parse_json(&out(&first));
     assert_eq!(
         (&changes["added"], &changes["removed"]),
         (&9.into(), &0.into()),
         "{changes}"
     );
     assert!(changes["log_index"].as_u64() > Some(0), "{changes}");
-    let again = ask(&["apply", "-f", &file]).await;
+    let again = cli(&["apply", "-f", &file]).await;
     assert_eq!(out(&again), "nothing to change\n", "{}", err(&again));
 
-    // What the node shows, it takes for the same.
+    // Applying the shown configuration changes nothing.
     let dir = tempfile::tempdir().unwrap();
     let shown = dir.path().join("shown.yaml");
-    std::fs::write(&shown, out(&ask(&["config", "show"]).await)).unwrap();
+    std::fs::write(&shown, out(&cli(&["config", "show"]).await)).unwrap();
     let shown = shown.display().to_string();
-    let same = ask(&["apply", "-f", &shown, "--prune", "--yes"]).await;
+    let same = cli(&["apply", "-f", &shown, "--prune", "--yes"]).await;
     assert_eq!(out(&same), "nothing to change\n", "{}", err(&same));
 
-    // The command line knows no languages; the node does, and the answer names line and column of the file.
+    // Only the node knows which languages exist. Its error is mapped to a line and column of the
+    // file.
     let bad = dir.path().join("bad.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
     let text = text.replace("language: pt-PT", "language: qq");
     let line = 1 + text.lines().position(|l| l.contains("qq")).unwrap();
     std::fs::write(&bad, text).unwrap();
     let bad = bad.display().to_string();
-    let refused = ask(&["apply", "-f", &bad]).await;
-    assert_eq!(refused.status.code(), Some(4), "{}", out(&refused));
+    let rejected = cli(&["apply", "-f", &bad]).await;
+    assert_eq!(rejected.status.code(), Some(4), "{}", out(&rejected));
     let named = format!("  {bad}:{line}:");
-    let told = err(&refused);
-    assert!(told.contains(&named), "{told}");
-    assert!(told.contains("agents[0].languages[0]"), "{told}");
+    let printed = err(&rejected);
+    assert!(printed.contains(&named), "{printed}");
+    assert!(printed.contains("agents[0].languages[0]"), "{printed}");
     assert_eq!(
-        out(&ask(&["apply", "-f", &file]).await),
+        out(&cli(&["apply", "-f", &file]).await),
         "nothing to change\n"
     );
 
@@ -88,48 +89,48 @@ async fn a_file_is_applied_shown_and_refused_and_a_chat_is_explained() {
         "pt-BR",
         "-q",
     ];
-    let started = ask(&ask_for).await;
+    let started = cli(&ask_for).await;
     let id = out(&started).trim().to_owned();
-    let explained = ask(&["chats", "explain", &id, "--fresh", "-o", "json"]).await;
+    let explained = cli(&["chats", "explain", &id, "--fresh", "-o", "json"]).await;
     assert_eq!(explained.status.code(), Some(0), "{}", err(&explained));
-    let story = json(&out(&explained));
-    let arrived = &story["events"][0];
-    assert_eq!(arrived["what"], "arrived", "{story}");
-    assert!(arrived["log_index"].as_u64() > Some(0), "{story}");
-    let weighed = story["candidates"].as_array().unwrap();
-    let bruno = weighed.iter().find(|c| c["agent_id"] == "bruno");
-    assert_eq!(bruno.unwrap()["rule"], "presence", "{story}");
-    let page = ask(&["chats", "explain", &id, "--fresh"]).await;
+    let timeline = parse_json(&out(&explained));
+    let arrived = &timeline["events"][0];
+    assert_eq!(arrived["what"], "arrived", "{timeline}");
+    assert!(arrived["log_index"].as_u64() > Some(0), "{timeline}");
+    let candidates = timeline["candidates"].as_array().unwrap();
+    let bruno = candidates.iter().find(|c| c["agent_id"] == "bruno");
+    assert_eq!(bruno.unwrap()["rule"], "presence", "{timeline}");
+    let page = cli(&["chats", "explain", &id, "--fresh"]).await;
     assert!(out(&page).contains("What happened"), "{}", out(&page));
 
-    // Each version is told, can be shown, and can be gone back to.
+    // Each version is listed, can be shown and can be restored.
     let changed = dir.path().join("changed.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&changed, text.replace("name: \"12\"", "name: Bruno")).unwrap();
     let changed = changed.display().to_string();
     let by_ann = ["apply", "-f", &changed, "--actor", "ann"];
-    let applied = ask(&by_ann).await;
+    let applied = cli(&by_ann).await;
     assert!(out(&applied).contains("1 changed"), "{}", out(&applied));
-    let history = ask(&["config", "history", "-o", "json"]).await;
+    let history = cli(&["config", "history", "-o", "json"]).await;
     assert_eq!(history.status.code(), Some(0), "{}", err(&history));
-    let history = json(&out(&history));
+    let history = parse_json(&out(&history));
     assert_eq!(history[0]["version"], 2, "{history}");
     assert_eq!(history[0]["actor"], "operator:ann", "{history}");
     assert_eq!(history[0]["changes"][0]["id"], "bruno", "{history}");
     assert_eq!(history[1]["changed"], 9, "{history}");
-    let former = out(&ask(&["config", "show", "--version", "1"]).await);
+    let former = out(&cli(&["config", "show", "--version", "1"]).await);
     assert_eq!(former, std::fs::read_to_string(&shown).unwrap());
     assert_eq!(
-        out(&ask(&["config", "show", "--version", "0"]).await).trim(),
+        out(&cli(&["config", "show", "--version", "0"]).await).trim(),
         "{}"
     );
-    let never = ask(&["config", "show", "--version", "3"]).await;
+    let never = cli(&["config", "show", "--version", "3"]).await;
     assert!(err(&never).contains("version"), "{}", err(&never));
-    let back = ask(&["apply", "-f", &shown, "--prune", "--yes"]).await;
+    let back = cli(&["apply", "-f", &shown, "--prune", "--yes"]).await;
     assert!(out(&back).contains("name: Bruno -> 12"), "{}", out(&back));
-    // What was decided tells by which version.
-    let story = json(&out(&ask(&["chats", "explain", &id, "-o", "json"]).await));
-    assert_eq!(story["events"][0]["version"], 1, "{story}");
+    // Each event records its configuration version.
+    let timeline = parse_json(&out(&cli(&["chats", "explain", &id, "-o", "json"]).await));
+    assert_eq!(timeline["events"][0]["version"], 1, "{timeline}");
 
     // A field that a file leaves out stays, also when several files change one object at once.
     let write = |name: &str, text: &str| {
@@ -138,7 +139,7 @@ async fn a_file_is_applied_shown_and_refused_and_a_chat_is_explained() {
         path.display().to_string()
     };
     let renamed = write("renamed.yaml", "workspace: {name: Renamed}\n");
-    let renamed = out(&ask(&["apply", "-f", &renamed]).await);
+    let renamed = out(&cli(&["apply", "-f", &renamed]).await);
     let only = "~ workspace\n    name: Example Airlines -> Renamed\n0 added, 1 changed, 0 removed";
     assert!(renamed.starts_with(only), "{renamed}");
     let fields = [
@@ -149,29 +150,29 @@ async fn a_file_is_applied_shown_and_refused_and_a_chat_is_explained() {
     ];
     let files = fields.map(|field| write(field, &format!("queues: [{{id: support, {field}}}]\n")));
     let [a, b, c, d] = files.each_ref().map(|file| ["apply", "-f", file]);
-    let all = tokio::join!(ask(&a), ask(&b), ask(&c), ask(&d));
+    let all = tokio::join!(cli(&a), cli(&b), cli(&c), cli(&d));
     for applied in [all.0, all.1, all.2, all.3] {
         assert_eq!(applied.status.code(), Some(0), "{}", err(&applied));
     }
-    let support = out(&ask(&["config", "show", "queue", "support"]).await);
+    let support = out(&cli(&["config", "show", "queue", "support"]).await);
     for field in fields {
         assert!(support.contains(field), "{field} is lost: {support}");
     }
 
-    // What is likely not meant so is found, with its cure; one voter alone is worse than a notice.
+    // The doctor reports likely mistakes with a fix. A single voter is a warning, not a notice.
     let lonely = dir.path().join("lonely.yaml");
     std::fs::write(&lonely, "queues: [{id: lonely}]\n").unwrap();
     let lonely = lonely.display().to_string();
-    let applied = ask(&["apply", "-f", &lonely]).await;
+    let applied = cli(&["apply", "-f", &lonely]).await;
     assert_eq!(applied.status.code(), Some(0), "{}", err(&applied));
-    let found = ask(&["doctor", "-o", "json"]).await;
+    let found = cli(&["doctor", "-o", "json"]).await;
     assert_eq!(found.status.code(), Some(1), "{}", out(&found));
-    let found = json(&out(&found));
+    let found = parse_json(&out(&found));
     let about = |about: &str| {
         let mut found = found.as_array().into_iter().flatten();
         found.find(|f| f["about"] == about).cloned()
     };
-    let queue = about("queue lonely").expect("nobody serves it");
+    let queue = about("queue lonely").expect("a finding for the queue without agents");
     assert_eq!(queue["severity"], "warning", "{queue}");
     assert!(queue["cure"].as_str().is_some_and(|c| c.contains("queues")));
     let voter = about("membership").expect("one voter alone");
@@ -181,9 +182,9 @@ async fn a_file_is_applied_shown_and_refused_and_a_chat_is_explained() {
         "{found}"
     );
 
-    // A backup arrives whole under a name that tells what it is of, and of then as well as of now.
-    let kept = dir.path().join("backups").display().to_string();
-    let now = json(&out(&ask(&["backup", "create", &kept, "-o", "json"]).await));
+    // Complete backups can be taken of the current state and of an earlier index.
+    let backup_dir = dir.path().join("backups").display().to_string();
+    let now = parse_json(&out(&cli(&["backup", "create", &backup_dir, "-o", "json"]).await));
     let file = now["file"].as_str().unwrap();
     assert_eq!(
         std::fs::metadata(file).unwrap().len(),
@@ -194,55 +195,55 @@ async fn a_file_is_applied_shown_and_refused_and_a_chat_is_explained() {
     let then = [
         "backup",
         "create",
-        &kept,
+        &backup_dir,
         "--at-index",
         &index,
         "-o",
         "json",
     ];
-    let then = json(&out(&ask(&then).await));
+    let then = parse_json(&out(&cli(&then).await));
     assert_eq!(then["log_index"], arrived["log_index"], "{then}");
     assert_ne!(then["state_hash"], now["state_hash"]);
-    let long_ago = ["backup", "create", &kept, "--at", "2001-01-01T00:00Z"];
-    let refused = ask(&long_ago).await;
-    assert_ne!(refused.status.code(), Some(0), "{}", out(&refused));
+    let long_ago = ["backup", "create", &backup_dir, "--at", "2001-01-01T00:00Z"];
+    let rejected = cli(&long_ago).await;
+    assert_ne!(rejected.status.code(), Some(0), "{}", out(&rejected));
     assert_eq!(
-        std::fs::read_dir(&kept).unwrap().count(),
+        std::fs::read_dir(&backup_dir).unwrap().count(),
         2,
-        "nothing is left of it"
+        "the failed backup left a file"
     );
 
-    let status = ask(&["cluster", "status", "-o", "json"]).await;
+    let status = cli(&["cluster", "status", "-o", "json"]).await;
     assert_eq!(status.status.code(), Some(0), "{}", out(&status));
-    assert_eq!(json(&out(&status))["leader_id"], 1);
-    let ready = ask(&["cluster", "ready"]).await;
+    assert_eq!(parse_json(&out(&status))["leader_id"], 1);
+    let ready = cli(&["cluster", "ready"]).await;
     assert_eq!(ready.status.code(), Some(0), "{}", err(&ready));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_chat_that_comes_back_to_its_agent_can_be_accepted() {
+async fn agent_can_accept_a_requeued_chat() {
     let node = RealNode::start();
     let url = node.url();
     let common = ["--endpoint", &url, "--timeout", "30s"];
-    let ask = async |args: &[&str]| {
+    let cli = async |args: &[&str]| {
         let done = meridian(&[args, &common].concat()).await;
         assert_eq!(done.status.code(), Some(0), "{args:?}: {}", err(&done));
         out(&done).trim().to_owned()
     };
     let member = format!("1=eu-west@{}", node.peer);
-    ask(&["cluster", "init", "--member", &member]).await;
-    ask(&["apply", "-f", &world_file()]).await;
+    cli(&["cluster", "init", "--member", &member]).await;
+    cli(&["apply", "-f", &test_config_path()]).await;
     let mut agent = command(&[&["agent", "work", "--agent", "bruno"], &common[..]].concat());
     let mut agent = agent.stdin(Stdio::piped()).spawn().unwrap();
-    let (mut keys, told) = (agent.stdin.take().unwrap(), agent.stdout.take().unwrap());
-    let (tell, mut lines) = tokio::sync::mpsc::unbounded_channel();
+    let (mut keys, stdout) = (agent.stdin.take().unwrap(), agent.stdout.take().unwrap());
+    let (sender, mut lines) = tokio::sync::mpsc::unbounded_channel();
     std::thread::spawn(move || {
-        let lines = std::io::BufReader::new(told).lines();
+        let lines = std::io::BufReader::new(stdout).lines();
         lines
             .map_while(Result::ok)
-            .try_for_each(|line| tell.send(line))
+            .try_for_each(|line| sender.send(line))
     });
-    let mut says = async |words: &str| {
+    let mut wait_for_line = async |words: &str| {
         let line = async {
             loop {
                 let line = lines.recv().await.expect("the session goes on");
@@ -256,21 +257,21 @@ async fn a_chat_that_comes_back_to_its_agent_can_be_accepted() {
     };
 
     let start = ["chats", "start", "--queue", "support", "-q", "--language"];
-    let chat = ask(&[&start[..], &["pt-BR"]].concat()).await;
+    let chat = cli(&[&start[..], &["pt-BR"]].concat()).await;
     for _ in 0..2 {
-        says(&format!("offer of {chat}")).await;
+        wait_for_line(&format!("offer of {chat}")).await;
         keys.write_all(b"accept\n").unwrap();
-        says(&format!("chat {chat} is active")).await;
-        // A supervisor sends it to the line again, where this agent is the only one.
-        ask(&["chats", "move", &chat, "--queue", "support"]).await;
+        wait_for_line(&format!("chat {chat} is active")).await;
+        // A supervisor moves the chat back to the queue, where this agent is the only one.
+        cli(&["chats", "move", &chat, "--queue", "support"]).await;
     }
     keys.write_all(b"off\n").unwrap();
-    says("signed off").await;
+    wait_for_line("signed off").await;
     agent.wait().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_examples_that_ship_are_taken_as_they_are() {
+async fn shipped_examples_apply() {
     let node = RealNode::start();
     let url = node.url();
     let member = format!("1=eu-west@{}", node.peer);
@@ -287,8 +288,8 @@ async fn the_examples_that_ship_are_taken_as_they_are() {
     }
 }
 
-/// Everything in a support bundle, by the names of its files.
-fn unpacked(file: &std::path::Path) -> BTreeMap<String, String> {
+/// Returns the contents of a support bundle, by file name.
+fn unpack_bundle(file: &std::path::Path) -> BTreeMap<String, String> {
     let file = std::fs::File::open(file).unwrap();
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(file));
     let entries = archive.entries().unwrap().map(|entry| {
@@ -302,29 +303,29 @@ fn unpacked(file: &std::path::Path) -> BTreeMap<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_support_bundle_tells_how_things_are_and_of_nobody() {
+async fn support_bundle_has_no_personal_data() {
     let node = RealNode::start();
     let url = node.url();
     let dir = tempfile::tempdir().unwrap();
-    let ask = async |args: &[&str]| {
+    let cli = async |args: &[&str]| {
         let common = ["--endpoint", &url, "--timeout", "30s"];
         let output = meridian(&[args, &common].concat()).await;
         assert_eq!(output.status.code(), Some(0), "{args:?}: {}", err(&output));
         output
     };
     let member = format!("1=eu-west@{}", node.peer);
-    ask(&["cluster", "init", "--member", &member]).await;
-    ask(&["wait", "cluster", "--for", "healthy"]).await;
-    ask(&["keys", "create", "early", "--role", "visitor"]).await;
+    cli(&["cluster", "init", "--member", &member]).await;
+    cli(&["wait", "cluster", "--for", "healthy"]).await;
+    cli(&["keys", "create", "early", "--role", "visitor"]).await;
 
-    // People, their words and their addresses, wherever they may be kept.
+    // Put names, messages and addresses everywhere that they can be stored.
     let world = dir.path().join("world.yaml");
-    let text = std::fs::read_to_string(world_file()).unwrap();
+    let text = std::fs::read_to_string(test_config_path()).unwrap();
     let text = text.replace("id: ana", "id: zelda.quux");
     let text = text.replace("Ana Sousa", "Zelda Quuxfeather");
     std::fs::write(&world, text).unwrap();
     let world = world.display().to_string();
-    ask(&["apply", "-f", &world, "--actor", "wilhelmina"]).await;
+    cli(&["apply", "-f", &world, "--actor", "wilhelmina"]).await;
     let start = [
         "chats",
         "start",
@@ -339,29 +340,29 @@ async fn a_support_bundle_tells_how_things_are_and_of_nobody() {
         "--topic",
         "my word is hunter2",
     ];
-    let id = out(&ask(&[&start[..], &visitor, &["-q"]].concat()).await);
+    let id = out(&cli(&[&start[..], &visitor, &["-q"]].concat()).await);
     let id = id.trim();
-    ask(&["wait", "queue", "sales", "--for", "empty"]).await;
+    cli(&["wait", "queue", "sales", "--for", "empty"]).await;
     let contact = [
         "--contact",
         "jane@corp.example",
         "--text",
         "call me sesquipedalian",
     ];
-    ask(&[&["chats", "message", id], &contact[..]].concat()).await;
+    cli(&[&["chats", "message", id], &contact[..]].concat()).await;
     let away = ["closures", "close", "--queue", "sales", "--why"];
-    ask(&[&away[..], &["Zelda is ill, 203.0.113.9"]].concat()).await;
+    cli(&[&away[..], &["Zelda is ill, 203.0.113.9"]].concat()).await;
     let key = ["keys", "create", "quux-laptop", "--role", "visitor"];
-    let key = out(&ask(&[&key[..], &["--for", "xaver"]].concat()).await);
-    ask(&["config", "delete", "agent", "zelda.quux", "--yes"]).await;
+    let key = out(&cli(&[&key[..], &["--for", "xaver"]].concat()).await);
+    cli(&["config", "delete", "agent", "zelda.quux", "--yes"]).await;
 
     let file = dir.path().join("bundle.tar.gz");
     let named = file.display().to_string();
     let token = ["--token", key.trim()];
-    let refused = [&["support-bundle", &named, "--endpoint", &url], &token[..]].concat();
-    let written = meridian(&refused).await;
+    let rejected = [&["support-bundle", &named, "--endpoint", &url], &token[..]].concat();
+    let written = meridian(&rejected).await;
     assert_eq!(written.status.code(), Some(0), "{}", err(&written));
-    let parts = unpacked(&file);
+    let parts = unpack_bundle(&file);
     let whole: String = parts.values().map(String::as_str).collect();
     let lower = whole.to_lowercase();
     for gone in [
@@ -381,32 +382,32 @@ async fn a_support_bundle_tells_how_things_are_and_of_nobody() {
     ] {
         assert!(!lower.contains(gone), "{gone} is in {whole}");
     }
-    // What helps is there: which node, what was done, and the same person under one name.
-    let status = json(&parts["status.json"]);
+    // The bundle keeps nodes and actions, and uses one pseudonym per person.
+    let status = parse_json(&parts["status.json"]);
     assert_eq!(status["nodes"][0]["endpoint"], url, "{status}");
-    let audit = json(&parts["audit.json"]);
-    let told = audit.as_array().unwrap().iter().map(|r| &r["what"]);
-    let told: Vec<_> = told.filter_map(Value::as_str).collect();
-    let removed = told
+    let audit = parse_json(&parts["audit.json"]);
+    let printed = audit.as_array().unwrap().iter().map(|r| &r["what"]);
+    let printed: Vec<_> = printed.filter_map(Value::as_str).collect();
+    let removed = printed
         .iter()
         .find_map(|what| what.split_once("removed agent "));
     let (_, person) = removed.expect("what was removed");
     let person = person.trim_matches('\'');
-    assert!(person.starts_with("person-"), "{told:?}");
+    assert!(person.starts_with("person-"), "{printed:?}");
     assert!(parts["configuration-history.json"].contains(person));
     assert!(parts["configuration.json"].contains("lisbon-day"));
     assert!(parts["doctor.json"].contains("only one voter"));
-    // Nothing that is there is written over.
+    // An existing file is not overwritten.
     let again = meridian(&["support-bundle", &named, "--endpoint", &url]).await;
     assert_eq!(again.status.code(), Some(1), "{}", err(&again));
 
-    // What could not be had says why, for each endpoint.
+    // A part that could not be fetched records each endpoint's error.
     let dead = meridian_stand_in::dead_url().await;
     let file = dir.path().join("dead.tar.gz");
     let named = file.display().to_string();
     let written = meridian(&["support-bundle", &named, "--endpoint", &dead]).await;
     assert_eq!(written.status.code(), Some(0), "{}", err(&written));
-    let status = json(&unpacked(&file)["status.json"]);
+    let status = parse_json(&unpack_bundle(&file)["status.json"]);
     let tried = &status["error"]["tried"][0];
     assert_eq!(tried["endpoint"], dead, "{status}");
     assert!(
@@ -416,20 +417,20 @@ async fn a_support_bundle_tells_how_things_are_and_of_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forming_a_cluster_waits_no_longer_than_it_may() {
+async fn cluster_init_respects_the_timeout() {
     let dead = meridian_stand_in::dead_url().await;
     let init = ["cluster", "init", "--member", "1=eu@127.0.0.1:7101"];
     let began = std::time::Instant::now();
     let args = [&init[..], &["--endpoint", &dead, "--timeout", "700ms"]].concat();
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(3), "{}", err(&output));
-    // It tried for most of that time, and not at once only.
+    // The command retried instead of failing immediately.
     assert!(began.elapsed() >= std::time::Duration::from_millis(300));
 }
 
 /// Forming a cluster changes nothing until a majority answers, so wrong members can be corrected.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_led_once_it_is_formed() {
+async fn cluster_has_a_leader_after_init() {
     let dir = tempfile::tempdir().unwrap();
     let first = RealNode::start();
     let other = meridian_cluster::free_ports(2).unwrap();
@@ -446,28 +447,28 @@ async fn a_cluster_is_led_once_it_is_formed() {
         ];
         meridian(&args.concat()).await
     };
-    // The second founder does not run, or is said to be where it is not.
+    // The second member is not running, or its address is wrong.
     let wrong = ["cluster", "init", "--timeout", "1s", "--endpoint", &url];
     let wrong = [&wrong[..], &[&members[0], "--member=2=us@localhost:9"]].concat();
     for refused in [init("2s", &url).await, meridian(&wrong).await] {
         assert_eq!(refused.status.code(), Some(3), "{}", err(&refused));
-        let told = err(&refused);
-        assert!(told.contains("nothing was changed"), "{told}");
-        assert!(told.contains("node 2 at "), "{told}");
-        assert!(told.contains("refused"), "{told}");
+        let printed = err(&refused);
+        assert!(printed.contains("nothing was changed"), "{printed}");
+        assert!(printed.contains("node 2 at "), "{printed}");
+        assert!(printed.contains("refused"), "{printed}");
     }
 
     let _second = RealNode::start_at(2, "us", dir.path(), (other[0], other[1]));
-    // Either founder tells, and is ready for whatever comes next.
+    // Both members report success and are ready for the next command.
     for url in [&url, &late] {
         let formed = init("30s", url).await;
-        let told = err(&formed);
+        let printed = err(&formed);
         assert!(
-            told.contains("the cluster is formed; node 1 leads"),
-            "{told}"
+            printed.contains("the cluster is formed; node 1 leads"),
+            "{printed}"
         );
         let leader = ["cluster", "leader", "-o", "json", "--endpoint", url];
-        let leader = json(&out(&meridian(&leader).await));
+        let leader = parse_json(&out(&meridian(&leader).await));
         assert_eq!(leader["leader_id"], 1, "{leader}");
         assert_eq!(leader["members"].as_array().map(Vec::len), Some(2));
     }
@@ -479,7 +480,7 @@ async fn a_cluster_is_led_once_it_is_formed() {
         "--endpoint",
         &url,
     ];
-    let refused = meridian(&another).await;
-    assert_eq!(refused.status.code(), Some(4), "{}", err(&refused));
-    assert!(err(&refused).contains("add-learner"), "{}", err(&refused));
+    let rejected = meridian(&another).await;
+    assert_eq!(rejected.status.code(), Some(4), "{}", err(&rejected));
+    assert!(err(&rejected).contains("add-learner"), "{}", err(&rejected));
 }

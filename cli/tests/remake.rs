@@ -1,4 +1,4 @@
-//! New clusters made of what real nodes left, and of their backups.
+//! Tests recovering a cluster from a data directory and restoring one from a backup.
 
 mod support;
 
@@ -8,25 +8,26 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 use support::real::{RealNode, node_binary};
-use support::{command, err, meridian, out, world_file};
+use support::{command, err, meridian, out, test_config_path};
 
-fn json(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
-async fn ask(node: &RealNode, args: &[&str]) -> Output {
+async fn run_cli(node: &RealNode, args: &[&str]) -> Output {
     let url = node.url();
     let done = meridian(&[args, &["--endpoint", &url, "--timeout", "30s"]].concat()).await;
     assert_eq!(done.status.code(), Some(0), "{}", err(&done));
     done
 }
 
-/// A node that took a chat in, was backed up, and is gone; gives the chat and the backup.
-async fn lose_a_cluster(dir: &Path, old: &Path) -> (String, String) {
+/// Starts a node, creates a chat and a backup, and kills the node. Returns the chat id and backup
+/// path.
+async fn back_up_and_kill(dir: &Path, old: &Path) -> (String, String) {
     let node = RealNode::start_on(1, "eu-west", old);
     let member = format!("1=eu-west@{}", node.peer);
-    ask(&node, &["cluster", "init", "--member", &member]).await;
-    ask(&node, &["apply", "-f", &world_file()]).await;
+    run_cli(&node, &["cluster", "init", "--member", &member]).await;
+    run_cli(&node, &["apply", "-f", &test_config_path()]).await;
     let start = [
         "chats",
         "start",
@@ -36,30 +37,30 @@ async fn lose_a_cluster(dir: &Path, old: &Path) -> (String, String) {
         "en",
         "-q",
     ];
-    let chat = out(&ask(&node, &start).await).trim().to_owned();
-    let kept = dir.join("backups").display().to_string();
-    let backup = ask(&node, &["backup", "create", &kept, "-o", "json"]).await;
-    let backup = json(&out(&backup))["file"].as_str().unwrap().to_owned();
+    let chat = out(&run_cli(&node, &start).await).trim().to_owned();
+    let backup_dir = dir.join("backups").display().to_string();
+    let backup = run_cli(&node, &["backup", "create", &backup_dir, "-o", "json"]).await;
+    let backup = parse_json(&out(&backup))["file"].as_str().unwrap().to_owned();
     (chat, backup)
 }
 
-/// Whether a node on this directory has the chat, and how its cluster was made.
-async fn founding(id: u64, data: &Path, chat: &str) -> Value {
+/// Starts a node on `data`, asserts that it has the chat, and returns the cluster status.
+async fn recovered_status(id: u64, data: &Path, chat: &str) -> Value {
     let node = RealNode::start_on(id, "eu-west", data);
-    // It is formed already; this waits until it is led.
+    // The cluster already exists; this waits for a leader.
     let member = format!("{id}=eu-west@127.0.0.1:7101");
-    ask(&node, &["cluster", "init", "--member", &member]).await;
-    let status = ask(&node, &["cluster", "status", "-o", "json"]).await;
-    let story = ask(&node, &["chats", "explain", chat, "--fresh", "-o", "json"]).await;
-    assert_eq!(json(&out(&story))["events"][0]["what"], "arrived");
-    json(&out(&status))
+    run_cli(&node, &["cluster", "init", "--member", &member]).await;
+    let status = run_cli(&node, &["cluster", "status", "-o", "json"]).await;
+    let timeline = run_cli(&node, &["chats", "explain", chat, "--fresh", "-o", "json"]).await;
+    assert_eq!(parse_json(&out(&timeline))["events"][0]["what"], "arrived");
+    parse_json(&out(&status))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_given_up_only_by_who_says_so_and_goes_on_with_its_chats() {
+async fn recovery_needs_confirmation_and_keeps_chats() {
     let dir = tempfile::tempdir().unwrap();
     let [old, new, second] = ["old", "new", "second"].map(|name| dir.path().join(name));
-    let (chat, backup) = lose_a_cluster(dir.path(), &old).await;
+    let (chat, backup) = back_up_and_kill(dir.path(), &old).await;
     let (from, to) = (old.display().to_string(), new.display().to_string());
     let recover = [
         ["cluster", "recover"],
@@ -70,51 +71,51 @@ async fn a_cluster_is_given_up_only_by_who_says_so_and_goes_on_with_its_chats() 
         ["--peer-address", "127.0.0.1:7101"],
     ];
     let recover = recover.as_flattened();
-    let refuses = async |more: &[&str], code: i32, why: &str| {
-        let refused = meridian(&[recover, more].concat()).await;
-        assert_eq!(refused.status.code(), Some(code), "{}", err(&refused));
-        let told = err(&refused);
-        assert!(told.starts_with("error: ") && told.contains(why), "{told}");
+    let assert_rejected = async |more: &[&str], code: i32, why: &str| {
+        let rejected = meridian(&[recover, more].concat()).await;
+        assert_eq!(rejected.status.code(), Some(code), "{}", err(&rejected));
+        let printed = err(&rejected);
+        assert!(printed.starts_with("error: ") && printed.contains(why), "{printed}");
         assert!(!new.exists(), "nothing is made");
     };
 
-    // The loss is accepted in so many words, with or without anybody to ask.
-    refuses(&[], 1, "--accept-loss is missing").await;
-    refuses(&["--yes"], 1, "start those nodes instead").await;
-    refuses(
+    // Data loss must be accepted explicitly, with or without a terminal.
+    assert_rejected(&[], 1, "--accept-loss is missing").await;
+    assert_rejected(&["--yes"], 1, "start those nodes instead").await;
+    assert_rejected(
         &["--accept-loss"],
         2,
         "Cannot prompt without a terminal; give --yes",
     )
     .await;
     let nowhere = ["--accept-loss", "--yes", "--node-binary", "/nowhere"];
-    refuses(&nowhere, 2, "--node-binary: /nowhere does not exist").await;
-    // What the node's program refuses is told as it says, with its code.
+    assert_rejected(&nowhere, 2, "--node-binary: /nowhere does not exist").await;
+    // The node binary's error and exit code are passed through.
     let actor = ["--accept-loss", "--yes", "--actor", ""];
-    refuses(&actor, 1, "--actor: must be 1 to 119 bytes").await;
+    assert_rejected(&actor, 1, "--actor: must be 1 to 119 bytes").await;
 
     // On a terminal the old cluster must be named.
-    let asked = typed(&[recover, &["--accept-loss"]].concat(), "meridian-2\n").await;
-    let told = out(&asked);
-    assert_eq!(asked.status.code(), Some(1), "{told}");
+    let prompted = run_on_terminal(&[recover, &["--accept-loss"]].concat(), "meridian-2\n").await;
+    let printed = out(&prompted);
+    assert_eq!(prompted.status.code(), Some(1), "{printed}");
     assert!(
-        told.contains("cluster 'meridian' up to log index"),
-        "{told}"
+        printed.contains("cluster 'meridian' up to log index"),
+        "{printed}"
     );
-    assert!(told.contains("start them instead"), "{told}");
+    assert!(printed.contains("start them instead"), "{printed}");
     assert!(
-        told.contains("nothing was changed") && !new.exists(),
-        "{told}"
+        printed.contains("nothing was changed") && !new.exists(),
+        "{printed}"
     );
-    let named = typed(&[recover, &["--accept-loss"]].concat(), "meridian\n").await;
-    let told = out(&named);
-    assert_eq!(named.status.code(), Some(0), "{told}");
+    let named = run_on_terminal(&[recover, &["--accept-loss"]].concat(), "meridian\n").await;
+    let printed = out(&named);
+    assert_eq!(named.status.code(), Some(0), "{printed}");
     assert!(
-        told.contains("holds node 7 of the new cluster 'meridian'"),
-        "{told}"
+        printed.contains("holds node 7 of the new cluster 'meridian'"),
+        "{printed}"
     );
 
-    let made = &founding(7, &new, &chat).await["foundings"][0];
+    let made = &recovered_status(7, &new, &chat).await["foundings"][0];
     assert_eq!(made["actor"], "operator:tester", "{made}");
     assert_eq!(
         (&made["from"], &made["loss_accepted"]),
@@ -138,23 +139,23 @@ async fn a_cluster_is_given_up_only_by_who_says_so_and_goes_on_with_its_chats() 
     ];
     let restored = meridian(restore.as_flattened()).await;
     assert_eq!(restored.status.code(), Some(0), "{}", err(&restored));
-    let told = json(&out(&restored));
+    let printed = parse_json(&out(&restored));
     assert_eq!(
-        (&told["node_id"], &told["data"]),
+        (&printed["node_id"], &printed["data"]),
         (&8.into(), &to.into()),
-        "{told}"
+        "{printed}"
     );
     assert!(
-        told["told"]
+        printed["told"]
             .as_str()
             .unwrap()
             .contains("new cluster 'second'"),
-        "{told}"
+        "{printed}"
     );
 }
 
-/// Runs the command on a terminal, where `answer` is typed once it asks; all that it says is in its output.
-async fn typed(args: &[&str], answer: &str) -> Output {
+/// Runs the command on a terminal and types `answer` at the prompt. All its output goes to stdout.
+async fn run_on_terminal(args: &[&str], answer: &str) -> Output {
     let plain = command(args);
     let words = std::iter::once(plain.get_program()).chain(plain.get_args());
     let words: Vec<&str> = words.map(|word| word.to_str().unwrap()).collect();
@@ -178,27 +179,27 @@ async fn typed(args: &[&str], answer: &str) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_node_left_is_told_as_a_backup_is() {
+async fn verifies_backups_and_data_directories() {
     let dir = tempfile::tempdir().unwrap();
     let old = dir.path().join("old");
-    let (_, backup) = lose_a_cluster(dir.path(), &old).await;
+    let (_, backup) = back_up_and_kill(dir.path(), &old).await;
     let temporary = tempfile::tempdir().unwrap();
     for what in [backup, old.display().to_string()] {
         let mut verify = Command::new(node_binary());
-        let told = support::run({
+        let printed = support::run({
             verify.env("TMPDIR", temporary.path());
             verify.args(["verify", &what]).stdout(Stdio::piped());
             verify
         });
-        let told = told.await;
+        let printed = printed.await;
         let whole = format!("{what} is intact: cluster 'meridian' up to log index ");
         assert!(
-            out(&told).starts_with(&whole),
+            out(&printed).starts_with(&whole),
             "{}{}",
-            out(&told),
-            err(&told)
+            out(&printed),
+            err(&printed)
         );
-        assert!(out(&told).contains("written by node 1"), "{}", out(&told));
+        assert!(out(&printed).contains("written by node 1"), "{}", out(&printed));
         let mut copies = temporary.path().read_dir().unwrap();
         assert!(copies.next().is_none(), "a copy of {what} is left");
     }

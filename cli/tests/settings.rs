@@ -1,4 +1,4 @@
-//! The real binary against stand-ins for nodes: contexts, forms of output, and what a shell is told.
+//! Tests contexts, output formats and shell completion against mock nodes.
 
 mod support;
 
@@ -9,11 +9,11 @@ use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
 use support::{command, err, meridian, out, run};
 
-fn json(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
-async fn node() -> MockNode {
+async fn start_mock() -> MockNode {
     let agent = |id: &str, presence: Presence| AgentState {
         agent_id: id.to_owned(),
         name: id.to_uppercase(),
@@ -35,49 +35,49 @@ async fn node() -> MockNode {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_context_is_kept_used_outranked_and_forgotten() {
-    let (one, two) = (node().await, node().await);
+async fn adds_uses_overrides_and_removes_a_context() {
+    let (one, two) = (start_mock().await, start_mock().await);
     two.script().agents.remove(1);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("config.toml");
-    let ask = async |args: &[&str]| {
+    let cli = async |args: &[&str]| {
         let mut command = command(args);
         command.env("MERIDIAN_CONFIG", &file);
         run(command).await
     };
-    let none = ask(&["context", "add", "one"]).await;
+    let none = cli(&["context", "add", "one"]).await;
     assert_eq!(none.status.code(), Some(2));
     assert!(err(&none).contains("--endpoint: a context needs an endpoint"));
 
     let (first, second) = (one.url(), two.url());
-    let kept = ask(&["context", "add", "one", "--use", "--endpoint", &first]).await;
-    assert_eq!(kept.status.code(), Some(0), "{}", err(&kept));
+    let added = cli(&["context", "add", "one", "--use", "--endpoint", &first]).await;
+    assert_eq!(added.status.code(), Some(0), "{}", err(&added));
     let token = ["--token", "mkey.site.hushhush", "-o", "json"];
     let add = ["context", "add", "two", "--endpoint", &second];
-    let kept = ask(&[&add[..], &token].concat()).await;
-    assert!(err(&kept).contains("meridian context use two"));
-    assert_eq!(out(&ask(&["agents", "-q"]).await), "ana\nben\n");
-    let two = json(&out(&ask(&["agents", "--context", "two"]).await));
+    let added = cli(&[&add[..], &token].concat()).await;
+    assert!(err(&added).contains("meridian context use two"));
+    assert_eq!(out(&cli(&["agents", "-q"]).await), "ana\nben\n");
+    let two = parse_json(&out(&cli(&["agents", "--context", "two"]).await));
     assert_eq!(two.as_array().map(Vec::len), Some(1), "{two}");
 
-    ask(&["context", "use", "two"]).await;
-    let shown = ask(&["context", "show", "-o", "yaml", "--endpoint", &second]).await;
-    let told = out(&shown);
-    assert!(!told.contains("hushhush"), "{told}");
+    cli(&["context", "use", "two"]).await;
+    let shown = cli(&["context", "show", "-o", "yaml", "--endpoint", &second]).await;
+    let printed = out(&shown);
+    assert!(!printed.contains("hushhush"), "{printed}");
     assert!(
-        told.contains("context two") && told.contains("--endpoint"),
-        "{told}"
+        printed.contains("context two") && printed.contains("--endpoint"),
+        "{printed}"
     );
-    ask(&["context", "use", "-"]).await;
-    let list = json(&out(&ask(&["context", "list", "-o", "json"]).await));
+    cli(&["context", "use", "-"]).await;
+    let list = parse_json(&out(&cli(&["context", "list", "-o", "json"]).await));
     let used = (&list[0]["current"], &list[1]["current"]);
     assert_eq!(used, (&true.into(), &false.into()), "{list}");
     assert_eq!(list[1]["shows"], "a token");
 
-    let gone = ask(&["context", "remove", "two"]).await;
+    let gone = cli(&["context", "remove", "two"]).await;
     assert!(err(&gone).contains("give --yes"), "{}", err(&gone));
-    ask(&["context", "remove", "two", "--yes"]).await;
-    let missing = ask(&["agents", "--context", "two"]).await;
+    cli(&["context", "remove", "two", "--yes"]).await;
+    let missing = cli(&["agents", "--context", "two"]).await;
     assert_eq!(missing.status.code(), Some(5));
     assert!(
         err(&missing).ends_with("there are one\n"),
@@ -87,42 +87,42 @@ async fn a_context_is_kept_used_outranked_and_forgotten() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn names_are_plain_and_wide_tables_have_more() {
-    let node = node().await;
-    let ask = async |args: &[&str]| {
+async fn prints_name_and_wide_formats() {
+    let node = start_mock().await;
+    let cli = async |args: &[&str]| {
         let output = meridian(&[args, &["--endpoint", &node.url()]].concat()).await;
         assert_eq!(output.status.code(), Some(0), "{}", err(&output));
         out(&output)
     };
-    assert_eq!(ask(&["agents", "-o", "name"]).await, "ana\nben\n");
+    assert_eq!(cli(&["agents", "-o", "name"]).await, "ana\nben\n");
     assert_eq!(
-        ask(&["agents"]).await,
+        cli(&["agents"]).await,
         "AGENT  NAME  REGION  PRESENCE   SHIFT  LOAD  NODE  SHIFT CHANGE\n\
          ana    ANA   eu      available  off    0/3   -     -\n\
          ben    BEN   eu      break      off    0/3   -     -\n"
     );
     assert_eq!(
-        ask(&["agents", "-o", "wide"]).await,
+        cli(&["agents", "-o", "wide"]).await,
         "AGENT  NAME  REGION  PRESENCE   SHIFT  LOAD  NODE  SHIFT CHANGE  TEAM  SESSION  EXTRA  BREAK DUE\n\
          ana    ANA   eu      available  off    0/3   -     -             gold  4        0      -\n\
          ben    BEN   eu      break      off    0/3   -     -             gold  4        0      -\n"
     );
-    let one = ask(&["agents", "show", "ben"]).await;
+    let one = cli(&["agents", "show", "ben"]).await;
     assert!(
         one.starts_with("agent          ben\nname           BEN\n"),
         "{one}"
     );
     assert!(one.contains("session        4\n"), "{one}");
-    let closed = ask(&["closures", "list"]).await;
+    let closed = cli(&["closures", "list"]).await;
     assert!(closed.contains("queue   sales  by hand"), "{closed}");
     assert_eq!(
-        ask(&["closures", "list", "-o", "name"]).await,
+        cli(&["closures", "list", "-o", "name"]).await,
         "queue/sales\nregion/eu\n"
     );
 }
 
-/// What bash is told while a line is typed.
-async fn completed(line: &[&str], config: &Path) -> Vec<String> {
+/// Returns the bash completions for a partial command line.
+async fn completions(line: &[&str], config: &Path) -> Vec<String> {
     let words = [&["--"], line].concat();
     let mut shell = command(&words);
     shell
@@ -136,8 +136,8 @@ async fn completed(line: &[&str], config: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_shell_learns_names_that_are_there_and_nothing_of_trouble() {
-    let node = node().await;
+async fn completes_existing_names_and_hides_errors() {
+    let node = start_mock().await;
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("config.toml");
     let contexts = format!(
@@ -146,7 +146,7 @@ async fn a_shell_learns_names_that_are_there_and_nothing_of_trouble() {
         dead_url().await
     );
     std::fs::write(&config, contexts).unwrap();
-    let typed = async |line: &[&str]| completed(line, &config).await;
+    let typed = async |line: &[&str]| completions(line, &config).await;
     assert_eq!(typed(&["meridian", "agents", "show", "b"]).await, ["ben"]);
     assert_eq!(
         typed(&["meridian", "context", "use", ""]).await[..2],
@@ -158,8 +158,8 @@ async fn a_shell_learns_names_that_are_there_and_nothing_of_trouble() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_come_in_time_has_a_code_of_its_own() {
-    let node = node().await;
+async fn wait_timeout_has_its_own_exit_code() {
+    let node = start_mock().await;
     let url = node.url();
     let wait = async |args: &[&str]| {
         let common = ["--endpoint", &url, "--timeout", "700ms"];

@@ -1,5 +1,5 @@
-//! Backups to a store that speaks the S3 protocol and back: the real binaries, a store on loopback, and for what no real
-//! node does a stand-in.
+//! Tests backup and restore with an S3-compatible store on loopback. A mock node injects the
+//! faults.
 
 mod support;
 
@@ -13,31 +13,31 @@ use serde_json::Value;
 use support::real::{RealNode, node_binary};
 use support::{command, err, out, run};
 
-fn json(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
-/// `meridian` with what the store asks for.
+/// Runs `meridian` with the store's credentials.
 async fn meridian(store: &MockS3, args: &[&str]) -> Output {
     let mut command = command(args);
     store.configure_command(&mut command);
     run(command).await
 }
 
-/// `meridian-node` with what the store asks for; what it brings goes into `temporary`.
-async fn offline(store: &MockS3, temporary: &Path, args: &[&str]) -> Output {
+/// Runs `meridian-node` with the store's credentials. Downloads go to `temporary`.
+async fn run_node_binary(store: &MockS3, temporary: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(node_binary());
     command.args(args).env("TMPDIR", temporary);
     store.configure_command(&mut command);
     run(command).await
 }
 
-fn files_in(dir: &Path) -> usize {
+fn count_files(dir: &Path) -> usize {
     std::fs::read_dir(dir).unwrap().count()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_comes_back_from_a_store() {
+async fn restores_a_cluster_from_s3() {
     let (store, dir) = (MockS3::start(), tempfile::tempdir().unwrap());
     let temporary = tempfile::tempdir().unwrap();
     let node = RealNode::start();
@@ -45,7 +45,7 @@ async fn a_cluster_comes_back_from_a_store() {
     let member = format!("1=eu-west@{}", node.peer);
     for args in [
         &["cluster", "init", "--member", &member][..],
-        &["apply", "-f", &support::world_file()],
+        &["apply", "-f", &support::test_config_path()],
         &["chats", "start", "--queue", "support", "--language", "en"],
     ] {
         let common = ["--endpoint", &url, "--timeout", "30s"];
@@ -57,27 +57,27 @@ async fn a_cluster_comes_back_from_a_store() {
     let create = ["backup", "create", &place, "--endpoint", &url, "-o", "json"];
     let created = meridian(&store, &create).await;
     assert_eq!(created.status.code(), Some(0), "{}", err(&created));
-    let created = json(&out(&created));
+    let created = parse_json(&out(&created));
     let file = created["file"].as_str().unwrap();
     assert!(file.starts_with(&format!("{place}/meridian-0")), "{file}");
     assert_eq!(store.lock_state().objects.len(), 1);
 
-    let listed = json(&out(&meridian(
+    let listed = parse_json(&out(&meridian(
         &store,
         &["backup", "list", &place, "-o", "json"],
     )
     .await));
     let first = &listed.as_array().unwrap()[0];
-    for told in ["file", "bytes", "log_index"] {
-        assert_eq!(first[told], created[told], "{told}");
+    for field in ["file", "bytes", "log_index"] {
+        assert_eq!(first[field], created[field], "{field}");
     }
     assert_eq!(first["written_at"], "2026-11-25T14:30:00.000Z");
-    // Only what lies right there, and looks like a backup.
+    // Only backups directly under the prefix are listed.
     let above = format!("s3://{BUCKET}/eu");
     let above = meridian(&store, &["backup", "list", &above, "-o", "json"]).await;
     assert_eq!(out(&above), "[]\n", "{}", err(&above));
 
-    let verified = offline(&store, temporary.path(), &["verify", file]).await;
+    let verified = run_node_binary(&store, temporary.path(), &["verify", file]).await;
     assert!(verified.status.success(), "{}", err(&verified));
     let hash = created["state_hash"].as_str().unwrap();
     assert!(out(&verified).contains(hash), "{}", out(&verified));
@@ -95,20 +95,20 @@ async fn a_cluster_comes_back_from_a_store() {
     ];
     let first = [&first[..], &["--peer-address", "127.0.0.1:1"]].concat();
     let restore = [&["restore", "--from", file], &first[..]].concat();
-    let restored = offline(&store, temporary.path(), &restore).await;
+    let restored = run_node_binary(&store, temporary.path(), &restore).await;
     assert!(restored.status.success(), "{}", err(&restored));
     assert_eq!(
-        (files_in(dir.path()), files_in(temporary.path())),
+        (count_files(dir.path()), count_files(temporary.path())),
         (1, 0),
-        "what was brought is gone"
+        "the download was not removed"
     );
-    let again = offline(&store, temporary.path(), &restore).await;
+    let again = run_node_binary(&store, temporary.path(), &restore).await;
     assert!(err(&again).contains("is not empty"), "{}", err(&again));
 
     let restored = RealNode::start_on(2, "eu-west", &data);
     let url = restored.url();
     let list = ["chats", "list", "--fresh", "-o", "json", "--endpoint", &url];
-    // It starts, and is elected by itself.
+    // Wait for the node to start and elect itself.
     let mut shown = meridian(&store, &list).await;
     for _ in 0..300 {
         if shown.status.code() == Some(0) {
@@ -118,19 +118,19 @@ async fn a_cluster_comes_back_from_a_store() {
         shown = meridian(&store, &list).await;
     }
     assert_eq!(shown.status.code(), Some(0), "{}", err(&shown));
-    let chats = json(&out(&shown));
+    let chats = parse_json(&out(&shown));
     assert_eq!(chats.as_array().map(Vec::len), Some(1), "{chats}");
 
     let status = meridian(&store, &["cluster", "status", "--endpoint", &url]).await;
-    let told = format!("from {file}: cluster 'meridian'");
-    assert!(out(&status).contains(&told), "{}", out(&status));
+    let expected = format!("from {file}: cluster 'meridian'");
+    assert!(out(&status).contains(&expected), "{}", out(&status));
 
-    // A bit that turned in the store is found, and nothing is made of it.
+    // A flipped bit is detected, and nothing is restored.
     let key = file.strip_prefix(&format!("s3://{BUCKET}/")).unwrap();
     let mut bytes = store.lock_state().objects[key].to_vec();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
-    // By any name that the next backup may get: the node may have written something by itself meanwhile.
+    // Cover every name that the next backup may get, because the node may have appended entries.
     let index = created["log_index"].as_u64().unwrap();
     for later in index..index + 100 {
         let key = key.replace(&format!("{index:012}"), &format!("{later:012}"));
@@ -140,11 +140,11 @@ async fn a_cluster_comes_back_from_a_store() {
     let mut restore = restore.clone();
     restore[4] = &third;
     for args in [&["verify", file][..], &restore] {
-        let refused = offline(&store, temporary.path(), args).await;
-        assert!(!refused.status.success());
-        assert!(err(&refused).contains(file), "{}", err(&refused));
+        let rejected = run_node_binary(&store, temporary.path(), args).await;
+        assert!(!rejected.status.success());
+        assert!(err(&rejected).contains(file), "{}", err(&rejected));
     }
-    // And it stays as it is: another backup of that name is refused.
+    // The object is not overwritten: another backup with that name is rejected.
     let differs = meridian(&store, &create).await;
     assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
     assert!(
@@ -152,7 +152,7 @@ async fn a_cluster_comes_back_from_a_store() {
         "{}",
         err(&differs)
     );
-    let missing = offline(
+    let missing = run_node_binary(
         &store,
         temporary.path(),
         &["verify", &format!("{place}/none.backup")],
@@ -163,18 +163,18 @@ async fn a_cluster_comes_back_from_a_store() {
         "{}",
         err(&missing)
     );
-    assert_eq!((files_in(dir.path()), files_in(temporary.path())), (1, 0));
+    assert_eq!((count_files(dir.path()), count_files(temporary.path())), (1, 0));
 }
 
-/// More than two parts of an upload.
-fn long() -> Vec<u8> {
+/// Returns data that needs more than two upload parts.
+fn multipart_data() -> Vec<u8> {
     (0..20u32 << 18)
         .flat_map(|n| n.wrapping_mul(2_654_435_761).to_le_bytes())
         .collect()
 }
 
-/// A stand-in that has this backup.
-async fn with_backup(data: Vec<u8>, change: impl FnOnce(&mut Script)) -> MockNode {
+/// Starts a mock node that serves this backup.
+async fn mock_with_backup(data: Vec<u8>, change: impl FnOnce(&mut Script)) -> MockNode {
     let mut script = Script {
         backup: BackupHead {
             cluster_id: "meridian".to_owned(),
@@ -192,7 +192,7 @@ async fn with_backup(data: Vec<u8>, change: impl FnOnce(&mut Script)) -> MockNod
 
 const KEY: &str = "p/meridian-000000000007.backup";
 
-async fn create(store: &MockS3, node: &MockNode) -> Output {
+async fn create_backup(store: &MockS3, node: &MockNode) -> Output {
     let place = format!("s3://{BUCKET}/p/");
     meridian(
         store,
@@ -202,15 +202,15 @@ async fn create(store: &MockS3, node: &MockNode) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_backup_goes_in_parts_and_is_written_once() {
+async fn multipart_backup_is_written_once() {
     let store = MockS3::start();
-    let node = with_backup(long(), |_| {}).await;
-    // The answer to the completion is lost on its way; the work was done.
+    let node = mock_with_backup(multipart_data(), |_| {}).await;
+    // The upload completes, but the response is lost.
     store.lock_state().swallow_completion = true;
-    let created = create(&store, &node).await;
+    let created = create_backup(&store, &node).await;
     assert_eq!(created.status.code(), Some(0), "{}", err(&created));
-    assert_eq!(store.lock_state().objects[KEY], long());
-    let again = create(&store, &node).await;
+    assert_eq!(store.lock_state().objects[KEY], multipart_data());
+    let again = create_backup(&store, &node).await;
     assert_eq!(again.status.code(), Some(0), "{}", err(&again));
     assert!(out(&again).contains("already exists and is identical"), "{}", out(&again));
     {
@@ -218,18 +218,18 @@ async fn a_long_backup_goes_in_parts_and_is_written_once() {
         assert_eq!((holds.uploads_started, holds.uploads.len()), (1, 0));
     }
 
-    let mut other = long();
+    let mut other = multipart_data();
     other[0] ^= 1;
-    let other = with_backup(other, |_| {}).await;
-    let differs = create(&store, &other).await;
+    let other = mock_with_backup(other, |_| {}).await;
+    let differs = create_backup(&store, &other).await;
     assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
     let named = format!("s3://{BUCKET}/{KEY} already exists and differs");
     assert!(err(&differs).contains(&named), "{}", err(&differs));
-    assert_eq!(store.lock_state().objects[KEY], long());
+    assert_eq!(store.lock_state().objects[KEY], multipart_data());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_arrive_whole_leaves_nothing() {
+async fn incomplete_backup_leaves_nothing() {
     let store = MockS3::start();
     let lost = tonic::Status::unavailable("the node is gone");
     type Change = Box<dyn FnOnce(&mut Script)>;
@@ -239,14 +239,14 @@ async fn what_does_not_arrive_whole_leaves_nothing() {
         ("is incomplete or corrupt", Box::new(|s| s.backup.bytes -= 1)),
         ("the node is gone", Box::new(|s| s.backup_end = Some(lost))),
     ];
-    for (told, change) in changes {
-        let node = with_backup(long(), change).await;
-        let failed = create(&store, &node).await;
-        assert_ne!(failed.status.code(), Some(0), "{told}");
-        assert!(err(&failed).contains(told), "{}", err(&failed));
+    for (expected, change) in changes {
+        let node = mock_with_backup(multipart_data(), change).await;
+        let failed = create_backup(&store, &node).await;
+        assert_ne!(failed.status.code(), Some(0), "{expected}");
+        assert!(err(&failed).contains(expected), "{}", err(&failed));
     }
-    // Somebody stops it in the middle.
-    let node = with_backup(long(), |script| script.backup_hangs = true).await;
+    // Interrupt the upload.
+    let node = mock_with_backup(multipart_data(), |script| script.backup_hangs = true).await;
     let place = format!("s3://{BUCKET}/p");
     let mut stopped = command(&["backup", "create", &place, "--endpoint", &node.url()]);
     store.configure_command(&mut stopped);
@@ -273,13 +273,13 @@ async fn what_does_not_arrive_whole_leaves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_refuses_or_is_gone_is_named_with_the_way_out() {
+async fn store_errors_name_the_fix() {
     let store = MockS3::start();
-    let node = with_backup(long(), |_| {}).await;
+    let node = mock_with_backup(multipart_data(), |_| {}).await;
     let (url, dead) = (store.url(), dead_url().await);
     let (there, https) = (format!("s3://{BUCKET}/p"), url.replace("http:", "https:"));
     let none = "there is no bucket 'nowhere'";
-    for (place, endpoint, key_id, secret, exit, told) in [
+    for (place, endpoint, key_id, secret, exit, expected) in [
         (&there[..], &url, "nobody", SECRET, 1, "InvalidAccessKeyId"),
         (&there, &url, KEY_ID, "wrong", 1, "SignatureDoesNotMatch"),
         (
@@ -292,7 +292,7 @@ async fn a_store_that_refuses_or_is_gone_is_named_with_the_way_out() {
         ),
         ("s3://nowhere/p", &url, KEY_ID, SECRET, 1, none),
         (&there, &dead, KEY_ID, SECRET, 1, "cannot be reached"),
-        // A store in the clear is not asked as if it were not.
+        // An HTTPS URL does not fall back to plain HTTP.
         (&there, &https, KEY_ID, SECRET, 1, "cannot be reached"),
         (
             &there,
@@ -313,24 +313,24 @@ async fn a_store_that_refuses_or_is_gone_is_named_with_the_way_out() {
         ),
     ] {
         for verb in ["create", "list"] {
-            let mut ask = command(&["backup", verb, place, "--endpoint", &node.url()]);
-            set_s3_env(&mut ask, endpoint, key_id, secret);
-            let refused = run(ask).await;
-            let why = err(&refused);
-            assert_eq!(refused.status.code(), Some(exit), "{why}");
-            assert!(why.contains(told) && !why.contains(SECRET), "{why}");
+            let mut cli = command(&["backup", verb, place, "--endpoint", &node.url()]);
+            set_s3_env(&mut cli, endpoint, key_id, secret);
+            let rejected = run(cli).await;
+            let why = err(&rejected);
+            assert_eq!(rejected.status.code(), Some(exit), "{why}");
+            assert!(why.contains(expected) && !why.contains(SECRET), "{why}");
         }
     }
-    assert_eq!(node.script().requests, 0, "no node is troubled in vain");
+    assert_eq!(node.script().requests, 0, "no request should reach the node");
 
-    // It goes in the middle, with a part on its way: what may be left is said too.
-    let mut ask = command(&["backup", "create", &there, "--endpoint", &node.url()]);
-    store.configure_command(&mut ask);
+    // The store disappears during the upload. The error mentions the parts that may remain.
+    let mut cli = command(&["backup", "create", &there, "--endpoint", &node.url()]);
+    store.configure_command(&mut cli);
     store.lock_state().silent = true;
-    let asked = tokio::spawn(run(ask));
+    let running = tokio::spawn(run(cli));
     store.wait_for_parts(1).await;
     store.crash();
-    let failed = asked.await.unwrap();
+    let failed = running.await.unwrap();
     assert_eq!(failed.status.code(), Some(1), "{}", out(&failed));
     let why = err(&failed);
     assert!(

@@ -1,4 +1,4 @@
-//! The real binary on who covers what when, of a file and of a node.
+//! Tests the coverage reports of `meridian sun`, from a file and from a node.
 
 mod support;
 
@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 
 use meridian_stand_in::{MockNode, Script};
 use serde_json::Value;
-use support::{err, meridian, out, world_file};
+use support::{err, meridian, out, test_config_path};
 
 const WEEK: &str = "days: [mon, tue, wed, thu, fri, sat, sun]";
 
-/// A queue that is open all day: London's day and Auckland's leave hours to nobody.
+/// Writes a configuration with an always-open queue. The London and Auckland shifts may leave a
+/// gap.
 fn two_regions(london_until: &str) -> (tempfile::TempDir, String) {
     let agent = |id: &str, region: &str, schedule: &str, language: &str| {
         format!(
@@ -43,7 +44,7 @@ agents:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn gaps_are_listed_with_who_comes_next_and_end_with_1() {
+async fn lists_gaps_with_next_agent_and_exits_1() {
     let (_dir, world) = two_regions("18:00");
     let args = ["sun", "gaps", "--file", &world, "--from", "2026-01-13"];
     let output = meridian(&[&args[..], &["--days", "1"]].concat()).await;
@@ -62,7 +63,7 @@ support: en: not counted, as they have no schedule: noa
         "error: 1 gap from 2026-01-13 00:00 to 2026-01-14 00:00\n"
     );
 
-    // When London has its summer time and Auckland its winter time, it is two hours.
+    // With summer time in London and winter time in Auckland, the gap is two hours longer.
     let july = [
         "sun",
         "gaps",
@@ -118,7 +119,7 @@ async fn a_year_of_gaps_is_a_few_lines() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_gaps_it_ends_with_0_and_thin_does_not_change_that() {
+async fn exits_0_without_gaps_even_if_thin() {
     let (_dir, world) = two_regions("21:00");
     let args = ["sun", "gaps", "--file", &world, "--from", "2026-01-13"];
     let output = meridian(&args).await;
@@ -143,7 +144,7 @@ async fn without_gaps_it_ends_with_0_and_thin_does_not_change_that() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_example_that_ships_has_english_at_every_hour() {
+async fn shipped_example_always_covers_english() {
     let project = env!("CARGO_MANIFEST_DIR");
     let world = format!("{project}/../deploy/examples/world.yaml");
     let gaps = ["sun", "gaps", "--file", &world, "-o", "json"];
@@ -152,7 +153,7 @@ async fn the_example_that_ships_has_english_at_every_hour() {
     let report: Value = serde_json::from_str(&out(&output)).unwrap();
     let gaps = report["gaps"].as_array().unwrap().iter();
     let languages: BTreeSet<_> = gaps.filter_map(|gap| gap["language"].as_str()).collect();
-    // These are spoken while their region is awake.
+    // These languages are covered only during their region's shifts.
     assert_eq!(languages, BTreeSet::from(["de", "es", "zh"]), "{report}");
 }
 
@@ -195,8 +196,8 @@ sun order at 2026-01-13 18:30 UTC
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_is_not_there_and_a_bad_instant_are_refused() {
-    let world = world_file();
+async fn rejects_unknown_queue_and_invalid_time() {
+    let world = test_config_path();
     let output = meridian(&["sun", "show", "--file", &world, "--queue", "sale"]).await;
     assert_eq!(output.status.code(), Some(2));
     assert_eq!(
@@ -213,7 +214,7 @@ async fn a_queue_that_is_not_there_and_a_bad_instant_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_asked_without_a_file() {
+async fn queries_the_cluster_without_a_file() {
     let (_dir, world) = two_regions("18:00");
     let text = std::fs::read_to_string(&world).unwrap();
     let configuration = meridian_cli::config_file::File::read("world.yaml", &text)

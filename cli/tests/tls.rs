@@ -1,4 +1,4 @@
-//! TLS between real processes: nodes, the command line, and those who should not be let in.
+//! Tests TLS between real nodes, the CLI and untrusted clients.
 
 mod support;
 
@@ -21,7 +21,7 @@ use meridian_tls::identity::node_name;
 use meridian_tls::{ClientConfig, TlsAcceptor};
 use rustix::process::{Pid, Signal, kill_process};
 use support::real::node_binary;
-use support::{err, meridian, out, world_file};
+use support::{err, meridian, out, test_config_path};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
@@ -32,27 +32,27 @@ use tonic::Code;
 use tonic::codegen::Service;
 use tonic::transport::Endpoint;
 
-/// Longest wait for a node to say something.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Maximum wait for a log line or response.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Certificates as `meridian certs` makes them.
+/// Certificates created by `meridian certs`.
 struct Certs(tempfile::TempDir);
 
 impl Certs {
-    /// An authority, and certificates for so many nodes and for `ana`, who is an operator.
+    /// Creates a CA, `nodes` node certificates and a certificate for the operator `ana`.
     async fn new(nodes: u64) -> Self {
         let certs = Self(tempfile::tempdir().unwrap());
-        certs.make(&["init"]).await;
+        certs.run_certs(&["init"]).await;
         for id in 1..=nodes {
-            certs.make(&["node", &id.to_string()]).await;
+            certs.run_certs(&["node", &id.to_string()]).await;
         }
-        certs.make(&["client", "ana", "--role", "operator"]).await;
+        certs.run_certs(&["client", "ana", "--role", "operator"]).await;
         certs
     }
 
-    /// A certificate of a node that has just expired.
-    async fn expired(&self, id: u64) {
-        let authority = CertificateAuthority::load(&self.file("ca.pem"), &self.file("ca.key")).unwrap();
+    /// Issues a node certificate and waits until it has expired.
+    async fn issue_expired(&self, id: u64) {
+        let authority = CertificateAuthority::load(&self.path("ca.pem"), &self.path("ca.key")).unwrap();
         let issued = authority.issue_node(("meridian", id), &[], 0).unwrap();
         let (cert, _) = issued.write_files(self.0.path(), "expired", false).unwrap();
         let until = Pem::read(&cert).unwrap().certificate_infos().unwrap()[0].not_after;
@@ -62,20 +62,20 @@ impl Certs {
         tokio::time::sleep(left.try_into().unwrap_or_default()).await;
     }
 
-    async fn make(&self, what: &[&str]) {
+    async fn run_certs(&self, what: &[&str]) {
         let dir = self.0.path().display().to_string();
         let made = meridian(&[&["certs"], what, &["--dir", &dir]].concat()).await;
         assert_eq!(made.status.code(), Some(0), "{}", err(&made));
     }
 
-    fn file(&self, name: &str) -> PathBuf {
+    fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
-    /// What whoever shows a certificate of these dials with; trusts `ca`.
-    fn client(&self, ca: &Path, own: Option<&str>) -> Arc<ClientConfig> {
+    /// Returns a client configuration that trusts `ca` and presents the certificate `own`.
+    fn client_config(&self, ca: &Path, own: Option<&str>) -> Arc<ClientConfig> {
         let own = own.map(|own| {
-            let [cert, key] = ["pem", "key"].map(|end| self.file(&format!("{own}.{end}")));
+            let [cert, key] = ["pem", "key"].map(|end| self.path(&format!("{own}.{end}")));
             let key = Pem::read(&key).unwrap();
             Pem::read(&cert).unwrap().with_key(&key).unwrap()
         });
@@ -83,9 +83,9 @@ impl Certs {
     }
 
     /// Runs the command line as ana.
-    async fn ask(&self, endpoints: &str, args: &[&str]) -> Output {
+    async fn run_cli(&self, endpoints: &str, args: &[&str]) -> Output {
         let [ca, cert, key] =
-            ["ca.pem", "ana.pem", "ana.key"].map(|f| self.file(f).display().to_string());
+            ["ca.pem", "ana.pem", "ana.key"].map(|f| self.path(f).display().to_string());
         let common = [
             "--endpoint",
             endpoints,
@@ -105,7 +105,7 @@ impl Certs {
 }
 
 /// A node whose log is read as it is written.
-struct Node {
+struct TlsTestNode {
     child: Child,
     client: SocketAddr,
     peer: SocketAddr,
@@ -113,7 +113,7 @@ struct Node {
     _data: tempfile::TempDir,
 }
 
-impl Node {
+impl TlsTestNode {
     fn start(id: u64, arguments: &[&str]) -> Self {
         let data = tempfile::tempdir().unwrap();
         let ports = meridian_cluster::free_ports(2).unwrap();
@@ -145,44 +145,44 @@ impl Node {
         }
     }
 
-    /// With its certificate, and clients who must show theirs.
-    fn secured(id: u64, certs: &Certs) -> Self {
-        Self::certified(id, certs, &["--require-client-certs"])
+    /// Starts a node with TLS that requires client certificates.
+    fn with_mutual_tls(id: u64, certs: &Certs) -> Self {
+        Self::with_tls(id, certs, &["--require-client-certs"])
     }
 
-    /// With its certificate, and more arguments.
-    fn certified(id: u64, certs: &Certs, more: &[&str]) -> Self {
+    /// Starts a node with TLS and extra arguments.
+    fn with_tls(id: u64, certs: &Certs, more: &[&str]) -> Self {
         let [ca, cert, key] = [
             "ca.pem".to_owned(),
             format!("node-{id}.pem"),
             format!("node-{id}.key"),
         ]
-        .map(|file| certs.file(&file).display().to_string());
+        .map(|file| certs.path(&file).display().to_string());
         let files = ["--ca", &ca, "--cert", &cert, "--key", &key];
         Self::start(id, &[&files[..], more].concat())
     }
 
-    /// Waits until it has said a line with all of this, after so many bytes of its log; gives how long that is then.
-    async fn says(&self, after: usize, words: &[&str]) -> usize {
+    /// Waits for a log line after byte `after` that contains all `words`. Returns the log's length.
+    async fn wait_for_log(&self, after: usize, words: &[&str]) -> usize {
         let mut log = self.log.clone();
-        let said = |log: &String| {
+        let logged = |log: &String| {
             let mut lines = log[after..].lines();
             lines.any(|line| words.iter().all(|word| line.contains(word)))
         };
-        let said = timeout(PATIENCE, log.wait_for(said)).await;
-        let length = said.ok().and_then(Result::ok).map(|log| log.len());
+        let logged = timeout(TIMEOUT, log.wait_for(logged)).await;
+        let length = logged.ok().and_then(Result::ok).map(|log| log.len());
         length.unwrap_or_else(|| panic!("{words:?} is not in:\n{}", *self.log.borrow()))
     }
 
-    /// Puts a file in the place of another and has it look at once.
+    /// Replaces a file, sends SIGHUP and waits for a log line with `words`.
     async fn reload(&self, (from, to): (&Path, &Path), words: &[&str]) {
         let before = self.log.borrow().len();
-        replace(from, to);
-        self.hang_up();
-        self.says(before, words).await;
+        replace_file(from, to);
+        self.send_sighup();
+        self.wait_for_log(before, words).await;
     }
 
-    fn hang_up(&self) {
+    fn send_sighup(&self) {
         let pid = Pid::from_raw(self.child.id().unwrap() as i32).unwrap();
         kill_process(pid, Signal::HUP).unwrap();
     }
@@ -191,7 +191,7 @@ impl Node {
         format!("https://{}", self.client)
     }
 
-    /// What it answers to who says they are a node.
+    /// Sends a peer ping that claims to come from node `from`.
     async fn ping(&self, from: u64, config: Arc<ClientConfig>) -> Result<(), tonic::Status> {
         let name = node_name("meridian", 1).unwrap();
         let endpoint = Endpoint::from_shared(format!("https://{}", self.peer)).unwrap();
@@ -210,12 +210,12 @@ impl Node {
     }
 }
 
-/// Three nodes, a chat that finds its agent, and then every certificate and the authority replaced while chats come in.
+/// Routes a chat on three nodes, then rotates the CA and all certificates while chats arrive.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_over_tls_routes_chats_while_all_certificates_are_replaced() {
+async fn routes_chats_during_certificate_rotation() {
     let certs = Certs::new(3).await;
-    let nodes: Vec<Node> = (1..=3).map(|id| Node::secured(id, &certs)).collect();
-    let urls: Vec<String> = nodes.iter().map(Node::url).collect();
+    let nodes: Vec<TlsTestNode> = (1..=3).map(|id| TlsTestNode::with_mutual_tls(id, &certs)).collect();
+    let urls: Vec<String> = nodes.iter().map(TlsTestNode::url).collect();
     let urls = urls.join(",");
     let mut init = vec!["cluster".to_owned(), "init".to_owned()];
     for (i, node) in nodes.iter().enumerate() {
@@ -225,12 +225,12 @@ async fn a_cluster_over_tls_routes_chats_while_all_certificates_are_replaced() {
         ]);
     }
     let init: Vec<&str> = init.iter().map(String::as_str).collect();
-    let formed = certs.ask(&nodes[0].url(), &init).await;
+    let formed = certs.run_cli(&nodes[0].url(), &init).await;
     assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
-    let applied = certs.ask(&urls, &["apply", "-f", &world_file()]).await;
+    let applied = certs.run_cli(&urls, &["apply", "-f", &test_config_path()]).await;
     assert_eq!(applied.status.code(), Some(0), "{}", err(&applied));
 
-    let [ca, cert, key] = ["ca.pem", "ana.pem", "ana.key"].map(|f| certs.file(f));
+    let [ca, cert, key] = ["ca.pem", "ana.pem", "ana.key"].map(|f| certs.path(f));
     let mut agent = Command::new(env!("CARGO_BIN_EXE_meridian"));
     agent.args([
         "agent",
@@ -263,44 +263,44 @@ async fn a_cluster_over_tls_routes_chats_while_all_certificates_are_replaced() {
         "pt-BR",
         "-q",
     ];
-    let started = certs.ask(&urls, &start).await;
+    let started = certs.run_cli(&urls, &start).await;
     assert_eq!(started.status.code(), Some(0), "{}", err(&started));
     let id = out(&started).trim().to_owned();
     let talks = async {
         loop {
-            let told = certs
-                .ask(&urls, &["chats", "explain", &id, "--fresh", "-o", "json"])
+            let reply = certs
+                .run_cli(&urls, &["chats", "explain", &id, "--fresh", "-o", "json"])
                 .await;
-            if out(&told).contains("\"accepted\"") {
+            if out(&reply).contains("\"accepted\"") {
                 return;
             }
         }
     };
-    timeout(PATIENCE, talks).await.expect("bruno takes it");
+    timeout(TIMEOUT, talks).await.expect("bruno takes it");
 
-    // A new authority, which signs new certificates. What trusts both is in use before any of them is.
+    // Create a new CA. All nodes must trust both CAs before any new certificate is used.
     let new = Certs::new(3).await;
-    let read = |certs: &Certs| std::fs::read_to_string(certs.file("ca.pem")).unwrap();
-    let both = certs.file("both.pem");
+    let read = |certs: &Certs| std::fs::read_to_string(certs.path("ca.pem")).unwrap();
+    let both = certs.path("both.pem");
     std::fs::write(&both, read(&certs) + &read(&new)).unwrap();
-    let trust = certs.client(&both, Some("ana"));
-    let visitors = nodes.iter().map(|node| Visitor::new(node.url(), &trust));
-    let mut visitors: Vec<Visitor> = visitors.collect();
-    let (ca, taken) = (certs.file("ca.pem"), ["new certificates are in use"]);
-    // A node may look before it gets its signal, so what it says counts from before the file was changed.
+    let trust = certs.client_config(&both, Some("ana"));
+    let visitors = nodes.iter().map(|node| ChatStarter::new(node.url(), &trust));
+    let mut visitors: Vec<ChatStarter> = visitors.collect();
+    let (ca, taken) = (certs.path("ca.pem"), ["new certificates are in use"]);
+    // A node may reload before the signal, so search its log from before the change.
     let trusts = async |from: &Path| {
         let before: Vec<usize> = nodes.iter().map(|node| node.log.borrow().len()).collect();
-        replace(from, &ca);
+        replace_file(from, &ca);
         for (node, before) in nodes.iter().zip(before) {
-            node.hang_up();
-            node.says(before, &taken).await;
+            node.send_sighup();
+            node.wait_for_log(before, &taken).await;
         }
     };
     trusts(&both).await;
     for (i, node) in nodes.iter().enumerate() {
         let [cert, key] = ["pem", "key"].map(|end| format!("node-{}.{end}", i + 1));
-        let pair = |file: &str| (new.file(file), certs.file(file));
-        // Half of a pair is not taken.
+        let pair = |file: &str| (new.path(file), certs.path(file));
+        // A key without its certificate is rejected.
         let (from, to) = pair(&key);
         node.reload(
             (&from, &to),
@@ -310,14 +310,14 @@ async fn a_cluster_over_tls_routes_chats_while_all_certificates_are_replaced() {
         let (from, to) = pair(&cert);
         node.reload((&from, &to), &taken).await;
         for visitor in &mut visitors {
-            visitor.goes_on().await;
+            visitor.wait_for_progress().await;
         }
     }
     drop(visitors);
 
-    // The former authority is given up, and nobody needs it any more.
-    trusts(&new.file("ca.pem")).await;
-    let status = new.ask(&urls, &["cluster", "status"]).await;
+    // Remove the old CA, which is no longer needed.
+    trusts(&new.path("ca.pem")).await;
+    let status = new.run_cli(&urls, &["cluster", "status"]).await;
     assert_eq!(
         status.status.code(),
         Some(0),
@@ -325,46 +325,47 @@ async fn a_cluster_over_tls_routes_chats_while_all_certificates_are_replaced() {
         out(&status),
         err(&status)
     );
-    let former = certs.ask(&urls, &["config", "show"]).await;
+    let former = certs.run_cli(&urls, &["config", "show"]).await;
     assert_eq!(former.status.code(), Some(3), "{}", out(&former));
     nodes[0]
-        .says(0, &["door=Clients", "not signed by a trusted CA"])
+        .wait_for_log(0, &["door=Clients", "not signed by a trusted CA"])
         .await;
 }
 
-/// Puts a copy of a file in the place of another, whole.
-fn replace(from: &Path, to: &Path) {
+/// Atomically replaces `to` with a copy of `from`.
+fn replace_file(from: &Path, to: &Path) {
     let aside = to.with_extension("new");
     std::fs::copy(from, &aside).unwrap();
     std::fs::rename(aside, to).unwrap();
 }
 
-/// Starts chats one after another, on a connection that stays and on new ones; each must be taken in.
-struct Visitor {
+/// Starts chats in a loop, alternating between a persistent connection and new ones. Every call
+/// must succeed.
+struct ChatStarter {
     calls: watch::Receiver<usize>,
     _visits: AbortOnDropHandle<()>,
 }
 
-impl Visitor {
+impl ChatStarter {
     fn new(uri: String, trust: &Arc<ClientConfig>) -> Self {
         let (count, calls) = watch::channel(0);
-        let visits = tokio::spawn(visit(uri, trust.clone(), count));
+        let visits = tokio::spawn(start_chats(uri, trust.clone(), count));
         Self {
             calls,
             _visits: AbortOnDropHandle::new(visits),
         }
     }
 
-    /// Waits until some more calls have been answered, a connection of their own included.
-    async fn goes_on(&mut self) {
+    /// Waits for several more successful calls, including one on a new connection.
+    async fn wait_for_progress(&mut self) {
         let before = *self.calls.borrow();
         let more = self.calls.wait_for(|calls| *calls >= before + 4);
-        let more = timeout(PATIENCE, more).await.expect("calls are answered");
+        let more = timeout(TIMEOUT, more).await.expect("calls are answered");
         more.expect("no call is lost");
     }
 }
 
-async fn visit(uri: String, trust: Arc<ClientConfig>, count: watch::Sender<usize>) {
+async fn start_chats(uri: String, trust: Arc<ClientConfig>, count: watch::Sender<usize>) {
     let connect = || {
         let trust = trust.clone();
         let endpoint = Endpoint::from_shared(uri.clone()).unwrap();
@@ -377,74 +378,74 @@ async fn visit(uri: String, trust: Arc<ClientConfig>, count: watch::Sender<usize
         } else {
             connect()
         };
-        let ask = StartChatRequest {
+        let start_request = StartChatRequest {
             request_id: format!("{uri}-{call}"),
             queue_id: "support".to_owned(),
             languages: vec!["pt-BR".to_owned()],
             visitor_id: format!("{uri}-{call}"),
             ..Default::default()
         };
-        let told = VisitorServiceClient::new(channel).start_chat(ask).await;
-        told.unwrap_or_else(|status| panic!("call {call} to {uri}: {status:?}"));
+        let reply = VisitorServiceClient::new(channel).start_chat(start_request).await;
+        reply.unwrap_or_else(|status| panic!("call {call} to {uri}: {status:?}"));
         count.send_replace(call + 1);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_are_refused_and_the_log_tells_why() {
+async fn rejects_and_logs_untrusted_clients() {
     let (certs, foreign) = (Certs::new(3).await, Certs::new(2).await);
-    let node = Node::secured(1, &certs);
-    node.says(0, &["node started"]).await;
-    let ca = certs.file("ca.pem");
+    let node = TlsTestNode::with_mutual_tls(1, &certs);
+    node.wait_for_log(0, &["node started"]).await;
+    let ca = certs.path("ca.pem");
 
     assert_eq!(
-        node.ping(2, certs.client(&ca, Some("node-2")))
+        node.ping(2, certs.client_config(&ca, Some("node-2")))
             .await
             .map_err(|s| s.to_string()),
         Ok(())
     );
-    let refused = node
-        .ping(2, certs.client(&ca, Some("node-3")))
+    let rejected = node
+        .ping(2, certs.client_config(&ca, Some("node-3")))
         .await
         .unwrap_err();
-    assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
+    assert_eq!(rejected.code(), Code::PermissionDenied, "{rejected}");
     let why = "the certificate belongs to node 3, but the caller claims to be node 2";
-    assert_eq!(refused.message(), why);
-    node.says(0, &["WARN", why]).await;
-    let refused = node
-        .ping(2, certs.client(&ca, Some("ana")))
+    assert_eq!(rejected.message(), why);
+    node.wait_for_log(0, &["WARN", why]).await;
+    let rejected = node
+        .ping(2, certs.client_config(&ca, Some("ana")))
         .await
         .unwrap_err();
-    assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
-    node.says(0, &["WARN", "the certificate belongs to operator ana"])
+    assert_eq!(rejected.code(), Code::PermissionDenied, "{rejected}");
+    node.wait_for_log(0, &["WARN", "the certificate belongs to operator ana"])
         .await;
 
     assert!(
-        node.ping(2, foreign.client(&ca, Some("node-2")))
+        node.ping(2, foreign.client_config(&ca, Some("node-2")))
             .await
             .is_err()
     );
-    node.says(0, &["WARN", "door=Peers", "not signed by a trusted CA"])
+    node.wait_for_log(0, &["WARN", "door=Peers", "not signed by a trusted CA"])
         .await;
-    assert!(node.ping(2, certs.client(&ca, None)).await.is_err());
-    node.says(0, &["WARN", "door=Peers", "it presented no certificate"])
+    assert!(node.ping(2, certs.client_config(&ca, None)).await.is_err());
+    node.wait_for_log(0, &["WARN", "door=Peers", "it presented no certificate"])
         .await;
 
-    certs.expired(2).await;
+    certs.issue_expired(2).await;
     assert!(
-        node.ping(2, certs.client(&ca, Some("expired")))
+        node.ping(2, certs.client_config(&ca, Some("expired")))
             .await
             .is_err()
     );
-    node.says(0, &["WARN", "door=Peers", "its certificate has expired on"])
+    node.wait_for_log(0, &["WARN", "door=Peers", "its certificate has expired on"])
         .await;
 
-    // curl gets in as well, by either version of HTTP, and says who calls by a certificate.
+    // curl can authenticate with a certificate over both HTTP versions.
     let status = format!(
         "https://localhost:{}/livechat.v1.AdminService/ClusterStatus",
         node.client.port()
     );
-    let [cert, key] = ["ana.pem", "ana.key"].map(|file| certs.file(file));
+    let [cert, key] = ["ana.pem", "ana.key"].map(|file| certs.path(file));
     for version in ["--http1.1", "--http2"] {
         let mut curl = Command::new("curl");
         curl.args([
@@ -463,22 +464,22 @@ async fn strangers_are_refused_and_the_log_tells_why() {
             .arg(&cert)
             .arg("--key")
             .arg(&key);
-        let told = curl.arg(&status).output().await.unwrap();
-        assert!(told.status.success(), "{}", err(&told));
-        assert!(out(&told).contains(r#""nodeId":"1""#), "{}", out(&told));
+        let reply = curl.arg(&status).output().await.unwrap();
+        assert!(reply.status.success(), "{}", err(&reply));
+        assert!(out(&reply).contains(r#""nodeId":"1""#), "{}", out(&reply));
     }
 
-    // Without TLS nobody gets anywhere, and both sides are told.
+    // A plaintext connection fails, and both sides report the reason.
     let plain = format!("http://{}", node.client);
-    let refused = meridian(&["config", "show", "--endpoint", &plain]).await;
-    assert_eq!(refused.status.code(), Some(3), "{}", out(&refused));
-    assert!(err(&refused).contains("https://"), "{}", err(&refused));
-    node.says(0, &["WARN", "door=Clients", "it does not speak TLS"])
+    let rejected = meridian(&["config", "show", "--endpoint", &plain]).await;
+    assert_eq!(rejected.status.code(), Some(3), "{}", out(&rejected));
+    assert!(err(&rejected).contains("https://"), "{}", err(&rejected));
+    node.wait_for_log(0, &["WARN", "door=Clients", "it does not speak TLS"])
         .await;
 
-    // Whoever answers in the place of another node is not believed.
-    let other = Node::secured(3, &certs);
-    other.says(0, &["node started"]).await;
+    // A peer that presents another node's certificate is not trusted.
+    let other = TlsTestNode::with_mutual_tls(3, &certs);
+    other.wait_for_log(0, &["node started"]).await;
     let members = [
         format!("1=eu@{}", node.peer),
         format!("2=eu@{}", other.peer),
@@ -492,7 +493,7 @@ async fn strangers_are_refused_and_the_log_tells_why() {
         &members[1],
     ];
     let formed = certs
-        .ask(&node.url(), &[&init[..], &["--timeout", "2s"]].concat())
+        .run_cli(&node.url(), &[&init[..], &["--timeout", "2s"]].concat())
         .await;
     assert_ne!(formed.status.code(), Some(2), "{}", err(&formed));
     let words = [
@@ -501,46 +502,46 @@ async fn strangers_are_refused_and_the_log_tells_why() {
         "node=2",
         "node-3.meridian.meridian",
     ];
-    node.says(0, &words).await;
+    node.wait_for_log(0, &words).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_line_tells_the_cure_for_each_certificate() {
+async fn certificate_errors_name_the_fix() {
     let (certs, foreign) = (Certs::new(1).await, Certs::new(1).await);
-    let node = Node::secured(1, &certs);
-    node.says(0, &["node started"]).await;
-    let (ca, other) = (certs.file("ca.pem"), foreign.file("ca.pem"));
+    let node = TlsTestNode::with_mutual_tls(1, &certs);
+    node.wait_for_log(0, &["node started"]).await;
+    let (ca, other) = (certs.path("ca.pem"), foreign.path("ca.pem"));
     let (ca, other) = (ca.display().to_string(), other.display().to_string());
     let url = node.url();
     let status = async |more: &[&str], url: &str| {
-        let asked = meridian(&[&["config", "show", "--endpoint", url], more].concat()).await;
-        assert_eq!(asked.status.code(), Some(3), "{}", out(&asked));
-        err(&asked)
+        let result = meridian(&[&["config", "show", "--endpoint", url], more].concat()).await;
+        assert_eq!(result.status.code(), Some(3), "{}", out(&result));
+        err(&result)
     };
-    let told = status(&["--ca", &other], &url).await;
+    let reply = status(&["--ca", &other], &url).await;
     assert!(
-        told.contains("--ca must name the one that signed it"),
-        "{told}"
+        reply.contains("--ca must name the one that signed it"),
+        "{reply}"
     );
-    let told = status(&["--ca", &ca, "--server-name", "chat.example.com"], &url).await;
-    assert!(told.contains("localhost"), "{told}");
+    let reply = status(&["--ca", &ca, "--server-name", "chat.example.com"], &url).await;
+    assert!(reply.contains("localhost"), "{reply}");
     assert!(
-        told.contains("not for chat.example.com: give one of those names with --server-name"),
-        "{told}"
+        reply.contains("not for chat.example.com: give one of those names with --server-name"),
+        "{reply}"
     );
-    // The node wants to know who asks.
-    let told = status(&["--ca", &ca], &url).await;
+    // The node requires a client certificate.
+    let reply = status(&["--ca", &ca], &url).await;
     let reason = "error: cannot reach the cluster: the node requires a client certificate: \
                   give one with --cert and --key\n";
-    assert!(told.starts_with(reason), "{told}");
-    assert!(!told.contains("name nodes with --endpoint"), "{told}");
+    assert!(reply.starts_with(reason), "{reply}");
+    assert!(!reply.contains("name nodes with --endpoint"), "{reply}");
     let looked = meridian(&["doctor", "--ca", &ca, "--endpoint", &url]).await;
-    let told = err(&looked);
-    assert!(told.contains("--cert and --key"), "{told}");
+    let reply = err(&looked);
+    assert!(reply.contains("--cert and --key"), "{reply}");
 
-    certs.expired(1).await;
-    let [file, key] = ["expired.pem", "expired.key"].map(|f| Pem::read(&certs.file(f)).unwrap());
-    let roots = Pem::read(&certs.file("ca.pem"))
+    certs.issue_expired(1).await;
+    let [file, key] = ["expired.pem", "expired.key"].map(|f| Pem::read(&certs.path(f)).unwrap());
+    let roots = Pem::read(&certs.path("ca.pem"))
         .unwrap()
         .root_store()
         .unwrap();
@@ -551,11 +552,11 @@ async fn the_command_line_tells_the_cure_for_each_certificate() {
         let (stream, _) = listener.accept().await.unwrap();
         TlsAcceptor::from(config).accept(stream).await.map(drop)
     });
-    let told = status(&["--ca", &ca], &late).await;
-    assert!(told.contains("its certificate has expired on 20"), "{told}");
+    let reply = status(&["--ca", &ca], &late).await;
+    assert!(reply.contains("its certificate has expired on 20"), "{reply}");
     assert!(serving.await.unwrap().is_err());
 
-    // Nor does a node start with such a one, or with another's.
+    // A node does not start with an expired certificate or one issued to another identity.
     let dir = certs.0.path().display();
     for (stem, words) in [
         (
@@ -571,31 +572,31 @@ async fn the_command_line_tells_the_cure_for_each_certificate() {
         ),
     ] {
         let (cert, key) = (format!("{dir}/{stem}.pem"), format!("{dir}/{stem}.key"));
-        let mut refused = Node::start(1, &["--ca", &ca, "--cert", &cert, "--key", &key]);
-        assert!(!refused.child.wait().await.unwrap().success());
-        refused.says(0, &words).await;
+        let mut rejected = TlsTestNode::start(1, &["--ca", &ca, "--cert", &cert, "--key", &key]);
+        assert!(!rejected.child.wait().await.unwrap().success());
+        rejected.wait_for_log(0, &words).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_tls_nothing_leaves_this_machine() {
+async fn plaintext_is_limited_to_loopback() {
     for flag in ["--listen", "--peer-listen", "--metrics-listen"] {
         let data = tempfile::tempdir().unwrap();
         let mut node = std::process::Command::new(node_binary());
         node.args(["--node-id", "7", flag, "0.0.0.0:0"])
             .arg("--data")
             .arg(data.path());
-        let refused = support::run(node).await;
-        assert_eq!(refused.status.code(), Some(1));
-        let told = err(&refused);
+        let rejected = support::run(node).await;
+        assert_eq!(rejected.status.code(), Some(1));
+        let reply = err(&rejected);
         for word in [flag, "--cert, --key and --ca", "meridian certs node 7"] {
-            assert!(told.contains(word), "{told}");
+            assert!(reply.contains(word), "{reply}");
         }
         assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
     }
 
-    let node = Node::start(1, &[]);
-    node.says(0, &["WARN", "there is no TLS"]).await;
+    let node = TlsTestNode::start(1, &[]);
+    node.wait_for_log(0, &["WARN", "there is no TLS"]).await;
     let url = format!("http://{}", node.client);
     let init = ["cluster", "init", "--endpoint", &url, "--member"];
     let abroad = meridian(&[&init[..], &["1=eu@10.0.0.1:7101"]].concat()).await;
@@ -608,8 +609,8 @@ async fn without_tls_nothing_leaves_this_machine() {
     assert!(err(&abroad).contains("meridian certs"), "{}", err(&abroad));
 }
 
-/// Ports on which a process lets others in.
-fn listeners(pid: u32) -> BTreeSet<u16> {
+/// Returns the TCP ports that a process listens on.
+fn listening_ports(pid: u32) -> BTreeSet<u16> {
     let files = std::fs::read_dir(format!("/proc/{pid}/fd")).unwrap();
     let files = files.filter_map(|file| std::fs::read_link(file.ok()?.path()).ok());
     let own: BTreeSet<String> = files.map(|file| file.display().to_string()).collect();
@@ -626,28 +627,28 @@ fn listeners(pid: u32) -> BTreeSet<u16> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wherever_a_node_listens_it_speaks_tls_alone() {
+async fn every_listener_requires_tls() {
     let certs = Certs::new(1).await;
     let [ca, cert, key] =
-        ["ca.pem", "node-1.pem", "node-1.key"].map(|file| certs.file(file).display().to_string());
+        ["ca.pem", "node-1.pem", "node-1.key"].map(|file| certs.path(file).display().to_string());
     let files = ["--ca", &ca, "--cert", &cert, "--key", &key];
-    let node = Node::start(
+    let node = TlsTestNode::start(
         1,
         &[&files[..], &["--metrics-listen", "127.0.0.1:0"]].concat(),
     );
-    node.says(0, &["node started"]).await;
-    let mut ports = listeners(node.child.id().unwrap());
+    node.wait_for_log(0, &["node started"]).await;
+    let mut ports = listening_ports(node.child.id().unwrap());
     assert_eq!(ports.len(), 3, "{ports:?}");
     for port in &ports {
         let mut stream = TcpStream::connect(("127.0.0.1", *port)).await.unwrap();
-        let question = b"GET /metrics HTTP/1.1\r\nhost: a\r\n\r\n";
-        stream.write_all(question).await.unwrap();
+        let http_request = b"GET /metrics HTTP/1.1\r\nhost: a\r\n\r\n";
+        stream.write_all(http_request).await.unwrap();
         let mut answer = Vec::new();
         // It may also hang up before everything is read.
-        let _ = timeout(PATIENCE, stream.read_to_end(&mut answer))
+        let _ = timeout(TIMEOUT, stream.read_to_end(&mut answer))
             .await
             .unwrap();
-        // At most an alert of TLS (RFC 8446, 5.1): 21.
+        // The only allowed response is a TLS alert, record type 21 (RFC 8446, 5.1).
         assert!(
             matches!(answer.first(), None | Some(21)),
             "{port}: {answer:?}"
@@ -655,18 +656,18 @@ async fn wherever_a_node_listens_it_speaks_tls_alone() {
     }
     assert!(ports.remove(&node.client.port()) && ports.remove(&node.peer.port()));
 
-    // Who reads metrics learns when the certificate must be renewed.
-    let mut config = (*certs.client(&certs.file("ca.pem"), None)).clone();
+    // The metrics report the certificate's remaining lifetime.
+    let mut config = (*certs.client_config(&certs.path("ca.pem"), None)).clone();
     config.alpn_protocols = vec![b"http/1.1".into()];
     let config = Arc::new(config);
     let metrics = format!("https://localhost:{}", ports.first().unwrap());
     let mut dialler = Dialler::new(move || config.clone(), None);
     let stream = Service::call(&mut dialler, metrics.parse().unwrap()).await;
     let mut stream = stream.unwrap().into_inner();
-    let question = b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
-    stream.write_all(question).await.unwrap();
+    let http_request = b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
+    stream.write_all(http_request).await.unwrap();
     let mut page = String::new();
-    let _ = timeout(PATIENCE, stream.read_to_string(&mut page))
+    let _ = timeout(TIMEOUT, stream.read_to_string(&mut page))
         .await
         .unwrap();
     let mut lines = page.lines();
@@ -680,12 +681,12 @@ async fn wherever_a_node_listens_it_speaks_tls_alone() {
     let days = left / 86_400.0;
     assert!((364.0..=366.0).contains(&days), "{days} days");
 
-    // So does the command line, by the certificates that it has for calls.
+    // The CLI fetches metrics with the certificates that it uses for calls.
     let member = format!("1=eu-west@{}", node.peer);
     let init = ["cluster", "init", "--member", &member];
-    let formed = certs.ask(&node.url(), &init).await;
+    let formed = certs.run_cli(&node.url(), &init).await;
     assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
-    let bundle = certs.file("bundle.tar.gz").display().to_string();
+    let bundle = certs.path("bundle.tar.gz").display().to_string();
     let gather = [
         "support-bundle",
         &bundle,
@@ -694,25 +695,25 @@ async fn wherever_a_node_listens_it_speaks_tls_alone() {
         "-o",
         "json",
     ];
-    let gathered = certs.ask(&node.url(), &gather).await;
+    let gathered = certs.run_cli(&node.url(), &gather).await;
     assert_eq!(gathered.status.code(), Some(0), "{}", err(&gathered));
     let gathered = out(&gathered);
     assert!(!gathered.contains("metrics-1.txt"), "missing: {gathered}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_are_kept_from_others_and_from_being_overwritten() {
+async fn keys_are_private_and_not_overwritten() {
     use std::os::unix::fs::PermissionsExt as _;
     let certs = Certs::new(1).await;
     for file in ["ca.key", "node-1.key", "ana.key"] {
-        let mode = std::fs::metadata(certs.file(file))
+        let mode = std::fs::metadata(certs.path(file))
             .unwrap()
             .permissions()
             .mode();
         assert_eq!(mode & 0o777, 0o600, "{file}");
     }
     let dir = certs.0.path().display().to_string();
-    let before = std::fs::read(certs.file("ca.pem")).unwrap();
+    let before = std::fs::read(certs.path("ca.pem")).unwrap();
     let again = meridian(&["certs", "init", "--dir", &dir]).await;
     assert_eq!(again.status.code(), Some(1));
     assert!(
@@ -720,9 +721,9 @@ async fn certificates_are_kept_from_others_and_from_being_overwritten() {
         "{}",
         err(&again)
     );
-    assert_eq!(std::fs::read(certs.file("ca.pem")).unwrap(), before);
+    assert_eq!(std::fs::read(certs.path("ca.pem")).unwrap(), before);
     certs
-        .make(&[
+        .run_certs(&[
             "node",
             "1",
             "--address",
@@ -734,7 +735,7 @@ async fn certificates_are_kept_from_others_and_from_being_overwritten() {
         .await;
 
     let files =
-        ["ca.pem", "node-1.pem", "ana.pem"].map(|file| certs.file(file).display().to_string());
+        ["ca.pem", "node-1.pem", "ana.pem"].map(|file| certs.path(file).display().to_string());
     let show = [
         "certs", "show", &files[0], &files[1], &files[2], "-o", "json",
     ];
@@ -753,36 +754,36 @@ async fn certificates_are_kept_from_others_and_from_being_overwritten() {
         serde_json::json!(["meridian://meridian/operator/ana"])
     );
 
-    let refused = meridian(&["certs", "node", "1", "--address", "http://a", "--dir", &dir]).await;
-    assert_eq!(refused.status.code(), Some(2), "{}", err(&refused));
+    let rejected = meridian(&["certs", "node", "1", "--address", "http://a", "--dir", &dir]).await;
+    assert_eq!(rejected.status.code(), Some(2), "{}", err(&rejected));
     assert!(
-        err(&refused).contains("address 'http://a'"),
+        err(&rejected).contains("address 'http://a'"),
         "{}",
-        err(&refused)
+        err(&rejected)
     );
-    let key = certs.file("ana.key").display().to_string();
-    let refused = meridian(&["certs", "show", &key]).await;
+    let key = certs.path("ana.key").display().to_string();
+    let rejected = meridian(&["certs", "show", &key]).await;
     assert!(
-        err(&refused).contains("holds a private key"),
+        err(&rejected).contains("holds a private key"),
         "{}",
-        err(&refused)
+        err(&rejected)
     );
 }
 
-/// The answer's status that curl gets for the description of the API, or curl's own error.
-async fn browse(host: &str, node: &Node, ca: &Path) -> Result<String, String> {
+/// Fetches the OpenAPI document with curl. Returns the HTTP status or curl's error.
+async fn fetch_openapi(host: &str, node: &TlsTestNode, ca: &Path) -> Result<String, String> {
     let port = node.client.port();
-    let asked = Command::new("curl")
+    let result = Command::new("curl")
         .args(["-sS", "-o", "/dev/null", "-w", "%{http_code}"])
         .arg("--cacert")
         .arg(ca)
         .args(["--resolve", &format!("{host}:{port}:127.0.0.1")])
         .arg(format!("https://{host}:{port}/openapi.json"))
         .output();
-    let asked = asked.await.expect("curl");
-    match asked.status.success() {
-        true => Ok(out(&asked)),
-        false => Err(err(&asked)),
+    let result = result.await.expect("curl");
+    match result.status.success() {
+        true => Ok(out(&result)),
+        false => Err(err(&result)),
     }
 }
 
@@ -792,40 +793,41 @@ async fn browsers_see_a_public_certificate_and_the_cluster_its_own() {
     let host = "chat.example.com";
     let renew = async || {
         public
-            .make(&["node", "9", "--address", host, "--force"])
+            .run_certs(&["node", "9", "--address", host, "--force"])
             .await
     };
     renew().await;
-    let [cert, key] = ["node-9.pem", "node-9.key"].map(|f| public.file(f).display().to_string());
+    let [cert, key] = ["node-9.pem", "node-9.key"].map(|f| public.path(f).display().to_string());
     let shown = ["--listen-cert", &cert, "--listen-key", &key];
-    let node = Node::certified(1, &certs, &shown);
-    node.says(0, &["node started"]).await;
+    let node = TlsTestNode::with_tls(1, &certs, &shown);
+    node.wait_for_log(0, &["node started"]).await;
 
-    let (trusted, cluster) = (public.file("ca.pem"), certs.file("ca.pem"));
-    assert_eq!(browse(host, &node, &trusted).await.as_deref(), Ok("200"));
-    let refused = browse(host, &node, &cluster).await.unwrap_err();
-    assert!(refused.contains("certificate"), "{refused}");
-    // Of a host that it is not for, there is the cluster's.
+    let (trusted, cluster) = (public.path("ca.pem"), certs.path("ca.pem"));
+    assert_eq!(fetch_openapi(host, &node, &trusted).await.as_deref(), Ok("200"));
+    let rejected = fetch_openapi(host, &node, &cluster).await.unwrap_err();
+    assert!(rejected.contains("certificate"), "{rejected}");
+    // Other host names get the cluster certificate.
     let own = "node-1.meridian.meridian";
-    assert_eq!(browse(own, &node, &cluster).await.as_deref(), Ok("200"));
+    assert_eq!(fetch_openapi(own, &node, &cluster).await.as_deref(), Ok("200"));
 
-    // The public certificate is for localhost as well, and whoever trusts the cluster's authority does not see it.
+    // The public certificate also covers localhost, but clients that trust the cluster CA do not
+    // receive it.
     let url = format!("https://localhost:{}", node.client.port());
     let member = format!("1=eu-west@{}", node.peer);
     let formed = certs
-        .ask(&url, &["cluster", "init", "--member", &member])
+        .run_cli(&url, &["cluster", "init", "--member", &member])
         .await;
     assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
-    let invited = certs.ask(&url, &["cluster", "invite", "2", "-q"]).await;
+    let invited = certs.run_cli(&url, &["cluster", "invite", "2", "-q"]).await;
     assert_eq!(invited.status.code(), Some(0), "{}", err(&invited));
     let (token, join) = (out(&invited), format!("localhost:{}", node.client.port()));
     let invitation = ["--join", &join, "--join-token", token.trim()];
-    let second = Node::certified(2, &certs, &invitation);
-    second.says(0, &["join request accepted"]).await;
+    let second = TlsTestNode::with_tls(2, &certs, &invitation);
+    second.wait_for_log(0, &["join request accepted"]).await;
 
     let before = node.log.borrow().len();
     renew().await;
-    node.hang_up();
-    node.says(before, &["new certificates are in use"]).await;
-    assert_eq!(browse(host, &node, &trusted).await.as_deref(), Ok("200"));
+    node.send_sighup();
+    node.wait_for_log(before, &["new certificates are in use"]).await;
+    assert_eq!(fetch_openapi(host, &node, &trusted).await.as_deref(), Ok("200"));
 }

@@ -1,4 +1,4 @@
-//! `meridian top` on a terminal, which `script` plays, against a real node.
+//! Runs `meridian top` against a real node, on a terminal provided by `script`.
 
 mod support;
 
@@ -9,8 +9,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use support::real::RealNode;
 use support::{err, meridian, out};
 
-/// Leaves the screen that programs draw on, and shows the cursor again.
-const GIVEN_BACK: [&str; 2] = ["\u{1b}[?1049l", "\u{1b}[?25h"];
+/// Escape sequences that leave the alternate screen and show the cursor.
+const RESTORE_SEQUENCES: [&str; 2] = ["\u{1b}[?1049l", "\u{1b}[?25h"];
 
 /// A terminal of 80x24 in which the command runs.
 struct Terminal {
@@ -22,11 +22,11 @@ struct Terminal {
 }
 
 impl Terminal {
-    fn open(endpoint: &str) -> Self {
+    fn spawn_top(endpoint: &str) -> Self {
         let binary = env!("CARGO_BIN_EXE_meridian");
         let inside =
             format!("stty rows 24 cols 80; echo pid $$.; exec {binary} top --endpoint {endpoint}");
-        // What never shows what is waited for ends, and the test with it.
+        // The timeout ends the test if the expected text never appears.
         let mut script = Command::new("timeout")
             .args(["60", "script", "--quiet", "--flush", "--return"])
             .args(["--command", &inside, "/dev/null"])
@@ -42,15 +42,15 @@ impl Terminal {
             pid: Pid::INIT,
             seen: String::new(),
         };
-        terminal.until(".");
+        terminal.read_until(".");
         let (_, pid) = terminal.seen.split_once("pid ").unwrap();
         let (pid, _) = pid.split_once('.').unwrap();
         terminal.pid = Pid::from_raw(pid.parse().unwrap()).unwrap();
         terminal
     }
 
-    /// Reads on until a text has come.
-    fn until(&mut self, text: &str) {
+    /// Reads until `text` appears.
+    fn read_until(&mut self, text: &str) {
         let mut bytes = [0; 4096];
         while !self.seen.contains(text) {
             let read = self.screen.read(&mut bytes).unwrap();
@@ -59,15 +59,15 @@ impl Terminal {
         }
     }
 
-    /// What is left on the terminal once the command has ended, and its exit code.
-    fn end(mut self) -> (String, Option<i32>) {
+    /// Waits for the command to exit. Returns its output and exit code.
+    fn wait_for_exit(mut self) -> (String, Option<i32>) {
         self.screen.read_to_string(&mut self.seen).unwrap();
         (self.seen, self.script.wait().unwrap().code())
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_shows_a_real_cluster_and_gives_the_terminal_back() {
+async fn shows_a_cluster_and_restores_the_terminal() {
     let node = RealNode::start();
     let url = node.url();
     let member = format!("1=eu-west@{}", node.peer);
@@ -75,7 +75,7 @@ async fn it_shows_a_real_cluster_and_gives_the_terminal_back() {
     let formed = meridian(&[&["cluster", "init", "--member", &member][..], &common].concat()).await;
     assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
 
-    // Without a terminal it is one look, as text.
+    // Without a terminal, it prints one snapshot as text.
     let printed = meridian(&[&["top"][..], &common].concat()).await;
     assert_eq!(printed.status.code(), Some(0), "{}", err(&printed));
     let text = out(&printed);
@@ -88,18 +88,18 @@ async fn it_shows_a_real_cluster_and_gives_the_terminal_back() {
         let ended = tokio::task::spawn_blocking({
             let url = url.clone();
             move || {
-                let mut terminal = Terminal::open(&url);
-                terminal.until("leads");
+                let mut terminal = Terminal::spawn_top(&url);
+                terminal.read_until("leads");
                 match signal {
                     Some(signal) => kill_process(terminal.pid, signal).unwrap(),
                     None => terminal.keys.write_all(b"q").unwrap(),
                 }
-                terminal.end()
+                terminal.wait_for_exit()
             }
         });
         let (seen, ended) = ended.await.unwrap();
         assert_eq!(ended, Some(code), "{seen}");
-        for sign in GIVEN_BACK {
+        for sign in RESTORE_SEQUENCES {
             assert!(seen.contains(sign), "{signal:?}: {seen:?}");
         }
     }

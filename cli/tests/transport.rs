@@ -1,4 +1,4 @@
-//! The real binary against stand-ins for nodes: fail-over, errors, exit codes, paging, watching.
+//! Tests failover, errors, exit codes, paging and watches against mock nodes.
 
 mod support;
 
@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use meridian_proto::livechat::v1::*;
 use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
-use support::{command, err, meridian, out, run, world_file};
+use support::{command, err, meridian, out, run, test_config_path};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, FieldViolation, StatusExt as _};
 
-fn agents(count: usize) -> Vec<AgentState> {
+fn agent_states(count: usize) -> Vec<AgentState> {
     let agent = |i| AgentState {
         agent_id: format!("a{i:04}"),
         capacity: 3,
@@ -20,14 +20,14 @@ fn agents(count: usize) -> Vec<AgentState> {
     (0..count).map(agent).collect()
 }
 
-fn json(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_endpoint_is_passed_over() {
+async fn skips_a_dead_endpoint() {
     let node = MockNode::start(Script {
-        agents: agents(1),
+        agents: agent_states(1),
         ..Default::default()
     })
     .await;
@@ -37,24 +37,24 @@ async fn a_dead_endpoint_is_passed_over() {
         (output.status.code(), out(&output).as_str()),
         (Some(0), "a0000\n")
     );
-    // The environment serves as well, and a flag outranks it.
+    // The environment variable also works, and the flag overrides it.
     let mut from_env = command(&["agents", "-q"]);
     from_env.env("MERIDIAN_ENDPOINTS", &both);
     assert_eq!(out(&run(from_env).await), "a0000\n");
-    let mut outranked = command(&["agents", "-q", "--endpoint", &node.url()]);
-    outranked.env("MERIDIAN_ENDPOINTS", dead_url().await);
-    assert_eq!(run(outranked).await.status.code(), Some(0));
+    let mut overridden = command(&["agents", "-q", "--endpoint", &node.url()]);
+    overridden.env("MERIDIAN_ENDPOINTS", dead_url().await);
+    assert_eq!(run(overridden).await.status.code(), Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unavailable_node_is_passed_over_and_told_of() {
+async fn skips_and_reports_an_unavailable_node() {
     let first = MockNode::start(Script {
         unavailable: 100,
         ..Default::default()
     })
     .await;
     let second = MockNode::start(Script {
-        agents: agents(1),
+        agents: agent_states(1),
         ..Default::default()
     })
     .await;
@@ -77,10 +77,10 @@ async fn an_unavailable_node_is_passed_over_and_told_of() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_election_is_waited_for() {
+async fn retries_during_an_election() {
     let node = MockNode::start(Script {
         unavailable: 3,
-        agents: agents(1),
+        agents: agent_states(1),
         ..Default::default()
     })
     .await;
@@ -90,7 +90,7 @@ async fn an_election_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_leader_the_deadline_holds() {
+async fn times_out_without_a_leader() {
     let node = MockNode::start(Script {
         unavailable: usize::MAX,
         ..Default::default()
@@ -100,12 +100,12 @@ async fn without_a_leader_the_deadline_holds() {
     let output = meridian(&["agents", "--timeout", "700ms", "--endpoint", &node.url()]).await;
     assert_eq!(output.status.code(), Some(3));
     assert!(started.elapsed() < Duration::from_secs(5));
-    let told = err(&output);
+    let printed = err(&output);
     let expected = format!(
         "error: no leader is known (unavailable, from {})\n",
         node.url()
     );
-    assert_eq!(told, expected);
+    assert_eq!(printed, expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -114,7 +114,7 @@ async fn a_silent_node_takes_only_its_share_of_the_time() {
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent_url = format!("http://{}", silent.local_addr().unwrap());
     let node = MockNode::start(Script {
-        agents: agents(1),
+        agents: agent_states(1),
         ..Default::default()
     })
     .await;
@@ -129,7 +129,7 @@ async fn a_silent_node_takes_only_its_share_of_the_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_looks_itself_over_for_long_is_waited_for() {
+async fn waits_for_slow_diagnostics() {
     let node = MockNode::start(Script {
         diagnostics_delay: Duration::from_millis(1_500),
         ..Default::default()
@@ -137,14 +137,14 @@ async fn a_node_that_looks_itself_over_for_long_is_waited_for() {
     .await;
     let url = node.url();
     let output = meridian(&["doctor", "--timeout=1s", "-o", "json", "--endpoint", &url]).await;
-    // That it is alone is all there is to be found.
-    let found = json(&out(&output));
+    // The only finding is the single voter.
+    let found = parse_json(&out(&output));
     assert_eq!(found.as_array().map(Vec::len), Some(1), "{found}");
     assert_eq!(found[0]["about"], "membership", "{found}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_there_is_exit_3_at_once() {
+async fn unreachable_cluster_exits_3_immediately() {
     let (one, two) = (dead_url().await, dead_url().await);
     let started = Instant::now();
     let args = [
@@ -160,7 +160,7 @@ async fn nobody_there_is_exit_3_at_once() {
     assert_eq!(output.status.code(), Some(3));
     assert!(started.elapsed() < Duration::from_secs(5));
     assert_eq!(out(&output), "");
-    let error = &json(&err(&output))["error"];
+    let error = &parse_json(&err(&output))["error"];
     assert_eq!(
         (&error["code"], &error["exit_code"]),
         (&"unreachable".into(), &3.into())
@@ -176,7 +176,7 @@ async fn nobody_there_is_exit_3_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wrong_command_lines_are_exit_2() {
+async fn usage_errors_exit_2() {
     for args in [
         &["agents", "--endpoint", "ftp://a:1"][..],
         &["agents", "--timeout", "10"],
@@ -191,7 +191,7 @@ async fn wrong_command_lines_are_exit_2() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_found_is_exit_5() {
+async fn not_found_exits_5() {
     let node = MockNode::start(Script::default()).await;
     let output = meridian(&["chats", "show", "c9", "--endpoint", &node.url()]).await;
     assert_eq!(output.status.code(), Some(5));
@@ -205,12 +205,12 @@ async fn what_is_not_found_is_exit_5() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_read_every_page() {
     let node = MockNode::start(Script {
-        agents: agents(250),
+        agents: agent_states(250),
         ..Default::default()
     })
     .await;
     let output = meridian(&["agents", "list", "-o", "json", "--endpoint", &node.url()]).await;
-    let list = json(&out(&output));
+    let list = parse_json(&out(&output));
     assert_eq!(list.as_array().unwrap().len(), 250);
     assert_eq!(
         (&list[249]["agent_id"], &list[0]["presence"]),
@@ -225,7 +225,7 @@ async fn lists_read_every_page() {
     assert!(!table.contains('\u{1b}'));
 }
 
-fn refusal() -> Status {
+fn rejection() -> Status {
     let mut details = ErrorDetails::with_bad_request(vec![FieldViolation::new(
         "agents[1].languages[0]",
         "'xx' is not a language",
@@ -244,13 +244,13 @@ fn refusal() -> Status {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_names_the_line_of_the_file() {
+async fn rejection_names_the_line() {
     let node = MockNode::start(Script {
-        apply_error: Some(refusal()),
+        apply_error: Some(rejection()),
         ..Default::default()
     })
     .await;
-    let file = world_file();
+    let file = test_config_path();
     let output = meridian(&["apply", "-f", &file, "--endpoint", &node.url()]).await;
     assert_eq!(output.status.code(), Some(4));
     let url = node.url();
@@ -265,7 +265,7 @@ async fn a_refusal_names_the_line_of_the_file() {
     assert_eq!(err(&output), expected);
 
     let output = meridian(&["apply", "-f", &file, "-o", "json", "--endpoint", &url]).await;
-    let error = &json(&err(&output))["error"];
+    let error = &parse_json(&err(&output))["error"];
     assert_eq!(error["violations"][0]["line"], 59);
     assert_eq!(error["violations"][0]["field"], "agents[1].languages[0]");
     assert_eq!(error["reason"]["reason"], "BAD_LANGUAGE");
@@ -276,7 +276,7 @@ async fn a_refusal_names_the_line_of_the_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_file_is_refused_before_anything_is_sent() {
+async fn rejects_an_invalid_file_before_sending() {
     let node = MockNode::start(Script::default()).await;
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("bad.yaml");
@@ -299,7 +299,7 @@ error: {path} has 2 problems; nothing was sent
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_goes_on_at_the_next_node() {
+async fn watch_resumes_on_the_next_node() {
     let chat = |log_index, phase: ChatPhase| Chat {
         chat_id: "c".to_owned(),
         phase: phase as i32,
@@ -318,7 +318,7 @@ async fn a_watch_goes_on_at_the_next_node() {
     });
     let second = second.await;
     let both = format!("{},{}", first.url(), second.url());
-    // The first node goes away for good once it was asked.
+    // The first node becomes permanently unavailable after its first request.
     let gone = first.clone();
     tokio::spawn(async move {
         while gone.script().requests == 0 {
@@ -329,14 +329,14 @@ async fn a_watch_goes_on_at_the_next_node() {
     let output = meridian(&["chats", "watch", "c", "-o", "json", "--endpoint", &both]).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
     let text = out(&output);
-    let phases: Vec<_> = text.lines().map(|l| json(l)["phase"].clone()).collect();
-    // What the second replica knew before the first one's last word is not told.
+    let phases: Vec<_> = text.lines().map(|l| parse_json(l)["phase"].clone()).collect();
+    // An update from the second replica is skipped if it is older than the last one printed.
     assert_eq!(phases, ["waiting", "active", "closed"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watched_list_is_a_line_a_change_away_from_a_terminal() {
-    let mut agents = agents(3);
+async fn piped_watch_prints_one_line_per_change() {
+    let mut agents = agent_states(3);
     agents[1].presence = Presence::Available as i32;
     let node = MockNode::start(Script {
         agents,
@@ -356,13 +356,13 @@ async fn a_watched_list_is_a_line_a_change_away_from_a_terminal() {
     ];
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(4), "{}", err(&output));
-    assert_eq!(json(&out(&output))["agent_id"], "a0001");
+    assert_eq!(parse_json(&out(&output))["agent_id"], "a0001");
     let table = meridian(&["agents", "--watch", "--endpoint", &url]).await;
     assert_eq!(out(&table).lines().count(), 3);
 }
 
-/// Starts `chats watch` on one stand-in, stops it, and waits until the watch has tried it in vain.
-async fn watch_in_vain() -> (std::process::Child, std::net::SocketAddr) {
+/// Starts `chats watch` on a mock node, stops the node and waits for a failed reconnect.
+async fn start_disconnected_watch() -> (std::process::Child, std::net::SocketAddr) {
     let waiting = Chat {
         chat_id: "c".to_owned(),
         phase: ChatPhase::Waiting as i32,
@@ -401,7 +401,7 @@ async fn watch_in_vain() -> (std::process::Child, std::net::SocketAddr) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_survives_the_restart_of_its_only_node_and_repeats_nothing() {
-    let (child, address) = watch_in_vain().await;
+    let (child, address) = start_disconnected_watch().await;
     let chat = |log_index, phase: ChatPhase| Chat {
         chat_id: "c".to_owned(),
         phase: phase as i32,
@@ -417,13 +417,13 @@ async fn a_watch_survives_the_restart_of_its_only_node_and_repeats_nothing() {
     let output = output.await.unwrap();
     assert_eq!(output.status.code(), Some(0));
     let text = out(&output);
-    let phases: Vec<_> = text.lines().map(|l| json(l)["phase"].clone()).collect();
+    let phases: Vec<_> = text.lines().map(|l| parse_json(l)["phase"].clone()).collect();
     assert_eq!(phases, ["waiting", "closed"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ctrl_c_ends_a_watch_that_looks_for_its_node() {
-    let (mut child, _) = watch_in_vain().await;
+async fn ctrl_c_ends_a_reconnecting_watch() {
+    let (mut child, _) = start_disconnected_watch().await;
     let interrupted = std::process::Command::new("kill")
         .args(["-INT", &child.id().to_string()])
         .status();

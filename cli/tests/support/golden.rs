@@ -1,17 +1,17 @@
-//! What is printed, held against a file that is kept. Unit tests take this module, too.
+//! Compares output with golden files. Unit tests also include this module.
 
 use std::path::Path;
 
-/// Fails unless the file has this text; `REWRITE=1` writes it there instead.
-pub fn hold(path: &Path, text: &str) {
+/// Asserts that the file contains exactly `text`. With `REWRITE=1`, writes the file instead.
+pub fn assert_golden(path: &Path, text: &str) {
     if std::env::var_os("REWRITE").is_some() {
         return std::fs::write(path, text).unwrap();
     }
-    let kept = std::fs::read_to_string(path).unwrap_or_default();
+    let expected = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
-        kept == text,
-        "{} is not there, or has something else than what follows. If this is right, run the test again with REWRITE=1, \
-         which writes the file:\n{text}",
+        expected == text,
+        "{} is missing or differs from the output below; if the output is correct, rerun with \
+         REWRITE=1:\n{text}",
         path.display()
     );
 }

@@ -1,4 +1,4 @@
-//! The command line's program, run as people do.
+//! Helpers that run the `meridian` binary.
 #![allow(dead_code)] // Each test file uses its own part.
 
 use std::path::Path;
@@ -7,14 +7,14 @@ use std::process::{Command, Output, Stdio};
 pub mod golden;
 pub mod real;
 
-/// The binary with these arguments and a clean environment.
+/// Returns a command for the binary, with these arguments and a clean environment.
 pub fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
     command
         .args(args)
         .env_remove("MERIDIAN_ENDPOINTS")
         .env_remove("NO_COLOR")
-        // Nobody's contexts.
+        // Ignore the user's contexts.
         .env("MERIDIAN_CONFIG", "/dev/null")
         .env("USER", "tester");
     command
@@ -25,30 +25,30 @@ pub fn command(args: &[&str]) -> Command {
     command
 }
 
-/// Runs the binary to its end, while the stand-ins of the same test go on answering.
+/// Runs the command to completion without blocking the test's mock nodes.
 pub async fn run(mut command: Command) -> Output {
     tokio::task::spawn_blocking(move || command.output().unwrap())
         .await
         .unwrap()
 }
 
-/// Runs it with these arguments.
+/// Runs `meridian` with these arguments.
 pub async fn meridian(args: &[&str]) -> Output {
     run(command(args)).await
 }
 
-/// What it wrote.
+/// Returns stdout as text.
 pub fn out(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
 }
 
-/// What it complained.
+/// Returns stderr as text.
 pub fn err(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
 }
 
-/// The file the unit tests read, too.
-pub fn world_file() -> String {
+/// Returns the path of the test configuration, which the unit tests also read.
+pub fn test_config_path() -> String {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("testdata/world.yaml")
         .display()

@@ -1,10 +1,11 @@
-//! A real node as a process, for the tests that need more than a stand-in.
+//! Runs a real node process, for tests that need more than a mock.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// The node's program, which stands beside the command line's. Cargo does not build it for this package.
+/// Returns the path of the node binary, next to the CLI binary. Cargo does not build it for this
+/// package.
 pub fn node_binary() -> PathBuf {
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_meridian")).with_file_name("meridian-node");
     assert!(
@@ -15,23 +16,23 @@ pub fn node_binary() -> PathBuf {
     binary
 }
 
-/// A node of its own, killed when dropped.
+/// A node process, killed when dropped.
 pub struct RealNode {
     process: Child,
-    /// Where clients connect.
+    /// Address for clients.
     pub client: SocketAddr,
-    /// Where peers would.
+    /// Address for peers.
     pub peer: SocketAddr,
     data: Option<tempfile::TempDir>,
 }
 
 impl RealNode {
-    /// Starts one in region `eu-west` that belongs to no cluster yet.
+    /// Starts node 1 in region `eu-west`, without a cluster.
     pub fn start() -> Self {
         Self::start_as(1, "eu-west")
     }
 
-    /// Starts one by its number and region.
+    /// Starts a node with this id and region.
     pub fn start_as(id: u64, region: &str) -> Self {
         let data = tempfile::tempdir().unwrap();
         let mut started = Self::start_on(id, region, data.path());
@@ -39,13 +40,13 @@ impl RealNode {
         started
     }
 
-    /// Starts one on a data directory that is somebody else's.
+    /// Starts a node on a data directory that the caller owns.
     pub fn start_on(id: u64, region: &str, data: &Path) -> Self {
         let ports = meridian_cluster::free_ports(2).unwrap();
         Self::start_at(id, region, data, (ports[0], ports[1]))
     }
 
-    /// Starts one where clients and peers look for it.
+    /// Starts a node on these client and peer addresses.
     pub fn start_at(
         id: u64,
         region: &str,
@@ -71,12 +72,12 @@ impl RealNode {
         }
     }
 
-    /// Its process.
+    /// Returns the process id.
     pub fn pid(&self) -> u32 {
         self.process.id()
     }
 
-    /// Its endpoint.
+    /// Returns the client endpoint.
     pub fn url(&self) -> String {
         format!("http://{}", self.client)
     }

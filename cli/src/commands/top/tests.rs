@@ -214,7 +214,7 @@ fn frame(model: &DashboardModel, size: (u16, u16), theme: Theme) -> String {
 /// Compares a frame with its golden file, or rewrites the file.
 fn assert_golden_frame(name: &str, frame: &str) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/top");
-    golden::hold(&Path::new(folder).join(format!("{name}.txt")), frame);
+    golden::assert_golden(&Path::new(folder).join(format!("{name}.txt")), frame);
 }
 
 #[test]
