@@ -217,7 +217,7 @@ async fn rejects_unknown_queue_and_invalid_time() {
 async fn queries_the_cluster_without_a_file() {
     let (_dir, world) = two_regions("18:00");
     let text = std::fs::read_to_string(&world).unwrap();
-    let configuration = meridian_cli::config_file::File::read("world.yaml", &text)
+    let configuration = meridian_cli::config_file::ConfigFile::parse("world.yaml", &text)
         .unwrap()
         .configuration;
     let node = MockNode::start(Script {

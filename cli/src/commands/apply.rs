@@ -12,7 +12,7 @@ use crate::args::ActorArgs;
 use crate::client::MESSAGE_BYTES_MAX;
 use crate::error::CliError;
 use crate::view::Changes;
-use crate::config_file::File;
+use crate::config_file::ConfigFile;
 
 /// Apply a configuration file
 #[derive(Debug, Args)]
@@ -51,8 +51,8 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
     let (name, text) = read_input(&command.file)?;
     let output = &context.output;
     let changes = if command.prune {
-        let file = File::read(&name, &text)?;
-        file.refuse_dangling(None)?;
+        let file = ConfigFile::parse(&name, &text)?;
+        file.reject_dangling(None)?;
         if !command.dry_run && !command.yes {
             let plan = send_apply(context, &command, &file, None, true).await?;
             if plan.removed > 0 {
@@ -80,8 +80,8 @@ async fn merge_and_apply(
 ) -> Result<Changes, CliError> {
     let (mut current, mut version) = config::fetch_latest_config(context).await?;
     loop {
-        let file = File::read_changes(name, text, &current)?;
-        file.refuse_dangling(Some(&current))?;
+        let file = ConfigFile::parse_partial(name, text, &current)?;
+        file.reject_dangling(Some(&current))?;
         let sent = send_apply(context, command, &file, Some(version), command.dry_run).await;
         let Err(failure) = sent else { return sent };
         if !matches!(&failure, CliError::Server(error) if error.code == Code::FailedPrecondition) {
@@ -98,7 +98,7 @@ async fn merge_and_apply(
 async fn send_apply(
     context: &Context,
     command: &ApplyCommand,
-    file: &File,
+    file: &ConfigFile,
     if_version: Option<u64>,
     dry_run: bool,
 ) -> Result<Changes, CliError> {
@@ -118,7 +118,7 @@ async fn send_apply(
             .apply(request)
             .await
     });
-    let answer = call.await.map_err(|failure| file.place(failure))?;
+    let answer = call.await.map_err(|failure| file.locate_violations(failure))?;
     Ok(Changes::new(dry_run, answer.value))
 }
 

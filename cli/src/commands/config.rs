@@ -13,7 +13,7 @@ use crate::client::MESSAGE_BYTES_MAX;
 use crate::error::CliError;
 use crate::completers;
 use crate::view::{Changes, Version};
-use crate::config_file::{Kind, World};
+use crate::config_file::{ConfigObjectKind, ConfigYaml};
 
 /// Subcommands of `meridian config`.
 #[derive(Debug, Subcommand)]
@@ -39,7 +39,7 @@ To roll back to an earlier version:
 pub struct ShowConfigArgs {
     /// Only objects of this kind
     #[arg(value_enum)]
-    kind: Option<Kind>,
+    kind: Option<ConfigObjectKind>,
     /// Only the object with this id
     #[arg(add = completers::object_ids())]
     id: Option<String>,
@@ -67,7 +67,7 @@ pub struct ConfigHistoryArgs {
 pub struct DeleteConfigArgs {
     /// Kind of the objects
     #[arg(value_enum)]
-    kind: Kind,
+    kind: ConfigObjectKind,
     /// Ids of the objects
     #[arg(value_name = "ID", required = true, add = completers::object_ids())]
     ids: Vec<String>,
@@ -89,7 +89,7 @@ pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), CliErr
     match command {
         ConfigCommand::Show(show) => {
             let whole = fetch_version(context, show.read, show.version).await?.0;
-            let document = World::from(match show.kind {
+            let document = ConfigYaml::from(match show.kind {
                 Some(kind) => select_objects(whole, kind, show.id.as_deref())?,
                 None => whole,
             });
@@ -133,28 +133,28 @@ pub(super) async fn fetch_history(
 /// Returns the objects of one kind, or only the one with `id`.
 fn select_objects(
     whole: api::Configuration,
-    kind: Kind,
+    kind: ConfigObjectKind,
     id: Option<&str>,
 ) -> Result<api::Configuration, CliError> {
     let wanted = |own: &str| id.is_none_or(|id| id == own);
     let mut part = api::Configuration::default();
     let found = match kind {
-        Kind::Region => {
+        ConfigObjectKind::Region => {
             part.regions = whole.regions;
             part.regions.retain(|o| wanted(&o.id));
             part.regions.len()
         }
-        Kind::Schedule => {
+        ConfigObjectKind::Schedule => {
             part.schedules = whole.schedules;
             part.schedules.retain(|o| wanted(&o.id));
             part.schedules.len()
         }
-        Kind::Queue => {
+        ConfigObjectKind::Queue => {
             part.queues = whole.queues;
             part.queues.retain(|o| wanted(&o.id));
             part.queues.len()
         }
-        Kind::Agent => {
+        ConfigObjectKind::Agent => {
             part.agents = whole.agents;
             part.agents.retain(|o| wanted(&o.id));
             part.agents.len()
@@ -162,7 +162,7 @@ fn select_objects(
     };
     match (found, id) {
         (0, Some(id)) => {
-            let kind = kind.word();
+            let kind = kind.as_str();
             Err(CliError::NotFound(format!(
                 "there is no {kind} '{id}'; list them with `meridian config show {kind}`"
             )))
@@ -173,7 +173,7 @@ fn select_objects(
 
 async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(), CliError> {
     if !args.dry_run {
-        let question = format!("Remove {} {}?", args.kind.word(), args.ids.join(", "));
+        let question = format!("Remove {} {}?", args.kind.as_str(), args.ids.join(", "));
         confirm(&question, args.yes)?;
     }
     let mut request = api::ApplyRequest {
@@ -183,10 +183,10 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
         ..Default::default()
     };
     match args.kind {
-        Kind::Region => request.remove_regions = args.ids,
-        Kind::Schedule => request.remove_schedules = args.ids,
-        Kind::Queue => request.remove_queues = args.ids,
-        Kind::Agent => request.remove_agents = args.ids,
+        ConfigObjectKind::Region => request.remove_regions = args.ids,
+        ConfigObjectKind::Schedule => request.remove_schedules = args.ids,
+        ConfigObjectKind::Queue => request.remove_queues = args.ids,
+        ConfigObjectKind::Agent => request.remove_agents = args.ids,
     }
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).apply(request).await

@@ -17,7 +17,7 @@ use super::{Context, config, hours};
 use crate::args::ConsistencyArgs;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::config_file::File;
+use crate::config_file::ConfigFile;
 
 /// Maximum number of days to check. Schedules are resolved further, to find the shift after the
 /// last gap.
@@ -102,8 +102,8 @@ pub async fn run(context: &Context, command: &SunCommand) -> Result<(), CliError
 /// Fails if the file is invalid or there are gaps.
 pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), CliError> {
     let (name, text) = hours::read_input(command.config_path().unwrap_or("-"))?;
-    let file = File::read(&name, &text)?;
-    file.refuse_dangling(None)?;
+    let file = ConfigFile::parse(&name, &text)?;
+    file.reject_dangling(None)?;
     report_coverage(output, command, &file.configuration)
 }
 

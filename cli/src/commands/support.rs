@@ -22,7 +22,7 @@ use crate::error::CliError;
 use crate::output::Output;
 use crate::credentials::CredentialArgs;
 use crate::view::{Agent, Leadership, Queue};
-use crate::config_file::World;
+use crate::config_file::ConfigYaml;
 use scrub::Scrubber;
 
 /// Number of recent audit records and configuration versions to include.
@@ -184,7 +184,7 @@ async fn collect_parts(context: &Context, global: &GlobalArgs, command: &Support
         Ok(found)
     };
     parts.collect_part("doctor.json", findings).await;
-    let configuration = async { Ok(World::from(config::fetch_config(context, read).await?)) };
+    let configuration = async { Ok(ConfigYaml::from(config::fetch_config(context, read).await?)) };
     parts.collect_part("configuration.json", configuration).await;
     let history = config::fetch_history(context, HISTORY_LIMIT, read);
     parts.collect_part("configuration-history.json", history).await;

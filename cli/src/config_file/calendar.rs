@@ -1,4 +1,4 @@
-//! Schedules of the world file as the calendar's, and back.
+//! Converts schedules between API messages and the calendar crate's types.
 
 use jiff::ToSpan as _;
 use jiff::civil::{Date, DateTime, Time, Weekday};
@@ -18,42 +18,42 @@ pub(super) const DAYS: [(&str, Weekday); 7] = [
     ("sun", Weekday::Sunday),
 ];
 
-/// Hours of a schedule, and for each shift and break the entry it comes from and the day's name.
-pub struct Read {
-    /// As the calendar has them.
+/// A parsed schedule, with the source of each shift and break.
+pub struct ParsedSchedule {
+    /// The hours in the calendar crate's form.
     pub hours: WorkingHours,
-    /// Of `week`.
+    /// For each shift, the index of its entry in `week` and the name of its day.
     pub shifts: Vec<(usize, &'static str)>,
-    /// Of `breaks`.
+    /// For each break, the index of its entry in `breaks` and the name of its day.
     pub breaks: Vec<(usize, &'static str)>,
 }
 
-/// Reads a schedule that is written well.
+/// Parses a schedule.
 ///
 /// # Errors
-/// When it is not.
-pub fn read(schedule: &api::Schedule) -> Result<Read, CliError> {
-    let (week, shifts) = weekly(&schedule.week)?;
-    let (pauses, breaks) = weekly(&schedule.breaks)?;
+/// Fails if a date or time is malformed.
+pub fn parse_schedule(schedule: &api::Schedule) -> Result<ParsedSchedule, CliError> {
+    let (week, shifts) = expand_week(&schedule.week)?;
+    let (pauses, breaks) = expand_week(&schedule.breaks)?;
     let mut plan = WeeklyPlan {
         zone: schedule.zone.clone(),
         week,
         ..WeeklyPlan::default()
     };
     for text in &schedule.holidays {
-        plan.holidays.insert(date(text)?);
+        plan.holidays.insert(parse_date(text)?);
     }
     for exception in &schedule.exceptions {
         let hours = exception.hours.iter();
         let hours: Result<Vec<_>, CliError> =
-            hours.map(|h| Ok((time(&h.from)?, time(&h.to)?))).collect();
-        plan.exceptions.insert(date(&exception.date)?, hours?);
+            hours.map(|h| Ok((parse_time(&h.from)?, parse_time(&h.to)?))).collect();
+        plan.exceptions.insert(parse_date(&exception.date)?, hours?);
     }
     let mut closures = Vec::new();
     for closure in &schedule.closures {
         closures.push(ClosedPeriod {
-            from: local(&closure.from)?,
-            to: local(&closure.to)?,
+            from: parse_local_time(&closure.from)?,
+            to: parse_local_time(&closure.to)?,
             reason: closure.reason.clone(),
         });
     }
@@ -62,19 +62,19 @@ pub fn read(schedule: &api::Schedule) -> Result<Read, CliError> {
         breaks: pauses,
         closures,
     };
-    Ok(Read {
+    Ok(ParsedSchedule {
         hours,
         shifts,
         breaks,
     })
 }
 
-/// Whether a schedule that is written well makes sense.
+/// Checks that a schedule is consistent. Skips a schedule that cannot be parsed.
 ///
 /// # Errors
-/// Where it does not, by the entry of the file.
-pub(super) fn check(schedule: &api::Schedule) -> Result<(), CalendarError> {
-    let Ok(read) = read(schedule) else {
+/// Returns the first problem, with the index of its entry in the file.
+pub(super) fn validate_schedule(schedule: &api::Schedule) -> Result<(), CalendarError> {
+    let Ok(read) = parse_schedule(schedule) else {
         return Ok(());
     };
     let entries = |of: &[(usize, &str)]| of.iter().map(|(entry, _)| *entry).collect::<Vec<_>>();
@@ -83,13 +83,13 @@ pub(super) fn check(schedule: &api::Schedule) -> Result<(), CalendarError> {
     checked.map_err(|e| e.with_entry_indices(&week, &breaks))
 }
 
-/// Days counted out: what begins on each, and the entry it comes from.
-type Weekly = (Vec<WeeklyShift>, Vec<(usize, &'static str)>);
+/// Shifts expanded to one per day, and the source entry of each.
+type ExpandedWeek = (Vec<WeeklyShift>, Vec<(usize, &'static str)>);
 
-fn weekly(list: &[api::WeeklyShift]) -> Result<Weekly, CliError> {
+fn expand_week(list: &[api::WeeklyShift]) -> Result<ExpandedWeek, CliError> {
     let (mut week, mut entries) = (Vec::new(), Vec::new());
     for (entry, shift) in list.iter().enumerate() {
-        let (start, end) = (time(&shift.from)?, time(&shift.to)?);
+        let (start, end) = (parse_time(&shift.from)?, parse_time(&shift.to)?);
         for (name, day) in DAYS {
             if shift.days.iter().any(|d| d == name) {
                 week.push(WeeklyShift { day, start, end });
@@ -100,30 +100,31 @@ fn weekly(list: &[api::WeeklyShift]) -> Result<Weekly, CliError> {
     Ok((week, entries))
 }
 
-fn local(text: &str) -> Result<DateTime, CliError> {
+fn parse_local_time(text: &str) -> Result<DateTime, CliError> {
     text.parse()
         .map_err(|e| CliError::Failed(format!("local time '{text}': {e}")))
 }
 
-fn time(text: &str) -> Result<Time, CliError> {
+fn parse_time(text: &str) -> Result<Time, CliError> {
     let text = if text == "24:00" { "00:00" } else { text };
     Time::strptime("%H:%M", text).map_err(|e| CliError::Failed(format!("time '{text}': {e}")))
 }
 
-fn date(text: &str) -> Result<Date, CliError> {
+fn parse_date(text: &str) -> Result<Date, CliError> {
     text.parse()
         .map_err(|e| CliError::Failed(format!("date '{text}': {e}")))
 }
 
-/// Hours as a schedule; days with the same hours stand together, and a closure within a minute takes all of it.
-pub fn write(id: &str, hours: &WorkingHours) -> api::Schedule {
+/// Converts hours to a schedule. Groups days with equal hours and rounds closures outwards to whole
+/// minutes.
+pub fn to_schedule(id: &str, hours: &WorkingHours) -> api::Schedule {
     let plan = &hours.plan;
     let exception = |(date, spans): (&Date, &Vec<(Time, Time)>)| api::ScheduleException {
         date: date.to_string(),
         hours: spans
             .iter()
             .map(|(start, end)| {
-                let (from, to) = clock(*start, *end);
+                let (from, to) = format_hours(*start, *end);
                 api::Hours { from, to }
             })
             .collect(),
@@ -144,19 +145,19 @@ pub fn write(id: &str, hours: &WorkingHours) -> api::Schedule {
     api::Schedule {
         id: id.to_owned(),
         zone: plan.zone.clone(),
-        week: entries(&plan.week),
+        week: group_shifts(&plan.week),
         holidays: plan.holidays.iter().map(Date::to_string).collect(),
         exceptions: plan.exceptions.iter().map(exception).collect(),
-        breaks: entries(&hours.breaks),
+        breaks: group_shifts(&hours.breaks),
         closures: hours.closures.iter().map(closure).collect(),
         ..Default::default()
     }
 }
 
-fn entries(week: &[WeeklyShift]) -> Vec<api::WeeklyShift> {
+fn group_shifts(week: &[WeeklyShift]) -> Vec<api::WeeklyShift> {
     let mut entries: Vec<api::WeeklyShift> = Vec::new();
     for shift in week {
-        let (from, to) = clock(shift.start, shift.end);
+        let (from, to) = format_hours(shift.start, shift.end);
         let day = DAYS.iter().find(|(_, day)| *day == shift.day);
         let day = day.map(|(name, _)| (*name).to_owned());
         match entries.iter_mut().find(|w| w.from == from && w.to == to) {
@@ -171,7 +172,7 @@ fn entries(week: &[WeeklyShift]) -> Vec<api::WeeklyShift> {
     entries
 }
 
-fn clock(start: Time, end: Time) -> (String, String) {
+fn format_hours(start: Time, end: Time) -> (String, String) {
     let clock = |t: Time| t.strftime("%H:%M").to_string();
     let to = match clock(end) {
         midnight if midnight == "00:00" => "24:00".to_owned(),

@@ -1,5 +1,7 @@
-//! The fields of the world file in docs/settings.md: the reader says which there are, and the protos what they mean.
-//! `REWRITE=1 cargo test -p meridian-cli --lib reference` writes them anew.
+//! Generates the reference of the configuration file in docs/settings.md. The reader supplies the
+//! fields and the protos their descriptions.
+//!
+//! Regenerate it with `REWRITE=1 cargo test -p meridian-cli --lib reference`.
 
 use std::collections::BTreeMap;
 
@@ -7,42 +9,42 @@ use meridian_proto::FILE_DESCRIPTOR_SET;
 use prost_reflect::{DescriptorPool, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
 use super::objects;
-use super::reader::{Problem, Reader};
+use super::reader::{Problem, FieldReader};
 use super::references::References;
-use super::tree::{self, Node, Value};
+use super::tree::{self, YamlNode, YamlValue};
 use crate::time::format_millis;
 
-/// Says everything at least once.
+/// An example that sets every field at least once.
 const EXAMPLE: &str = include_str!("../../../deploy/examples/policy.yaml");
 /// A field that no object has.
 const UNKNOWN: &str = "?";
 
 #[test]
-fn the_reference_has_every_field_and_so_has_the_example() {
+fn reference_and_example_cover_every_field() {
     let pool = DescriptorPool::decode(FILE_DESCRIPTOR_SET).unwrap();
     let whole = pool.get_message_by_name("livechat.v1.Configuration");
     let example = tree::parse(EXAMPLE).unwrap();
     let mut reference = Reference {
-        fields: fields(&example),
+        fields: discover_fields(&example),
         example,
         text: String::new(),
     };
-    reference.tell("", &whole.unwrap());
+    reference.write_section("", &whole.unwrap());
     meridian_cluster::assert_doc_section("settings.md", "world", &reference.text);
 }
 
 struct Reference {
-    example: Node,
-    /// Of every object, by its path.
+    example: YamlNode,
+    /// Field names of every object, by its path.
     fields: BTreeMap<String, Vec<String>>,
     text: String,
 }
 
 impl Reference {
-    /// Tells of an object, and of those within it.
-    fn tell(&mut self, path: &str, message: &MessageDescriptor) {
+    /// Writes the section for an object and its nested objects.
+    fn write_section(&mut self, path: &str, message: &MessageDescriptor) {
         if !path.is_empty() {
-            let about = told(&message.parent_file(), message.path(), false);
+            let about = proto_comment(&message.parent_file(), message.path(), false);
             self.text += &format!("\n### {path}\n{about}.\n\n");
         }
         self.text += "| field | takes | |\n|---|---|---|\n";
@@ -55,16 +57,16 @@ impl Reference {
                 .unwrap_or_else(|| panic!("the API has no {path}"));
             let mut less = self.example.clone();
             assert!(
-                take(&mut less, &path),
+                remove_field(&mut less, &path),
                 "deploy/examples/policy.yaml lacks {path}"
             );
-            let mut complaints = problems(&less).into_iter();
-            let needed = match complaints.any(|problem| bare(&problem.field) == path) {
+            let mut errors = collect_problems(&less).into_iter();
+            let needed = match errors.any(|problem| strip_indices(&problem.field) == path) {
                 true => r"\*",
                 false => "",
             };
-            let about = told(&field.parent_file(), field.path(), is_millis(&field));
-            let takes = self.takes(&path, &field);
+            let about = proto_comment(&field.parent_file(), field.path(), is_millis(&field));
+            let takes = self.describe_type(&path, &field);
             self.text += &format!("| `{name}`{needed} | {takes} | {about} |\n");
             if self.fields.contains_key(&path) {
                 within.push((path, field));
@@ -73,17 +75,17 @@ impl Reference {
         for (path, field) in within {
             let object = match field.kind() {
                 Kind::Message(object) => Some(object),
-                // How agents serve their queues stands apart there.
+                // The API keeps an agent's per-queue settings in a separate message.
                 _ => message
                     .parent_pool()
                     .get_message_by_name("livechat.v1.ServedQueue"),
             };
-            self.tell(&path, &object.unwrap());
+            self.write_section(&path, &object.unwrap());
         }
     }
 
-    /// What may stand in a field.
-    fn takes(&self, path: &str, field: &FieldDescriptor) -> String {
+    /// Describes the values that a field accepts.
+    fn describe_type(&self, path: &str, field: &FieldDescriptor) -> String {
         let object = format!("[{path}](#{})", path.replace('.', ""));
         let one = match field.kind() {
             Kind::Message(_) => object,
@@ -111,11 +113,11 @@ fn is_millis(field: &FieldDescriptor) -> bool {
     field.name().contains("_ms")
 }
 
-/// What the protos say at a place, in the words of the file, where lengths of time have a unit, moments are written out, and what would be
-/// 0 or empty is left out.
-fn told(file: &FileDescriptor, path: &[i32], millis: bool) -> String {
-    let told = file.file_descriptor_proto().source_code_info.iter();
-    let mut places = told.flat_map(|told| &told.location);
+/// Returns the proto comment at `path`, adapted to the file format. Durations get units, timestamps
+/// lose theirs, and zero values become "left out".
+fn proto_comment(file: &FileDescriptor, path: &[i32], millis: bool) -> String {
+    let info = file.file_descriptor_proto().source_code_info.iter();
+    let mut places = info.flat_map(|info| &info.location);
     let place = places.find(|place| place.path == path).unwrap();
     let lines = place.leading_comments().lines().map(str::trim);
     let mut text = lines.collect::<Vec<_>>().join(" ");
@@ -142,13 +144,14 @@ fn told(file: &FileDescriptor, path: &[i32], millis: bool) -> String {
     text.trim_end_matches('.').to_owned()
 }
 
-/// The fields that objects may have, by their paths: each object is given one more, and the complaints name all others.
-fn fields(example: &Node) -> BTreeMap<String, Vec<String>> {
+/// Returns the valid fields of each object, by path. Adds an unknown field to every object and
+/// parses the resulting errors.
+fn discover_fields(example: &YamlNode) -> BTreeMap<String, Vec<String>> {
     let mut marked = example.clone();
-    mark(&mut marked);
-    let complaints = problems(&marked).into_iter();
-    let named = complaints.filter_map(|problem| {
-        let path = bare(&problem.field);
+    add_unknown_field(&mut marked);
+    let errors = collect_problems(&marked).into_iter();
+    let named = errors.filter_map(|problem| {
+        let path = strip_indices(&problem.field);
         let path = path.strip_suffix(UNKNOWN)?.trim_end_matches('.');
         let (_, fields) = problem.description.split_once("the fields are ")?;
         let fields: Vec<_> = fields.split(", ").map(str::to_owned).collect();
@@ -157,34 +160,34 @@ fn fields(example: &Node) -> BTreeMap<String, Vec<String>> {
     named.collect()
 }
 
-fn mark(node: &mut Node) {
+fn add_unknown_field(node: &mut YamlNode) {
     let at = node.at;
     match &mut node.value {
-        Value::List(list) => list.iter_mut().for_each(mark),
-        Value::Map(fields) => {
-            fields.iter_mut().for_each(|(_, node)| mark(node));
-            let value = Value::Null;
-            fields.push((UNKNOWN.to_owned(), Node { at, value }));
+        YamlValue::List(list) => list.iter_mut().for_each(add_unknown_field),
+        YamlValue::Map(fields) => {
+            fields.iter_mut().for_each(|(_, node)| add_unknown_field(node));
+            let value = YamlValue::Null;
+            fields.push((UNKNOWN.to_owned(), YamlNode { at, value }));
         }
         _ => {}
     }
 }
 
-/// Takes a field out wherever it stands; tells whether it stood anywhere.
-fn take(node: &mut Node, path: &str) -> bool {
+/// Removes every occurrence of a field. Returns true if there was one.
+fn remove_field(node: &mut YamlNode, path: &str) -> bool {
     let mut found = false;
     match (&mut node.value, path.split_once('.')) {
-        (Value::List(list), _) => {
+        (YamlValue::List(list), _) => {
             for node in list {
-                found |= take(node, path);
+                found |= remove_field(node, path);
             }
         }
-        (Value::Map(fields), Some((first, rest))) => {
+        (YamlValue::Map(fields), Some((first, rest))) => {
             for (_, node) in fields.iter_mut().filter(|(name, _)| name == first) {
-                found |= take(node, rest);
+                found |= remove_field(node, rest);
             }
         }
-        (Value::Map(fields), None) => {
+        (YamlValue::Map(fields), None) => {
             let all = fields.len();
             fields.retain(|(name, _)| name != path);
             found = fields.len() < all;
@@ -194,14 +197,14 @@ fn take(node: &mut Node, path: &str) -> bool {
     found
 }
 
-fn problems(file: &Node) -> Vec<Problem> {
-    let mut reader = Reader::default();
-    objects::configuration(&mut reader, &mut References::default(), file);
+fn collect_problems(file: &YamlNode) -> Vec<Problem> {
+    let mut reader = FieldReader::default();
+    objects::read_configuration(&mut reader, &mut References::default(), file);
     reader.problems
 }
 
-/// A path without the numbers of entries.
-fn bare(path: &str) -> String {
+/// Removes the list indices from a path.
+fn strip_indices(path: &str) -> String {
     let parts = path.split('[');
     let parts = parts.map(|part| part.split_once(']').map_or(part, |(_, rest)| rest));
     parts.collect()

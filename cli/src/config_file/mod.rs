@@ -1,10 +1,10 @@
-//! The world file: what an organisation is made of, as `meridian apply` reads and `config show` writes it.
+//! The configuration file, which `meridian apply` reads and `meridian config show` writes.
 
 pub mod calendar;
 #[cfg(test)]
 mod fields;
 mod hours;
-mod left_out;
+mod merge;
 mod objects;
 mod reader;
 mod references;
@@ -17,47 +17,47 @@ use meridian_proto::livechat::v1::Configuration;
 
 use crate::error::{CliError, Violation};
 use crate::output::pluralize;
-use reader::{Problem, Reader};
+use reader::{Problem, FieldReader};
 use references::References;
-pub use references::{Dangling, Kind};
-pub use show::World;
+pub use references::{DanglingReference, ConfigObjectKind};
+pub use show::ConfigYaml;
 
-/// A file that was read and checked as far as it can be on its own.
+/// A parsed configuration file, validated as far as possible without the cluster.
 #[derive(Debug)]
-pub struct File {
-    /// What to send.
+pub struct ConfigFile {
+    /// The configuration to send.
     pub configuration: Configuration,
     /// Ids it uses but does not define; the cluster may have them.
-    pub dangling: Vec<Dangling>,
+    pub dangling: Vec<DanglingReference>,
     name: String,
-    tree: tree::Node,
+    tree: tree::YamlNode,
 }
 
-impl File {
-    /// Reads and checks; `name` is what complaints call the file.
+impl ConfigFile {
+    /// Parses and validates a file. `name` identifies it in error messages.
     ///
     /// # Errors
-    /// [`Failure::Invalid`] with everything that is wrong.
-    pub fn read(name: &str, text: &str) -> Result<Self, CliError> {
-        Self::of(name, parse(name, text)?, None)
+    /// [`Failure::Invalid`] with all problems found.
+    pub fn parse(name: &str, text: &str) -> Result<Self, CliError> {
+        Self::from_tree(name, parse_yaml(name, text)?, None)
     }
 
-    /// Reads a file of changes: objects in force keep every field that the file leaves out.
+    /// Parses a partial file. Existing objects keep every field that the file omits.
     ///
     /// # Errors
-    /// As [`File::read`].
-    pub fn read_changes(name: &str, text: &str, in_force: &Configuration) -> Result<Self, CliError> {
-        let mut tree = parse(name, text)?;
-        left_out::complete(&mut tree, in_force)?;
-        Self::of(name, tree, Some(in_force))
+    /// See [`ConfigFile::parse`].
+    pub fn parse_partial(name: &str, text: &str, current: &Configuration) -> Result<Self, CliError> {
+        let mut tree = parse_yaml(name, text)?;
+        merge::fill_omitted_fields(&mut tree, current)?;
+        Self::from_tree(name, tree, Some(current))
     }
 
     /// Checks the file; `known` is the cluster's configuration, if ids may refer to it.
-    fn of(name: &str, tree: tree::Node, known: Option<&Configuration>) -> Result<Self, CliError> {
-        let mut reader = Reader::default();
+    fn from_tree(name: &str, tree: tree::YamlNode, known: Option<&Configuration>) -> Result<Self, CliError> {
+        let mut reader = FieldReader::default();
         let mut references = References::default();
-        let configuration = objects::configuration(&mut reader, &mut references, &tree);
-        references.refuse_cycles(&mut reader);
+        let configuration = objects::read_configuration(&mut reader, &mut references, &tree);
+        references.reject_cycles(&mut reader);
         let dangling = references.dangling();
         if reader.problems.is_empty() {
             return Ok(Self {
@@ -68,26 +68,26 @@ impl File {
             });
         }
         let mut problems = reader.problems;
-        problems.extend(unresolved(&dangling, known));
-        Err(refuse(name, problems))
+        problems.extend(find_unresolved(&dangling, known));
+        Err(invalid_file(name, problems))
     }
 
-    /// Refuses ids that neither the file nor the cluster has; `known` says what the cluster has, `None` that
-    /// it does not count.
+    /// Rejects ids that are defined neither in the file nor in `known`, the cluster's
+    /// configuration.
     ///
     /// # Errors
-    /// [`Failure::Invalid`] with all of them.
-    pub fn refuse_dangling(&self, known: Option<&Configuration>) -> Result<(), CliError> {
-        let problems = unresolved(&self.dangling, known);
+    /// [`Failure::Invalid`] with all such ids.
+    pub fn reject_dangling(&self, known: Option<&Configuration>) -> Result<(), CliError> {
+        let problems = find_unresolved(&self.dangling, known);
         if problems.is_empty() {
             Ok(())
         } else {
-            Err(refuse(&self.name, problems))
+            Err(invalid_file(&self.name, problems))
         }
     }
 
-    /// Names the line of every field a node complained about.
-    pub fn place(&self, failure: CliError) -> CliError {
+    /// Adds file, line and column to each field violation in a server error.
+    pub fn locate_violations(&self, failure: CliError) -> CliError {
         let CliError::Server(mut error) = failure else {
             return failure;
         };
@@ -105,19 +105,19 @@ impl File {
     }
 }
 
-fn parse(name: &str, text: &str) -> Result<tree::Node, CliError> {
+fn parse_yaml(name: &str, text: &str) -> Result<tree::YamlNode, CliError> {
     tree::parse(text).map_err(|error| {
         let problem = Problem {
             at: error.at,
             field: String::new(),
             description: error.message,
         };
-        refuse(name, vec![problem])
+        invalid_file(name, vec![problem])
     })
 }
 
 /// Reports the ids that neither the file nor the `known` configuration defines.
-fn unresolved(dangling: &[Dangling], known: Option<&Configuration>) -> Vec<Problem> {
+fn find_unresolved(dangling: &[DanglingReference], known: Option<&Configuration>) -> Vec<Problem> {
     let places = match known {
         Some(_) => "this file or the cluster",
         None => "this file",
@@ -125,20 +125,20 @@ fn unresolved(dangling: &[Dangling], known: Option<&Configuration>) -> Vec<Probl
     let missing = dangling
         .iter()
         .filter(|d| !known.is_some_and(|c| defines(c, d)));
-    missing.map(|d| d.problem(places)).collect()
+    missing.map(|d| d.to_problem(places)).collect()
 }
 
-fn defines(configuration: &Configuration, dangling: &Dangling) -> bool {
+fn defines(configuration: &Configuration, dangling: &DanglingReference) -> bool {
     let id = &dangling.id;
     match dangling.kind {
-        Kind::Region => configuration.regions.iter().any(|o| o.id == *id),
-        Kind::Schedule => configuration.schedules.iter().any(|o| o.id == *id),
-        Kind::Queue => configuration.queues.iter().any(|o| o.id == *id),
-        Kind::Agent => configuration.agents.iter().any(|o| o.id == *id),
+        ConfigObjectKind::Region => configuration.regions.iter().any(|o| o.id == *id),
+        ConfigObjectKind::Schedule => configuration.schedules.iter().any(|o| o.id == *id),
+        ConfigObjectKind::Queue => configuration.queues.iter().any(|o| o.id == *id),
+        ConfigObjectKind::Agent => configuration.agents.iter().any(|o| o.id == *id),
     }
 }
 
-fn refuse(name: &str, mut problems: Vec<Problem>) -> CliError {
+fn invalid_file(name: &str, mut problems: Vec<Problem>) -> CliError {
     problems.sort_by_key(|p| p.at.map(|at| (at.line, at.column)));
     let violations: Vec<_> = problems
         .into_iter()

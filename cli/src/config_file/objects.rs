@@ -1,4 +1,4 @@
-//! Workspace, regions, queues and agents, from the file to the API's messages.
+//! Reads the workspace, regions, queues and agents into API messages.
 
 mod agent;
 mod queue;
@@ -9,9 +9,9 @@ use meridian_proto::livechat::v1::{
 pub use queue::{REACHES, STRATEGIES};
 
 use super::hours;
-use super::reader::{Field, Reader, Seen};
-use super::references::{Kind, References};
-use super::tree::Node;
+use super::reader::{YamlField, FieldReader, DuplicateTracker};
+use super::references::{ConfigObjectKind, References};
+use super::tree::YamlNode;
 
 /// Longest duration of most fields: a day.
 const DAY_MS: u32 = 86_400_000;
@@ -24,57 +24,57 @@ pub const LEVELS: [(&str, LanguageLevel); 4] = [
 ];
 
 /// Reads the whole file.
-pub fn configuration(reader: &mut Reader, refs: &mut References, root: &Node) -> Configuration {
-    let whole = Field {
+pub fn read_configuration(reader: &mut FieldReader, refs: &mut References, root: &YamlNode) -> Configuration {
+    let whole = YamlField {
         path: String::new(),
         node: Some(root),
         at: root.at,
     };
     let known = ["workspace", "regions", "schedules", "queues", "agents"];
-    let Some(file) = reader.object(&whole, &known) else {
+    let Some(file) = reader.read_object(&whole, &known) else {
         return Configuration::default();
     };
     Configuration {
-        workspace: workspace(reader, &file.field("workspace")),
-        regions: each(reader, refs, Kind::Region, &file.field("regions"), region),
-        schedules: each(
+        workspace: read_workspace(reader, &file.field("workspace")),
+        regions: read_objects(reader, refs, ConfigObjectKind::Region, &file.field("regions"), read_region),
+        schedules: read_objects(
             reader,
             refs,
-            Kind::Schedule,
+            ConfigObjectKind::Schedule,
             &file.field("schedules"),
-            hours::schedule,
+            hours::read_schedule,
         ),
-        queues: each(
+        queues: read_objects(
             reader,
             refs,
-            Kind::Queue,
+            ConfigObjectKind::Queue,
             &file.field("queues"),
-            queue::queue,
+            queue::read_queue,
         ),
-        agents: each(
+        agents: read_objects(
             reader,
             refs,
-            Kind::Agent,
+            ConfigObjectKind::Agent,
             &file.field("agents"),
-            agent::agent,
+            agent::read_agent,
         ),
     }
 }
 
-fn each<T>(
-    reader: &mut Reader,
+fn read_objects<T>(
+    reader: &mut FieldReader,
     refs: &mut References,
-    kind: Kind,
-    list: &Field<'_>,
-    read: fn(&mut Reader, &mut References, &Field<'_>) -> Option<(String, T)>,
+    kind: ConfigObjectKind,
+    list: &YamlField<'_>,
+    read: fn(&mut FieldReader, &mut References, &YamlField<'_>) -> Option<(String, T)>,
 ) -> Vec<T> {
-    let mut seen = Seen::default();
+    let mut seen = DuplicateTracker::default();
     let mut objects = Vec::new();
-    for field in reader.list(list, 0, usize::MAX) {
+    for field in reader.read_list(list, 0, usize::MAX) {
         let Some((id, object)) = read(reader, refs, &field) else {
             continue;
         };
-        let id_field = Field {
+        let id_field = YamlField {
             path: format!("{}.id", field.path),
             ..field
         };
@@ -82,12 +82,12 @@ fn each<T>(
             .node
             .and_then(|n| super::tree::locate(n, "id"))
             .map(|n| n.at);
-        let id_field = Field {
+        let id_field = YamlField {
             at: id_at.unwrap_or(id_field.at),
             ..id_field
         };
         if !id.is_empty() {
-            reader.once(&mut seen, &id_field, &id);
+            reader.reject_duplicate(&mut seen, &id_field, &id);
             refs.define(kind, &id);
         }
         objects.push(object);
@@ -95,7 +95,7 @@ fn each<T>(
     objects
 }
 
-fn workspace(reader: &mut Reader, field: &Field<'_>) -> Option<Workspace> {
+fn read_workspace(reader: &mut FieldReader, field: &YamlField<'_>) -> Option<Workspace> {
     let known = [
         "name",
         "fallbacks",
@@ -104,154 +104,154 @@ fn workspace(reader: &mut Reader, field: &Field<'_>) -> Option<Workspace> {
         "break_after",
         "break",
     ];
-    let object = reader.object(field, &known)?;
-    let name = reader.name(&object.field("name"), 128);
-    let mut seen = Seen::default();
+    let object = reader.read_object(field, &known)?;
+    let name = reader.read_name(&object.field("name"), 128);
+    let mut seen = DuplicateTracker::default();
     let mut fallbacks = Vec::new();
-    for field in reader.list(&object.field("fallbacks"), 0, 256) {
-        let Some(object) = reader.object(&field, &["language", "accept"]) else {
+    for field in reader.read_list(&object.field("fallbacks"), 0, 256) {
+        let Some(object) = reader.read_object(&field, &["language", "accept"]) else {
             continue;
         };
-        let language = language_once(reader, &mut seen, &object.field("language"));
-        let accept = languages(reader, &object.field("accept"), 1, 8);
+        let language = read_unique_language(reader, &mut seen, &object.field("language"));
+        let accept = read_languages(reader, &object.field("accept"), 1, 8);
         fallbacks.push(LanguageFallback { language, accept });
     }
     Some(Workspace {
         name,
         fallbacks,
-        order: word(
+        order: read_choice(
             reader,
             &object.field("order"),
             &ORDERS,
             ChatOrder::Unspecified,
         ) as i32,
-        loads: loads(reader, &object.field("loads")),
-        break_after_ms: reader.millis(&object.field("break_after"), 0, DAY_MS),
-        break_ms: reader.millis(&object.field("break"), 0, DAY_MS),
+        loads: read_loads(reader, &object.field("loads")),
+        break_after_ms: reader.read_millis(&object.field("break_after"), 0, DAY_MS),
+        break_ms: reader.read_millis(&object.field("break"), 0, DAY_MS),
     })
 }
 
-/// What orders the chats that wait.
+/// Orderings of waiting chats.
 pub const ORDERS: [(&str, ChatOrder); 2] = [
     ("arrival", ChatOrder::Arrival),
     ("deadline", ChatOrder::Deadline),
 ];
 
-/// One of several words; the usual one where it is left out.
-fn word<T: Copy>(reader: &mut Reader, field: &Field<'_>, words: &[(&str, T)], usual: T) -> T {
+/// Reads one of `choices`. Returns `default` if the field is omitted.
+fn read_choice<T: Copy>(reader: &mut FieldReader, field: &YamlField<'_>, choices: &[(&str, T)], default: T) -> T {
     if field.node.is_none() {
-        return usual;
+        return default;
     }
-    let names: Vec<_> = words.iter().map(|(word, _)| *word).collect();
+    let names: Vec<_> = choices.iter().map(|(word, _)| *word).collect();
     let rule = match names.split_last() {
         Some((last, rest)) => format!("{} or {last}", rest.join(", ")),
         None => String::new(),
     };
-    let Some(text) = reader.text(field, &rule) else {
-        return usual;
+    let Some(text) = reader.read_text(field, &rule) else {
+        return default;
     };
-    match words.iter().find(|(word, _)| *word == text) {
+    match choices.iter().find(|(word, _)| *word == text) {
         Some((_, value)) => *value,
         None => {
-            reader.complain(field, format!("'{text}' is not one; give {rule}"));
-            usual
+            reader.report_problem(field, format!("'{text}' is not a valid value; give {rule}"));
+            default
         }
     }
 }
 
-fn loads(reader: &mut Reader, list: &Field<'_>) -> Vec<Load> {
-    let mut seen = Seen::default();
+fn read_loads(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<Load> {
+    let mut seen = DuplicateTracker::default();
     let mut loads = Vec::new();
-    for field in reader.list(list, 0, 256) {
+    for field in reader.read_list(list, 0, 256) {
         let known = ["channel", "kind", "weight", "interrupting"];
-        let Some(object) = reader.object(&field, &known) else {
+        let Some(object) = reader.read_object(&field, &known) else {
             continue;
         };
-        let channel = reader.id(&object.field("channel")).unwrap_or_default();
+        let channel = reader.read_id(&object.field("channel")).unwrap_or_default();
         let kind = reader
-            .id_if_given(&object.field("kind"))
+            .read_optional_id(&object.field("kind"))
             .unwrap_or_default();
-        reader.once(&mut seen, &field, &format!("{channel}/{kind}"));
+        reader.reject_duplicate(&mut seen, &field, &format!("{channel}/{kind}"));
         loads.push(Load {
             channel,
             kind,
-            weight: reader.whole(&object.field("weight"), 1, 100, None),
-            interrupting: reader.flag(&object.field("interrupting")),
+            weight: reader.read_u32(&object.field("weight"), 1, 100, None),
+            interrupting: reader.read_bool(&object.field("interrupting")),
         });
     }
     loads
 }
 
-fn language_once(reader: &mut Reader, seen: &mut Seen, field: &Field<'_>) -> String {
-    let tag = reader.language(field).unwrap_or_default();
+fn read_unique_language(reader: &mut FieldReader, seen: &mut DuplicateTracker, field: &YamlField<'_>) -> String {
+    let tag = reader.read_language(field).unwrap_or_default();
     if !tag.is_empty() {
-        // Case means nothing in a tag.
-        reader.once(seen, field, &tag.to_ascii_lowercase());
+        // Tags are case-insensitive.
+        reader.reject_duplicate(seen, field, &tag.to_ascii_lowercase());
     }
     tag
 }
 
-fn languages(reader: &mut Reader, field: &Field<'_>, min: usize, max: usize) -> Vec<String> {
-    let mut seen = Seen::default();
-    let list = reader.list(field, min, max);
+fn read_languages(reader: &mut FieldReader, field: &YamlField<'_>, min: usize, max: usize) -> Vec<String> {
+    let mut seen = DuplicateTracker::default();
+    let list = reader.read_list(field, min, max);
     list.iter()
-        .map(|f| language_once(reader, &mut seen, f))
+        .map(|f| read_unique_language(reader, &mut seen, f))
         .collect()
 }
 
-/// A list of ids of one kind, none twice.
-fn ids(
-    reader: &mut Reader,
+/// Reads a list of unique ids of one kind.
+fn read_references(
+    reader: &mut FieldReader,
     refs: &mut References,
-    kind: Kind,
-    field: &Field<'_>,
+    kind: ConfigObjectKind,
+    field: &YamlField<'_>,
     (min, max): (usize, usize),
 ) -> Vec<String> {
-    let mut seen = Seen::default();
+    let mut seen = DuplicateTracker::default();
     let mut found = Vec::new();
-    for element in reader.list(field, min, max) {
-        let Some(id) = reader.id(&element) else {
+    for element in reader.read_list(field, min, max) {
+        let Some(id) = reader.read_id(&element) else {
             continue;
         };
-        reader.once(&mut seen, &element, &id);
-        refs.refer(kind, &id, &element);
+        reader.reject_duplicate(&mut seen, &element, &id);
+        refs.add_reference(kind, &id, &element);
         found.push(id);
     }
     found
 }
 
-fn reference_if_given(
-    reader: &mut Reader,
+fn read_optional_reference(
+    reader: &mut FieldReader,
     refs: &mut References,
-    kind: Kind,
-    field: &Field<'_>,
+    kind: ConfigObjectKind,
+    field: &YamlField<'_>,
 ) -> String {
-    let Some(id) = reader.id_if_given(field) else {
+    let Some(id) = reader.read_optional_id(field) else {
         return String::new();
     };
-    refs.refer(kind, &id, field);
+    refs.add_reference(kind, &id, field);
     id
 }
 
-fn reference(reader: &mut Reader, refs: &mut References, kind: Kind, field: &Field<'_>) -> String {
-    let Some(id) = reader.id(field) else {
+fn read_reference(reader: &mut FieldReader, refs: &mut References, kind: ConfigObjectKind, field: &YamlField<'_>) -> String {
+    let Some(id) = reader.read_id(field) else {
         return String::new();
     };
-    refs.refer(kind, &id, field);
+    refs.add_reference(kind, &id, field);
     id
 }
 
-fn region(
-    reader: &mut Reader,
+fn read_region(
+    reader: &mut FieldReader,
     refs: &mut References,
-    field: &Field<'_>,
+    field: &YamlField<'_>,
 ) -> Option<(String, Region)> {
-    let object = reader.object(field, &["id", "zone", "schedule", "neighbours"])?;
-    let id = reader.id(&object.field("id")).unwrap_or_default();
-    let zone = hours::zone(reader, &object.field("zone"));
-    let schedule = reference(reader, refs, Kind::Schedule, &object.field("schedule"));
+    let object = reader.read_object(field, &["id", "zone", "schedule", "neighbours"])?;
+    let id = reader.read_id(&object.field("id")).unwrap_or_default();
+    let zone = hours::read_zone(reader, &object.field("zone"));
+    let schedule = read_reference(reader, refs, ConfigObjectKind::Schedule, &object.field("schedule"));
     let near = object.field("neighbours");
-    let neighbours = ids(reader, refs, Kind::Region, &near, (0, 63));
+    let neighbours = read_references(reader, refs, ConfigObjectKind::Region, &near, (0, 63));
     let region = Region {
         id: id.clone(),
         zone,
@@ -261,34 +261,34 @@ fn region(
     Some((id, region))
 }
 
-fn level(reader: &mut Reader, field: &Field<'_>) -> i32 {
+fn read_language_level(reader: &mut FieldReader, field: &YamlField<'_>) -> i32 {
     let words = LEVELS.map(|(word, _)| word);
     let rule = format!("{} or {}", words[..3].join(", "), words[3]);
-    let Some(text) = reader.text(field, &rule) else {
+    let Some(text) = reader.read_text(field, &rule) else {
         return 0;
     };
     match LEVELS.iter().find(|(word, _)| *word == text) {
         Some((_, level)) => *level as i32,
         None => {
-            reader.complain(field, format!("'{text}' is not a level; give {rule}"));
+            reader.report_problem(field, format!("'{text}' is not a level; give {rule}"));
             0
         }
     }
 }
 
-fn skills(reader: &mut Reader, list: &Field<'_>) -> Vec<SkillLevel> {
-    let mut seen = Seen::default();
+fn read_skills(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<SkillLevel> {
+    let mut seen = DuplicateTracker::default();
     let mut found = Vec::new();
-    for field in reader.list(list, 0, 64) {
-        let Some(object) = reader.object(&field, &["skill", "level"]) else {
+    for field in reader.read_list(list, 0, 64) {
+        let Some(object) = reader.read_object(&field, &["skill", "level"]) else {
             continue;
         };
         let name = object.field("skill");
-        let skill = reader.name(&name, 64);
+        let skill = reader.read_name(&name, 64);
         if !skill.is_empty() {
-            reader.once(&mut seen, &name, &skill);
+            reader.reject_duplicate(&mut seen, &name, &skill);
         }
-        let level = reader.whole(&object.field("level"), 1, 10, None);
+        let level = reader.read_u32(&object.field("level"), 1, 10, None);
         found.push(SkillLevel { skill, level });
     }
     found

@@ -1,13 +1,13 @@
-//! Which object names which: ids that lead nowhere, and queues that overflow in a circle.
+//! Tracks references between objects, to find dangling ids and overflow cycles.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::reader::{Field, Problem, Reader};
-use super::tree::At;
+use super::reader::{YamlField, Problem, FieldReader};
+use super::tree::FilePosition;
 
 /// Kinds of objects with ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
-pub enum Kind {
+pub enum ConfigObjectKind {
     /// A region
     Region,
     /// A schedule
@@ -18,33 +18,33 @@ pub enum Kind {
     Agent,
 }
 
-impl Kind {
-    /// As the API and messages name it.
-    pub fn word(self) -> &'static str {
+impl ConfigObjectKind {
+    /// Returns the name used in the API and in messages.
+    pub fn as_str(self) -> &'static str {
         match self {
-            Kind::Region => "region",
-            Kind::Schedule => "schedule",
-            Kind::Queue => "queue",
-            Kind::Agent => "agent",
+            ConfigObjectKind::Region => "region",
+            ConfigObjectKind::Schedule => "schedule",
+            ConfigObjectKind::Queue => "queue",
+            ConfigObjectKind::Agent => "agent",
         }
     }
 }
 
 /// An id that the file uses but does not define.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dangling {
-    /// Of what.
-    pub kind: Kind,
-    /// Which.
+pub struct DanglingReference {
+    /// The kind of the referenced object.
+    pub kind: ConfigObjectKind,
+    /// The referenced id.
     pub id: String,
     field: String,
-    at: At,
+    at: FilePosition,
 }
 
-impl Dangling {
-    /// The complaint; `places` says where it was looked for.
-    pub fn problem(&self, places: &str) -> Problem {
-        let kind = self.kind.word();
+impl DanglingReference {
+    /// Returns the problem to report. `places` names the sources that were searched.
+    pub fn to_problem(&self, places: &str) -> Problem {
+        let kind = self.kind.as_str();
         let description = format!(
             "'{}' is not a {kind} of {places}; add the {kind} or correct the id",
             self.id
@@ -57,82 +57,82 @@ impl Dangling {
     }
 }
 
-/// What is defined and what is used.
+/// The ids that a file defines and references.
 #[derive(Debug, Default)]
 pub struct References {
-    defined: BTreeSet<(Kind, String)>,
-    used: Vec<Dangling>,
-    overflows: BTreeMap<String, Vec<(String, Dangling)>>,
+    defined: BTreeSet<(ConfigObjectKind, String)>,
+    used: Vec<DanglingReference>,
+    overflows: BTreeMap<String, Vec<(String, DanglingReference)>>,
 }
 
 impl References {
-    /// The file has this object.
-    pub fn define(&mut self, kind: Kind, id: &str) {
+    /// Records that the file defines an object.
+    pub fn define(&mut self, kind: ConfigObjectKind, id: &str) {
         self.defined.insert((kind, id.to_owned()));
     }
 
-    /// The field names this object.
-    pub fn refer(&mut self, kind: Kind, id: &str, field: &Field<'_>) {
-        self.used.push(used(kind, id, field));
+    /// Records that `field` references an object.
+    pub fn add_reference(&mut self, kind: ConfigObjectKind, id: &str, field: &YamlField<'_>) {
+        self.used.push(new_reference(kind, id, field));
     }
 
-    /// Queue `from` overflows to queue `to`.
-    pub fn overflow(&mut self, from: &str, to: &str, field: &Field<'_>) {
+    /// Records that queue `from` overflows to queue `to`.
+    pub fn add_overflow(&mut self, from: &str, to: &str, field: &YamlField<'_>) {
         let overflows = self.overflows.entry(from.to_owned()).or_default();
-        overflows.push((to.to_owned(), used(Kind::Queue, to, field)));
+        overflows.push((to.to_owned(), new_reference(ConfigObjectKind::Queue, to, field)));
     }
 
-    /// Ids the file uses but does not define.
-    pub fn dangling(&self) -> Vec<Dangling> {
-        let known = |d: &&Dangling| !self.defined.contains(&(d.kind, d.id.clone()));
+    /// Returns the ids that the file references but does not define.
+    pub fn dangling(&self) -> Vec<DanglingReference> {
+        let known = |d: &&DanglingReference| !self.defined.contains(&(d.kind, d.id.clone()));
         self.used.iter().filter(known).cloned().collect()
     }
 
-    /// Complains once about every circle of overflows, at its first queue by id.
-    pub fn refuse_cycles(&self, reader: &mut Reader) {
-        let (mut done, mut clear) = (BTreeSet::new(), BTreeSet::new());
+    /// Reports each overflow cycle once, searching from the queue with the lowest id.
+    pub fn reject_cycles(&self, reader: &mut FieldReader) {
+        let (mut reported, mut visited) = (BTreeSet::new(), BTreeSet::new());
         for start in self.overflows.keys() {
-            self.follow(&mut vec![start], &mut done, &mut clear, reader);
+            self.find_cycles(&mut vec![start], &mut reported, &mut visited, reader);
         }
     }
 
-    /// Follows every way on from the end of a path; `done` = queues of circles complained about, `clear` = queues from
-    /// which all was followed.
-    fn follow<'a>(
+    /// Searches depth-first from the end of `path`. `reported` holds the queues of reported cycles,
+    /// and `visited` the fully explored queues.
+    fn find_cycles<'a>(
         &'a self,
         path: &mut Vec<&'a str>,
-        done: &mut BTreeSet<String>,
-        clear: &mut BTreeSet<&'a str>,
-        reader: &mut Reader,
+        reported: &mut BTreeSet<String>,
+        visited: &mut BTreeSet<&'a str>,
+        reader: &mut FieldReader,
     ) {
-        let Some(at) = path.last().copied().filter(|at| !clear.contains(at)) else {
+        let Some(at) = path.last().copied().filter(|at| !visited.contains(at)) else {
             return;
         };
         for (next, edge) in self.overflows.get(at).into_iter().flatten() {
             let Some(begin) = path.iter().position(|q| q == next) else {
                 path.push(next);
-                self.follow(path, done, clear, reader);
+                self.find_cycles(path, reported, visited, reader);
                 path.pop();
                 continue;
             };
-            let circle = &path[begin..];
-            if circle.iter().all(|q| done.insert((*q).to_owned())) {
-                let shown = [circle, &[next.as_str()]].concat().join(" -> ");
+            let cycle = &path[begin..];
+            if cycle.iter().all(|q| reported.insert((*q).to_owned())) {
+                let shown = [cycle, &[next.as_str()]].concat().join(" -> ");
                 reader.problems.push(Problem {
                     at: Some(edge.at),
                     field: edge.field.clone(),
                     description: format!(
-                        "overflow goes in a circle: {shown}; let one of these queues keep its chats"
+                        "overflow forms a cycle: {shown}; remove one of these overflow rules"
                     ),
                 });
             }
         }
-        clear.insert(at);
+        visited.insert(at);
     }
 }
 
-fn used(kind: Kind, id: &str, field: &Field<'_>) -> Dangling {
-    Dangling {
+fn new_reference(kind: ConfigObjectKind, id: &str, field: &YamlField<'_>) -> DanglingReference {
+    DanglingReference {
         kind,
         id: id.to_owned(),
         field: field.path.clone(),

@@ -1,4 +1,4 @@
-//! The configuration in the shape of the world file. What has its default is left out.
+//! Serialises the configuration in the format of the configuration file. Omits default values.
 
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
@@ -7,37 +7,37 @@ use serde_saphyr::FlowSeq;
 use super::objects::{LEVELS, ORDERS, REACHES, STRATEGIES};
 use crate::time::{format_millis, rfc3339};
 
-/// Refusal of a queue that sets none, as the API documents it.
+/// Default `refusal` of a queue, as documented by the API.
 const REFUSAL_MS: u32 = 60_000;
-/// Ignored offers of a queue that sets none.
+/// Default `ignored_max` of a queue.
 const IGNORED_MAX: u32 = 3;
-/// Share of an agent for whom none is set.
-const SHARE_USUAL: u32 = 100;
+/// Default `share` of an agent.
+const SHARE_DEFAULT: u32 = 100;
 
 /// The whole file.
 #[derive(Debug, Serialize)]
-pub struct World {
+pub struct ConfigYaml {
     #[serde(skip_serializing_if = "Option::is_none")]
-    workspace: Option<Workspace>,
+    workspace: Option<WorkspaceYaml>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    regions: Vec<Region>,
+    regions: Vec<RegionYaml>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    schedules: Vec<Schedule>,
+    schedules: Vec<ScheduleYaml>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    queues: Vec<Queue>,
+    queues: Vec<QueueYaml>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    agents: Vec<Agent>,
+    agents: Vec<AgentYaml>,
 }
 
 #[derive(Debug, Serialize)]
-struct Workspace {
+struct WorkspaceYaml {
     name: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    fallbacks: Vec<Fallback>,
+    fallbacks: Vec<FallbackYaml>,
     #[serde(skip_serializing_if = "Option::is_none")]
     order: Option<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    loads: Vec<Load>,
+    loads: Vec<LoadYaml>,
     #[serde(skip_serializing_if = "Option::is_none")]
     break_after: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,7 +46,7 @@ struct Workspace {
 }
 
 #[derive(Debug, Serialize)]
-struct Load {
+struct LoadYaml {
     channel: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     kind: String,
@@ -56,13 +56,13 @@ struct Load {
 }
 
 #[derive(Debug, Serialize)]
-struct Fallback {
+struct FallbackYaml {
     language: String,
     accept: FlowSeq<Vec<String>>,
 }
 
 #[derive(Debug, Serialize)]
-struct Region {
+struct RegionYaml {
     id: String,
     zone: String,
     schedule: String,
@@ -71,22 +71,22 @@ struct Region {
 }
 
 #[derive(Debug, Serialize)]
-struct Schedule {
+struct ScheduleYaml {
     id: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     zone: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    week: Vec<Shift>,
+    week: Vec<ShiftYaml>,
     #[serde(skip_serializing_if = "no_words")]
     holidays: FlowSeq<Vec<String>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    exceptions: Vec<Exception>,
+    exceptions: Vec<ExceptionYaml>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    spans: Vec<UtcSpan>,
+    spans: Vec<UtcSpanYaml>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    breaks: Vec<Shift>,
+    breaks: Vec<ShiftYaml>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    closures: Vec<Closure>,
+    closures: Vec<ClosureYaml>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_offer: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -96,13 +96,13 @@ struct Schedule {
 }
 
 #[derive(Debug, Serialize)]
-struct UtcSpan {
+struct UtcSpanYaml {
     from: String,
     to: String,
 }
 
 #[derive(Debug, Serialize)]
-struct Closure {
+struct ClosureYaml {
     from: String,
     to: String,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -110,31 +110,31 @@ struct Closure {
 }
 
 #[derive(Debug, Serialize)]
-struct Shift {
+struct ShiftYaml {
     days: FlowSeq<Vec<String>>,
     from: String,
     to: String,
 }
 
 #[derive(Debug, Serialize)]
-struct Exception {
+struct ExceptionYaml {
     date: String,
-    hours: Vec<Hours>,
+    hours: Vec<HoursYaml>,
 }
 
 #[derive(Debug, Serialize)]
-struct Hours {
+struct HoursYaml {
     from: String,
     to: String,
 }
 
 #[derive(Debug, Serialize)]
-struct Queue {
+struct QueueYaml {
     id: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     schedule: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    steps: Vec<Step>,
+    steps: Vec<StepYaml>,
     #[serde(skip_serializing_if = "Option::is_none")]
     offer_timeout: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -148,7 +148,7 @@ struct Queue {
     #[serde(skip_serializing_if = "Option::is_none")]
     answer_target: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    overflow: Vec<Overflow>,
+    overflow: Vec<OverflowYaml>,
     #[serde(skip_serializing_if = "Option::is_none")]
     sticky: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -180,7 +180,7 @@ struct Queue {
 }
 
 #[derive(Debug, Serialize)]
-struct Step {
+struct StepYaml {
     after: String,
     language_level: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -198,7 +198,7 @@ struct Step {
     #[serde(skip_serializing_if = "no_words")]
     prefer_regions: FlowSeq<Vec<String>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    prefer_skills: Vec<Skill>,
+    prefer_skills: Vec<SkillYaml>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rank_max: Option<u32>,
     #[serde(skip_serializing_if = "no")]
@@ -206,7 +206,7 @@ struct Step {
 }
 
 #[derive(Debug, Serialize)]
-struct Overflow {
+struct OverflowYaml {
     after: String,
     queue: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -217,10 +217,10 @@ struct Overflow {
     service_level_below: Option<String>,
 }
 
-/// A queue served: by name alone where nothing more is said.
+/// A queue that an agent serves. Written as a bare id if it has no other settings.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-enum Served {
+enum ServedQueueYaml {
     Plain(String),
     As {
         queue: String,
@@ -231,27 +231,27 @@ enum Served {
 }
 
 #[derive(Debug, Serialize)]
-struct Ramp {
+struct RampUpYaml {
     until: String,
     capacity: u32,
 }
 
 #[derive(Debug, Serialize)]
-struct Agent {
+struct AgentYaml {
     id: String,
     name: String,
     region: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     schedule: String,
-    languages: Vec<Language>,
+    languages: Vec<LanguageYaml>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    skills: Vec<Skill>,
-    queues: FlowSeq<Vec<Served>>,
+    skills: Vec<SkillYaml>,
+    queues: FlowSeq<Vec<ServedQueueYaml>>,
     capacity: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     extra: Option<u32>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    ramp_up: Vec<Ramp>,
+    ramp_up: Vec<RampUpYaml>,
     #[serde(skip_serializing_if = "String::is_empty")]
     team: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -261,13 +261,13 @@ struct Agent {
 }
 
 #[derive(Debug, Serialize)]
-struct Language {
+struct LanguageYaml {
     language: String,
     level: &'static str,
 }
 
 #[derive(Debug, Serialize)]
-struct Skill {
+struct SkillYaml {
     skill: String,
     level: u32,
 }
@@ -276,12 +276,12 @@ fn no(flag: &bool) -> bool {
     !flag
 }
 
-/// A number that differs from what goes without saying.
-fn beside(usual: u32, number: u32) -> Option<u32> {
-    (number != 0 && number != usual).then_some(number)
+/// Returns the number unless it is 0 or the default.
+fn non_default(default: u32, number: u32) -> Option<u32> {
+    (number != 0 && number != default).then_some(number)
 }
 
-fn percent(number: u32) -> Option<String> {
+fn format_percent(number: u32) -> Option<String> {
     (number != 0).then(|| format!("{number}%"))
 }
 
@@ -289,35 +289,35 @@ fn no_words(list: &FlowSeq<Vec<String>>) -> bool {
     list.0.is_empty()
 }
 
-/// 0 stands for the default, which the file leaves out.
-fn given(millis: u32) -> Option<String> {
+/// Formats a duration. Returns `None` for 0, which means the default.
+fn optional_duration(millis: u32) -> Option<String> {
     (millis != 0).then(|| format_millis(millis.into()))
 }
 
-fn level(value: i32) -> &'static str {
+fn level_name(value: i32) -> &'static str {
     let found = LEVELS.iter().find(|(_, level)| *level as i32 == value);
     found.map_or("unspecified", |(word, _)| word)
 }
 
-impl From<api::Configuration> for World {
+impl From<api::Configuration> for ConfigYaml {
     fn from(c: api::Configuration) -> Self {
         Self {
-            workspace: c.workspace.map(Workspace::from),
-            regions: c.regions.into_iter().map(Region::from).collect(),
-            schedules: c.schedules.into_iter().map(Schedule::from).collect(),
-            queues: c.queues.into_iter().map(Queue::from).collect(),
-            agents: c.agents.into_iter().map(Agent::from).collect(),
+            workspace: c.workspace.map(WorkspaceYaml::from),
+            regions: c.regions.into_iter().map(RegionYaml::from).collect(),
+            schedules: c.schedules.into_iter().map(ScheduleYaml::from).collect(),
+            queues: c.queues.into_iter().map(QueueYaml::from).collect(),
+            agents: c.agents.into_iter().map(AgentYaml::from).collect(),
         }
     }
 }
 
-impl From<api::Workspace> for Workspace {
+impl From<api::Workspace> for WorkspaceYaml {
     fn from(w: api::Workspace) -> Self {
-        let fallback = |f: api::LanguageFallback| Fallback {
+        let fallback = |f: api::LanguageFallback| FallbackYaml {
             language: f.language,
             accept: FlowSeq(f.accept),
         };
-        let load = |l: api::Load| Load {
+        let load = |l: api::Load| LoadYaml {
             channel: l.channel,
             kind: l.kind,
             weight: l.weight,
@@ -326,15 +326,15 @@ impl From<api::Workspace> for Workspace {
         Self {
             name: w.name,
             fallbacks: w.fallbacks.into_iter().map(fallback).collect(),
-            order: told(&ORDERS, w.order),
+            order: non_default_choice(&ORDERS, w.order),
             loads: w.loads.into_iter().map(load).collect(),
-            break_after: given(w.break_after_ms),
-            rest: given(w.break_ms),
+            break_after: optional_duration(w.break_after_ms),
+            rest: optional_duration(w.break_ms),
         }
     }
 }
 
-impl From<api::Region> for Region {
+impl From<api::Region> for RegionYaml {
     fn from(r: api::Region) -> Self {
         Self {
             id: r.id,
@@ -345,39 +345,39 @@ impl From<api::Region> for Region {
     }
 }
 
-/// A word that differs from the first, which goes without saying.
-fn told<T: Copy + Into<i32>>(words: &[(&'static str, T)], value: i32) -> Option<&'static str> {
+/// Returns the name of `value`, unless it is the first choice, which is the default.
+fn non_default_choice<T: Copy + Into<i32>>(words: &[(&'static str, T)], value: i32) -> Option<&'static str> {
     let known = words.iter().skip(1).find(|(_, v)| (*v).into() == value);
     known.map(|(word, _)| *word)
 }
 
-/// How far a language may be; `near` goes without saying.
-fn reach(value: i32) -> Option<&'static str> {
+/// Returns the name of a language reach, unless it is the default, `near`.
+fn reach_name(value: i32) -> Option<&'static str> {
     let known = REACHES.iter().find(|(_, reach)| *reach as i32 == value);
     known.map(|(word, _)| *word).filter(|word| *word != "near")
 }
 
-impl From<api::Schedule> for Schedule {
+impl From<api::Schedule> for ScheduleYaml {
     fn from(s: api::Schedule) -> Self {
-        let shift = |w: api::WeeklyShift| Shift {
+        let shift = |w: api::WeeklyShift| ShiftYaml {
             days: FlowSeq(w.days),
             from: w.from,
             to: w.to,
         };
-        let hours = |h: api::Hours| Hours {
+        let hours = |h: api::Hours| HoursYaml {
             from: h.from,
             to: h.to,
         };
-        let closure = |c: api::ScheduleClosure| Closure {
+        let closure = |c: api::ScheduleClosure| ClosureYaml {
             from: c.from,
             to: c.to,
             reason: c.reason,
         };
-        let span = |s: api::UtcSpan| UtcSpan {
+        let span = |s: api::UtcSpan| UtcSpanYaml {
             from: rfc3339(s.from_ms).unwrap_or_default(),
             to: rfc3339(s.to_ms).unwrap_or_default(),
         };
-        let exception = |e: api::ScheduleException| Exception {
+        let exception = |e: api::ScheduleException| ExceptionYaml {
             date: e.date,
             hours: e.hours.into_iter().map(hours).collect(),
         };
@@ -390,19 +390,19 @@ impl From<api::Schedule> for Schedule {
             spans: s.spans.into_iter().map(span).collect(),
             breaks: s.breaks.into_iter().map(shift).collect(),
             closures: s.closures.into_iter().map(closure).collect(),
-            last_offer: given(s.last_offer_ms),
-            handover: given(s.handover_ms),
+            last_offer: optional_duration(s.last_offer_ms),
+            handover: optional_duration(s.handover_ms),
             handover_to_line: s.handover_to_line,
         }
     }
 }
 
-impl From<api::Queue> for Queue {
+impl From<api::Queue> for QueueYaml {
     fn from(q: api::Queue) -> Self {
-        let step = |s: api::RelaxationStep| Step {
+        let step = |s: api::RelaxationStep| StepYaml {
             after: format_millis(s.after_ms.into()),
-            language_level: level(s.language_level),
-            language_reach: reach(s.language_reach),
+            language_level: level_name(s.language_level),
+            language_reach: reach_name(s.language_reach),
             language_weight: (s.language_weight != 0).then_some(s.language_weight),
             fallback_languages: s.fallback_languages,
             skill_levels_off: s.skill_levels_off,
@@ -410,68 +410,68 @@ impl From<api::Queue> for Queue {
             skills_off: FlowSeq(s.skills_off),
             near: s.near,
             prefer_regions: FlowSeq(s.prefer_regions),
-            prefer_skills: s.prefer_skills.into_iter().map(Skill::from).collect(),
-            rank_max: beside(9, s.rank_max),
+            prefer_skills: s.prefer_skills.into_iter().map(SkillYaml::from).collect(),
+            rank_max: non_default(9, s.rank_max),
             skip_if_nobody: s.skip_if_nobody,
         };
-        let overflow = |o: api::Overflow| Overflow {
+        let overflow = |o: api::Overflow| OverflowYaml {
             after: format_millis(o.after_ms.into()),
             queue: o.queue,
-            waiting_min: beside(0, o.waiting_min),
+            waiting_min: non_default(0, o.waiting_min),
             no_agent: o.no_agent,
-            service_level_below: percent(o.service_level_below),
+            service_level_below: format_percent(o.service_level_below),
         };
         Self {
             id: q.id,
             schedule: q.schedule,
             steps: q.steps.into_iter().map(step).collect(),
-            offer_timeout: given(q.offer_timeout_ms),
-            wrap_up: given(q.wrap_up_ms),
-            wait_max: given(q.wait_ms_max),
+            offer_timeout: optional_duration(q.offer_timeout_ms),
+            wrap_up: optional_duration(q.wrap_up_ms),
+            wait_max: optional_duration(q.wait_ms_max),
             waiting_max: (q.waiting_max != 0).then_some(q.waiting_max),
-            ageing: given(q.ageing_ms),
-            answer_target: given(q.answer_target_ms),
+            ageing: optional_duration(q.ageing_ms),
+            answer_target: optional_duration(q.answer_target_ms),
             overflow: q.overflow.into_iter().map(overflow).collect(),
-            sticky: given(q.sticky_ms),
-            hold_agent: given(q.hold_agent_ms),
-            hold_team: given(q.hold_team_ms),
-            priority: beside(0, q.priority),
-            vip_priority: beside(0, q.vip_priority),
-            service_level: percent(q.service_level),
-            strategy: told(&STRATEGIES, q.strategy),
-            offer_to: beside(1, q.offer_to),
+            sticky: optional_duration(q.sticky_ms),
+            hold_agent: optional_duration(q.hold_agent_ms),
+            hold_team: optional_duration(q.hold_team_ms),
+            priority: non_default(0, q.priority),
+            vip_priority: non_default(0, q.vip_priority),
+            service_level: format_percent(q.service_level),
+            strategy: non_default_choice(&STRATEGIES, q.strategy),
+            offer_to: non_default(1, q.offer_to),
             auto_accept: q.auto_accept,
             decline_reasons: q.decline_reasons,
             refusal: q
                 .refusal_ms
                 .filter(|ms| *ms != REFUSAL_MS)
                 .map(|ms| format_millis(ms.into())),
-            ignored_max: beside(IGNORED_MAX, q.ignored_max),
-            staff_min: beside(0, q.staff_min),
+            ignored_max: non_default(IGNORED_MAX, q.ignored_max),
+            staff_min: non_default(0, q.staff_min),
             languages: FlowSeq(q.languages),
         }
     }
 }
 
-impl From<api::Agent> for Agent {
+impl From<api::Agent> for AgentYaml {
     fn from(a: api::Agent) -> Self {
-        let language = |l: api::SpokenLanguage| Language {
+        let language = |l: api::SpokenLanguage| LanguageYaml {
             language: l.language,
-            level: level(l.level),
+            level: level_name(l.level),
         };
         let mut how = a.served;
         let served = |queue: String| {
             let at = how.iter().position(|s| s.queue == queue);
             match at.map(|at| how.swap_remove(at)) {
-                Some(s) => Served::As {
+                Some(s) => ServedQueueYaml::As {
                     queue,
                     rank: s.rank.max(1),
-                    chats_max: beside(0, s.chats_max),
+                    chats_max: non_default(0, s.chats_max),
                 },
-                None => Served::Plain(queue),
+                None => ServedQueueYaml::Plain(queue),
             }
         };
-        let ramp = |r: api::RampUp| Ramp {
+        let ramp = |r: api::RampUp| RampUpYaml {
             until: rfc3339(r.until_ms).unwrap_or_default(),
             capacity: r.capacity,
         };
@@ -481,19 +481,19 @@ impl From<api::Agent> for Agent {
             region: a.region,
             schedule: a.schedule,
             languages: a.languages.into_iter().map(language).collect(),
-            skills: a.skills.into_iter().map(Skill::from).collect(),
+            skills: a.skills.into_iter().map(SkillYaml::from).collect(),
             queues: FlowSeq(a.queues.into_iter().map(served).collect()),
             capacity: a.capacity,
-            extra: beside(0, a.extra),
+            extra: non_default(0, a.extra),
             ramp_up: a.ramp_up.into_iter().map(ramp).collect(),
             team: a.team,
-            share: beside(SHARE_USUAL, a.share),
+            share: non_default(SHARE_DEFAULT, a.share),
             bot: a.bot,
         }
     }
 }
 
-impl From<api::SkillLevel> for Skill {
+impl From<api::SkillLevel> for SkillYaml {
     fn from(s: api::SkillLevel) -> Self {
         Self {
             skill: s.skill,

@@ -1,13 +1,13 @@
-//! What the file may say, and the exact words for what it may not.
+//! Tests valid files and the exact error messages for invalid ones.
 
 use meridian_proto::livechat::v1 as api;
 
 use super::*;
 
-const WORLD: &str = include_str!("../../testdata/world.yaml");
+const CONFIG: &str = include_str!("../../testdata/world.yaml");
 
-fn complaints(text: &str) -> Vec<String> {
-    let read = File::read("world.yaml", text).and_then(|f| f.refuse_dangling(None));
+fn error_messages(text: &str) -> Vec<String> {
+    let read = ConfigFile::parse("world.yaml", text).and_then(|f| f.reject_dangling(None));
     match read {
         Ok(()) => Vec::new(),
         Err(CliError::Invalid { violations, .. }) => {
@@ -17,25 +17,26 @@ fn complaints(text: &str) -> Vec<String> {
     }
 }
 
-/// Replaces one fragment of the good file and expects this one complaint, at the place marked with `«`.
+/// Replaces one fragment of the valid file and expects exactly one error, at the position marked
+/// with `«`.
 #[track_caller]
-fn expect(from: &str, to: &str, complaint: &str) {
-    assert!(WORLD.contains(from), "'{from}' is not in the file");
-    let marked = WORLD.replacen(from, to, 1);
+fn assert_error(from: &str, to: &str, complaint: &str) {
+    assert!(CONFIG.contains(from), "'{from}' is not in the file");
+    let marked = CONFIG.replacen(from, to, 1);
     let before = marked.split('«').next().unwrap();
     let line = before.lines().count();
     let column = before.lines().last().unwrap().len() + 1;
     let text = marked.replace('«', "");
     assert_eq!(
-        complaints(&text),
+        error_messages(&text),
         [format!("world.yaml:{line}:{column}: {complaint}")]
     );
 }
 
 #[test]
-fn a_good_file_is_read_whole() {
-    let file = File::read("world.yaml", WORLD).unwrap();
-    file.refuse_dangling(None).unwrap();
+fn parses_a_valid_file() {
+    let file = ConfigFile::parse("world.yaml", CONFIG).unwrap();
+    file.reject_dangling(None).unwrap();
     let c = file.configuration;
     assert_eq!(
         (
@@ -68,10 +69,10 @@ fn a_good_file_is_read_whole() {
 }
 
 #[test]
-fn what_is_shown_reads_back_the_same() {
-    let file = File::read("world.yaml", WORLD).unwrap();
-    let shown = crate::output::encode_yaml(&World::from(file.configuration.clone())).unwrap();
-    let again = File::read("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
+fn shown_config_round_trips() {
+    let file = ConfigFile::parse("world.yaml", CONFIG).unwrap();
+    let shown = crate::output::encode_yaml(&ConfigYaml::from(file.configuration.clone())).unwrap();
+    let again = ConfigFile::parse("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
     assert_eq!(again.configuration, file.configuration, "{shown}");
     assert!(shown.contains("offer_timeout: 20s\n"), "{shown}");
     assert!(
@@ -80,12 +81,12 @@ fn what_is_shown_reads_back_the_same() {
     );
 }
 
-/// All that a policy can say.
+/// An example that sets every policy field.
 const POLICY: &str = include_str!("../../../deploy/examples/policy.yaml");
 
 #[test]
-fn a_policy_is_read_whole_and_shown_the_same() {
-    let file = File::read("policy.yaml", POLICY).unwrap();
+fn policy_round_trips() {
+    let file = ConfigFile::parse("policy.yaml", POLICY).unwrap();
     let (queue, agent) = (&file.configuration.queues[0], &file.configuration.agents[0]);
     assert_eq!((queue.service_level, queue.refusal_ms), (80, Some(0)));
     assert_eq!(queue.strategy, api::Strategy::RoundRobin as i32);
@@ -93,16 +94,16 @@ fn a_policy_is_read_whole_and_shown_the_same() {
     assert_eq!(queue.steps[0].near, Some(0));
     assert_eq!(agent.queues, ["sales", "support"]);
     assert_eq!(agent.served.len(), 1, "only what is not usual");
-    let shown = crate::output::encode_yaml(&World::from(file.configuration.clone())).unwrap();
-    let again = File::read("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
+    let shown = crate::output::encode_yaml(&ConfigYaml::from(file.configuration.clone())).unwrap();
+    let again = ConfigFile::parse("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
     assert_eq!(again.configuration, file.configuration, "{shown}");
 }
 
 #[test]
-fn a_policy_that_cannot_be_is_told_why() {
-    let told = |from: &str, to: &str| {
+fn rejects_invalid_policies() {
+    let errors = |from: &str, to: &str| {
         assert!(POLICY.contains(from), "'{from}' is not in the file");
-        complaints(&POLICY.replacen(from, to, 1)).join("\n")
+        error_messages(&POLICY.replacen(from, to, 1)).join("\n")
     };
     let cases = [
         (
@@ -113,17 +114,18 @@ fn a_policy_that_cannot_be_is_told_why() {
         (
             "strategy: round_robin",
             "strategy: robin",
-            "'robin' is not one; give least_occupied, longest_idle, round_robin, weighted or most_skilled",
+            "'robin' is not a valid value; give least_occupied, longest_idle, round_robin, \
+             weighted or most_skilled",
         ),
         (
             "offer_to: 3",
             "offer_to: 3\n    auto_accept: true",
-            "cannot stand beside offer_to above 1; leave one out",
+            "cannot be combined with offer_to above 1; leave one out",
         ),
         (
             "near: 0",
             "near: 0, regions: [eu]",
-            "cannot stand beside regions; give one of the two",
+            "cannot be combined with regions; give one of the two",
         ),
         (
             "neighbours: [us]",
@@ -134,7 +136,7 @@ fn a_policy_that_cannot_be_is_told_why() {
         (
             "order: deadline",
             "order: luck",
-            "'luck' is not one; give arrival or deadline",
+            "'luck' is not a valid value; give arrival or deadline",
         ),
         (
             "until: 2026-12-01T09:00:00Z",
@@ -143,57 +145,57 @@ fn a_policy_that_cannot_be_is_told_why() {
         ),
     ];
     for (from, to, complaint) in cases {
-        let said = told(from, to);
-        assert!(said.contains(complaint), "{to}: {said}");
+        let message = errors(from, to);
+        assert!(message.contains(complaint), "{to}: {message}");
     }
 }
 
 #[test]
-fn an_empty_file_holds_nothing() {
+fn empty_file_is_an_empty_config() {
     assert_eq!(
-        File::read("w", "# nothing\n").unwrap().configuration,
+        ConfigFile::parse("w", "# nothing\n").unwrap().configuration,
         Default::default()
     );
 }
 
 #[test]
 fn bounds_are_checked() {
-    expect(
+    assert_error(
         "capacity: 3",
         "capacity: «0",
         "agents[0].capacity: 0 is out of bounds; give 1 to 1000",
     );
-    expect(
+    assert_error(
         "capacity: 3",
         "capacity: «2.5",
         "agents[0].capacity: 2.5 is not a whole number; give 1 to 1000",
     );
-    expect(
+    assert_error(
         "capacity: 3",
         "capacity: «many",
         "agents[0].capacity: is text; give 1 to 1000",
     );
-    expect(
+    assert_error(
         "{skill: billing, level: 7}",
         "«{skill: billing}",
         "agents[0].skills[0].level: is missing; give 1 to 10",
     );
-    expect(
+    assert_error(
         "billing, level: 7",
         "billing, level: «11",
         "agents[0].skills[0].level: 11 is out of bounds; give 1 to 10",
     );
-    expect(
+    assert_error(
         "waiting_max: 10000",
         "waiting_max: «0",
         "queues[0].waiting_max: 0 is out of bounds; give 1 to 1000000",
     );
-    expect(
+    assert_error(
         "queues: [support]",
         "queues: «[]",
         "agents[1].queues: has 0 entries; give 1 to 64",
     );
-    expect(
+    assert_error(
         "name: Ana Sousa",
         "name: «''",
         "agents[0].name: has 0 bytes; give 1 to 128 bytes of text",
@@ -202,22 +204,22 @@ fn bounds_are_checked() {
 
 #[test]
 fn durations_are_checked() {
-    expect(
+    assert_error(
         "offer_timeout: 20s",
         "offer_timeout: «500ms",
         "queues[0].offer_timeout: 500ms is out of bounds; give 1s to 1h",
     );
-    expect(
+    assert_error(
         "offer_timeout: 20s",
         "offer_timeout: «20",
         "queues[0].offer_timeout: '20' is not a duration; write it like 500ms, 20s, 2m40s or 1h",
     );
-    expect(
+    assert_error(
         "after: 45s",
         "after: «0s",
-        "queues[0].steps[1].after: steps must rise; give more than 0s",
+        "queues[0].steps[1].after: step times must increase; give more than 0s",
     );
-    expect(
+    assert_error(
         "after: 0s",
         "after: «1s",
         "queues[0].steps[0].after: the first step must hold from the start; give 0s",
@@ -225,38 +227,38 @@ fn durations_are_checked() {
 }
 
 #[test]
-fn words_are_checked() {
-    expect(
+fn validates_names_and_types() {
+    assert_error(
         "id: ana",
         "id: «Ana",
         "agents[0].id: 'Ana' is not an id; give 1 to 64 of a-z, 0-9, '-', '_' and '.', begun by a letter or digit",
     );
-    expect(
+    assert_error(
         "name: \"12\"",
         "name: «12",
         "agents[1].name: is a number; give text; put it in quotes",
     );
-    expect(
+    assert_error(
         "pt-BR, level: native",
         "pt-BR, level: «good",
         "agents[1].languages[0].level: 'good' is not a level; give translated, working, fluent or native",
     );
-    expect(
+    assert_error(
         "language: pt-BR",
         "language: «p_t",
         "agents[1].languages[0].language: 'p_t' is not a language tag; write it like pt-BR",
     );
-    expect(
+    assert_error(
         "capacity: 3",
         "capacity: 3\n    kapacity: «4",
         "agents[0].kapacity: is not a field; the fields are id, name, region, schedule, languages, skills, queues, capacity, extra, ramp_up, team, share, bot",
     );
-    expect(
+    assert_error(
         "workspace:",
         "workspaces: «1\nworkspace:",
         "workspaces: is not a field; the fields are workspace, regions, schedules, queues, agents",
     );
-    expect(
+    assert_error(
         "fallback_languages: true",
         "fallback_languages: «yes",
         "queues[0].steps[2].fallback_languages: is text; give true or false",
@@ -265,27 +267,27 @@ fn words_are_checked() {
 
 #[test]
 fn duplicates_name_the_first() {
-    expect(
+    assert_error(
         "id: bruno",
         "id: «ana",
         "agents[1].id: 'ana' is given twice; the first is on line 45",
     );
-    expect(
+    assert_error(
         "language: no, level: working",
         "language: «PT-pt, level: working",
         "agents[0].languages[1].language: 'pt-pt' is given twice; the first is on line 50",
     );
-    expect(
+    assert_error(
         "2027-01-01",
         "«2026-12-25",
         "schedules[0].holidays[1]: '2026-12-25' is given twice; the first is on line 18",
     );
-    expect(
+    assert_error(
         "date: \"2026-12-26\"",
         "date: «\"2026-12-24\"",
         "schedules[0].exceptions[1].date: '2026-12-24' is given twice; the first is on line 20",
     );
-    expect(
+    assert_error(
         "queues: [sales, support]",
         "queues: [sales, «sales]",
         "agents[0].queues[1]: 'sales' is given twice; the first is on line 54",
@@ -293,24 +295,24 @@ fn duplicates_name_the_first() {
 }
 
 #[test]
-fn references_must_lead_somewhere() {
-    expect(
+fn rejects_dangling_references() {
+    assert_error(
         "region: sa-east",
         "region: «sa-west",
         "agents[1].region: 'sa-west' is not a region of this file; add the region or correct the id",
     );
-    expect(
+    assert_error(
         "queue: support}",
         "queue: «nowhere}",
         "queues[0].overflow.queue: 'nowhere' is not a queue of this file; add the queue or correct the id",
     );
-    expect(
+    assert_error(
         "schedule: sao-paulo-day}",
         "schedule: «rio}",
         "regions[1].schedule: 'rio' is not a schedule of this file; add the schedule or correct the id",
     );
     let part = "agents: [{id: a, name: A, region: r, languages: [{language: en, level: native}], queues: [q], capacity: 1}]";
-    let file = File::read("part.yaml", part).unwrap();
+    let file = ConfigFile::parse("part.yaml", part).unwrap();
     let mut known = Configuration {
         regions: vec![api::Region {
             id: "r".to_owned(),
@@ -321,7 +323,7 @@ fn references_must_lead_somewhere() {
     let Err(CliError::Invalid {
         violations,
         summary,
-    }) = file.refuse_dangling(Some(&known))
+    }) = file.reject_dangling(Some(&known))
     else {
         panic!("the queue is unknown");
     };
@@ -334,11 +336,11 @@ fn references_must_lead_somewhere() {
         id: "q".to_owned(),
         ..Default::default()
     });
-    file.refuse_dangling(Some(&known)).unwrap();
+    file.reject_dangling(Some(&known)).unwrap();
 }
 
 #[test]
-fn a_mistake_in_a_part_is_reported_without_what_the_cluster_has() {
+fn partial_file_errors_skip_ids_known_to_the_cluster() {
     let known = Configuration {
         regions: vec![api::Region {
             id: "r".to_owned(),
@@ -352,7 +354,7 @@ fn a_mistake_in_a_part_is_reported_without_what_the_cluster_has() {
         ..Default::default()
     };
     let part = "agents: [{id: a, capactiy: 5}]";
-    let Err(CliError::Invalid { violations, .. }) = File::read_changes("part.yaml", part, &known)
+    let Err(CliError::Invalid { violations, .. }) = ConfigFile::parse_partial("part.yaml", part, &known)
     else {
         panic!("the field is unknown");
     };
@@ -362,22 +364,24 @@ fn a_mistake_in_a_part_is_reported_without_what_the_cluster_has() {
 }
 
 #[test]
-fn overflow_never_goes_in_a_circle() {
-    expect(
+fn rejects_overflow_cycles() {
+    assert_error(
         "queue: support}\n    sticky: 24h\n  - id: support\n",
         "queue: support}\n  - {id: support, overflow: {after: 1s, queue: «sales}}\n",
-        "queues[1].overflow.queue: overflow goes in a circle: sales -> support -> sales; let one of these queues keep its chats",
+        "queues[1].overflow.queue: overflow forms a cycle: sales -> support -> sales; remove one \
+         of these overflow rules",
     );
-    expect(
+    assert_error(
         "queue: support}",
         "queue: «sales}",
-        "queues[0].overflow.queue: overflow goes in a circle: sales -> sales; let one of these queues keep its chats",
+        "queues[0].overflow.queue: overflow forms a cycle: sales -> sales; remove one of these \
+         overflow rules",
     );
 }
 
 #[test]
 fn working_hours_are_checked() {
-    expect(
+    assert_error(
         "{days: [mon, tue, wed, thu, fri], from: 14:00",
         "«{days: [mon, tue, wed, thu, fri], from: 12:30",
         "schedules[0].week[1]: overlaps entry 0 of line 16 on mon; merge the two or move one",
@@ -396,59 +400,59 @@ fn working_hours_are_checked() {
             "breaks[0]: ends at 09:00:00, no later than it begins; give a later end",
         ),
     ] {
-        expect(
+        assert_error(
             "holidays: [\"2026-12-25\"",
             &format!("breaks: {breaks}\n    holidays: [\"2026-12-25\""),
             &format!("schedules[0].{problem}"),
         );
     }
-    expect(
+    assert_error(
         "holidays: [\"2026-12-25\"",
         "closures: [«{from: 2026-12-24T14:00, to: 2026-12-24T13:00}]\n    holidays: [\"2026-12-25\"",
         "schedules[0].closures[0]: ends at 2026-12-24T13:00:00, no later than it begins; give a later end",
     );
-    expect(
+    assert_error(
         "holidays: [\"2026-12-25\"",
         "closures: [{from: «2026-12-24, to: 2026-12-24T13:00}]\n    holidays: [\"2026-12-25\"",
         "schedules[0].closures[0].from: '2026-12-24' is not a local time; write it like 2026-12-24T14:00",
     );
-    // The night of Saturday must not run into another one that begins on it, round the end of the week.
-    expect(
+    // Sunday's night shift must not overlap Monday's shift, across the end of the week.
+    assert_error(
         "days: [mon, tue, wed, thu, fri, sat], from: \"22:00\", to: \"06:00\"}",
         "days: [sun], from: \"22:00\", to: \"06:00\"}\n      - «{days: [mon], from: \"05:00\", to: \"08:00\"}",
         "schedules[1].week[1]: overlaps entry 0 of line 25 on mon; merge the two or move one",
     );
-    expect(
+    assert_error(
         "hours: [{from: \"09:00\", to: \"12:00\"}]",
         "hours: [{from: \"09:00\", to: \"12:00\"}, «{from: \"11:00\", to: \"13:00\"}]",
         "schedules[0].exceptions[0].hours[1]: overlaps entry 0 of line 20; merge the two or move one",
     );
-    expect(
+    assert_error(
         "to: \"13:00\"",
         "to: «\"25:00\"",
         "schedules[0].week[0].to: '25:00' is not a local time; give 00:00 to 24:00",
     );
-    expect(
+    assert_error(
         "from: \"09:00\"",
         "from: «9:00",
         "schedules[0].week[0].from: '9:00' is not a local time; give 00:00 to 23:59",
     );
-    expect(
+    assert_error(
         "days: [mon, tue, wed, thu, fri, sat]",
         "days: «[]",
         "schedules[1].week[0].days: has 0 entries; give 1 to 7",
     );
-    expect(
+    assert_error(
         "days: [mon, tue, wed, thu, fri, sat]",
         "days: [mon, «someday]",
         "schedules[1].week[0].days[1]: 'someday' is not a day; give mon, tue, wed, thu, fri, sat, sun",
     );
-    expect(
+    assert_error(
         "2027-01-01",
         "«2027-02-30",
         "schedules[0].holidays[1]: '2027-02-30' is not a date; write it like 2026-12-25",
     );
-    expect(
+    assert_error(
         "zone: Europe/Lisbon, ",
         "zone: «Europe/Lissabon, ",
         "regions[0].zone: 'Europe/Lissabon' is not an IANA time zone; use a name such as Europe/Lisbon",
@@ -456,24 +460,24 @@ fn working_hours_are_checked() {
 }
 
 #[test]
-fn everything_wrong_is_told_in_the_order_of_the_file() {
-    let text = WORLD
+fn reports_all_problems_in_file_order() {
+    let text = CONFIG
         .replace("capacity: 3", "capacity: 0")
         .replace("ageing: 60s", "ageing: soon");
-    let told = complaints(&text.replace("region: sa-east", "region: moon"));
-    assert_eq!(told.len(), 3, "{told:?}");
-    assert!(told[0].contains("ageing") && told[1].contains("capacity") && told[2].contains("moon"));
+    let errors = error_messages(&text.replace("region: sa-east", "region: moon"));
+    assert_eq!(errors.len(), 3, "{errors:?}");
+    assert!(errors[0].contains("ageing") && errors[1].contains("capacity") && errors[2].contains("moon"));
 }
 
 #[test]
 fn broken_yaml_names_the_line() {
-    let told = complaints("agents:\n  - id: a\n   name: b\n");
-    assert!(told[0].starts_with("world.yaml:3:"), "{told:?}");
+    let errors = error_messages("agents:\n  - id: a\n   name: b\n");
+    assert!(errors[0].starts_with("world.yaml:3:"), "{errors:?}");
 }
 
 #[test]
-fn a_node_s_complaint_is_placed_in_the_file() {
-    let file = File::read("world.yaml", WORLD).unwrap();
+fn locates_server_violations_in_the_file() {
+    let file = ConfigFile::parse("world.yaml", CONFIG).unwrap();
     let details = tonic_types::ErrorDetails::with_bad_request(vec![
         tonic_types::FieldViolation::new("put.agents[0].languages[1]", "is not served"),
         tonic_types::FieldViolation::new("actor", "is too long"),
@@ -482,12 +486,12 @@ fn a_node_s_complaint_is_placed_in_the_file() {
     let status =
         tonic::Status::with_error_details(tonic::Code::InvalidArgument, "refused", details);
     let error = crate::error::ServerError::new(&status, "http://n:1");
-    let CliError::Server(error) = file.place(CliError::Server(Box::new(error))) else {
+    let CliError::Server(error) = file.locate_violations(CliError::Server(Box::new(error))) else {
         panic!("it stays a server's error");
     };
-    let told: Vec<_> = error.violations.iter().map(ToString::to_string).collect();
+    let errors: Vec<_> = error.violations.iter().map(ToString::to_string).collect();
     assert_eq!(
-        told,
+        errors,
         [
             "world.yaml:51:9: agents[0].languages[1]: is not served",
             "actor: is too long"

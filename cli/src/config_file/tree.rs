@@ -1,75 +1,75 @@
-//! YAML as a tree in which every node knows its line, so that every complaint can name it.
+//! Parses YAML into a tree whose nodes carry their positions, for error messages.
 
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::Spanned;
 
-/// Most nodes of one file; an organisation of ten thousand agents has about half a million.
+/// Maximum nodes per file. An organisation of ten thousand agents has about half a million.
 const NODES_MAX: usize = 20_000_000;
 
-/// A place in the file, both from 1.
+/// A position in the file. Line and column start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct At {
+pub struct FilePosition {
     /// Line.
     pub line: u64,
     /// Column.
     pub column: u64,
 }
 
-/// A value and where it stands.
+/// A value with its position.
 #[derive(Clone, Debug)]
-pub struct Node {
-    /// Where it begins.
-    pub at: At,
-    /// What it is.
-    pub value: Value,
+pub struct YamlNode {
+    /// Start of the value.
+    pub at: FilePosition,
+    /// The value.
+    pub value: YamlValue,
 }
 
-/// What a node is.
+/// The value of a node.
 #[derive(Clone, Debug)]
-pub enum Value {
+pub enum YamlValue {
     /// Nothing, `~` or `null`.
     Null,
-    /// `true` or `false`; nothing else, so that `no` stays the language of Norway.
-    Flag(bool),
-    /// A number, whole if it can be.
+    /// Only `true` or `false`, so that `no` remains the language tag for Norwegian.
+    Bool(bool),
+    /// An integer or a floating-point number.
     Number(f64),
     /// Text.
     Text(String),
     /// A list.
-    List(Vec<Node>),
+    List(Vec<YamlNode>),
     /// Fields in the order of the file.
-    Map(Vec<(String, Node)>),
+    Map(Vec<(String, YamlNode)>),
 }
 
-impl Value {
-    /// What it is, in words.
+impl YamlValue {
+    /// Describes the type for error messages.
     pub fn kind(&self) -> &'static str {
         match self {
-            Value::Null => "nothing",
-            Value::Flag(_) => "true or false",
-            Value::Number(_) => "a number",
-            Value::Text(_) => "text",
-            Value::List(_) => "a list",
-            Value::Map(_) => "a set of fields",
+            YamlValue::Null => "nothing",
+            YamlValue::Bool(_) => "true or false",
+            YamlValue::Number(_) => "a number",
+            YamlValue::Text(_) => "text",
+            YamlValue::List(_) => "a list",
+            YamlValue::Map(_) => "a set of fields",
         }
     }
 }
 
-/// The text is no YAML.
+/// A YAML syntax error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyntaxError {
-    /// Where, if known.
-    pub at: Option<At>,
-    /// What the parser says.
+    /// The position, if known.
+    pub at: Option<FilePosition>,
+    /// The parser's message.
     pub message: String,
 }
 
-/// Reads a file's text; an empty one is an empty set of fields.
+/// Parses YAML text. An empty file is an empty map.
 ///
 /// # Errors
-/// When it is no YAML, or names a field twice.
-pub fn parse(text: &str) -> Result<Node, SyntaxError> {
+/// Fails on invalid YAML or a duplicate key.
+pub fn parse(text: &str) -> Result<YamlNode, SyntaxError> {
     let options = serde_saphyr::options! {
         strict_booleans: true,
         with_snippet: false,
@@ -78,34 +78,34 @@ pub fn parse(text: &str) -> Result<Node, SyntaxError> {
             max_nodes: NODES_MAX,
         },
     };
-    let root = serde_saphyr::from_str_with_options::<Node>(text, options).map_err(|error| {
-        let at = error.location().map(|l| At {
+    let root = serde_saphyr::from_str_with_options::<YamlNode>(text, options).map_err(|error| {
+        let at = error.location().map(|l| FilePosition {
             line: l.line(),
             column: l.column(),
         });
         let mut message = error.without_snippet().to_string();
         if let Some(at) = at {
-            // The place is named in front of the message already.
+            // The position is already printed before the message.
             let tail = format!(" at line {}, column {}", at.line, at.column);
             message = message.replace(&tail, "");
         }
         SyntaxError { at, message }
     })?;
     Ok(match root.value {
-        Value::Null => Node {
-            at: At { line: 1, column: 1 },
-            value: Value::Map(Vec::new()),
+        YamlValue::Null => YamlNode {
+            at: FilePosition { line: 1, column: 1 },
+            value: YamlValue::Map(Vec::new()),
         },
         _ => root,
     })
 }
 
-impl<'de> Deserialize<'de> for Node {
+impl<'de> Deserialize<'de> for YamlNode {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let spanned = Spanned::<Value>::deserialize(deserializer)?;
+        let spanned = Spanned::<YamlValue>::deserialize(deserializer)?;
         let at = spanned.referenced;
-        Ok(Node {
-            at: At {
+        Ok(YamlNode {
+            at: FilePosition {
                 line: at.line(),
                 column: at.column(),
             },
@@ -114,7 +114,7 @@ impl<'de> Deserialize<'de> for Node {
     }
 }
 
-impl<'de> Deserialize<'de> for Value {
+impl<'de> Deserialize<'de> for YamlValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(ValueVisitor)
     }
@@ -123,79 +123,79 @@ impl<'de> Deserialize<'de> for Value {
 struct ValueVisitor;
 
 impl<'de> Visitor<'de> for ValueVisitor {
-    type Value = Value;
+    type Value = YamlValue;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("any YAML value")
     }
 
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
+    fn visit_unit<E>(self) -> Result<YamlValue, E> {
+        Ok(YamlValue::Null)
     }
 
-    fn visit_none<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
+    fn visit_none<E>(self) -> Result<YamlValue, E> {
+        Ok(YamlValue::Null)
     }
 
-    fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+    fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<YamlValue, D::Error> {
         deserializer.deserialize_any(self)
     }
 
-    fn visit_bool<E>(self, flag: bool) -> Result<Value, E> {
-        Ok(Value::Flag(flag))
+    fn visit_bool<E>(self, flag: bool) -> Result<YamlValue, E> {
+        Ok(YamlValue::Bool(flag))
     }
 
-    // No bound is near 2^53, so that a double tells every number the same.
-    fn visit_i64<E>(self, number: i64) -> Result<Value, E> {
-        Ok(Value::Number(number as f64))
+    // All bounds are far below 2^53, so an `f64` represents every valid integer exactly.
+    fn visit_i64<E>(self, number: i64) -> Result<YamlValue, E> {
+        Ok(YamlValue::Number(number as f64))
     }
 
-    fn visit_u64<E>(self, number: u64) -> Result<Value, E> {
-        Ok(Value::Number(number as f64))
+    fn visit_u64<E>(self, number: u64) -> Result<YamlValue, E> {
+        Ok(YamlValue::Number(number as f64))
     }
 
-    fn visit_f64<E>(self, number: f64) -> Result<Value, E> {
-        Ok(Value::Number(number))
+    fn visit_f64<E>(self, number: f64) -> Result<YamlValue, E> {
+        Ok(YamlValue::Number(number))
     }
 
-    fn visit_str<E>(self, text: &str) -> Result<Value, E> {
-        Ok(Value::Text(text.to_owned()))
+    fn visit_str<E>(self, text: &str) -> Result<YamlValue, E> {
+        Ok(YamlValue::Text(text.to_owned()))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Value, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<YamlValue, A::Error> {
         let mut list = Vec::new();
         while let Some(node) = seq.next_element()? {
             list.push(node);
         }
-        Ok(Value::List(list))
+        Ok(YamlValue::List(list))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
-        let mut fields: Vec<(String, Node)> = Vec::new();
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<YamlValue, A::Error> {
+        let mut fields: Vec<(String, YamlNode)> = Vec::new();
         while let Some(key) = map.next_key::<String>()? {
-            let node: Node = map.next_value()?;
+            let node: YamlNode = map.next_value()?;
             if fields.iter().any(|(k, _)| *k == key) {
                 return Err(A::Error::custom(format!("'{key}' is given twice")));
             }
             fields.push((key, node));
         }
-        Ok(Value::Map(fields))
+        Ok(YamlValue::Map(fields))
     }
 }
 
-/// The deepest node a field path such as `agents[3].languages[0]` leads to, and the part of the path that
-/// led there. An index may also be an id, and a name may end in a unit, as in `offer_timeout_ms`.
-pub fn locate<'a>(root: &'a Node, path: &str) -> Option<&'a Node> {
+/// Returns the deepest node on a field path such as `agents[3].languages[0]`. An index may also be
+/// an id. A name may end in a unit, as in `offer_timeout_ms`.
+pub fn locate<'a>(root: &'a YamlNode, path: &str) -> Option<&'a YamlNode> {
     let mut node = root;
     let mut found = false;
-    for step in steps(path) {
+    for step in split_path(path) {
         let next = match (&node.value, step) {
-            (Value::Map(fields), Step::Name(name)) => {
+            (YamlValue::Map(fields), PathSegment::Name(name)) => {
                 let bare = name.replace("_ms", "");
                 let named = |wanted: &str| fields.iter().find(|(k, _)| k == wanted);
                 named(name).or_else(|| named(&bare)).map(|(_, n)| n)
             }
-            (Value::List(list), Step::Index(index)) => match index.parse::<usize>() {
+            (YamlValue::List(list), PathSegment::Index(index)) => match index.parse::<usize>() {
                 Ok(index) => list.get(index),
                 Err(_) => list.iter().find(|n| id_of(n) == Some(index)),
             },
@@ -209,12 +209,12 @@ pub fn locate<'a>(root: &'a Node, path: &str) -> Option<&'a Node> {
     found.then_some(node)
 }
 
-enum Step<'a> {
+enum PathSegment<'a> {
     Name(&'a str),
     Index(&'a str),
 }
 
-fn steps(path: &str) -> impl Iterator<Item = Step<'_>> {
+fn split_path(path: &str) -> impl Iterator<Item = PathSegment<'_>> {
     // Ids may hold dots, so brackets bind before dots do.
     let mut rest = path;
     std::iter::from_fn(move || {
@@ -222,22 +222,22 @@ fn steps(path: &str) -> impl Iterator<Item = Step<'_>> {
         if let Some(inner) = rest.strip_prefix('[') {
             let (index, tail) = inner.split_once(']')?;
             rest = tail;
-            return Some(Step::Index(index));
+            return Some(PathSegment::Index(index));
         }
         let end = rest.find(['.', '[']).unwrap_or(rest.len());
         let (name, tail) = rest.split_at(end);
         rest = tail;
-        (!name.is_empty()).then_some(Step::Name(name))
+        (!name.is_empty()).then_some(PathSegment::Name(name))
     })
 }
 
-/// The id of an object.
-pub fn id_of(node: &Node) -> Option<&str> {
-    let Value::Map(fields) = &node.value else {
+/// Returns the id of an object.
+pub fn id_of(node: &YamlNode) -> Option<&str> {
+    let YamlValue::Map(fields) = &node.value else {
         return None;
     };
     fields.iter().find_map(|(key, node)| match &node.value {
-        Value::Text(id) if key == "id" => Some(id.as_str()),
+        YamlValue::Text(id) if key == "id" => Some(id.as_str()),
         _ => None,
     })
 }
@@ -258,27 +258,27 @@ queues:
   - {id: q, offer_timeout: 20s, open: 09:00}
 ";
 
-    fn line(path: &str) -> Option<(u64, u64)> {
+    fn position_of(path: &str) -> Option<(u64, u64)> {
         let root = parse(FILE).unwrap();
         locate(&root, path).map(|n| (n.at.line, n.at.column))
     }
 
     #[test]
-    fn paths_lead_to_lines() {
-        assert_eq!(line("agents[0].id"), Some((2, 9)));
-        assert_eq!(line("agents[0].languages[1].language"), Some((5, 20)));
-        assert_eq!(line("agents[1].capacity"), Some((7, 15)));
-        assert_eq!(line("agents[b.c].capacity"), Some((7, 15)));
-        assert_eq!(line("queues[0].offer_timeout_ms"), Some((9, 28)));
-        assert_eq!(line("agents[1].nowhere").map(|l| l.0), Some(6));
-        assert_eq!(line("nowhere"), None);
+    fn locates_paths() {
+        assert_eq!(position_of("agents[0].id"), Some((2, 9)));
+        assert_eq!(position_of("agents[0].languages[1].language"), Some((5, 20)));
+        assert_eq!(position_of("agents[1].capacity"), Some((7, 15)));
+        assert_eq!(position_of("agents[b.c].capacity"), Some((7, 15)));
+        assert_eq!(position_of("queues[0].offer_timeout_ms"), Some((9, 28)));
+        assert_eq!(position_of("agents[1].nowhere").map(|l| l.0), Some(6));
+        assert_eq!(position_of("nowhere"), None);
     }
 
     #[test]
     fn plain_words_and_times_stay_text() {
         let root = parse(FILE).unwrap();
         let text = |path| match &locate(&root, path).unwrap().value {
-            Value::Text(text) => text.clone(),
+            YamlValue::Text(text) => text.clone(),
             other => panic!("{other:?}"),
         };
         assert_eq!(text("agents[0].languages[0].language"), "no");
@@ -286,11 +286,11 @@ queues:
     }
 
     #[test]
-    fn what_is_no_yaml_is_refused() {
+    fn rejects_invalid_yaml() {
         let error = parse("agents: [\n").unwrap_err();
         assert!(error.at.is_some(), "{error:?}");
         let error = parse("agents: []\nagents: []\n").unwrap_err();
         assert_eq!(error.at.map(|a| a.line), Some(2), "{error:?}");
-        assert!(matches!(parse("").unwrap().value, Value::Map(f) if f.is_empty()));
+        assert!(matches!(parse("").unwrap().value, YamlValue::Map(f) if f.is_empty()));
     }
 }

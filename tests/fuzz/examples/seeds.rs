@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use meridian_cli::config_file::File;
+use meridian_cli::config_file::ConfigFile;
 use meridian_node::convert::{api, command, entity};
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
 use meridian_routing::command::{Command, NewChat, StampedCommand};
@@ -24,7 +24,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut entries = Vec::new();
     for name in ["world", "policy"] {
         let text = std::fs::read_to_string(here.join("corpus/config").join(name))?;
-        let mut configuration = File::read(name, &text)?.configuration;
+        let mut configuration = ConfigFile::parse(name, &text)?.configuration;
         write("api", name, &configuration.encode_to_vec())?;
         // Resolved for a year they would be large.
         for schedule in &mut configuration.schedules {

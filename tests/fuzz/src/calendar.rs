@@ -259,8 +259,8 @@ pub fn plan(data: &[u8]) {
             Err(error) => check_calendar_error(&error),
         }
     }
-    let schedule = meridian_cli::config_file::calendar::write("s", &hours);
-    let read = meridian_cli::config_file::calendar::read(&schedule);
+    let schedule = meridian_cli::config_file::calendar::to_schedule("s", &hours);
+    let read = meridian_cli::config_file::calendar::parse_schedule(&schedule);
     // A local time in the API has four digits for the year, and minutes.
     let representable = |c: &ClosedPeriod| {
         let (from, to) = (c.from.year(), c.to.year());

@@ -2,7 +2,7 @@
 
 use meridian_cli::error::CliError;
 use meridian_cli::output::encode_yaml;
-use meridian_cli::config_file::{File, World, calendar};
+use meridian_cli::config_file::{ConfigFile, ConfigYaml, calendar};
 use meridian_node::convert::api as convert;
 use meridian_node::services::plan::ApplyPlan;
 use meridian_proto::livechat::v1 as proto;
@@ -23,7 +23,7 @@ pub fn config(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else {
         return;
     };
-    let file = match File::read("world.yaml", text) {
+    let file = match ConfigFile::parse("world.yaml", text) {
         Ok(file) => file,
         Err(CliError::Invalid { violations, .. }) => {
             assert!(!violations.is_empty(), "rejected without a violation");
@@ -38,16 +38,16 @@ pub fn config(data: &[u8]) {
         }
         Err(other) => panic!("{other:?}"),
     };
-    let _ = file.refuse_dangling(None);
-    let shown = encode_yaml(&World::from(file.configuration.clone())).expect("it can be written");
+    let _ = file.reject_dangling(None);
+    let shown = encode_yaml(&ConfigYaml::from(file.configuration.clone())).expect("it can be written");
     // Defaults are omitted, so compare the resulting changes.
-    let made = |file: &File| convert::changes_from_api(&file.configuration, NOW);
-    match File::read("shown.yaml", &shown) {
+    let made = |file: &ConfigFile| convert::changes_from_api(&file.configuration, NOW);
+    match ConfigFile::parse("shown.yaml", &shown) {
         Ok(again) => assert_eq!(made(&again), made(&file), "shown as\n{shown}"),
         Err(error) => panic!("the printed file does not parse: {error:?}\n{shown}"),
     }
     for schedule in &file.configuration.schedules {
-        calendar::read(schedule).expect("a valid schedule parses");
+        calendar::parse_schedule(schedule).expect("a valid schedule parses");
     }
     check_configuration(&file.configuration);
 }

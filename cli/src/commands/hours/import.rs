@@ -8,7 +8,7 @@ use meridian_proto::livechat::v1 as api;
 use super::{HolidayArgs, HoursWithNames, first_day, parse_osm};
 use crate::error::CliError;
 use crate::output::{Output, pluralize, printable};
-use crate::config_file::{File, World, calendar};
+use crate::config_file::{ConfigFile, ConfigYaml, calendar};
 
 /// Arguments of `meridian hours import`.
 #[derive(Debug, Args)]
@@ -42,13 +42,13 @@ pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), CliErr
     command.holidays.print_import_notes(output, &imported);
     let holidays = imported.dates.len();
     let named = parse_osm(&command.osm, &command.zone, imported, (from, command.days))?;
-    let document = World::from(api::Configuration {
-        schedules: vec![calendar::write(&command.id, &named.hours)],
+    let document = ConfigYaml::from(api::Configuration {
+        schedules: vec![calendar::to_schedule(&command.id, &named.hours)],
         ..Default::default()
     });
     let text = holiday_comments(&named) + &crate::output::encode_yaml(&document)?;
     // Validate the result as `apply` would.
-    File::read("the schedule", &text)?;
+    ConfigFile::parse("the schedule", &text)?;
     if let Some(path) = &command.holidays.path {
         output.print_note(&format!(
             "{path}, {} from {from} on: {} and {}",

@@ -11,7 +11,7 @@ use tonic::Code;
 use super::{HolidayArgs, add_holidays, first_day, osm_context, read_input};
 use crate::error::{CliError, ServerError, Violation};
 use crate::output::{Output, pluralize};
-use crate::config_file::{File, calendar};
+use crate::config_file::{ConfigFile, calendar};
 
 /// Arguments of `meridian hours lint`.
 #[derive(Debug, Args)]
@@ -83,7 +83,7 @@ fn lint_osm(text: &str, command: &LintCommand) -> Result<(String, Vec<Violation>
 
 fn lint_file(path: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
     let (name, text) = read_input(path)?;
-    let file = File::read(&name, &text)?;
+    let file = ConfigFile::parse(&name, &text)?;
     let mut findings = Vec::new();
     let schedules = &file.configuration.schedules;
     for (i, schedule) in schedules.iter().enumerate() {
@@ -127,7 +127,7 @@ fn lint_schedule(
         return Ok(old.into_iter().collect());
     }
     let (_, from) = first_day(&schedule.zone, command.from)?;
-    let mut read = calendar::read(schedule)?;
+    let mut read = calendar::parse_schedule(schedule)?;
     let holidays = &command.holidays;
     let imported = holidays.load_calendar(from, HORIZON_DAYS_MAX, &schedule.zone)?;
     // Closures from this index on come from `--ics`, not from the configuration.
@@ -190,7 +190,7 @@ fn to_violation(field: String, finding: LintFinding) -> Violation {
 /// Adds file positions to findings and sorts by them.
 ///
 /// Wraps the findings in a server error, because the file resolves positions only for those.
-fn add_positions(file: &File, violations: Vec<Violation>) -> Vec<Violation> {
+fn add_positions(file: &ConfigFile, violations: Vec<Violation>) -> Vec<Violation> {
     let wrapped = CliError::Server(Box::new(ServerError {
         code: Code::InvalidArgument,
         message: String::new(),
@@ -199,7 +199,7 @@ fn add_positions(file: &File, violations: Vec<Violation>) -> Vec<Violation> {
         violations,
         retry_after: None,
     }));
-    let mut placed = match file.place(wrapped) {
+    let mut placed = match file.locate_violations(wrapped) {
         CliError::Server(error) => error.violations,
         _ => Vec::new(),
     };

@@ -14,7 +14,7 @@ use super::{HolidayArgs, HoursWithNames, add_holidays, first_day, parse_osm, rea
 use crate::error::CliError;
 use crate::output::{TableCell, Output, pluralize, render_table};
 use crate::time::format_millis;
-use crate::config_file::{File, calendar};
+use crate::config_file::{ConfigFile, calendar};
 
 /// Arguments of `meridian hours preview`.
 #[derive(Debug, Args)]
@@ -117,7 +117,7 @@ fn load_schedule(
     output: &Output,
 ) -> Result<(String, HoursWithNames, Date), CliError> {
     let (name, text) = read_input(path)?;
-    let file = File::read(&name, &text)?;
+    let file = ConfigFile::parse(&name, &text)?;
     let schedules = &file.configuration.schedules;
     let found = match (&command.schedule, schedules.as_slice()) {
         (Some(id), all) => all.iter().find(|s| s.id == *id),
@@ -141,7 +141,7 @@ fn load_schedule(
             "--schedule: '{id}' is made of spans; {fix}"
         )));
     }
-    let mut hours = calendar::read(schedule)?.hours;
+    let mut hours = calendar::parse_schedule(schedule)?.hours;
     let (_, from) = first_day(&schedule.zone, command.from)?;
     let imported = command.holidays.load_calendar(from, command.days, &schedule.zone)?;
     command.holidays.print_import_notes(output, &imported);

@@ -32,7 +32,7 @@ pub(super) fn resolve_schedules(
     let first = from - Millis::from(BEFORE_DAYS) * DAY_MS;
     let resolve = |(i, given): (usize, &api::Schedule)| {
         let spans = match given.spans.as_slice() {
-            [] => calendar::read(given)?
+            [] => calendar::parse_schedule(given)?
                 .hours
                 .resolve(first, HORIZON_DAYS_MAX)
                 .map_err(|e| CliError::Failed(format!("schedules[{i}] ({}).{e}", given.id)))?,

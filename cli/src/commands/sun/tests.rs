@@ -3,7 +3,7 @@ use meridian_calendar::{Millis, Span};
 use meridian_proto::livechat::v1 as api;
 
 use super::coverage::{self, DAY_MS, CoverageSlot};
-use crate::config_file::File;
+use crate::config_file::ConfigFile;
 
 /// New York's night shift ends when London's day starts, except between their DST changes.
 const ATLANTIC: &str = r#"
@@ -32,7 +32,7 @@ agents:
 "#;
 
 fn parse_config(text: &str) -> api::Configuration {
-    File::read("world.yaml", text).unwrap().configuration
+    ConfigFile::parse("world.yaml", text).unwrap().configuration
 }
 
 fn ms(text: &str) -> Millis {

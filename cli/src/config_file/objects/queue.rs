@@ -1,16 +1,16 @@
-//! Queues and their steps, from the file to the API's messages.
+//! Reads queues and their relaxation steps into API messages.
 
 use meridian_proto::livechat::v1::{LanguageReach, Overflow, Queue, RelaxationStep, Strategy};
 
-use super::{DAY_MS, ids, languages, level, reference, reference_if_given, skills, word};
-use crate::config_file::reader::{Field, Reader, Seen};
-use crate::config_file::references::{Kind, References};
-use crate::config_file::tree::Value;
+use super::{DAY_MS, read_references, read_languages, read_language_level, read_reference, read_optional_reference, read_skills, read_choice};
+use crate::config_file::reader::{YamlField, FieldReader, DuplicateTracker};
+use crate::config_file::references::{ConfigObjectKind, References};
+use crate::config_file::tree::YamlValue;
 
 /// Longest hold.
 const HOUR_MS: u32 = 3_600_000;
 
-/// Reaches of a language, the shortest first.
+/// Language reaches, narrowest first.
 pub const REACHES: [(&str, LanguageReach); 4] = [
     ("exact", LanguageReach::Exact),
     ("near", LanguageReach::Near),
@@ -18,7 +18,7 @@ pub const REACHES: [(&str, LanguageReach); 4] = [
     ("script", LanguageReach::Script),
 ];
 
-/// Who comes first among agents who fit equally well.
+/// Strategies for choosing among equally suitable agents.
 pub const STRATEGIES: [(&str, Strategy); 5] = [
     ("least_occupied", Strategy::LeastOccupied),
     ("longest_idle", Strategy::LongestIdle),
@@ -28,10 +28,10 @@ pub const STRATEGIES: [(&str, Strategy); 5] = [
 ];
 
 /// Reads a queue.
-pub(super) fn queue(
-    reader: &mut Reader,
+pub(super) fn read_queue(
+    reader: &mut FieldReader,
     refs: &mut References,
-    field: &Field<'_>,
+    field: &YamlField<'_>,
 ) -> Option<(String, Queue)> {
     let known = [
         "id",
@@ -59,53 +59,53 @@ pub(super) fn queue(
         "staff_min",
         "languages",
     ];
-    let object = reader.object(field, &known)?;
-    let id = reader.id(&object.field("id")).unwrap_or_default();
-    let schedule = reference_if_given(reader, refs, Kind::Schedule, &object.field("schedule"));
-    let steps = steps(reader, refs, &object.field("steps"));
+    let object = reader.read_object(field, &known)?;
+    let id = reader.read_id(&object.field("id")).unwrap_or_default();
+    let schedule = read_optional_reference(reader, refs, ConfigObjectKind::Schedule, &object.field("schedule"));
+    let steps = read_steps(reader, refs, &object.field("steps"));
     let queue = Queue {
         id: id.clone(),
         schedule,
         steps,
-        offer_timeout_ms: reader.millis(&object.field("offer_timeout"), 1_000, 3_600_000),
-        wrap_up_ms: reader.millis(&object.field("wrap_up"), 0, 3_600_000),
-        wait_ms_max: reader.millis(&object.field("wait_max"), 1_000, DAY_MS),
-        waiting_max: reader.whole(&object.field("waiting_max"), 1, 1_000_000, Some(0)),
-        ageing_ms: reader.millis(&object.field("ageing"), 0, DAY_MS),
-        answer_target_ms: reader.millis(&object.field("answer_target"), 1, DAY_MS),
-        overflow: overflows(reader, refs, &id, &object.field("overflow")),
-        sticky_ms: reader.millis(&object.field("sticky"), 0, DAY_MS),
-        priority: reader.whole(&object.field("priority"), 0, 9, Some(0)),
-        vip_priority: reader.whole(&object.field("vip_priority"), 0, 9, Some(0)),
-        service_level: percent(reader, &object.field("service_level")),
-        strategy: strategy(reader, &object.field("strategy")),
-        hold_agent_ms: reader.millis(&object.field("hold_agent"), 0, HOUR_MS),
-        hold_team_ms: reader.millis(&object.field("hold_team"), 0, HOUR_MS),
-        offer_to: reader.whole(&object.field("offer_to"), 1, 16, Some(0)),
-        auto_accept: reader.flag(&object.field("auto_accept")),
-        decline_reasons: reasons(reader, &object.field("decline_reasons")),
-        refusal_ms: refusal(reader, &object.field("refusal")),
-        ignored_max: reader.whole(&object.field("ignored_max"), 1, 100, Some(0)),
-        staff_min: reader.whole(&object.field("staff_min"), 0, 1_000_000, Some(0)),
-        languages: languages(reader, &object.field("languages"), 0, 32),
+        offer_timeout_ms: reader.read_millis(&object.field("offer_timeout"), 1_000, 3_600_000),
+        wrap_up_ms: reader.read_millis(&object.field("wrap_up"), 0, 3_600_000),
+        wait_ms_max: reader.read_millis(&object.field("wait_max"), 1_000, DAY_MS),
+        waiting_max: reader.read_u32(&object.field("waiting_max"), 1, 1_000_000, Some(0)),
+        ageing_ms: reader.read_millis(&object.field("ageing"), 0, DAY_MS),
+        answer_target_ms: reader.read_millis(&object.field("answer_target"), 1, DAY_MS),
+        overflow: read_overflows(reader, refs, &id, &object.field("overflow")),
+        sticky_ms: reader.read_millis(&object.field("sticky"), 0, DAY_MS),
+        priority: reader.read_u32(&object.field("priority"), 0, 9, Some(0)),
+        vip_priority: reader.read_u32(&object.field("vip_priority"), 0, 9, Some(0)),
+        service_level: read_percent(reader, &object.field("service_level")),
+        strategy: read_strategy(reader, &object.field("strategy")),
+        hold_agent_ms: reader.read_millis(&object.field("hold_agent"), 0, HOUR_MS),
+        hold_team_ms: reader.read_millis(&object.field("hold_team"), 0, HOUR_MS),
+        offer_to: reader.read_u32(&object.field("offer_to"), 1, 16, Some(0)),
+        auto_accept: reader.read_bool(&object.field("auto_accept")),
+        decline_reasons: read_decline_reasons(reader, &object.field("decline_reasons")),
+        refusal_ms: read_refusal(reader, &object.field("refusal")),
+        ignored_max: reader.read_u32(&object.field("ignored_max"), 1, 100, Some(0)),
+        staff_min: reader.read_u32(&object.field("staff_min"), 0, 1_000_000, Some(0)),
+        languages: read_languages(reader, &object.field("languages"), 0, 32),
     };
     if queue.auto_accept && queue.offer_to > 1 {
-        let rule = "cannot stand beside offer_to above 1; leave one out";
-        reader.complain(&object.field("auto_accept"), rule);
+        let rule = "cannot be combined with offer_to above 1; leave one out";
+        reader.report_problem(&object.field("auto_accept"), rule);
     }
     Some((id, queue))
 }
 
-/// As the server has it where nothing is said.
-fn strategy(reader: &mut Reader, field: &Field<'_>) -> i32 {
-    word(reader, field, &STRATEGIES, Strategy::Unspecified) as i32
+/// Reads the strategy. If it is omitted, the server uses its default.
+fn read_strategy(reader: &mut FieldReader, field: &YamlField<'_>) -> i32 {
+    read_choice(reader, field, &STRATEGIES, Strategy::Unspecified) as i32
 }
 
-/// `80%`, or a plain number; 0 where it is left out.
-fn percent(reader: &mut Reader, field: &Field<'_>) -> u32 {
+/// Reads `80%` or a plain number. Returns 0 if the field is omitted.
+fn read_percent(reader: &mut FieldReader, field: &YamlField<'_>) -> u32 {
     let text = match field.node.map(|n| &n.value) {
-        Some(Value::Text(text)) => text.clone(),
-        _ => return reader.whole(field, 0, 100, Some(0)),
+        Some(YamlValue::Text(text)) => text.clone(),
+        _ => return reader.read_u32(field, 0, 100, Some(0)),
     };
     let number = text
         .strip_suffix('%')
@@ -113,7 +113,7 @@ fn percent(reader: &mut Reader, field: &Field<'_>) -> u32 {
     match number.filter(|n| *n <= 100) {
         Some(number) => number,
         None => {
-            reader.complain(
+            reader.report_problem(
                 field,
                 format!("'{text}' is not a percentage; give 0% to 100%"),
             );
@@ -122,44 +122,45 @@ fn percent(reader: &mut Reader, field: &Field<'_>) -> u32 {
     }
 }
 
-/// Left out is not 0: then a chat may come back to whoever refused it at once.
-fn refusal(reader: &mut Reader, field: &Field<'_>) -> Option<u32> {
+/// Reads `refusal`. Omitted differs from 0, which lets a declined chat return to the same agent
+/// immediately.
+fn read_refusal(reader: &mut FieldReader, field: &YamlField<'_>) -> Option<u32> {
     field.node?;
-    Some(reader.millis(field, 0, DAY_MS))
+    Some(reader.read_millis(field, 0, DAY_MS))
 }
 
-fn reasons(reader: &mut Reader, list: &Field<'_>) -> Vec<String> {
-    let mut seen = Seen::default();
+fn read_decline_reasons(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<String> {
+    let mut seen = DuplicateTracker::default();
     let mut reasons = Vec::new();
-    for field in reader.list(list, 0, 32) {
-        let reason = reader.name(&field, 256);
-        reader.once(&mut seen, &field, &reason);
+    for field in reader.read_list(list, 0, 32) {
+        let reason = reader.read_name(&field, 256);
+        reader.reject_duplicate(&mut seen, &field, &reason);
         reasons.push(reason);
     }
     reasons
 }
 
-/// One overflow, or a list of them.
-fn overflows(
-    reader: &mut Reader,
+/// Reads one overflow rule or a list of them.
+fn read_overflows(
+    reader: &mut FieldReader,
     refs: &mut References,
     from: &str,
-    field: &Field<'_>,
+    field: &YamlField<'_>,
 ) -> Vec<Overflow> {
-    if field.node.is_some_and(|n| matches!(n.value, Value::Map(_))) {
-        return overflow(reader, refs, from, field).into_iter().collect();
+    if field.node.is_some_and(|n| matches!(n.value, YamlValue::Map(_))) {
+        return read_overflow(reader, refs, from, field).into_iter().collect();
     }
-    let list = reader.list(field, 0, 16);
+    let list = reader.read_list(field, 0, 16);
     let list = list.iter();
-    list.filter_map(|field| overflow(reader, refs, from, field))
+    list.filter_map(|field| read_overflow(reader, refs, from, field))
         .collect()
 }
 
-fn overflow(
-    reader: &mut Reader,
+fn read_overflow(
+    reader: &mut FieldReader,
     refs: &mut References,
     from: &str,
-    field: &Field<'_>,
+    field: &YamlField<'_>,
 ) -> Option<Overflow> {
     let known = [
         "after",
@@ -168,23 +169,23 @@ fn overflow(
         "no_agent",
         "service_level_below",
     ];
-    let object = reader.object(field, &known)?;
-    let after_ms = reader.millis(&object.field("after"), 0, DAY_MS);
+    let object = reader.read_object(field, &known)?;
+    let after_ms = reader.read_millis(&object.field("after"), 0, DAY_MS);
     let to = object.field("queue");
-    let queue = reference(reader, refs, Kind::Queue, &to);
+    let queue = read_reference(reader, refs, ConfigObjectKind::Queue, &to);
     if !queue.is_empty() && !from.is_empty() {
-        refs.overflow(from, &queue, &to);
+        refs.add_overflow(from, &queue, &to);
     }
     Some(Overflow {
         after_ms,
         queue,
-        waiting_min: reader.whole(&object.field("waiting_min"), 0, 1_000_000, Some(0)),
-        no_agent: reader.flag(&object.field("no_agent")),
-        service_level_below: percent(reader, &object.field("service_level_below")),
+        waiting_min: reader.read_u32(&object.field("waiting_min"), 0, 1_000_000, Some(0)),
+        no_agent: reader.read_bool(&object.field("no_agent")),
+        service_level_below: read_percent(reader, &object.field("service_level_below")),
     })
 }
 
-fn steps(reader: &mut Reader, refs: &mut References, list: &Field<'_>) -> Vec<RelaxationStep> {
+fn read_steps(reader: &mut FieldReader, refs: &mut References, list: &YamlField<'_>) -> Vec<RelaxationStep> {
     let known = [
         "after",
         "language_level",
@@ -201,74 +202,74 @@ fn steps(reader: &mut Reader, refs: &mut References, list: &Field<'_>) -> Vec<Re
         "skip_if_nobody",
     ];
     let mut steps: Vec<RelaxationStep> = Vec::new();
-    for field in reader.list(list, 0, usize::MAX) {
-        let Some(object) = reader.object(&field, &known) else {
+    for field in reader.read_list(list, 0, usize::MAX) {
+        let Some(object) = reader.read_object(&field, &known) else {
             continue;
         };
         let after = object.field("after");
-        let after_ms = reader.millis(&after, 0, DAY_MS);
+        let after_ms = reader.read_millis(&after, 0, DAY_MS);
         match steps.last() {
             None if after_ms != 0 => {
-                reader.complain(&after, "the first step must hold from the start; give 0s");
+                reader.report_problem(&after, "the first step must hold from the start; give 0s");
             }
             Some(last) if after_ms <= last.after_ms => {
                 let last = crate::time::format_millis(last.after_ms.into());
-                reader.complain(&after, format!("steps must rise; give more than {last}"));
+                reader.report_problem(&after, format!("step times must increase; give more than {last}"));
             }
             _ => {}
         }
         steps.push(RelaxationStep {
             after_ms,
-            language_level: level(reader, &object.field("language_level")),
-            language_reach: word(
+            language_level: read_language_level(reader, &object.field("language_level")),
+            language_reach: read_choice(
                 reader,
                 &object.field("language_reach"),
                 &REACHES,
                 LanguageReach::Near,
             ) as i32,
-            language_weight: reader.whole(&object.field("language_weight"), 0, 100, Some(0)),
-            fallback_languages: reader.flag(&object.field("fallback_languages")),
-            skill_levels_off: reader.whole(&object.field("skill_levels_off"), 0, 10, Some(0)),
-            regions: ids(
+            language_weight: reader.read_u32(&object.field("language_weight"), 0, 100, Some(0)),
+            fallback_languages: reader.read_bool(&object.field("fallback_languages")),
+            skill_levels_off: reader.read_u32(&object.field("skill_levels_off"), 0, 10, Some(0)),
+            regions: read_references(
                 reader,
                 refs,
-                Kind::Region,
+                ConfigObjectKind::Region,
                 &object.field("regions"),
                 (0, usize::MAX),
             ),
-            skills_off: skill_names(reader, &object.field("skills_off")),
-            near: near(reader, &object.field("near")),
-            prefer_regions: ids(
+            skills_off: read_skill_names(reader, &object.field("skills_off")),
+            near: read_near(reader, &object.field("near")),
+            prefer_regions: read_references(
                 reader,
                 refs,
-                Kind::Region,
+                ConfigObjectKind::Region,
                 &object.field("prefer_regions"),
                 (0, 64),
             ),
-            prefer_skills: skills(reader, &object.field("prefer_skills")),
-            rank_max: reader.whole(&object.field("rank_max"), 1, 9, Some(0)),
-            skip_if_nobody: reader.flag(&object.field("skip_if_nobody")),
+            prefer_skills: read_skills(reader, &object.field("prefer_skills")),
+            rank_max: reader.read_u32(&object.field("rank_max"), 1, 9, Some(0)),
+            skip_if_nobody: reader.read_bool(&object.field("skip_if_nobody")),
         });
         let last = steps.last();
         if last.is_some_and(|s| s.near.is_some() && !s.regions.is_empty()) {
-            let rule = "cannot stand beside regions; give one of the two";
-            reader.complain(&object.field("near"), rule);
+            let rule = "cannot be combined with regions; give one of the two";
+            reader.report_problem(&object.field("near"), rule);
         }
     }
     steps
 }
 
-fn near(reader: &mut Reader, field: &Field<'_>) -> Option<u32> {
+fn read_near(reader: &mut FieldReader, field: &YamlField<'_>) -> Option<u32> {
     field.node?;
-    Some(reader.whole(field, 0, 63, None))
+    Some(reader.read_u32(field, 0, 63, None))
 }
 
-fn skill_names(reader: &mut Reader, list: &Field<'_>) -> Vec<String> {
-    let mut seen = Seen::default();
+fn read_skill_names(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<String> {
+    let mut seen = DuplicateTracker::default();
     let mut names = Vec::new();
-    for field in reader.list(list, 0, 64) {
-        let name = reader.name(&field, 64);
-        reader.once(&mut seen, &field, &name);
+    for field in reader.read_list(list, 0, 64) {
+        let name = reader.read_name(&field, 64);
+        reader.reject_duplicate(&mut seen, &field, &name);
         names.push(name);
     }
     names
