@@ -71,7 +71,7 @@ async fn a_signal_stops_the_nodes_and_leaves_nothing_behind() {
             printed.push(line.unwrap());
             if printed
                 .last()
-                .is_some_and(|line| line.starts_with("look on with"))
+                .is_some_and(|line| line.starts_with("connect with"))
             {
                 let killed = std::process::Command::new("kill")
                     .args(["-TERM", &process])

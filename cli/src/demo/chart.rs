@@ -1,16 +1,16 @@
-//! The report in words and bars, with the sun's path.
+//! Renders the demo report as text, with a bar chart of answered chats per region and hour.
 
 use std::fmt::Write as _;
 
-use super::report::{Percentiles, Report};
+use super::report::{Percentiles, DemoReport};
 
-/// Faults printed; the rest are counted.
-const FAULTS: usize = 20;
+/// Maximum number of faults printed; the rest are only counted.
+const FAULTS_SHOWN_MAX: usize = 20;
 
-/// The report for people.
-pub fn report(r: &Report, regions: &[String]) -> String {
+/// Renders the report as text.
+pub fn render_report(r: &DemoReport, regions: &[String]) -> String {
     let mut out = String::new();
-    figures(&mut out, r);
+    write_summary(&mut out, r);
     if let Some(f) = &r.failure {
         let led = if f.led {
             "the leader's region"
@@ -23,21 +23,21 @@ pub fn report(r: &Report, regions: &[String]) -> String {
             "  failover    {} ({led}) killed; caught up {} ms after its restart\n              {}",
             f.region,
             f.back_ms,
-            f.told()
+            f.summary()
         );
     }
-    sun(&mut out, r, regions);
-    audit(&mut out, r);
+    write_hourly_chart(&mut out, r, regions);
+    write_audit(&mut out, r);
     out
 }
 
-fn figures(out: &mut String, r: &Report) {
+fn write_summary(out: &mut String, r: &DemoReport) {
     let share = |n: u64, of: u64| match of {
         0 => 0.0,
         of => n as f64 * 100.0 / of as f64,
     };
-    let _ = writeln!(out, "The day in figures");
-    let _ = writeln!(out, "  asked for   {:>6}", r.offered);
+    let _ = writeln!(out, "Summary");
+    let _ = writeln!(out, "  requested   {:>6}", r.offered);
     for (name, count) in [
         ("accepted", r.accepted),
         ("answered", r.answered),
@@ -53,21 +53,21 @@ fn figures(out: &mut String, r: &Report) {
         );
     }
     for (why, count) in &r.refused {
-        let _ = writeln!(out, "  refused     {count:>6}  {why}");
+        let _ = writeln!(out, "  rejected    {count:>6}  {why}");
     }
     if r.unknown > 0 {
-        let _ = writeln!(out, "  unknown     {:>6}  no answer in time", r.unknown);
+        let _ = writeln!(out, "  unknown     {:>6}  timed out", r.unknown);
     }
     for (name, p) in [
         ("wait", &r.wait_ms),
-        ("as felt", &r.felt_wait_ms),
+        ("client wait", &r.felt_wait_ms),
         ("abandoned", &r.abandoned_wait_ms),
     ] {
-        let _ = writeln!(out, "  {name:<11} {}", waits(p));
+        let _ = writeln!(out, "  {name:<11} {}", format_waits(p));
     }
     let _ = writeln!(
         out,
-        "              (people act {} times as fast as in life)",
+        "              (simulated people run at {}x speed)",
         r.human_speed
     );
     let _ = writeln!(
@@ -79,14 +79,14 @@ fn figures(out: &mut String, r: &Report) {
     );
 }
 
-fn waits(p: &Percentiles) -> String {
+fn format_waits(p: &Percentiles) -> String {
     format!(
         "p50 {} ms, p90 {} ms, p99 {} ms, longest {} ms, of {}",
         p.p50, p.p90, p.p99, p.max, p.count
     )
 }
 
-fn audit(out: &mut String, r: &Report) {
+fn write_audit(out: &mut String, r: &DemoReport) {
     let _ = writeln!(out, "\nAudit");
     let _ = writeln!(
         out,
@@ -95,38 +95,38 @@ fn audit(out: &mut String, r: &Report) {
     );
     match r.ghosts {
         Some(ghosts) => {
-            let _ = writeln!(out, "  chats nobody asked for {ghosts}");
+            let _ = writeln!(out, "  unrequested chats {ghosts}");
         }
         None => {
             let _ = writeln!(
                 out,
-                "  chats nobody asked for: not looked for, as closed chats leave the list during so long a day"
+                "  unrequested chats: not checked, because closed chats are no longer listed after a run this long"
             );
         }
     }
     if r.faults.is_empty() {
         let _ = writeln!(
             out,
-            "  all {} acknowledgements stand in the chats' stories; every accepted chat is accounted for;\n  all replicas have the same state",
+            "  all {} acknowledgements appear in the chat timelines; every accepted chat is accounted for;\n  all replicas have the same state",
             r.acknowledgements
         );
     }
-    for fault in r.faults.iter().take(FAULTS) {
+    for fault in r.faults.iter().take(FAULTS_SHOWN_MAX) {
         let _ = writeln!(out, "  FAULT: {fault}");
     }
-    if r.faults.len() > FAULTS {
-        let _ = writeln!(out, "  and {} faults more", r.faults.len() - FAULTS);
+    if r.faults.len() > FAULTS_SHOWN_MAX {
+        let _ = writeln!(out, "  and {} more faults", r.faults.len() - FAULTS_SHOWN_MAX);
     }
 }
 
-/// Chats answered by the agents of each region, hour by hour: the sun's path.
-fn sun(out: &mut String, r: &Report, regions: &[String]) {
+/// Writes a bar chart of the chats answered per hour, with one row per agent region.
+fn write_hourly_chart(out: &mut String, r: &DemoReport, regions: &[String]) {
     const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let most = r.by_hour.values().flatten().copied().max().unwrap_or(0);
     let most = most.max(1);
     let _ = writeln!(
         out,
-        "\nThe sun's path: chats answered per hour by the agents' region (UTC)"
+        "\nChats answered per hour, by agent region (UTC)"
     );
     let mut rows: Vec<&String> = regions.iter().collect();
     rows.extend(r.by_hour.keys().filter(|k| !regions.contains(k)));
@@ -149,9 +149,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_report_tells_of_faults_and_of_what_was_not_looked_for() {
-        let report = |r: &Report| super::report(r, &["eu".to_owned()]);
-        let mut day = Report {
+    fn reports_faults_and_skipped_checks() {
+        let report = |r: &DemoReport| super::render_report(r, &["eu".to_owned()]);
+        let mut day = DemoReport {
             acknowledgements: 7,
             ghosts: Some(0),
             ..Default::default()
@@ -163,9 +163,9 @@ mod tests {
         day.ghosts = None;
         day.faults = (0..25).map(|i| format!("number {i}")).collect();
         let faulty = report(&day);
-        assert!(faulty.contains("not looked for"), "{faulty}");
+        assert!(faulty.contains("not checked"), "{faulty}");
         assert!(
-            faulty.contains("FAULT: number 19\n  and 5 faults more"),
+            faulty.contains("FAULT: number 19\n  and 5 more faults"),
             "{faulty}"
         );
     }

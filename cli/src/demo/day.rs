@@ -1,4 +1,4 @@
-//! Plays the day: everybody comes and goes, a region is lost, and the audit follows.
+//! Runs the demo: simulates agents and visitors, kills a region and audits the result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,147 +16,148 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::audit::{self, Facts, Person};
 use super::error::DemoError;
-use super::evidence::{self, Evidence};
+use super::final_state::{self, FinalState};
 use super::failover;
-use super::ledger::Ledger;
-use super::live::Live;
-use super::plan::Plan;
-use super::report::{FAILOVER_TARGET_MS, Report};
+use super::history::DemoHistory;
+use super::display::DemoDisplay;
+use super::plan::DemoPlan;
+use super::report::{FAILOVER_TARGET_MS, DemoReport};
 use crate::time::now_ms;
 
-/// How long people stay once the day is over; then who talks hangs up, and who waits leaves.
-const EVENING: Duration = Duration::from_secs(8);
-/// How long what they leave behind may take to settle.
-const SETTLE: Duration = Duration::from_secs(25);
-/// Pause between two looks at where things stand.
-const LOOK: Duration = Duration::from_millis(250);
-/// Longest time for everybody to stop when told to.
-const STOP: Duration = Duration::from_secs(10);
+/// Time that clients stay after the day ends. Active chats are then ended and waiting visitors
+/// leave.
+const WIND_DOWN: Duration = Duration::from_secs(8);
+/// Maximum time for the remaining chats to close.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
+/// Interval between updates of the progress table.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
+/// Maximum time for the simulated clients to stop after the stop signal.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What is played, and how.
-pub struct Day<'a> {
-    /// Who and what.
-    pub plan: &'a Plan,
-    /// When.
+/// The parameters of one demo run.
+pub struct DemoRun<'a> {
+    /// The organisation and its arrivals.
+    pub plan: &'a DemoPlan,
+    /// Maps the simulated day to wall-clock time.
     pub stage: &'a TimeScale,
     /// The cluster's regions.
     pub regions: &'a [String],
-    /// Repeats the day.
+    /// Random seed.
     pub seed: u64,
-    /// Whether a region is lost.
-    pub kills: bool,
-    /// Whether the network has the default round trips, for which the target of the failover holds.
+    /// True if a region is killed during the run.
+    pub kill_region: bool,
+    /// True if the round-trip times are the defaults, so the failover target applies.
     pub default_network: bool,
 }
 
-impl Day<'_> {
-    /// Gives the cluster the organisation.
+impl DemoRun<'_> {
+    /// Applies the organisation's configuration to the cluster.
     ///
     /// # Errors
-    /// [`DemoError::Refused`].
+    /// [`DemoError::Rejected`].
     pub async fn configure(&self, nodes: &LocalCluster) -> Result<(), DemoError> {
         let request = api::ApplyRequest {
             request_id: "demo-world".into(),
             actor: "demo".into(),
-            put: Some(self.plan.configuration(self.stage)),
+            put: Some(self.plan.to_configuration(self.stage)),
             ..Default::default()
         };
         let mut admin =
             AdminServiceClient::new(nodes.nodes[0].channel(0)).max_encoding_message_size(32 << 20);
         let applied = admin.apply(request).await;
-        applied.map(drop).map_err(|status| DemoError::Refused {
+        applied.map(drop).map_err(|status| DemoError::Rejected {
             what: "the organisation".to_owned(),
             answer: status.message().to_owned(),
         })
     }
 
-    /// Plays it to the end; the report, and what the cluster told for it.
+    /// Runs the day to its end. Returns the report and the cluster state that it is based on.
     ///
     /// # Errors
-    /// The cluster does not answer any more.
-    pub async fn play(
+    /// Fails if the cluster stops responding.
+    pub async fn run(
         &self,
         nodes: &mut LocalCluster,
-        live: &Live,
-    ) -> Result<(Report, Evidence), DemoError> {
-        let ledger = Arc::new(Ledger::default());
+        live: &DemoDisplay,
+    ) -> Result<(DemoReport, FinalState), DemoError> {
+        let ledger = Arc::new(DemoHistory::default());
         let began = Instant::now();
-        let over = self.at(self.stage.end_ms());
-        let home = over + EVENING;
-        let (stop, evening) = RunEnd::new(home);
-        let mut agents = self.agents(nodes, &evening, &ledger);
-        let mut visitors = self.visitors(nodes, &evening, &ledger);
+        let over = self.instant_at(self.stage.end_ms());
+        let leave_at = over + WIND_DOWN;
+        let (stop, evening) = RunEnd::new(leave_at);
+        let mut agents = self.spawn_agents(nodes, &evening, &ledger);
+        let mut visitors = self.spawn_visitors(nodes, &evening, &ledger);
 
         let lost = async {
-            if !self.kills {
+            if !self.kill_region {
                 return Ok(None);
             }
-            let (region, slot) = self.plan.busiest();
-            let at = self.at(self.stage.wall_ms(slot));
+            let (region, slot) = self.plan.busiest_hour();
+            let at = self.instant_at(self.stage.wall_ms(slot));
             let target_ms = self.default_network.then_some(FAILOVER_TARGET_MS);
-            let lost = failover::lose(nodes, &region, at, target_ms, live).await?;
+            let lost = failover::kill_and_restart(nodes, &region, at, target_ms, live).await?;
             Ok::<_, DemoError>(Some(lost))
         };
-        let going = async {
-            let mut look = tokio::time::interval(LOOK);
+        let progress = async {
+            let mut ticker = tokio::time::interval(REFRESH_INTERVAL);
             while Instant::now() < over {
-                look.tick().await;
-                live.show(self.stage, &ledger, self.regions);
+                ticker.tick().await;
+                live.redraw(self.stage, &ledger, self.regions);
             }
         };
-        let (failure, ()) = tokio::join!(lost, going);
+        let (failure, ()) = tokio::join!(lost, progress);
         let failure = failure?;
         nodes.check_running()?;
 
-        // Talks go on past midnight; nobody new comes. Who was told to come back later is not waited for.
+        // Chats continue past midnight, but no new visitors arrive. Do not wait for deferred chats.
         sleep_until(over).await;
-        while visitors.len() > ledger.put_off() && Instant::now() < home + SETTLE {
-            live.show(self.stage, &ledger, self.regions);
-            let mut gone = timeout(LOOK, visitors.join_next()).await.ok().flatten();
+        while visitors.len() > ledger.deferred_count() && Instant::now() < leave_at + SETTLE_TIMEOUT {
+            live.redraw(self.stage, &ledger, self.regions);
+            let mut gone = timeout(REFRESH_INTERVAL, visitors.join_next()).await.ok().flatten();
             while let Some(ended) = gone {
-                note("visitor", ended, &ledger);
+                record_task_result("visitor", ended, &ledger);
                 gone = visitors.try_join_next();
             }
         }
         stop.send_replace(true);
         for (who, tasks) in [("visitor", &mut visitors), ("agent", &mut agents)] {
-            join(who, tasks, &ledger).await;
+            join_clients(who, tasks, &ledger).await;
         }
         let rest_ms = now_ms();
-        live.done();
-        let told = ledger.entries();
-        let evidence = evidence::gather(nodes, &told, began.elapsed()).await?;
+        live.clear();
+        let entries = ledger.entries();
+        let evidence = final_state::fetch_final_state(nodes, &entries, began.elapsed()).await?;
         let facts = Facts {
             seed: self.seed,
             stage: *self.stage,
-            people: self.people(),
+            people: self.agent_profiles(),
             rest_ms,
             failure,
         };
-        Ok((audit::report(&facts, &told, &evidence), evidence))
+        Ok((audit::report(&facts, &entries, &evidence), evidence))
     }
 
-    /// The instant of a wall-clock time; now for what is past.
-    fn at(&self, real: i64) -> Instant {
+    /// Converts a wall-clock time to an [`Instant`]. Returns now for a time in the past.
+    fn instant_at(&self, real: i64) -> Instant {
         let ahead = u64::try_from(real - now_ms()).unwrap_or(0);
         Instant::now() + Duration::from_millis(ahead)
     }
 
-    fn agents(&self, nodes: &LocalCluster, evening: &RunEnd, ledger: &Arc<Ledger>) -> JoinSet<()> {
+    fn spawn_agents(&self, nodes: &LocalCluster, evening: &RunEnd, ledger: &Arc<DemoHistory>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
-        let (now, habits) = (now_ms(), Arc::new(self.plan.habits(self.seed)));
+        let (now, habits) = (now_ms(), Arc::new(self.plan.behaviour(self.seed)));
         for (number, agent) in self.plan.organisation.agents.iter().enumerate() {
             let spans = agent.schedule.as_deref();
-            let spans = spans.map(|s| self.plan.spans(s, self.stage));
+            let spans = spans.map(|s| self.plan.shift_spans(s, self.stage));
             let shifts = spans.unwrap_or_default().into_iter();
             let shifts = shifts
                 .filter(|s| s.to_ms > now)
-                .map(|s| (self.at(s.from_ms), self.at(s.to_ms)));
+                .map(|s| (self.instant_at(s.from_ms), self.instant_at(s.to_ms)));
             let agent = SimulatedAgent {
                 number: number as u64,
                 id: agent.id.clone(),
                 shifts: shifts.collect(),
-                channels: ways(nodes, agent.region.as_str(), number),
+                channels: channels_for(nodes, agent.region.as_str(), number),
                 run_end: evening.clone(),
                 behavior: habits.clone(),
                 recorder: ledger.clone(),
@@ -166,14 +167,14 @@ impl Day<'_> {
         tasks
     }
 
-    fn visitors(&self, nodes: &LocalCluster, evening: &RunEnd, ledger: &Arc<Ledger>) -> JoinSet<()> {
+    fn spawn_visitors(&self, nodes: &LocalCluster, evening: &RunEnd, ledger: &Arc<DemoHistory>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
-        let habits = Arc::new(self.plan.habits(self.seed));
+        let habits = Arc::new(self.plan.behaviour(self.seed));
         for (number, arrival) in self.plan.arrivals.iter().cloned().enumerate() {
             let visitor = SimulatedVisitor {
                 number: number as u64,
-                arrives_at: self.at(self.stage.wall_ms(arrival.at_ms)),
-                channels: ways(nodes, arrival.region.as_str(), number),
+                arrives_at: self.instant_at(self.stage.wall_ms(arrival.at_ms)),
+                channels: channels_for(nodes, arrival.region.as_str(), number),
                 arrival,
                 run_end: evening.clone(),
                 behavior: habits.clone(),
@@ -184,7 +185,7 @@ impl Day<'_> {
         tasks
     }
 
-    fn people(&self) -> std::collections::BTreeMap<String, Person> {
+    fn agent_profiles(&self) -> std::collections::BTreeMap<String, Person> {
         let person = |a: &meridian_traffic::organisation::Agent| Person {
             region: a.region.to_string(),
             capacity: a.capacity,
@@ -199,31 +200,31 @@ impl Day<'_> {
     }
 }
 
-/// Nearest node first, then the others.
-fn ways(nodes: &LocalCluster, region: &str, number: usize) -> NodeChannels {
+/// Returns channels to all nodes, starting with those in `region`.
+fn channels_for(nodes: &LocalCluster, region: &str, number: usize) -> NodeChannels {
     let (near, far): (Vec<_>, Vec<_>) = nodes.nodes.iter().partition(|n| n.region == region);
     let all = near.into_iter().chain(far);
     NodeChannels(all.map(|n| n.channel(number)).collect())
 }
 
-fn note(who: &str, ended: Result<(), JoinError>, ledger: &Ledger) {
+fn record_task_result(kind: &str, ended: Result<(), JoinError>, ledger: &DemoHistory) {
     if let Err(error) = ended {
-        ledger.on_client_error(format!("a simulated {who} failed: {error}"));
+        ledger.on_client_error(format!("a simulated {kind} failed: {error}"));
     }
 }
 
-/// Waits until everybody has stopped; who panicked or does not stop is noted.
-async fn join(who: &str, tasks: &mut JoinSet<()>, ledger: &Ledger) {
+/// Waits for all tasks to stop. Records an error if one panics or does not stop in time.
+async fn join_clients(kind: &str, tasks: &mut JoinSet<()>, ledger: &DemoHistory) {
     let all = async {
         while let Some(ended) = tasks.join_next().await {
-            note(who, ended, ledger);
+            record_task_result(kind, ended, ledger);
         }
     };
-    if timeout(STOP, all).await.is_err() {
+    if timeout(STOP_TIMEOUT, all).await.is_err() {
         ledger.on_client_error(format!(
-            "{} of the simulated {who}s did not stop within {} s",
+            "{} of the simulated {kind}s did not stop within {} s",
             tasks.len(),
-            STOP.as_secs()
+            STOP_TIMEOUT.as_secs()
         ));
         tasks.abort_all();
     }
@@ -234,12 +235,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_panic_of_a_simulated_person_is_noted() {
-        let ledger = Ledger::default();
+    async fn records_a_client_panic() {
+        let ledger = DemoHistory::default();
         let mut tasks = JoinSet::new();
         tasks.spawn(async { panic!("on purpose") });
-        join("visitor", &mut tasks, &ledger).await;
-        let mishaps = ledger.entries().mishaps;
+        join_clients("visitor", &mut tasks, &ledger).await;
+        let mishaps = ledger.entries().client_errors;
         assert_eq!(mishaps.len(), 1);
         assert!(mishaps[0].contains("on purpose"), "{mishaps:?}");
     }

@@ -1,43 +1,43 @@
-//! Why the demo could not be played.
+//! Errors of the demo.
 
 use meridian_cluster::ClusterError;
 
 use crate::error::CliError;
 
-/// Why the demo could not be played.
+/// An error that stops the demo.
 #[derive(Debug, thiserror::Error)]
 pub enum DemoError {
-    /// An option is wrong; nothing was started.
+    /// An option is invalid; nothing was started.
     #[error("{flag}: {problem}")]
     Option {
-        /// Which.
+        /// The invalid flag.
         flag: &'static str,
-        /// What is wrong, and what to give instead.
+        /// The problem and its fix.
         problem: String,
     },
-    /// A file, a port or a process could not be had.
+    /// An operation on a file, port or process failed.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: String,
-        /// What the system said.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// The nodes do not come up, or end.
+    /// A node failed to start or exited.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// The cluster said no where it must not.
+    /// The cluster unexpectedly rejected a request.
     #[error("{what}: {answer}")]
-    Refused {
-        /// What was asked.
+    Rejected {
+        /// Description of the request.
         what: String,
-        /// What it answered.
+        /// The cluster's error message.
         answer: String,
     },
 }
 
 impl DemoError {
-    /// For errors of the system.
+    /// Returns a function that adds context to an I/O error.
     pub fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let what = what.into();
         move |source| Self::Io { what, source }

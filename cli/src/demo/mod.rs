@@ -1,14 +1,17 @@
-//! `meridian demo`: a day of chats round the world in about a minute, on a real cluster of processes on this
-//! machine, with a region killed at its busiest, and an audit of what everybody was told.
+//! `meridian demo`: runs a day of worldwide chats in about a minute, on a cluster of local
+//! processes.
+//!
+//! The demo kills one region at its busiest hour. It then audits the responses that clients
+//! received.
 
 mod audit;
 mod chart;
 mod day;
 mod error;
-mod evidence;
+mod final_state;
 mod failover;
-mod ledger;
-mod live;
+mod history;
+mod display;
 mod options;
 mod plan;
 mod report;
@@ -25,58 +28,58 @@ use crate::error::CliError;
 use crate::output::{DisplayClock, Format, Output, pluralize};
 use crate::time::now_ms;
 use crate::view::Explanation;
-use day::Day;
+use day::DemoRun;
 use error::DemoError;
-use evidence::Evidence;
-use live::Live;
+use final_state::FinalState;
+use display::DemoDisplay;
 pub use options::DemoCommand;
-use options::Setting;
-use report::Report;
+use options::DemoSetup;
+use report::DemoReport;
 
-/// Agents sign on before the first visitor comes.
+/// Time for agents to sign on before the first visitor arrives.
 const SIGN_ON_MS: i64 = 6_000;
 
-/// Plays the day.
+/// Runs the demo.
 ///
 /// # Errors
-/// An option is wrong, the cluster cannot be started, the audit found a fault, or a signal ended it.
+/// Fails on an invalid option, a cluster that does not start, an audit fault or a signal.
 pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> {
     let mut output = output.clone();
     if command.json {
         output.format = Format::Json;
     }
-    let setting = Setting::new(&command)?;
-    for warning in &setting.warnings {
+    let setup = DemoSetup::new(&command)?;
+    for warning in &setup.warnings {
         output.print_note(&output.paint_err.warn(&format!("warning: {warning}")));
     }
-    let ground = Ground::new(&command)?;
+    let dir = DemoDir::new(&command)?;
     let mut nodes = None;
-    // Everybody lives on this one thread and leaves the machine to the nodes.
-    let everybody = tokio::task::LocalSet::new();
-    let played = everybody.run_until(play(&output, &command, &setting, &ground, &mut nodes));
+    // All simulated clients share this thread, which leaves the other cores to the nodes.
+    let clients = tokio::task::LocalSet::new();
+    let played = clients.run_until(run_demo(&output, &command, &setup, &dir, &mut nodes));
     let ended = tokio::select! {
         played = played => played,
         stopped = stop_signal() => Err(stopped),
     };
-    drop(everybody);
+    drop(clients);
     if let Some(nodes) = nodes {
         nodes.stop().await;
     }
-    // The logs tell why; who ends the demo by hand has seen enough.
+    // Keep the logs after a failure, but not if the user stopped the demo.
     if matches!(&ended, Err(f) if !matches!(f, CliError::Stopped(_) | CliError::OutputClosed)) {
-        ground.keep(&output);
+        dir.persist(&output);
     }
     ended
 }
 
-/// Where the nodes keep their data and logs.
-struct Ground {
+/// The directory for the nodes' data and logs.
+struct DemoDir {
     root: PathBuf,
     // Removed when dropped.
     temporary: Option<TempDir>,
 }
 
-impl Ground {
+impl DemoDir {
     fn new(command: &DemoCommand) -> Result<Self, DemoError> {
         if let Some(root) = command.keep.clone() {
             std::fs::create_dir_all(&root)
@@ -96,8 +99,8 @@ impl Ground {
         })
     }
 
-    /// Keeps what would be removed.
-    fn keep(self, output: &Output) {
+    /// Keeps the directory and prints its path.
+    fn persist(self, output: &Output) {
         if let Some(temporary) = self.temporary {
             let _ = temporary.keep();
         }
@@ -108,53 +111,53 @@ impl Ground {
     }
 }
 
-async fn play(
+async fn run_demo(
     output: &Output,
     command: &DemoCommand,
-    setting: &Setting,
-    ground: &Ground,
+    setup: &DemoSetup,
+    dir: &DemoDir,
     running: &mut Option<LocalCluster>,
 ) -> Result<(), CliError> {
-    for line in setting.told(command) {
+    for line in setup.summary_lines(command) {
         output.print_note(&line);
     }
-    let seats: Vec<NodePlacement> = setting.regions.iter().map(|r| NodePlacement::new(r, r)).collect();
+    let seats: Vec<NodePlacement> = setup.regions.iter().map(|r| NodePlacement::new(r, r)).collect();
     let arguments = ["--cluster".to_owned(), "demo".to_owned()];
     let laid_out = LocalCluster::prepare(
-        setting.binary.clone(),
-        &ground.root,
+        setup.binary.clone(),
+        &dir.root,
         &seats,
-        Distance::Of(&setting.geography, command.seed),
+        Distance::Of(&setup.geography, command.seed),
         &arguments,
     );
-    // Whoever stops the demo stops them, however far it has come.
+    // Store the nodes before starting them, so that the caller can stop them at any point.
     let nodes = running.insert(laid_out.await.map_err(DemoError::from)?);
     nodes.start().await.map_err(DemoError::from)?;
     let endpoints: Vec<&str> = nodes.nodes.iter().map(|n| n.client.as_str()).collect();
     output.print_note(&format!(
-        "three nodes run; their data and logs are in {}\nlook on with:  export MERIDIAN_ENDPOINTS={}\n",
-        ground.root.display(),
+        "three nodes are running; their data and logs are in {}\nconnect with:  export MERIDIAN_ENDPOINTS={}\n",
+        dir.root.display(),
         endpoints.join(",")
     ));
-    let stage = setting.plan.stage(now_ms() + SIGN_ON_MS);
-    let day = Day {
-        plan: &setting.plan,
+    let stage = setup.plan.time_scale(now_ms() + SIGN_ON_MS);
+    let day = DemoRun {
+        plan: &setup.plan,
         stage: &stage,
-        regions: &setting.regions,
+        regions: &setup.regions,
         seed: command.seed,
-        kills: !command.no_kill,
+        kill_region: !command.no_kill,
         default_network: command.round_trips.is_empty(),
     };
     day.configure(nodes).await?;
-    let live = Live::new(output);
-    let (report, evidence) = day.play(nodes, &live).await?;
-    let printed = print(output, &report, &evidence, &setting.regions);
+    let live = DemoDisplay::new(output);
+    let (report, evidence) = day.run(nodes, &live).await?;
+    let printed = print_report(output, &report, &evidence, &setup.regions);
     if command.stay {
         output.print_note("the cluster stays up until Ctrl-C");
         tokio::signal::ctrl_c().await?;
     }
     match report.faults.len() {
-        // A reader that went away is no fault, but does not hide one.
+        // A closed output pipe is not a fault, but must not hide one.
         0 => printed,
         n => Err(CliError::Failed(format!(
             "the audit found {}",
@@ -163,25 +166,25 @@ async fn play(
     }
 }
 
-fn print(
+fn print_report(
     output: &Output,
-    report: &Report,
-    evidence: &Evidence,
+    report: &DemoReport,
+    evidence: &FinalState,
     regions: &[String],
 ) -> Result<(), CliError> {
-    output.print_document(report, || chart::report(report, regions))?;
-    let sample = eventful(evidence).filter(|_| output.format == Format::Table && !output.quiet);
+    output.print_document(report, || chart::render_report(report, regions))?;
+    let sample = pick_sample_chat(evidence).filter(|_| output.format == Format::Table && !output.quiet);
     let Some(sample) = sample else {
         return Ok(());
     };
-    let story = Explanation::new(sample, false).story(&DisplayClock::system(), output.paint);
+    let timeline = Explanation::new(sample, false).story(&DisplayClock::system(), output.paint);
     output.print_text(&format!(
-        "\nWhy one chat went where it went, as `meridian chats explain` tells it\n{story}"
+        "\nRouting of one chat, from `meridian chats explain`\n{timeline}"
     ))
 }
 
-/// A chat worth explaining: one that went through much and can still be told on a screen.
-fn eventful(evidence: &Evidence) -> Option<api::ExplainChatResponse> {
+/// Picks an eventful chat whose timeline fits on a screen.
+fn pick_sample_chat(evidence: &FinalState) -> Option<api::ExplainChatResponse> {
     let known = evidence.records.values().flatten();
     let answered = known.filter(|r| r.chat.answered_ms > 0);
     let record = answered.max_by_key(|r| {
@@ -189,7 +192,7 @@ fn eventful(evidence: &Evidence) -> Option<api::ExplainChatResponse> {
         let lost = r.events.iter().any(|e| e.what == "agent lost");
         let candidates = r.events.iter().flat_map(|e| &e.candidates);
         let rules: BTreeSet<&str> = candidates.map(|c| c.rule.as_str()).collect();
-        // A story that fits a screen: few offers, and as many different reasons as can be.
+        // Prefer few offers, then a lost agent, then many different rules.
         (offers <= 2, lost, rules.len())
     })?;
     Some(api::ExplainChatResponse {

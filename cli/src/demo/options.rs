@@ -1,4 +1,4 @@
-//! The demo's options, and what follows from them before anything is started.
+//! Parses and validates the demo's options.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use jiff::tz::TimeZone;
 use meridian_wan::Geography;
 
 use super::error::DemoError;
-use super::plan::Plan;
+use super::plan::DemoPlan;
 use crate::node_binary::NodeBinary;
 
-/// Longest round trip in ms: with 5 % of jitter on top, a node takes it as the distance of a voter.
+/// Maximum round-trip time in ms. With 5 % jitter added, a node still accepts it for a voter.
 const ROUND_TRIP_MS_MAX: u64 = 950;
 
 /// Arguments of `meridian demo`.
 #[derive(Clone, Debug, Args)]
 pub struct DemoCommand {
-    /// Repeats the same people, arrivals and jitter
+    /// Random seed for people, arrivals and jitter
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// Agents in the organisation
@@ -27,33 +27,33 @@ pub struct DemoCommand {
     /// Chats in the day
     #[arg(long, default_value_t = 700, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub chats: u64,
-    /// How long the day takes, in seconds
+    /// Duration of the simulated day, in seconds
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(20..=86_400))]
     pub seconds: u64,
-    /// The day played
+    /// Date to simulate
     #[arg(long, default_value = "2026-11-24")]
     pub date: Date,
-    /// Round trip between two regions in ms, as ONE-OTHER=MS; repeat it to change more
-    #[arg(long = "rtt", value_name = "ONE-OTHER=MS", value_parser = round_trip)]
+    /// Round-trip time between two regions in ms, as ONE-OTHER=MS; repeatable
+    #[arg(long = "rtt", value_name = "ONE-OTHER=MS", value_parser = parse_round_trip)]
     pub round_trips: Vec<(String, String, u64)>,
-    /// Kill nothing
+    /// Do not kill a region
     #[arg(long)]
     pub no_kill: bool,
-    /// Keep the nodes' data and logs here, in an empty or a new directory
+    /// Keep the nodes' data and logs in this directory, which must be empty or new
     #[arg(long, value_name = "DIR")]
     pub keep: Option<PathBuf>,
-    /// What the nodes are
+    /// The node binary
     #[command(flatten)]
     pub program: NodeBinary,
     /// Print the report as JSON, as `-o json` does
     #[arg(long)]
     pub json: bool,
-    /// When the day is over, keep the cluster up until Ctrl-C, to look round with the other commands
+    /// Keep the cluster running after the demo, until Ctrl-C
     #[arg(long)]
     pub stay: bool,
 }
 
-fn round_trip(text: &str) -> Result<(String, String, u64), String> {
+fn parse_round_trip(text: &str) -> Result<(String, String, u64), String> {
     let parsed = text.split_once('=').and_then(|(pair, ms)| {
         let (one, other) = pair.split_once('-')?;
         let ms = ms.parse().ok().filter(|ms| *ms <= ROUND_TRIP_MS_MAX)?;
@@ -66,55 +66,55 @@ fn round_trip(text: &str) -> Result<(String, String, u64), String> {
     })
 }
 
-/// What the options come to.
-pub struct Setting {
-    /// Who and what.
-    pub plan: Plan,
+/// The validated setup derived from the options.
+pub struct DemoSetup {
+    /// The organisation and its arrivals.
+    pub plan: DemoPlan,
     /// The cluster's regions.
     pub regions: Vec<String>,
-    /// The distances.
+    /// Round-trip times between the regions.
     pub geography: Geography,
-    /// The node's program.
+    /// Path of the node binary.
     pub binary: PathBuf,
-    /// What deserves a word.
+    /// Warnings to print before the run.
     pub warnings: Vec<String>,
 }
 
-impl Setting {
-    /// Checks the options against the world.
+impl DemoSetup {
+    /// Validates the options and generates the plan.
     ///
     /// # Errors
     /// [`DemoError::Option`] naming the flag.
     pub fn new(command: &DemoCommand) -> Result<Self, DemoError> {
-        let refuse = |flag, problem: String| DemoError::Option { flag, problem };
+        let invalid = |flag, problem: String| DemoError::Option { flag, problem };
         if let Some(dir) = &command.keep
             && std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
         {
             let problem = "is not empty; name an empty or a new directory";
-            return Err(refuse("--keep", format!("{} {problem}", dir.display())));
+            return Err(invalid("--keep", format!("{} {problem}", dir.display())));
         }
         let binary = command.program.resolve_path();
-        let binary = binary.map_err(|problem| refuse(NodeBinary::FLAG, problem))?;
+        let binary = binary.map_err(|problem| invalid(NodeBinary::FLAG, problem))?;
         let midnight = command.date.to_datetime(jiff::civil::Time::midnight());
         let day = TimeZone::UTC.to_timestamp(midnight);
-        let day = day.map_err(|e| refuse("--date", e.to_string()))?;
-        let plan = Plan::make(
+        let day = day.map_err(|e| invalid("--date", e.to_string()))?;
+        let plan = DemoPlan::generate(
             command.seed,
             command.agents,
             command.chats,
             day.as_millisecond(),
             command.seconds as i64 * 1000,
         )
-        .map_err(|problem| refuse("the world", problem))?;
+        .map_err(|problem| invalid("traffic model", problem))?;
         let regions = plan.organisation.regions.iter();
         let regions: Vec<String> = regions.map(|r| r.id.to_string()).collect();
-        let geography = geography(&command.round_trips, &regions)
-            .map_err(|problem| refuse("--rtt", problem))?;
+        let geography = build_geography(&command.round_trips, &regions)
+            .map_err(|problem| invalid("--rtt", problem))?;
         let mut warnings = Vec::new();
         let years = plan.holiday_years();
         if !years.contains(&command.date.year()) {
             warnings.push(format!(
-                "--date: public holidays are known for {} to {}; in {} nobody has one",
+                "--date: public holidays are known for {} to {}; {} is simulated without holidays",
                 years.start(),
                 years.end(),
                 command.date.year()
@@ -129,8 +129,8 @@ impl Setting {
         })
     }
 
-    /// What is about to be played, in words.
-    pub fn told(&self, command: &DemoCommand) -> Vec<String> {
+    /// Returns the lines that describe the run before it starts.
+    pub fn summary_lines(&self, command: &DemoCommand) -> Vec<String> {
         let mut lines = vec![format!(
             "{}: {} agents in {} regions, {} chats on {}, seed {}",
             self.plan.organisation.workspace.name,
@@ -142,9 +142,9 @@ impl Setting {
         )];
         for (i, one) in self.regions.iter().enumerate() {
             for other in &self.regions[i + 1..] {
-                if let Ok(there_and_back) = self.geography.round_trip(one, other) {
-                    let ms = there_and_back.as_millis();
-                    lines.push(format!("  {one} to {other} and back: {ms} ms"));
+                if let Ok(rtt) = self.geography.round_trip(one, other) {
+                    let ms = rtt.as_millis();
+                    lines.push(format!("  round trip {one}-{other}: {ms} ms"));
                 }
             }
         }
@@ -152,7 +152,7 @@ impl Setting {
     }
 }
 
-fn geography(
+fn build_geography(
     round_trips: &[(String, String, u64)],
     regions: &[String],
 ) -> Result<Geography, String> {
@@ -177,13 +177,13 @@ mod tests {
     #[test]
     fn round_trips_are_between_known_regions() {
         assert_eq!(
-            round_trip("eu-us=200"),
+            parse_round_trip("eu-us=200"),
             Ok(("eu".to_owned(), "us".to_owned(), 200))
         );
         let refused = "'eu-us=951' is not ONE-OTHER=MS with at most 950 ms, such as eu-us=80";
-        assert_eq!(round_trip("eu-us=951"), Err(refused.to_owned()));
+        assert_eq!(parse_round_trip("eu-us=951"), Err(refused.to_owned()));
         let regions = ["ap", "eu", "us"].map(str::to_owned);
-        let with = |text: &str| geography(&[round_trip(text).expect("parsed")], &regions);
+        let with = |text: &str| build_geography(&[parse_round_trip(text).expect("parsed")], &regions);
         assert_eq!(
             with("eu-mars=80"),
             Err("there is no region 'mars'; name two of ap, eu, us".to_owned())

@@ -1,8 +1,10 @@
-//! The day to be played: an organisation and its visitors from public data, pressed into a minute.
+//! Generates an organisation and a day of visitors from public data.
 //!
-//! Two scales. The calendar (shifts, arrivals) runs a day in the time given, so that the sun goes round.
-//! People (talking, patience, wrap-up) run [`HUMAN`] times as fast as in life, because nobody could talk
-//! with anybody in a day of a minute. The network runs at its true speed.
+//! The demo uses three time scales:
+//! - Shifts and arrivals compress a whole day into the duration of the run.
+//! - Talking, patience and wrap-up run [`HUMAN_SPEEDUP`] times faster than real time. Full
+//!   compression would leave no time for a conversation.
+//! - The network runs in real time.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -16,39 +18,39 @@ use meridian_traffic::generate;
 use meridian_traffic::organisation::Organisation;
 use meridian_traffic::world::World;
 
-/// How many times faster than in life people act.
-pub const HUMAN: u64 = 20;
+/// Speed of simulated people relative to real time.
+pub const HUMAN_SPEEDUP: u64 = 20;
 const DAY_MS: i64 = 86_400_000;
-/// How long a broken session's chats wait for it.
+/// Grace period for the chats of a disconnected session.
 const GRACE_MS: u32 = 8_000;
 
-/// What is played.
-pub struct Plan {
+/// The workload of a demo run.
+pub struct DemoPlan {
     /// The organisation, as generated.
     pub organisation: Organisation,
-    /// Arrivals in the day's own time.
+    /// Arrivals in simulated time.
     pub arrivals: Vec<Arrival>,
-    /// The day's begin, UTC milliseconds.
+    /// Start of the simulated day, in UTC milliseconds.
     pub day: i64,
-    /// How long the day takes to play, in ms.
+    /// Wall-clock duration of the run, in ms.
     pub length_ms: i64,
     holiday_years: RangeInclusive<i16>,
 }
 
-/// The hour of the day, 0 to 23, at a wall-clock time; `None` outside the day.
-pub fn hour(stage: &TimeScale, real: i64) -> Option<usize> {
+/// Returns the simulated hour (0 to 23) at a wall-clock time, or `None` outside the day.
+pub fn simulated_hour(stage: &TimeScale, real: i64) -> Option<usize> {
     let into = real - stage.began;
     (0..stage.length_ms)
         .contains(&into)
         .then(|| (into * 24 / stage.length_ms) as usize)
 }
 
-impl Plan {
-    /// Makes the day from a seed.
+impl DemoPlan {
+    /// Generates the plan from a seed.
     ///
     /// # Errors
-    /// What is out of bounds.
-    pub fn make(
+    /// Fails if a parameter is out of bounds.
+    pub fn generate(
         seed: u64,
         agents: u32,
         chats: u64,
@@ -78,13 +80,13 @@ impl Plan {
         })
     }
 
-    /// The years whose public holidays are known.
+    /// Returns the years whose public holidays are known.
     pub fn holiday_years(&self) -> RangeInclusive<i16> {
         self.holiday_years.clone()
     }
 
-    /// The plan on the wall clock, its day beginning at `began`.
-    pub fn stage(&self, began: i64) -> TimeScale {
+    /// Maps the day to the wall clock, starting at `began`.
+    pub fn time_scale(&self, began: i64) -> TimeScale {
         TimeScale {
             from: self.day,
             span_ms: DAY_MS,
@@ -93,14 +95,14 @@ impl Plan {
         }
     }
 
-    /// How people go about it.
-    pub fn habits(&self, seed: u64) -> ClientBehavior {
+    /// Returns the behaviour of the simulated people.
+    pub fn behaviour(&self, seed: u64) -> ClientBehavior {
         let lengths = |median_ms, deviation| LogNormal {
             median_ms,
             deviation,
         };
         ClientBehavior {
-            speedup: HUMAN as f64,
+            speedup: HUMAN_SPEEDUP as f64,
             accept_delay: lengths(10_000, 0.4),
             talk: TALK,
             wrap_up: lengths(20_000, 0.0),
@@ -111,27 +113,29 @@ impl Plan {
         }
     }
 
-    /// When an agent's schedule says work, in wall-clock spans, from a few hours before the day until well
+    /// Returns a schedule's shifts in wall-clock time, from a few hours before the day until well
     /// after it.
-    pub fn spans(&self, schedule: &str, stage: &TimeScale) -> Vec<api::UtcSpan> {
+    pub fn shift_spans(&self, schedule: &str, stage: &TimeScale) -> Vec<api::UtcSpan> {
         let schedule = self.organisation.schedule(schedule);
         schedule.map_or_else(Vec::new, |schedule| configure::spans(schedule, stage))
     }
 
-    /// The organisation as the cluster is told it.
-    pub fn configuration(&self, stage: &TimeScale) -> api::Configuration {
-        configure::build_configuration(&self.organisation, HUMAN as f64, |schedule| {
+    /// Returns the organisation as a cluster configuration.
+    pub fn to_configuration(&self, stage: &TimeScale) -> api::Configuration {
+        configure::build_configuration(&self.organisation, HUMAN_SPEEDUP as f64, |schedule| {
             configure::spans(schedule, stage)
         })
     }
 
-    /// The region with the most arrivals in any hour that leaves time to come back, and when that hour begins.
-    pub fn busiest(&self) -> (String, i64) {
+    /// Returns the region and the start of the hour with the most arrivals. Only hours that leave
+    /// time for recovery count.
+    pub fn busiest_hour(&self) -> (String, i64) {
         let hour = DAY_MS / 24;
         let mut counts = std::collections::BTreeMap::<(String, i64), u64>::new();
         for arrival in &self.arrivals {
             let slot = (arrival.at_ms - self.day) / hour;
-            // Neither before the teams have signed on nor too late to see the region come back.
+            // Skip hours before the teams have signed on, and those too late for the region to
+            // recover.
             if (4..18).contains(&slot) {
                 *counts
                     .entry((arrival.region.to_string(), slot))
@@ -153,20 +157,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hours_are_of_the_day_only() {
+    fn maps_wall_clock_to_simulated_hour() {
         let stage = TimeScale {
             from: 0,
             span_ms: DAY_MS,
             began: 1_000,
             length_ms: 24_000,
         };
-        let hours = [999, 1_000, 1_999, 2_000, 24_999, 25_000].map(|real| hour(&stage, real));
+        let hours = [999, 1_000, 1_999, 2_000, 24_999, 25_000].map(|real| simulated_hour(&stage, real));
         assert_eq!(hours, [None, Some(0), Some(0), Some(1), Some(23), None]);
     }
 
     #[test]
-    fn the_holiday_years_are_those_of_the_data() {
-        let plan = Plan::make(1, 30, 1, 1_795_478_400_000, 60_000).expect("a plan");
+    fn holiday_years_match_the_data() {
+        let plan = DemoPlan::generate(1, 30, 1, 1_795_478_400_000, 60_000).expect("a plan");
         assert_eq!(plan.holiday_years(), 2026..=2027);
     }
 }

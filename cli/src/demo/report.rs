@@ -1,62 +1,64 @@
-//! What came of the day, in figures: the report `meridian demo` prints.
+//! The report that `meridian demo` prints.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// First new commit after the leader's region is killed, at the default round trips.
+/// Target time from killing the leader's region to the first new commit, at the default round-trip
+/// times.
 pub const FAILOVER_TARGET_MS: u64 = 4_000;
 
-/// What came of a region's end.
+/// Measurements of a region outage.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Failover {
     /// The region killed.
     pub region: String,
-    /// Whether its node led.
+    /// True if its node was the leader.
     pub led: bool,
     /// From just before SIGKILL to the first new commit, in ms.
     pub failover_ms: u64,
-    /// Longest time without a leader by the timings in force, in ms, as the survivors say.
+    /// Maximum time without a leader in ms, as a survivor derives it from the current timeouts.
     pub bound_ms: u64,
-    /// What the default round trips must keep to; `null` with others.
+    /// Failover target; `null` unless the round-trip times are the defaults.
     pub target_ms: Option<u64>,
     /// From its restart until it had caught up, in ms.
     pub back_ms: u64,
 }
 
 impl Failover {
-    /// In words.
-    pub fn told(&self) -> String {
+    /// Returns a one-line summary.
+    pub fn summary(&self) -> String {
         let target = self
             .target_ms
             .map_or(String::new(), |ms| format!(", target {ms} ms"));
         format!(
-            "first new commit {} ms after the kill (bound {} ms by the timings in force{target})",
+            "first new commit {} ms after the kill (bound {} ms with the current \
+             timeouts{target})",
             self.failover_ms, self.bound_ms
         )
     }
 }
 
-/// The report.
+/// The results of a demo run.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Report {
-    /// Repeats the day.
+pub struct DemoReport {
+    /// Random seed.
     pub seed: u64,
-    /// Chats asked for: accepted, refused or unknown.
+    /// Chats requested: accepted, rejected or unknown.
     pub offered: u64,
-    /// Chats the cluster took in.
+    /// Chats that the cluster accepted.
     pub accepted: u64,
-    /// Chats it refused, by reason; asked again by nobody.
+    /// Rejected chats, by reason. They are not retried.
     pub refused: BTreeMap<String, u64>,
-    /// Chats asked for without an answer in time; each may have been taken in.
+    /// Chat requests that timed out. The cluster may have accepted them.
     pub unknown: u64,
-    /// Chats an agent answered, and that are over.
+    /// Chats that were answered and closed.
     pub answered: u64,
-    /// Chats whose visitor left before.
+    /// Chats whose visitor left before an answer.
     pub abandoned: u64,
-    /// Chats put off to a later time.
+    /// Deferred chats.
     pub deferred: u64,
-    /// Chats put off too often.
+    /// Chats that were deferred too often.
     pub expired: u64,
     /// Chats still open at the end.
     pub open: u64,
@@ -66,25 +68,26 @@ pub struct Report {
     pub double_assigned: u64,
     /// Agents who ever carried more than their capacity: must be 0.
     pub over_capacity: u64,
-    /// Chats the cluster holds though nobody can have asked for them: must be 0; `null` where the day was too
-    /// long to tell.
+    /// Chats in the cluster that no client requested: must be 0. `null` if the run was too long to
+    /// check.
     pub ghosts: Option<u64>,
-    /// Acknowledgements compared with the cluster's own story.
+    /// Acknowledgements compared with the chat timelines.
     pub acknowledgements: u64,
     /// From SIGKILL of the leader's region to the first new commit.
     pub failover_ms: Option<u64>,
-    /// The region killed.
+    /// Measurements of the region outage.
     pub failure: Option<Failover>,
-    /// From arrival to answer by the cluster's clock, in ms of this machine (people act 20 times as fast as
-    /// in life).
+    /// Time from arrival to answer by the cluster's clock, in wall-clock ms. See also
+    /// `human_speed`.
     pub wait_ms: Percentiles,
-    /// From coming to seeing an answer by the visitor's clock.
+    /// Time from arrival to answer, measured by the visitor.
     pub felt_wait_ms: Percentiles,
-    /// How long those waited who left before an answer.
+    /// Waiting time of abandoned chats.
     pub abandoned_wait_ms: Percentiles,
     /// Share of answered chats whose agent speaks a language the visitor listed, as working language or better.
     pub language_match_share: f64,
-    /// Share of answered chats whose agent speaks the visitor's first language, so well.
+    /// Share of answered chats whose agent speaks the visitor's first language at working level or
+    /// better.
     pub first_language_share: f64,
     /// Share of answered chats served through machine translation.
     pub machine_translated_share: f64,
@@ -92,34 +95,34 @@ pub struct Report {
     pub by_hour: BTreeMap<String, Vec<u64>>,
     /// Chats answered once the day was over.
     pub after_midnight: u64,
-    /// How much faster than in life people act.
+    /// Speed of simulated people relative to real time.
     pub human_speed: u64,
-    /// How long the day took, in ms.
+    /// Wall-clock duration of the day, in ms.
     pub day_ms: i64,
-    /// What the audit found wrong; empty = nothing.
+    /// Faults found by the audit.
     pub faults: Vec<String>,
 }
 
 /// Waiting times in ms, by nearest rank.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Percentiles {
-    /// How many waited.
+    /// Number of samples.
     pub count: usize,
-    /// Half waited at most this.
+    /// Median.
     pub p50: i64,
-    /// Nine in ten.
+    /// 90th percentile.
     pub p90: i64,
-    /// Ninety-nine in a hundred.
+    /// 99th percentile.
     pub p99: i64,
-    /// The longest.
+    /// Maximum.
     pub max: i64,
 }
 
 impl Percentiles {
-    /// Of these waits, in any order.
-    pub fn of(mut waits: Vec<i64>) -> Self {
+    /// Computes the percentiles of unsorted waiting times.
+    pub fn from_samples(mut waits: Vec<i64>) -> Self {
         waits.sort_unstable();
-        // Nearest rank: the smallest wait that at least so many in a hundred did not exceed.
+        // Nearest rank: the smallest value that at least `percent` % of the samples do not exceed.
         let at = |percent: usize| {
             let rank = (waits.len() * percent).div_ceil(100);
             rank.checked_sub(1)
@@ -142,12 +145,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_of_the_nearest_rank() {
+    fn percentiles_use_nearest_rank() {
         let of = |waits: Vec<i64>| {
-            let p = Percentiles::of(waits);
+            let p = Percentiles::from_samples(waits);
             (p.p50, p.p90, p.p99, p.max)
         };
-        assert_eq!(Percentiles::of(vec![]), Percentiles::default());
+        assert_eq!(Percentiles::from_samples(vec![]), Percentiles::default());
         assert_eq!(of(vec![7]), (7, 7, 7, 7));
         assert_eq!(of((1..=100).rev().collect()), (50, 90, 99, 100));
         assert_eq!(of((1..=10).collect()), (5, 9, 10, 10));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_proto::livechat::v1 as api;
 
 use super::{Audit, is_cut_off};
-use crate::demo::evidence::Record;
+use crate::demo::final_state::FinalChat;
 use meridian_load::clients::recorder::ClientOperation;
 
 /// Log indices from the first to before the last.
@@ -27,7 +27,7 @@ fn ends_ownership(event: &api::ChatEvent, agent: &str) -> bool {
 }
 
 /// The index of the first event after `from` that ends it.
-fn end(record: Option<&Record>, from: u64, ends: impl Fn(&api::ChatEvent) -> bool) -> u64 {
+fn end(record: Option<&FinalChat>, from: u64, ends: impl Fn(&api::ChatEvent) -> bool) -> u64 {
     let events = record.map_or(&[][..], |r| &r.events);
     let cut = record.filter(|r| is_cut_off(r, from));
     let first = events.iter().find(|e| e.log_index > from && ends(e));
@@ -40,7 +40,7 @@ fn end(record: Option<&Record>, from: u64, ends: impl Fn(&api::ChatEvent) -> boo
 }
 
 /// Whether an agent took the chat at or before an index, by its story.
-fn taken(record: Option<&Record>, agent: &str, index: u64) -> Option<u64> {
+fn taken(record: Option<&FinalChat>, agent: &str, index: u64) -> Option<u64> {
     let took =
         |e: &&api::ChatEvent| e.what == "accepted" && e.agent_id == agent && e.log_index <= index;
     let event = record?.events.iter().rev().find(took)?;
@@ -52,7 +52,7 @@ impl Audit<'_> {
     pub(super) fn owners(&mut self) {
         let mut claims: BTreeMap<&str, Vec<(&str, Span)>> = BTreeMap::new();
         let mut faults = Vec::new();
-        for deed in self.told.deeds.iter().filter(|d| d.operation == ClientOperation::Accept) {
+        for deed in self.told.actions.iter().filter(|d| d.operation == ClientOperation::Accept) {
             let record = self.record(&deed.chat);
             // An answer given twice names the index of the second.
             let from = taken(record, &deed.agent, deed.index).unwrap_or(deed.index);
@@ -60,7 +60,7 @@ impl Audit<'_> {
             let claim = (deed.agent.as_str(), (from, until));
             claims.entry(&deed.chat).or_default().push(claim);
         }
-        for hold in self.told.holds.iter().filter(|h| h.owned) {
+        for hold in self.told.assignments.iter().filter(|h| h.owned) {
             let record = self.record(&hold.chat);
             let known = taken(record, &hold.agent, hold.from).is_some();
             if !known && !record.is_some_and(|r| is_cut_off(r, hold.from)) {
@@ -96,7 +96,7 @@ impl Audit<'_> {
     /// No agent has more in hand than the capacity: by what was told of chats, and of the load.
     pub(super) fn capacities(&mut self) {
         let mut hands: BTreeMap<(&str, &str), Vec<Span>> = BTreeMap::new();
-        for hold in &self.told.holds {
+        for hold in &self.told.assignments {
             let record = self.record(&hold.chat);
             let until = end(record, hold.from, |e| ends_hold(e, &hold.agent));
             let until = until.min(hold.until.filter(|_| !hold.owned).unwrap_or(u64::MAX));

@@ -12,10 +12,10 @@ use meridian_load::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::format::Level;
 
-use super::evidence::{Evidence, Record};
-use super::ledger::{Entries, Visit};
-use super::plan::{HUMAN, hour};
-use super::report::{Failover, Percentiles, Report};
+use super::final_state::{FinalState, FinalChat};
+use super::history::{DemoHistoryEntries, Visit};
+use super::plan::{HUMAN_SPEEDUP, simulated_hour};
+use super::report::{Failover, Percentiles, DemoReport};
 use crate::view::{closed_word, phase_word};
 
 /// Events the cluster keeps of a chat; with so many the oldest may be gone.
@@ -47,19 +47,19 @@ pub struct Facts {
 }
 
 /// The report, with every fault found.
-pub fn report(facts: &Facts, told: &Entries, evidence: &Evidence) -> Report {
+pub fn report(facts: &Facts, told: &DemoHistoryEntries, evidence: &FinalState) -> DemoReport {
     let mut audit = Audit {
         facts,
         told,
         evidence,
-        report: Report {
+        report: DemoReport {
             seed: facts.seed,
             offered: told.offered,
             accepted: told.visits.len() as u64,
-            refused: told.refused.clone(),
+            refused: told.rejected.clone(),
             unknown: told.unknown.len() as u64,
-            acknowledgements: told.deeds.len() as u64,
-            human_speed: HUMAN,
+            acknowledgements: told.actions.len() as u64,
+            human_speed: HUMAN_SPEEDUP,
             day_ms: facts.stage.length_ms,
             ..Default::default()
         },
@@ -71,16 +71,16 @@ pub fn report(facts: &Facts, told: &Entries, evidence: &Evidence) -> Report {
     audit.capacities();
     audit.ghosts();
     audit.failover();
-    let others = told.mishaps.iter().chain(&evidence.disagreement);
+    let others = told.client_errors.iter().chain(&evidence.disagreement);
     audit.report.faults.extend(others.cloned());
     audit.report
 }
 
 struct Audit<'a> {
     facts: &'a Facts,
-    told: &'a Entries,
-    evidence: &'a Evidence,
-    report: Report,
+    told: &'a DemoHistoryEntries,
+    evidence: &'a FinalState,
+    report: DemoReport,
 }
 
 impl Audit<'_> {
@@ -88,7 +88,7 @@ impl Audit<'_> {
         self.report.faults.push(text);
     }
 
-    fn record(&self, chat: &str) -> Option<&Record> {
+    fn record(&self, chat: &str) -> Option<&FinalChat> {
         self.evidence.records.get(chat)?.as_ref()
     }
 
@@ -118,17 +118,17 @@ impl Audit<'_> {
                 _ => continue,
             }
             waits.push(chat.answered_ms - chat.arrived_ms);
-            felt.extend(visit.felt_wait_ms);
+            felt.extend(visit.client_wait_ms);
             let person = self.facts.people.get(&chat.answered_by);
             let level = |language: &String| person.and_then(|p| p.level(language));
-            let levels = || visit.asked.languages.iter().filter_map(level);
+            let levels = || visit.request.languages.iter().filter_map(level);
             let well = levels().any(|l| l >= Level::Working);
             matched += u64::from(well);
             translated += u64::from(!well && levels().any(|l| l == Level::Translated));
-            let own = visit.asked.languages.first().and_then(level);
+            let own = visit.request.languages.first().and_then(level);
             first += u64::from(own.is_some_and(|l| l >= Level::Working));
             let region = person.map_or("?", |p| p.region.as_str());
-            match hour(&self.facts.stage, chat.answered_ms) {
+            match simulated_hour(&self.facts.stage, chat.answered_ms) {
                 Some(hour) => {
                     let hours = self.report.by_hour.entry(region.to_owned());
                     hours.or_insert_with(|| vec![0; 24])[hour] += 1;
@@ -143,13 +143,13 @@ impl Audit<'_> {
         self.report.language_match_share = share(matched);
         self.report.first_language_share = share(first);
         self.report.machine_translated_share = share(translated);
-        self.report.wait_ms = Percentiles::of(waits);
-        self.report.felt_wait_ms = Percentiles::of(felt);
-        self.report.abandoned_wait_ms = Percentiles::of(abandoned);
+        self.report.wait_ms = Percentiles::from_samples(waits);
+        self.report.felt_wait_ms = Percentiles::from_samples(felt);
+        self.report.abandoned_wait_ms = Percentiles::from_samples(abandoned);
     }
 
     /// Counts a chat by how it stands; tells when it must not stand so.
-    fn classify(&mut self, record: &Record) -> Option<String> {
+    fn classify(&mut self, record: &FinalChat) -> Option<String> {
         let chat = &record.chat;
         let (report, answered) = (&mut self.report, chat.answered_ms > 0);
         let (count, sound) = match (chat.phase(), chat.closed()) {
@@ -206,7 +206,7 @@ impl Audit<'_> {
     /// Each acknowledgement has its event in the chat's story, and each event serves one.
     fn deeds(&mut self) {
         let mut used = BTreeSet::new();
-        let mut deeds: Vec<_> = self.told.deeds.iter().collect();
+        let mut deeds: Vec<_> = self.told.actions.iter().collect();
         deeds.sort_by_key(|d| std::cmp::Reverse(d.index));
         for deed in deeds {
             let (chat, agent) = (&deed.chat, &deed.agent);
@@ -271,7 +271,7 @@ impl Audit<'_> {
             if self.told.visits.contains_key(&chat.chat_id) {
                 continue;
             }
-            let asked = |u: &super::ledger::Asked| {
+            let asked = |u: &super::history::DemoChatRequest| {
                 u.queue == chat.queue_id && u.languages == chat.languages
             };
             match unknown.iter().position(asked) {
@@ -303,7 +303,7 @@ impl Audit<'_> {
             ));
         }
         if failure.target_ms.is_some_and(|t| failure.failover_ms > t) {
-            self.fault(failure.told());
+            self.fault(failure.summary());
         }
         self.report.failover_ms = failure.led.then_some(failure.failover_ms);
         self.report.failure = Some(failure);
@@ -311,14 +311,14 @@ impl Audit<'_> {
 }
 
 /// Whether what happened at this index may have been dropped from the story.
-fn is_cut_off(record: &Record, index: u64) -> bool {
+fn is_cut_off(record: &FinalChat, index: u64) -> bool {
     let oldest = record.events.first().map_or(0, |e| e.log_index);
     record.events.len() >= EVENTS_KEPT && index <= oldest
 }
 
 /// Where the cluster's last word on a chat contradicts what was told of it.
-fn disagreements(visit: &Visit, record: &Record) -> Vec<String> {
-    let mut found = visit.oddities.clone();
+fn disagreements(visit: &Visit, record: &FinalChat) -> Vec<String> {
+    let mut found = visit.anomalies.clone();
     let (now, last, first) = (&record.chat, &visit.last, &visit.first);
     if now.log_index < last.log_index {
         found.push(format!(
@@ -334,10 +334,10 @@ fn disagreements(visit: &Visit, record: &Record) -> Vec<String> {
     }
     // Overflow lends agents to a queue; only a transfer moves the chat.
     let moved = record.events.iter().any(|e| e.what == "transferred");
-    if now.queue_id != visit.asked.queue && !moved {
+    if now.queue_id != visit.request.queue && !moved {
         found.push(format!(
             "was asked for in queue '{}', and is in '{}'",
-            visit.asked.queue, now.queue_id
+            visit.request.queue, now.queue_id
         ));
     }
     if last.answered_ms > 0 && now.answered_ms != last.answered_ms {

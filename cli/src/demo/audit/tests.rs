@@ -6,15 +6,15 @@ use meridian_proto::livechat::v1 as api;
 use meridian_traffic::format::Level;
 
 use super::*;
-use crate::demo::ledger::Asked;
+use crate::demo::history::DemoChatRequest;
 use meridian_load::clients::recorder::{ClientOperation, OperationAck, ChatHold};
 
 const REST_MS: i64 = 1_000_000;
 
 struct Day {
     facts: Facts,
-    told: Entries,
-    evidence: Evidence,
+    told: DemoHistoryEntries,
+    evidence: FinalState,
 }
 
 fn event(log_index: u64, what: &str, agent: &str) -> api::ChatEvent {
@@ -41,22 +41,22 @@ fn chat(id: &str, phase: api::ChatPhase, closed: api::CloseReason) -> api::Chat 
 
 fn visit(first: &api::Chat, last: &api::Chat) -> Visit {
     Visit {
-        asked: asked(),
+        request: asked(),
         region: "eu".into(),
         weight: 2,
         talk_ms: 1,
-        came_ms: 90,
+        arrived_ms: 90,
         first: first.clone(),
         last: last.clone(),
         closed: (last.phase() == api::ChatPhase::Closed).then(|| last.clone()),
-        felt_wait_ms: Some(420),
+        client_wait_ms: Some(420),
         left_ms: Some(800),
-        oddities: Vec::new(),
+        anomalies: Vec::new(),
     }
 }
 
-fn asked() -> Asked {
-    Asked {
+fn asked() -> DemoChatRequest {
+    DemoChatRequest {
         queue: "general".into(),
         languages: vec!["de".into(), "en".into()],
     }
@@ -122,25 +122,25 @@ fn day() -> Day {
     ];
     let record = |chat: &api::Chat, events| {
         let chat = chat.clone();
-        Some(Record { chat, events })
+        Some(FinalChat { chat, events })
     };
-    let told = Entries {
+    let told = DemoHistoryEntries {
         offered: 5,
-        refused: [("full".to_owned(), 1)].into(),
+        rejected: [("full".to_owned(), 1)].into(),
         unknown: vec![asked()],
         visits: BTreeMap::from([
             ("a".into(), visit(&waiting("a"), &answered)),
             ("b".into(), visit(&waiting("b"), &left)),
             ("c".into(), visit(&waiting("c"), &later)),
         ]),
-        deeds: vec![
+        actions: vec![
             deed(ClientOperation::Accept, "a", "ana", 15),
             deed(ClientOperation::Accept, "a", "bo", 33),
             deed(ClientOperation::End, "a", "bo", 50),
             deed(ClientOperation::Rate, "a", "", 0),
             deed(ClientOperation::Leave, "b", "", 20),
         ],
-        holds: vec![
+        assignments: vec![
             // Ana's stream broke: nobody told her that the chat went on to bo.
             hold("ana", 10, None, false),
             hold("ana", 15, None, true),
@@ -149,7 +149,7 @@ fn day() -> Day {
         ],
         ..Default::default()
     };
-    let evidence = Evidence {
+    let evidence = FinalState {
         records: BTreeMap::from([
             ("a".into(), record(&answered, story)),
             ("b".into(), record(&left, vec![event(20, "abandoned", "")])),
@@ -158,10 +158,10 @@ fn day() -> Day {
         listed: Some(vec![answered, left, later]),
         disagreement: None,
     };
-    let plan = crate::demo::plan::Plan::make(1, 30, 1, 1_795_478_400_000, 60_000).expect("a plan");
+    let plan = crate::demo::plan::DemoPlan::generate(1, 30, 1, 1_795_478_400_000, 60_000).expect("a plan");
     let facts = Facts {
         seed: 1,
-        stage: plan.stage(0),
+        stage: plan.time_scale(0),
         people: BTreeMap::from([
             ("ana".into(), person(&[("en", Level::Native)])),
             (
@@ -187,7 +187,7 @@ fn day() -> Day {
 }
 
 /// The report of the day once it is doctored.
-fn doctored(doctor: impl FnOnce(&mut Day)) -> Report {
+fn doctored(doctor: impl FnOnce(&mut Day)) -> DemoReport {
     let mut day = day();
     doctor(&mut day);
     report(&day.facts, &day.told, &day.evidence)
@@ -195,14 +195,14 @@ fn doctored(doctor: impl FnOnce(&mut Day)) -> Report {
 
 /// Expects one fault at least, the first of which says so.
 #[track_caller]
-fn found(words: &str, doctor: impl FnOnce(&mut Day)) -> Report {
+fn found(words: &str, doctor: impl FnOnce(&mut Day)) -> DemoReport {
     let report = doctored(doctor);
     let said = report.faults.iter().any(|f| f.contains(words));
     assert!(said, "no '{words}' in {:?}", report.faults);
     report
 }
 
-fn record<'a>(day: &'a mut Day, id: &str) -> &'a mut Record {
+fn record<'a>(day: &'a mut Day, id: &str) -> &'a mut FinalChat {
     let record = day.evidence.records.get_mut(id).and_then(Option::as_mut);
     record.expect("a record")
 }
@@ -257,14 +257,14 @@ fn an_acknowledgement_without_its_event_is_found() {
     found(
         "Accept of chat a by 'ana' was acknowledged at log index 15",
         |day| {
-            day.told.deeds.push(deed(ClientOperation::Accept, "a", "ana", 17));
+            day.told.actions.push(deed(ClientOperation::Accept, "a", "ana", 17));
         },
     );
     found("Leave of chat c", |day| {
-        day.told.deeds.push(deed(ClientOperation::Leave, "c", "", 12));
+        day.told.actions.push(deed(ClientOperation::Leave, "c", "", 12));
     });
     found("the chat is not known", |day| {
-        day.told.deeds.push(deed(ClientOperation::Accept, "x", "ana", 12));
+        day.told.actions.push(deed(ClientOperation::Accept, "x", "ana", 12));
     });
 }
 
@@ -301,7 +301,7 @@ fn a_chat_that_goes_back_or_changes_its_past_is_found() {
     });
     found("chat c came back", |day| {
         let c = day.told.visits.get_mut("c").expect("c");
-        c.oddities.push("came back".into());
+        c.anomalies.push("came back".into());
     });
 }
 
@@ -345,16 +345,16 @@ fn two_owners_are_found_by_story_by_acknowledgement_and_by_what_agents_were_told
     // The story forgot ana; she was told, and told again to end it.
     let r = found("was bo's from log index 33, while it was ana's", |day| {
         record(day, "a").events.retain(|e| e.agent_id != "ana");
-        day.told.holds.clear();
+        day.told.assignments.clear();
     });
     assert_eq!(r.double_assigned, 1);
     let r = found("was bo's from log index 33, while it was ana's", |day| {
         drop_event(day, "a", "agent lost");
-        day.told.deeds.retain(|d| d.operation != ClientOperation::Accept);
+        day.told.actions.retain(|d| d.operation != ClientOperation::Accept);
     });
     assert_eq!(r.double_assigned, 1);
     found("was told at log index 34 to own chat a", |day| {
-        day.told.holds.push(hold("cleo", 34, Some(36), true));
+        day.told.assignments.push(hold("cleo", 34, Some(36), true));
     });
 }
 
@@ -365,11 +365,11 @@ fn too_much_in_hand_is_found_by_what_was_told() {
         ..hold("bo", from, Some(until), false)
     };
     let r = found("agent bo was given 4 of 3 units by log index 54", |day| {
-        day.told.holds.push(second(54, 58));
+        day.told.assignments.push(second(54, 58));
     });
     assert_eq!(r.over_capacity, 1);
     // One is taken at the very index at which another goes.
-    let r = doctored(|day| day.told.holds.push(second(55, 58)));
+    let r = doctored(|day| day.told.assignments.push(second(55, 58)));
     assert_eq!((r.over_capacity, r.faults.len()), (0, 0), "{:?}", r.faults);
     let r = found("agent ana was told a load of 4 of 3 units", |day| {
         day.told.overloads.insert("ana".into(), (4, 3));
@@ -417,7 +417,7 @@ fn the_books_must_balance() {
         },
     );
     found("a simulated agent failed", |day| {
-        day.told.mishaps.push("a simulated agent failed".into());
+        day.told.client_errors.push("a simulated agent failed".into());
     });
     found("replicas differ", |day| {
         day.evidence.disagreement = Some("replicas differ".into());
@@ -430,7 +430,8 @@ fn a_failover_that_is_none_or_too_long_is_found() {
         day.facts.failure.as_mut().expect("a failure").led = false;
     });
     assert_eq!(r.failover_ms, None);
-    let words = "first new commit 4001 ms after the kill (bound 3000 ms by the timings in force, target 4000 ms)";
+    let words = "first new commit 4001 ms after the kill (bound 3000 ms with the current timeouts, target \
+         4000 ms)";
     found(words, |day| {
         day.facts.failure.as_mut().expect("a failure").failover_ms = 4_001;
     });

@@ -1,4 +1,4 @@
-//! What clients were told while the day was played, kept as the audit's side of the story.
+//! Records the responses that clients receive during the demo, for the audit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,155 +11,155 @@ use tonic::Status;
 
 use crate::time::now_ms;
 
-/// Filled by every simulated person.
+/// The history shared by all simulated clients.
 #[derive(Default)]
-pub struct Ledger {
-    entries: Mutex<Entries>,
+pub struct DemoHistory {
+    entries: Mutex<DemoHistoryEntries>,
 }
 
-/// All that was told.
+/// All recorded requests and responses.
 #[derive(Clone, Debug, Default)]
-pub struct Entries {
-    /// Chats asked for.
+pub struct DemoHistoryEntries {
+    /// Number of chats requested.
     pub offered: u64,
-    /// Chats the cluster said no to, by reason.
-    pub refused: BTreeMap<String, u64>,
-    /// Chats asked for without an answer in time: each may have been taken in, or not.
-    pub unknown: Vec<Asked>,
-    /// Chats taken in, by id.
+    /// Number of rejected chats, by reason.
+    pub rejected: BTreeMap<String, u64>,
+    /// Chat requests that timed out. The cluster may or may not have accepted them.
+    pub unknown: Vec<DemoChatRequest>,
+    /// Accepted chats, by id.
     pub visits: BTreeMap<String, Visit>,
-    /// What was acknowledged.
-    pub deeds: Vec<OperationAck>,
-    /// What agents were told they hold.
-    pub holds: Vec<ChatHold>,
-    /// Agents told of a load above their capacity, with both.
+    /// Acknowledged actions.
+    pub actions: Vec<OperationAck>,
+    /// Assignments reported to agents.
+    pub assignments: Vec<ChatHold>,
+    /// Load and capacity of each agent that was reported over capacity.
     pub overloads: BTreeMap<String, (u32, u32)>,
-    /// Simulated people who came to grief.
-    pub mishaps: Vec<String>,
+    /// Failures of simulated clients.
+    pub client_errors: Vec<String>,
 }
 
-/// What a visitor asked for.
+/// A visitor's chat request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Asked {
+pub struct DemoChatRequest {
     /// The queue.
     pub queue: String,
     /// Languages, best first.
     pub languages: Vec<String>,
 }
 
-/// One chat as its visitor, and the agents it went to, were told of it.
+/// One chat as observed by its visitor and its agents.
 #[derive(Clone, Debug)]
 pub struct Visit {
-    /// What was asked for.
-    pub asked: Asked,
-    /// Where the visitor is.
+    /// The original request.
+    pub request: DemoChatRequest,
+    /// The visitor's region.
     pub region: String,
     /// Capacity units.
     pub weight: u32,
-    /// How long the talk takes, in ms of life.
+    /// Length of the conversation in ms, before the speed-up.
     pub talk_ms: u32,
-    /// When the visitor came, by the wall clock.
-    pub came_ms: i64,
-    /// As it was taken in.
+    /// Wall-clock time of the arrival.
+    pub arrived_ms: i64,
+    /// The state when the chat was accepted.
     pub first: api::Chat,
-    /// The newest that was told.
+    /// The latest observed state.
     pub last: api::Chat,
-    /// As it was first seen closed.
+    /// The first observed closed state.
     pub closed: Option<api::Chat>,
-    /// From coming until an answer was seen.
-    pub felt_wait_ms: Option<i64>,
-    /// From coming until the visitor was told that leaving was noted.
+    /// Time from the arrival until the visitor saw an answer.
+    pub client_wait_ms: Option<i64>,
+    /// Time from the arrival until the visitor's leave request was acknowledged.
     pub left_ms: Option<i64>,
-    /// What must not be told of a chat: another arrival, or life after its close.
-    pub oddities: Vec<String>,
+    /// Invalid observations: a changed arrival time, or a chat that reopened.
+    pub anomalies: Vec<String>,
 }
 
-/// Where things stand, for the live table.
+/// Current counts for the progress table.
 #[derive(Clone, Debug, Default)]
-pub struct Standing {
-    /// Chats asked for.
+pub struct DemoProgress {
+    /// Number of chats requested.
     pub offered: u64,
-    /// Chats taken in.
+    /// Number of chats accepted.
     pub accepted: u64,
     /// By the visitors' region.
-    pub regions: BTreeMap<String, Counts>,
+    pub regions: BTreeMap<String, DemoChatCounts>,
     /// By first language, the busiest first.
-    pub languages: Vec<(String, Counts)>,
+    pub languages: Vec<(String, DemoChatCounts)>,
 }
 
-/// Chats by what became of them so far.
+/// Chat counts by current state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
-    /// In line or on offer.
+pub struct DemoChatCounts {
+    /// Waiting or offered.
     pub waiting: u64,
     /// With an agent.
     pub talking: u64,
-    /// Answered and over.
+    /// Answered and closed.
     pub answered: u64,
-    /// Left before.
+    /// Left by the visitor before an answer.
     pub abandoned: u64,
-    /// Put off, for now or for good.
+    /// Deferred or expired.
     pub deferred: u64,
 }
 
-impl Counts {
-    fn add(&mut self, chat: &api::Chat) {
-        let place = match (chat.phase(), chat.closed()) {
+impl DemoChatCounts {
+    fn count_chat(&mut self, chat: &api::Chat) {
+        let counter = match (chat.phase(), chat.closed()) {
             (api::ChatPhase::Active | api::ChatPhase::WrapUp, _) => &mut self.talking,
             (api::ChatPhase::Closed, api::CloseReason::Answered) => &mut self.answered,
             (api::ChatPhase::Closed, api::CloseReason::Abandoned) => &mut self.abandoned,
             (api::ChatPhase::Closed | api::ChatPhase::Deferred, _) => &mut self.deferred,
             _ => &mut self.waiting,
         };
-        *place += 1;
+        *counter += 1;
     }
-    fn all(&self) -> u64 {
+    fn total(&self) -> u64 {
         self.waiting + self.talking + self.answered + self.abandoned + self.deferred
     }
 }
 
-impl ClientRecorder for Ledger {
+impl ClientRecorder for DemoHistory {
     fn on_arrival(&self, _visitor: &Arrival, _came: ArrivalTime) {
         self.entries.lock().offered += 1;
     }
     fn on_rejected(&self, _visitor: &Arrival, _came: ArrivalTime, why: &Status) {
         let mut entries = self.entries.lock();
-        *entries.refused.entry(why.message().to_owned()).or_default() += 1;
+        *entries.rejected.entry(why.message().to_owned()).or_default() += 1;
     }
     fn on_timeout(&self, visitor: &Arrival, _came: ArrivalTime) {
-        self.entries.lock().unknown.push(Asked {
+        self.entries.lock().unknown.push(DemoChatRequest {
             queue: visitor.queue.clone(),
             languages: visitor.languages.clone(),
         });
     }
     fn on_admitted(&self, visitor: &Arrival, came: ArrivalTime, chat: &api::Chat) {
         let visit = Visit {
-            asked: Asked {
+            request: DemoChatRequest {
                 queue: visitor.queue.clone(),
                 languages: visitor.languages.clone(),
             },
             region: visitor.region.to_string(),
             weight: visitor.weight,
             talk_ms: visitor.talk_ms,
-            came_ms: came.ms,
+            arrived_ms: came.ms,
             first: chat.clone(),
             last: chat.clone(),
             closed: None,
-            felt_wait_ms: None,
+            client_wait_ms: None,
             left_ms: None,
-            oddities: Vec::new(),
+            anomalies: Vec::new(),
         };
         let mut entries = self.entries.lock();
         entries.visits.insert(chat.chat_id.clone(), visit);
     }
     fn on_chat_update(&self, chat: &api::Chat) {
         if let Some(visit) = self.entries.lock().visits.get_mut(&chat.chat_id) {
-            visit.seen(chat);
+            visit.observe_chat(chat);
         }
     }
     fn on_answered(&self, _visitor: &Arrival, came: ArrivalTime, chat: &str) {
         if let Some(visit) = self.entries.lock().visits.get_mut(chat) {
-            visit.felt_wait_ms.get_or_insert(now_ms() - came.ms);
+            visit.client_wait_ms.get_or_insert(now_ms() - came.ms);
         }
     }
     fn on_acknowledged(&self, deed: OperationAck, _took: Duration) {
@@ -167,17 +167,17 @@ impl ClientRecorder for Ledger {
         if deed.operation == ClientOperation::Leave
             && let Some(visit) = entries.visits.get_mut(&deed.chat)
         {
-            visit.left_ms = Some(now_ms() - visit.came_ms);
+            visit.left_ms = Some(now_ms() - visit.arrived_ms);
         }
-        entries.deeds.push(deed);
+        entries.actions.push(deed);
     }
     fn begin_hold(&self, hold: ChatHold) -> HoldId {
         let mut entries = self.entries.lock();
-        entries.holds.push(hold);
-        HoldId(entries.holds.len() - 1)
+        entries.assignments.push(hold);
+        HoldId(entries.assignments.len() - 1)
     }
     fn end_hold(&self, hold: HoldId, index: u64) {
-        if let Some(hold) = self.entries.lock().holds.get_mut(hold.0) {
+        if let Some(hold) = self.entries.lock().assignments.get_mut(hold.0) {
             hold.until = Some(index);
         }
     }
@@ -189,7 +189,7 @@ impl ClientRecorder for Ledger {
         }
     }
     fn on_client_error(&self, what: String) {
-        self.entries.lock().mishaps.push(what);
+        self.entries.lock().client_errors.push(what);
     }
     fn talk_ms(&self, chat: &str) -> Option<u32> {
         let entries = self.entries.lock();
@@ -197,61 +197,62 @@ impl ClientRecorder for Ledger {
     }
 }
 
-impl Ledger {
-    /// Chats that are put off to a later time.
-    pub fn put_off(&self) -> usize {
+impl DemoHistory {
+    /// Returns the number of deferred chats.
+    pub fn deferred_count(&self) -> usize {
         let entries = self.entries.lock();
-        let put_off = |v: &&Visit| v.last.phase() == api::ChatPhase::Deferred;
-        entries.visits.values().filter(put_off).count()
+        let is_deferred = |v: &&Visit| v.last.phase() == api::ChatPhase::Deferred;
+        entries.visits.values().filter(is_deferred).count()
     }
-    /// All that was told.
-    pub fn entries(&self) -> Entries {
+    /// Returns a copy of the history.
+    pub fn entries(&self) -> DemoHistoryEntries {
         self.entries.lock().clone()
     }
 
-    /// Where things stand.
-    pub fn standing(&self) -> Standing {
+    /// Returns the current counts.
+    pub fn progress(&self) -> DemoProgress {
         let entries = self.entries.lock();
-        let mut standing = Standing {
+        let mut progress = DemoProgress {
             offered: entries.offered,
             accepted: entries.visits.len() as u64,
             ..Default::default()
         };
-        let mut languages = BTreeMap::<&str, Counts>::new();
+        let mut languages = BTreeMap::<&str, DemoChatCounts>::new();
         for visit in entries.visits.values() {
-            let first = visit.asked.languages.first().map_or("", String::as_str);
-            languages.entry(first).or_default().add(&visit.last);
-            let region = standing.regions.entry(visit.region.clone());
-            region.or_default().add(&visit.last);
+            let first = visit.request.languages.first().map_or("", String::as_str);
+            languages.entry(first).or_default().count_chat(&visit.last);
+            let region = progress.regions.entry(visit.region.clone());
+            region.or_default().count_chat(&visit.last);
         }
-        let owned = |(language, counts): (&str, Counts)| (language.to_owned(), counts);
-        standing.languages = languages.into_iter().map(owned).collect();
-        let by_size = |(_, counts): &(String, Counts)| std::cmp::Reverse(counts.all());
-        standing.languages.sort_by_key(by_size);
-        standing
+        let owned = |(language, counts): (&str, DemoChatCounts)| (language.to_owned(), counts);
+        progress.languages = languages.into_iter().map(owned).collect();
+        let by_size = |(_, counts): &(String, DemoChatCounts)| std::cmp::Reverse(counts.total());
+        progress.languages.sort_by_key(by_size);
+        progress
     }
 }
 
 impl Visit {
-    fn seen(&mut self, chat: &api::Chat) {
-        if chat.arrived_ms != self.first.arrived_ms && self.oddities.is_empty() {
-            self.oddities.push(format!(
-                "arrived at {} when it was taken in, at {} by log index {}",
+    fn observe_chat(&mut self, chat: &api::Chat) {
+        if chat.arrived_ms != self.first.arrived_ms && self.anomalies.is_empty() {
+            self.anomalies.push(format!(
+                "arrived at {} when it was accepted, at {} by log index {}",
                 self.first.arrived_ms, chat.arrived_ms, chat.log_index
             ));
         }
         let over = chat.phase() == api::ChatPhase::Closed;
         match &self.closed {
             Some(closed) if !over && chat.log_index > closed.log_index => {
-                self.oddities.push(format!(
-                    "was told closed at log index {}, and {} at {}",
+                self.anomalies.push(format!(
+                    "was reported closed at log index {}, and {} at {}",
                     closed.log_index,
                     crate::view::phase_word(chat.phase),
                     chat.log_index
                 ));
             }
             None if over => {
-                // Visitors are told no log index: what agents are told later may be older.
+                // Visitors receive no log index, so a later update to an agent may be older than
+                // this one.
                 let log_index = match chat.log_index {
                     0 => u64::MAX,
                     index => index,
@@ -263,7 +264,7 @@ impl Visit {
             }
             _ => {}
         }
-        // Another replica may lag behind the one that was asked before.
+        // This replica may lag behind the one that responded before.
         let newest = self.last.log_index;
         let by_visitor = chat.log_index == 0 && self.closed.is_none();
         if over || by_visitor || chat.log_index >= newest {
@@ -279,22 +280,22 @@ impl Visit {
 mod tests {
     use super::*;
 
-    fn visit(chat: &api::Chat) -> Visit {
+    fn new_visit(chat: &api::Chat) -> Visit {
         Visit {
-            asked: Asked {
+            request: DemoChatRequest {
                 queue: "general".into(),
                 languages: vec!["en".into()],
             },
             region: "eu".into(),
             weight: 1,
             talk_ms: 1,
-            came_ms: 0,
+            arrived_ms: 0,
             first: chat.clone(),
             last: chat.clone(),
             closed: None,
-            felt_wait_ms: None,
+            client_wait_ms: None,
             left_ms: None,
-            oddities: Vec::new(),
+            anomalies: Vec::new(),
         }
     }
 
@@ -308,36 +309,36 @@ mod tests {
     }
 
     #[test]
-    fn a_lagging_replica_is_no_return_from_the_dead() {
-        let mut seen = visit(&chat(1, api::ChatPhase::Waiting));
-        seen.seen(&chat(9, api::ChatPhase::Closed));
-        seen.seen(&chat(7, api::ChatPhase::Active));
-        assert_eq!((seen.last.log_index, seen.oddities.len()), (9, 0));
-        seen.seen(&chat(11, api::ChatPhase::Waiting));
+    fn stale_replica_does_not_reopen_a_chat() {
+        let mut seen = new_visit(&chat(1, api::ChatPhase::Waiting));
+        seen.observe_chat(&chat(9, api::ChatPhase::Closed));
+        seen.observe_chat(&chat(7, api::ChatPhase::Active));
+        assert_eq!((seen.last.log_index, seen.anomalies.len()), (9, 0));
+        seen.observe_chat(&chat(11, api::ChatPhase::Waiting));
         assert_eq!(
-            seen.oddities,
-            ["was told closed at log index 9, and waiting at 11"]
+            seen.anomalies,
+            ["was reported closed at log index 9, and waiting at 11"]
         );
     }
 
     #[test]
-    fn another_arrival_is_told_once() {
-        let mut seen = visit(&chat(1, api::ChatPhase::Waiting));
+    fn reports_a_changed_arrival_once() {
+        let mut seen = new_visit(&chat(1, api::ChatPhase::Waiting));
         for index in [2, 3] {
             let mut moved = chat(index, api::ChatPhase::Waiting);
             moved.arrived_ms = 6;
-            seen.seen(&moved);
+            seen.observe_chat(&moved);
         }
         assert_eq!(
-            seen.oddities,
-            ["arrived at 5 when it was taken in, at 6 by log index 2"]
+            seen.anomalies,
+            ["arrived at 5 when it was accepted, at 6 by log index 2"]
         );
     }
 
     #[test]
-    fn standing_counts_by_region_and_language() {
-        let ledger = Ledger::default();
-        let mut entries = Entries {
+    fn counts_by_region_and_language() {
+        let ledger = DemoHistory::default();
+        let mut entries = DemoHistoryEntries {
             offered: 3,
             ..Default::default()
         };
@@ -348,23 +349,23 @@ mod tests {
             ("b", chat(3, api::ChatPhase::WrapUp)),
             ("c", ended),
         ] {
-            entries.visits.insert(id.into(), visit(&told));
+            entries.visits.insert(id.into(), new_visit(&told));
         }
         *ledger.entries.lock() = entries;
-        let standing = ledger.standing();
-        let counts = Counts {
+        let progress = ledger.progress();
+        let counts = DemoChatCounts {
             waiting: 1,
             talking: 1,
             answered: 1,
             ..Default::default()
         };
-        assert_eq!(standing.regions["eu"], counts);
-        assert_eq!(standing.languages, [("en".to_owned(), counts)]);
-        assert_eq!(ledger.put_off(), 0);
+        assert_eq!(progress.regions["eu"], counts);
+        assert_eq!(progress.languages, [("en".to_owned(), counts)]);
+        assert_eq!(ledger.deferred_count(), 0);
         let mut entries = ledger.entries();
-        let later = visit(&chat(5, api::ChatPhase::Deferred));
+        let later = new_visit(&chat(5, api::ChatPhase::Deferred));
         entries.visits.insert("d".into(), later);
         *ledger.entries.lock() = entries;
-        assert_eq!(ledger.put_off(), 1);
+        assert_eq!(ledger.deferred_count(), 1);
     }
 }

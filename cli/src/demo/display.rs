@@ -1,9 +1,9 @@
-//! The live table while the day goes, on stderr.
+//! Shows the demo's progress on stderr.
 
 use indicatif::ProgressBar;
 use meridian_load::time_scale::TimeScale;
 
-use super::ledger::{Counts, Ledger, Standing};
+use super::history::{DemoChatCounts, DemoHistory, DemoProgress};
 use crate::output::{TableCell, Output, Tone, render_table};
 use crate::time::now_ms;
 
@@ -11,14 +11,14 @@ use crate::time::now_ms;
 const LANGUAGES: usize = 10;
 const DAY_MINUTES: i64 = 1_440;
 
-/// On a terminal the table is redrawn in place; elsewhere only the notes are written.
-pub struct Live {
+/// A progress table that is redrawn in place. Without a terminal only the notes are written.
+pub struct DemoDisplay {
     bar: ProgressBar,
     output: Output,
 }
 
-impl Live {
-    /// Shows nothing when the output is to be quiet.
+impl DemoDisplay {
+    /// Creates the display. It is hidden in quiet mode.
     pub fn new(output: &Output) -> Self {
         let minutes = DAY_MINUTES.unsigned_abs();
         let bar = output.progress_bar(minutes, "{prefix} [{bar:40.yellow}] {msg}");
@@ -28,8 +28,8 @@ impl Live {
         }
     }
 
-    /// A line that stays.
-    pub fn note(&self, text: &str) {
+    /// Prints a permanent line above the table.
+    pub fn print_note(&self, text: &str) {
         if self.bar.is_hidden() {
             self.output.print_note(&format!("  {text}"));
         } else {
@@ -37,15 +37,15 @@ impl Live {
         }
     }
 
-    /// Draws where things stand.
-    pub fn show(&self, stage: &TimeScale, ledger: &Ledger, regions: &[String]) {
+    /// Redraws the table with the current counts.
+    pub fn redraw(&self, stage: &TimeScale, ledger: &DemoHistory, regions: &[String]) {
         if self.bar.is_hidden() {
             return;
         }
         let now = now_ms();
         let minute = (now - stage.began) * DAY_MINUTES / stage.length_ms;
         let minute = minute.clamp(0, DAY_MINUTES);
-        let standing = ledger.standing();
+        let progress = ledger.progress();
         let text = if now >= stage.end_ms() {
             "the day is over"
         } else {
@@ -55,21 +55,21 @@ impl Live {
             .set_prefix(format!("{:02}:{:02} UTC", minute / 60, minute % 60));
         self.bar.set_position(minute.unsigned_abs());
         self.bar.set_message(format!(
-            "{} asked, {} accepted {text}\n{}",
-            standing.offered,
-            standing.accepted,
-            table(&standing, regions, self.output.paint_err)
+            "{} requested, {} accepted {text}\n{}",
+            progress.offered,
+            progress.accepted,
+            render_progress(&progress, regions, self.output.paint_err)
         ));
     }
 
-    /// Takes the table away.
-    pub fn done(&self) {
+    /// Clears the table.
+    pub fn clear(&self) {
         self.bar.finish_and_clear();
     }
 }
 
-/// Regions first, then the busiest languages, in the same columns.
-fn table(standing: &Standing, regions: &[String], paint: crate::output::Painter) -> String {
+/// Renders one row per region, followed by the busiest languages.
+fn render_progress(progress: &DemoProgress, regions: &[String], paint: crate::output::Painter) -> String {
     const HEADER: [&str; 6] = [
         "",
         "waiting",
@@ -78,7 +78,7 @@ fn table(standing: &Standing, regions: &[String], paint: crate::output::Painter)
         "abandoned",
         "deferred",
     ];
-    let row = |name: &str, counts: Counts| {
+    let row = |name: &str, counts: DemoChatCounts| {
         let waiting = match counts.waiting {
             0 => Tone::Plain,
             _ => Tone::Warn,
@@ -92,11 +92,11 @@ fn table(standing: &Standing, regions: &[String], paint: crate::output::Painter)
             TableCell::from(counts.deferred),
         ]
     };
-    let of = |region: &String| standing.regions.get(region).copied().unwrap_or_default();
+    let of = |region: &String| progress.regions.get(region).copied().unwrap_or_default();
     let mut rows = vec![vec![TableCell::from("region")]];
     rows.extend(regions.iter().map(|r| row(&format!("  {r}"), of(r))));
     rows.push(vec![TableCell::from("language")]);
-    let busiest = standing.languages.iter().take(LANGUAGES);
+    let busiest = progress.languages.iter().take(LANGUAGES);
     rows.extend(busiest.map(|(language, counts)| row(&format!("  {language}"), *counts)));
     render_table(&HEADER, rows, paint)
 }
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn the_table_has_regions_and_languages_and_fits_80_columns() {
-        let counts = |waiting, answered| Counts {
+        let counts = |waiting, answered| DemoChatCounts {
             waiting,
             talking: 3,
             answered,
@@ -116,14 +116,14 @@ mod tests {
             deferred: 12_345,
         };
         let languages = (0..20).map(|i| (format!("zh-Hant-{i}"), counts(i, 100_000)));
-        let standing = Standing {
+        let progress = DemoProgress {
             offered: 9,
             accepted: 9,
             regions: [("eu".to_owned(), counts(7, 8))].into(),
             languages: languages.collect(),
         };
         let regions = ["eu".to_owned(), "us".to_owned()];
-        let text = table(&standing, &regions, Painter::new(ColorMode::Never, false));
+        let text = render_progress(&progress, &regions, Painter::new(ColorMode::Never, false));
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines.len(), 1 + 1 + 2 + 1 + LANGUAGES, "{text}");
         assert!(lines.iter().all(|l| l.chars().count() < 80), "{text}");
