@@ -34,7 +34,7 @@ pub fn resolve_tag(tag: &Language) -> Option<ResolvedLanguage> {
 }
 
 fn resolve_uncached(tag: &Language) -> Option<ResolvedLanguage> {
-    let wanted = meridian_language::wanted(tag.as_str()).ok()?;
+    let wanted = meridian_language::resolve_desired(tag.as_str()).ok()?;
     let near = wanted
         .near
         .into_iter()

@@ -1,4 +1,4 @@
-//! The table says what its source says: derived here anew, independently of data/build.py.
+//! Checks the generated table against its source, independently of data/build.py.
 
 use crate::rule::Rule;
 use crate::table::{CLDR_VERSION, LANGUAGES, PARADIGMS, REGIONS, SCRIPTS, VARIABLES};
@@ -27,7 +27,7 @@ fn version_and_paradigms() {
 }
 
 #[test]
-fn rules_in_their_order() {
+fn rules_match_the_source() {
     let source = source();
     let rules = source["languageMatch"].as_array().unwrap();
     for (subtags, table) in [(1, LANGUAGES), (2, SCRIPTS), (3, REGIONS)] {
@@ -53,7 +53,7 @@ fn rules_in_their_order() {
 }
 
 #[test]
-fn the_last_rule_of_each_part_holds_for_everything() {
+fn last_rule_is_a_wildcard() {
     for (table, all) in [(LANGUAGES, "*"), (SCRIPTS, "*-*"), (REGIONS, "*-*-*")] {
         let last = table.last().unwrap();
         assert_eq!((last.desired, last.supported), (all, all));
@@ -61,7 +61,7 @@ fn the_last_rule_of_each_part_holds_for_everything() {
 }
 
 #[test]
-fn variables_with_all_that_lies_in_them() {
+fn variables_include_nested_regions() {
     let source = source();
     let variables = source["matchVariables"].as_object().unwrap();
     assert_eq!(variables.len(), VARIABLES.len());

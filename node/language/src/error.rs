@@ -1,10 +1,10 @@
-/// Why a language was refused.
+/// An invalid language tag.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LanguageError {
     /// Not a BCP-47 tag.
     #[error("'{0}' is not a language tag; use BCP-47, such as pt-BR")]
     Malformed(String),
-    /// Well formed, but no language that CLDR knows.
+    /// Well formed, but unknown to CLDR.
     #[error("'{0}' is not a known language; use BCP-47, such as pt-BR")]
     Unknown(String),
 }

@@ -1,14 +1,14 @@
-//! Groups of regions. Where CLDR tells the regions of a language apart, all regions of a group are as far from
-//! anybody as each other, so a distance needs only the group.
+//! Region groups. All regions in a group have the same CLDR distance to any other region. Computing
+//! a distance therefore needs only the group.
 
-use crate::rule::{first, holds};
+use crate::rule::{rule_distance, pattern_matches};
 use crate::table::REGIONS;
 
-/// The group of all regions of languages whose regions CLDR does not tell apart.
-pub(crate) const ALIKE: u8 = 0;
+/// The group for languages whose regions CLDR does not distinguish.
+pub(crate) const DEFAULT_GROUP: u8 = 0;
 
-struct Group {
-    /// Kept in the log with whoever speaks the language: never changed, never used again for something else.
+struct RegionGroup {
+    /// Stored in the log with each spoken language. Must never be changed or reused.
     number: u8,
     /// language-Script-REGION.
     pattern: &'static str,
@@ -16,16 +16,16 @@ struct Group {
     sample: &'static str,
 }
 
-const fn group(number: u8, pattern: &'static str, sample: &'static str) -> Group {
-    Group {
+const fn group(number: u8, pattern: &'static str, sample: &'static str) -> RegionGroup {
+    RegionGroup {
         number,
         pattern,
         sample,
     }
 }
 
-/// A region belongs to the first group that holds, so GB comes before the rest of its kind.
-const GROUPS: &[Group] = &[
+/// A region belongs to the first matching group, so GB precedes the broader patterns.
+const GROUPS: &[RegionGroup] = &[
     group(1, "en-*-GB", "GB"),
     group(2, "en-*-$enUS", "US"),
     group(3, "en-*-$!enUS", "AU"),
@@ -39,20 +39,20 @@ const GROUPS: &[Group] = &[
     group(11, "zh-Hant-$!cnsar", "TW"),
 ];
 
-/// The group a variety is of.
-pub(crate) fn of(variety: [&str; 3]) -> u8 {
+/// Returns the region group of a variety.
+pub(crate) fn group_of(variety: [&str; 3]) -> u8 {
     GROUPS
         .iter()
-        .find(|group| holds(group.pattern, &variety))
-        .map_or(ALIKE, |group| group.number)
+        .find(|group| pattern_matches(group.pattern, &variety))
+        .map_or(DEFAULT_GROUP, |group| group.number)
 }
 
-/// How far another region of each group of its own language is from a variety, as CLDR writes it.
+/// Returns the unscaled CLDR distance from a variety to each region group of its language.
 pub(crate) fn distances(variety: [&str; 3]) -> impl Iterator<Item = (u8, u16)> {
     let [language, script, _] = variety;
     GROUPS.iter().filter_map(move |group| {
         let sample = [language, script, group.sample];
-        holds(group.pattern, &sample).then(|| (group.number, first(REGIONS, &variety, &sample)))
+        pattern_matches(group.pattern, &sample).then(|| (group.number, rule_distance(REGIONS, &variety, &sample)))
     })
 }
 
@@ -62,7 +62,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn numbers_in_the_log_keep_their_meaning() {
+    fn group_numbers_are_stable() {
         let numbers: Vec<(u8, &str)> = GROUPS.iter().map(|g| (g.number, g.pattern)).collect();
         assert_eq!(
             numbers,
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn every_pattern_of_a_region_in_the_table_is_a_group() {
+    fn every_region_pattern_has_a_group() {
         let patterns: BTreeSet<&str> = REGIONS
             .iter()
             .flat_map(|rule| [rule.desired, rule.supported])
@@ -94,21 +94,21 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_is_of_its_group() {
+    fn samples_belong_to_their_groups() {
         for group in GROUPS {
             let mut parts = group.pattern.split('-');
             let language = parts.next().unwrap();
             let script = parts.next().unwrap();
-            assert_eq!(of([language, script, group.sample]), group.number);
+            assert_eq!(group_of([language, script, group.sample]), group.number);
         }
     }
 
     #[test]
     fn latin_america_is_american_and_the_world_is_not() {
-        assert_eq!(of(["es", "Latn", "419"]), 4);
-        assert_eq!(of(["es", "Latn", "001"]), 5);
-        assert_eq!(of(["en", "Latn", "001"]), 3);
-        assert_eq!(of(["zh", "Hans", "HK"]), ALIKE);
-        assert_eq!(of(["de", "Latn", "AT"]), ALIKE);
+        assert_eq!(group_of(["es", "Latn", "419"]), 4);
+        assert_eq!(group_of(["es", "Latn", "001"]), 5);
+        assert_eq!(group_of(["en", "Latn", "001"]), 3);
+        assert_eq!(group_of(["zh", "Hans", "HK"]), DEFAULT_GROUP);
+        assert_eq!(group_of(["de", "Latn", "AT"]), DEFAULT_GROUP);
     }
 }

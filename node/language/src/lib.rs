@@ -1,24 +1,25 @@
-//! Language tags, resolved to small integers and short strings before anything is proposed.
+//! Resolves language tags to small integers and short strings before a command is proposed.
 //!
-//! The routing core decides the same on every replica and every time a log is replayed, so it must not read locale
-//! data, which changes with every release. Here what someone speaks becomes a [`Variety`] and what a visitor asks for
-//! becomes a [`Wanted`]; both are logged, and [`distance`] needs nothing else. There is no IO, clock or setting here.
+//! The routing core must be deterministic across replicas and replays. It cannot read locale data,
+//! which changes between releases. This crate resolves an agent's language to a [`Variety`] and a
+//! visitor's to a [`DesiredLanguage`]. Both are logged, and [`distance`] needs nothing else. The
+//! crate uses no I/O, clock or settings.
 //!
 //! ```
-//! use meridian_language::{FAR, NEAR, distance, spoken, wanted};
+//! use meridian_language::{FAR, NEAR, distance, resolve_desired, resolve_spoken};
 //!
-//! let visitor = wanted("pt-BR")?;
-//! assert_eq!(distance(&visitor, &spoken("pt")?), Some(0));
-//! assert!(distance(&visitor, &spoken("pt-PT")?).is_some_and(|apart| apart <= NEAR));
-//! assert_eq!(distance(&visitor, &spoken("es")?), None);
+//! let visitor = resolve_desired("pt-BR")?;
+//! assert_eq!(distance(&visitor, &resolve_spoken("pt")?), Some(0));
+//! assert!(distance(&visitor, &resolve_spoken("pt-PT")?).is_some_and(|apart| apart <= NEAR));
+//! assert_eq!(distance(&visitor, &resolve_spoken("es")?), None);
 //! # Ok::<(), meridian_language::LanguageError>(())
 //! ```
 //!
 //! # Distances
-//! They are those of Unicode's enhanced language matching (UTS #35) over CLDR's table of [`CLDR_VERSION`], times ten:
-//! language, script and region each add theirs where they differ. The tenth of a step is for ties: of varieties
-//! that are equally far, one that stands for its neighbours (a *paradigm*: en, en-GB, es, es-419, pt-BR, pt-PT) is
-//! nearer by one. 0 is the same language, script and region, however it was written.
+//! Distances follow Unicode's enhanced language matching (UTS #35) with the data of
+//! [`CLDR_VERSION`], multiplied by ten. Language, script and region each add a distance if they
+//! differ. To break ties, a *paradigm* locale (en, en-GB, es, es-419, pt-BR, pt-PT) is closer by
+//! one. 0 means the same language, script and region.
 //!
 //! | wanted  | spoken  | distance | |
 //! | ------- | ------- | -------: | - |
@@ -34,25 +35,25 @@
 //! | sr-Latn | sr-Cyrl |       50 | near |
 //! | zh-TW   | zh-HK   |       50 | near |
 //! | hr      | bs      |       80 | near: neighbours in language and region |
-//! | gsw     | de      |       80 | near, but not the other way: who writes gsw reads de |
+//! | gsw     | de      |       80 | near, but not the other way: gsw speakers read de |
 //! | sr-Latn | sr-Cyrl-ME |    90 | near: another script and region |
 //! | yue     | zh-HK   |      100 | far: another language of a family that shares its writing |
-//! | nb      | da      |      120 | far: 80 for the language, as far as a form may be, and 40 for the country |
+//! | nb      | da      |      120 | far: 80 for the language and 40 for the country |
 //! | id      | ms      |      140 | far |
 //! | nn      | nb      |      200 | far |
 //! | ca      | es      |      200 | far |
 //! | cs      | sk      |      240 | far |
 //! | ms      | id      |      340 | far |
 //! | am      | en      |      439 | far: a second language, in another script that is commonly read |
-//! | zh-TW   | zh-CN   |      540 | beyond: another script, of which CLDR says nothing |
+//! | zh-TW   | zh-CN   |      540 | beyond: a script that CLDR does not relate |
 //! | yue     | zh-CN   |      640 | beyond |
 //! | sv      | nb      |     none | |
 //! | es      | pt      |     none | |
-//! | sr-Latn | hr      |     none | CLDR relates either with bs or with sh, but sh is called sr-Latn today |
+//! | sr-Latn | hr      |     none | CLDR relates them only through sh, now an alias of sr-Latn |
 //! | en      | cy      |     none | the rule for cy and en is one way |
 //!
-//! Danish is near for nobody who asks for Norwegian as it is written in Norway, but would be if both were written in
-//! the same country (da-NO): the numbers of language and region are added, nothing more.
+//! Language and region distances are simply added. Danish is therefore far from Norwegian, but
+//! Danish in Norway (da-NO) is near.
 
 mod error;
 mod groups;
@@ -69,19 +70,21 @@ pub use error::LanguageError;
 pub use list::visitor_languages;
 pub use table::CLDR_VERSION;
 pub use tag::canonical;
-pub use variety::{Variety, Wanted, cldr_distance, distance, spoken, wanted};
+pub use variety::{Variety, DesiredLanguage, cldr_distance, distance, resolve_spoken, resolve_desired};
 
-/// Up to here a variety is the same language in another form: another region (at most 50), another script that its
-/// readers know as well (50), a standard so close that it counts like one (10 to 80), or two of these. At 100 CLDR
-/// begins with other languages that only share a family and its writing.
+/// Maximum distance for another form of the same language. It covers one or two of:
+/// - another region (at most 50)
+/// - another script that readers also know (50)
+/// - a closely related standard (10 to 80)
+///
+/// From 100, CLDR lists other languages that share only a family and a script.
 pub const NEAR: u16 = 90;
 
-/// Up to here a language is an acceptable fall-back: its speakers are taken to read it. At 500 stands what CLDR says of
-/// scripts it does not relate, whose readers cannot be expected to read the other, and Unicode's own matcher stops
-/// there too.
+/// Maximum distance for an acceptable fallback, which the visitor can presumably read. CLDR gives
+/// unrelated scripts 500, where Unicode's own matcher also stops.
 pub const FAR: u16 = 499;
 
-/// From here on two languages have nothing in common: what CLDR says of languages it does not relate. Between [`FAR`]
-/// and here lies the same language, or one related by a rule, in a script that CLDR does not relate: better than
-/// nothing for some (zh-Hant and zh-Hans), not for others.
+/// CLDR's distance for unrelated languages. Between [`FAR`] and this value lie the same or related
+/// languages in unrelated scripts. Only some of those pairs are usable, such as zh-Hant and
+/// zh-Hans.
 pub const REACH: u16 = 800;

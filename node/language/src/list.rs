@@ -1,23 +1,22 @@
-//! The languages a visitor's browser names.
+//! Parses a browser's `Accept-Language` list.
 
 use crate::canonical;
 use std::cmp::Reverse;
 
-/// The most languages kept of a list.
-const KEPT: usize = 8;
-/// Bytes that are read of a list, several times what browsers send.
-const LONGEST: usize = 1000;
+/// Maximum number of languages returned.
+const LANGUAGES_MAX: usize = 8;
+/// Maximum bytes parsed; several times what browsers send.
+const BYTES_MAX: usize = 1000;
 
-/// Reads a weighted list such as `pt-BR, es;q=0.8, *;q=0.1` into canonical tags with weights in thousandths, by weight
-/// and then by position.
+/// Parses a list such as `pt-BR, es;q=0.8, *;q=0.1` into canonical tags with weights in
+/// thousandths. Returns the first eight, ordered by weight and then by position.
 ///
-/// The list is a wish (RFC 9110, section 12.5.4), so entries that cannot be read are skipped. Weight 0 and `*` (any
-/// language) ask for nothing and are left off. A language named twice stands where it was first named, with its greater
-/// weight. The first eight are kept.
+/// The list is only a preference (RFC 9110, section 12.5.4), so invalid entries are skipped. So are
+/// `*` and entries with weight 0. A duplicate keeps its first position and its highest weight.
 pub fn visitor_languages(text: &str) -> Vec<(String, u16)> {
-    let text = &text[..text.floor_char_boundary(LONGEST)];
+    let text = &text[..text.floor_char_boundary(BYTES_MAX)];
     let mut found: Vec<(String, u16)> = Vec::new();
-    for (tag, weight) in text.split(',').filter_map(entry) {
+    for (tag, weight) in text.split(',').filter_map(parse_entry) {
         match found.iter_mut().find(|(known, _)| *known == tag) {
             Some((_, known)) => *known = weight.max(*known),
             None => found.push((tag, weight)),
@@ -25,23 +24,23 @@ pub fn visitor_languages(text: &str) -> Vec<(String, u16)> {
     }
     // A stable sort: position decides between equal weights.
     found.sort_by_key(|(_, weight)| Reverse(*weight));
-    found.truncate(KEPT);
+    found.truncate(LANGUAGES_MAX);
     found
 }
 
-/// Reads one entry; `None` if it asks for nothing or names no known language.
-fn entry(text: &str) -> Option<(String, u16)> {
+/// Parses one entry. Returns `None` for weight 0, a wildcard or an unknown language.
+fn parse_entry(text: &str) -> Option<(String, u16)> {
     let mut parts = text.split(';').map(str::trim);
     let tag = parts.next()?;
-    let weight = parts.find_map(weight).unwrap_or(1000);
+    let weight = parts.find_map(parse_weight).unwrap_or(1000);
     // Some clients send names of POSIX locales, such as en_US.UTF-8 or en-US@posix.
     let tag = tag.split(['.', '@']).next()?.replace('_', "-");
-    let tag = canonical(without_prefix(&tag)).ok()?;
+    let tag = canonical(strip_macrolanguage(&tag)).ok()?;
     (weight > 0).then_some((tag, weight))
 }
 
 /// Removes the macrolanguage before an extended language, as in `zh-yue-HK` (RFC 5646, section 4.5).
-fn without_prefix(tag: &str) -> &str {
+fn strip_macrolanguage(tag: &str) -> &str {
     match tag.split_once('-') {
         Some((_, rest)) => {
             let extended = rest.split('-').next().unwrap_or_default();
@@ -53,8 +52,8 @@ fn without_prefix(tag: &str) -> &str {
     }
 }
 
-/// Reads `q=0.8` as thousandths; more than the full weight is the full one.
-fn weight(text: &str) -> Option<u16> {
+/// Parses `q=0.8` into thousandths, capped at 1000.
+fn parse_weight(text: &str) -> Option<u16> {
     let value: f32 = text
         .strip_prefix(['q', 'Q'])?
         .trim()
@@ -89,14 +88,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_asked_for_is_nothing() {
+    fn skips_wildcards_and_zero_weights() {
         for text in ["", " ", ",,", "*", "*;q=0.5", "en;q=0", "en;q=0.000"] {
             expect(text, &[]);
         }
     }
 
     #[test]
-    fn a_language_named_twice_is_one() {
+    fn merges_duplicates() {
         expect("iw;q=0.3, en;q=0.3, he;q=0.7", &[("he", 700), ("en", 300)]);
         expect("iw;q=0.5, en;q=0.5, he;q=0.5", &[("he", 500), ("en", 500)]);
         expect("en, en;q=0", &[("en", 1000)]);
@@ -140,7 +139,7 @@ mod tests {
         expect("pt_BR.UTF-8", &[("pt-BR", 1000)]);
         expect("en;q=1.0000,fr;q=0.1234", &[("en", 1000), ("fr", 123)]);
         expect("en;q=2, fr; level=1; q = .5", &[("en", 1000), ("fr", 500)]);
-        // A weight that is no number counts as none.
+        // An invalid weight is ignored.
         expect(
             "en;q=high, fr;q=-1, de;q=NaN",
             &[("en", 1000), ("fr", 1000), ("de", 1000)],
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_an_endless_list_is_ignored() {
+    fn truncates_a_long_list() {
         let long = format!("de,{}fr", "en,".repeat(400));
         expect(&long, &[("de", 1000), ("en", 1000)]);
     }

@@ -1,18 +1,19 @@
-//! What a rule of the table says, and when it holds.
+//! Evaluates CLDR's language matching rules.
 
 use crate::table::VARIABLES;
 
-/// How far `supported` is from `desired`. Both are patterns of one to three subtags joined by hyphens.
+/// The distance from `desired` to `supported`. Both are patterns of one to three hyphenated
+/// subtags.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rule {
     pub(crate) desired: &'static str,
     pub(crate) supported: &'static str,
-    /// As CLDR writes it, not multiplied.
+    /// The unscaled CLDR distance.
     pub(crate) distance: u16,
     pub(crate) oneway: bool,
 }
 
-/// A rule for both directions.
+/// Creates a rule that applies in both directions.
 pub(crate) const fn mutual(desired: &'static str, supported: &'static str, distance: u16) -> Rule {
     Rule {
         desired,
@@ -22,7 +23,7 @@ pub(crate) const fn mutual(desired: &'static str, supported: &'static str, dista
     }
 }
 
-/// A rule for those who want the first and are given the second, not for the others.
+/// Creates a rule that applies only from `desired` to `supported`.
 pub(crate) const fn oneway(desired: &'static str, supported: &'static str, distance: u16) -> Rule {
     Rule {
         desired,
@@ -32,31 +33,31 @@ pub(crate) const fn oneway(desired: &'static str, supported: &'static str, dista
     }
 }
 
-/// The distance by the first rule that holds. The last rule of each part of the table holds for everything.
-pub(crate) fn first(rules: &[Rule], desired: &[&str], supported: &[&str]) -> u16 {
+/// Returns the distance of the first matching rule. The last rule of each table matches everything.
+pub(crate) fn rule_distance(rules: &[Rule], desired: &[&str], supported: &[&str]) -> u16 {
     rules
         .iter()
         .find(|rule| {
-            holds(rule.desired, desired) && holds(rule.supported, supported)
-                || !rule.oneway && holds(rule.desired, supported) && holds(rule.supported, desired)
+            pattern_matches(rule.desired, desired) && pattern_matches(rule.supported, supported)
+                || !rule.oneway && pattern_matches(rule.desired, supported) && pattern_matches(rule.supported, desired)
         })
         .map_or(u16::MAX, |rule| rule.distance)
 }
 
-/// Whether a pattern holds for as many subtags.
-pub(crate) fn holds(pattern: &str, subtags: &[&str]) -> bool {
+/// True if the pattern matches the subtags.
+pub(crate) fn pattern_matches(pattern: &str, subtags: &[&str]) -> bool {
     pattern.split('-').zip(subtags).all(|(pattern, subtag)| {
         if let Some(variable) = pattern.strip_prefix("$!") {
-            !contains(variable, subtag)
+            !variable_contains(variable, subtag)
         } else if let Some(variable) = pattern.strip_prefix('$') {
-            contains(variable, subtag)
+            variable_contains(variable, subtag)
         } else {
             pattern == "*" || pattern == *subtag
         }
     })
 }
 
-fn contains(variable: &str, region: &str) -> bool {
+fn variable_contains(variable: &str, region: &str) -> bool {
     VARIABLES
         .iter()
         .any(|(name, regions)| &name[1..] == variable && regions.contains(&region))

@@ -1,41 +1,42 @@
-//! Tags: checked, canonical, and filled in.
+//! Validates, canonicalises and expands language tags.
 
 use crate::LanguageError;
 use icu_locale::{
     LanguageIdentifier, Locale, LocaleCanonicalizer, LocaleExpander, TransformResult,
 };
 
-/// The canonical form of a BCP-47 tag by CLDR's aliases, such as `he` for `iw`; extensions are left off.
+/// Returns the canonical form of a BCP-47 tag by CLDR's aliases, such as `he` for `iw`. Drops
+/// extensions.
 ///
 /// # Errors
-/// [`LanguageError::Malformed`] and [`LanguageError::Unknown`]. The undetermined language `und`, tags for private use
-/// and most grandfathered ones are refused: nobody can be matched by them.
+/// [`LanguageError::Malformed`] and [`LanguageError::Unknown`]. Rejects `und`, private-use tags and
+/// most grandfathered tags, because they cannot be matched.
 pub fn canonical(tag: &str) -> Result<String, LanguageError> {
-    identified(tag).map(|id| id.to_string())
+    parse_tag(tag).map(|id| id.to_string())
 }
 
 /// A canonical tag with its likely script and region filled in.
-pub(crate) struct Resolved {
+pub(crate) struct ExpandedTag {
     pub(crate) tag: String,
     pub(crate) language: String,
     pub(crate) script: String,
     pub(crate) region: String,
 }
 
-impl Resolved {
-    /// language-Script.
+impl ExpandedTag {
+    /// Returns `language-Script`.
     pub(crate) fn key(&self) -> String {
         format!("{}-{}", self.language, self.script)
     }
 }
 
 /// Resolves a tag.
-pub(crate) fn resolved(tag: &str) -> Result<Resolved, LanguageError> {
-    let id = identified(tag)?;
+pub(crate) fn expand_tag(tag: &str) -> Result<ExpandedTag, LanguageError> {
+    let id = parse_tag(tag)?;
     let mut full = id.clone();
     LocaleExpander::new_extended().maximize(&mut full);
     match (full.script, full.region) {
-        (Some(script), Some(region)) => Ok(Resolved {
+        (Some(script), Some(region)) => Ok(ExpandedTag {
             tag: id.to_string(),
             language: full.language.to_string(),
             script: script.to_string(),
@@ -45,7 +46,7 @@ pub(crate) fn resolved(tag: &str) -> Result<Resolved, LanguageError> {
     }
 }
 
-fn identified(tag: &str) -> Result<LanguageIdentifier, LanguageError> {
+fn parse_tag(tag: &str) -> Result<LanguageIdentifier, LanguageError> {
     let mut locale =
         Locale::try_from_str(tag).map_err(|_| LanguageError::Malformed(tag.to_owned()))?;
     // Both borrow data compiled into the program; making one costs nothing.
@@ -86,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_tag_is_refused_as_malformed() {
+    fn rejects_malformed_tags() {
         for tag in [
             "",
             " ",
@@ -108,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_speaks_is_refused_as_unknown() {
+    fn rejects_unknown_languages() {
         for tag in [
             "xx",
             "und",

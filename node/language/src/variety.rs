@@ -1,20 +1,20 @@
-//! Varieties, what is wanted, and how far the one is from the other.
+//! Spoken and desired languages, and the distance between them.
 
 use crate::groups;
-use crate::rule::first;
+use crate::rule::rule_distance;
 use crate::table::{LANGUAGES, PARADIGMS, REGIONS, SCRIPTS};
-use crate::tag::{Resolved, canonical, resolved};
+use crate::tag::{ExpandedTag, canonical, expand_tag};
 use crate::{LanguageError, REACH};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-/// Distances are CLDR's times this, which leaves room below one of its steps to prefer a paradigm.
+/// Scale factor for CLDR distances. It leaves room to prefer a paradigm locale in ties.
 const STEP: u16 = 10;
 
-/// Nothing in CLDR's sense: no language, script or region of this name, so only the rule for the rest holds.
+/// A subtag that matches only wildcard rules.
 const NONE: &str = "";
 
-/// What someone speaks, resolved.
+/// A resolved spoken language.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Variety {
     /// The canonical tag, as short as it was given: `zh-TW`.
@@ -23,47 +23,47 @@ pub struct Variety {
     pub key: String,
     /// Region, the likely one when none was given: `TW`.
     pub region: String,
-    /// Which group of regions it is of; regions of a group are alike to everybody who is not of the same region. 0
-    /// where CLDR does not tell the regions of a language apart. No two languages share another number.
+    /// The region group, whose regions are equally far from any other region. 0 if CLDR does not
+    /// distinguish the language's regions. All other numbers belong to one language.
     pub group: u8,
-    /// Whether this is a variety that stands for its neighbours, such as `es-419`, and so wins ties.
+    /// True for a paradigm locale, such as `es-419`, which wins ties.
     pub paradigm: bool,
 }
 
-/// What a visitor asks for, resolved: everything that decides how far a [`Variety`] is from it.
+/// A visitor's resolved language, with all data needed to compute its distance to a [`Variety`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Wanted {
-    /// What was asked for.
+pub struct DesiredLanguage {
+    /// The requested variety.
     pub variety: Variety,
-    /// Which keys come near and how far each is, by distance; the own key first, with 0. An entry that ends in a
-    /// hyphen, such as `zh-`, is about every key that begins so: the language in any other script. The first entry
-    /// that a key begins with decides.
+    /// Key prefixes with their distances, closest first, starting with the variety's own key at 0.
+    /// An entry such as `zh-` covers the language in any other script. The first matching prefix
+    /// applies.
     pub near: Vec<(String, u16)>,
-    /// How far another region is, by its group.
+    /// Distance to another region, by its group.
     pub regions: Vec<(u8, u16)>,
-    /// How far another region is whose group is not among [`Self::regions`].
+    /// Distance to another region whose group is not in [`Self::regions`].
     pub elsewhere: u16,
 }
 
-/// What someone speaks who speaks `tag`.
+/// Resolves a language that an agent speaks.
 ///
 /// # Errors
-/// As [`crate::canonical`].
-pub fn spoken(tag: &str) -> Result<Variety, LanguageError> {
-    resolved(tag).map(variety)
+/// See [`crate::canonical`].
+pub fn resolve_spoken(tag: &str) -> Result<Variety, LanguageError> {
+    expand_tag(tag).map(to_variety)
 }
 
-/// What is asked for by asking for `tag`.
+/// Resolves a language that a visitor requests.
 ///
 /// # Errors
-/// As [`crate::canonical`].
-pub fn wanted(tag: &str) -> Result<Wanted, LanguageError> {
-    let own = spoken(tag)?;
+/// See [`crate::canonical`].
+pub fn resolve_desired(tag: &str) -> Result<DesiredLanguage, LanguageError> {
+    let own = resolve_spoken(tag)?;
     let [language, script, region] = subtags(&own);
     let mut near = Vec::new();
     for other in languages_near(language) {
         let apart = |there| key_distance([language, script], [other, there]);
-        // The script of no name is as far as every script without a rule of its own.
+        // The empty script gives the distance for all scripts without a specific rule.
         let rest = apart(NONE);
         let named = scripts_near(script, other)
             .into_iter()
@@ -76,9 +76,9 @@ pub fn wanted(tag: &str) -> Result<Wanted, LanguageError> {
     let regions = groups::distances([language, script, region])
         .map(|(group, distance)| (group, distance * STEP))
         .collect();
-    let elsewhere = first(REGIONS, &[NONE; 3], &[NONE; 3]) * STEP;
+    let elsewhere = rule_distance(REGIONS, &[NONE; 3], &[NONE; 3]) * STEP;
     let near = near.into_iter().map(|(apart, key)| (key, apart)).collect();
-    Ok(Wanted {
+    Ok(DesiredLanguage {
         near,
         regions,
         elsewhere,
@@ -86,9 +86,9 @@ pub fn wanted(tag: &str) -> Result<Wanted, LanguageError> {
     })
 }
 
-/// How far what is spoken is from what is wanted, `None` when it is out of [`REACH`]. It needs nothing but the two, so
-/// that a decision made of logged values comes out the same wherever and whenever it is made again.
-pub fn distance(wanted: &Wanted, spoken: &Variety) -> Option<u16> {
+/// Returns the distance from `wanted` to `spoken`, or `None` if it is out of [`REACH`]. It depends
+/// only on its arguments, so replaying logged values gives the same result.
+pub fn distance(wanted: &DesiredLanguage, spoken: &Variety) -> Option<u16> {
     let (_, apart) = wanted
         .near
         .iter()
@@ -108,12 +108,13 @@ pub fn distance(wanted: &Wanted, spoken: &Variety) -> Option<u16> {
     )
 }
 
-/// The same distance by CLDR's own procedure over its table, however large; it is what [`distance`] is proved by.
+/// Computes the unbounded distance directly from CLDR's table. Tests use it as the reference for
+/// [`distance`].
 pub fn cldr_distance(desired: &Variety, supported: &Variety) -> u16 {
     let (want, have) = (subtags(desired), subtags(supported));
     let mut apart = key_distance([want[0], want[1]], [have[0], have[1]]);
     if want[2] != have[2] {
-        apart += first(REGIONS, &want, &have) * STEP - u16::from(supported.paradigm);
+        apart += rule_distance(REGIONS, &want, &have) * STEP - u16::from(supported.paradigm);
     }
     apart
 }
@@ -121,15 +122,15 @@ pub fn cldr_distance(desired: &Variety, supported: &Variety) -> u16 {
 fn key_distance(desired: [&str; 2], supported: [&str; 2]) -> u16 {
     let mut apart = 0;
     if desired[0] != supported[0] {
-        apart += first(LANGUAGES, &desired[..1], &supported[..1]) * STEP;
+        apart += rule_distance(LANGUAGES, &desired[..1], &supported[..1]) * STEP;
     }
     if desired[1] != supported[1] {
-        apart += first(SCRIPTS, &desired, &supported) * STEP;
+        apart += rule_distance(SCRIPTS, &desired, &supported) * STEP;
     }
     apart
 }
 
-/// The language and those that a rule names together with it.
+/// Returns the language and all languages that a rule pairs with it.
 fn languages_near(language: &str) -> BTreeSet<&str> {
     let mut found = BTreeSet::from([language]);
     for rule in LANGUAGES {
@@ -139,12 +140,13 @@ fn languages_near(language: &str) -> BTreeSet<&str> {
             found.insert(rule.desired);
         }
     }
-    // Nobody is said to speak what has another name today, as sh has in sr-Latn, or what CLDR knows too little of.
+    // Drop aliases, such as sh for sr-Latn, and languages without CLDR data. No tag resolves to
+    // them.
     found.retain(|tag| canonical(tag).as_deref() == Ok(*tag));
     found
 }
 
-/// The script and those that a rule names together with the other language.
+/// Returns `script` and all scripts that a rule names for the language `other`.
 fn scripts_near<'a>(script: &'a str, other: &str) -> BTreeSet<&'a str> {
     let named = SCRIPTS
         .iter()
@@ -153,14 +155,14 @@ fn scripts_near<'a>(script: &'a str, other: &str) -> BTreeSet<&'a str> {
     of_other.chain([script]).collect()
 }
 
-fn variety(full: Resolved) -> Variety {
-    /// Filled in, as language-Script and region.
+fn to_variety(full: ExpandedTag) -> Variety {
+    /// The paradigm locales, expanded to language-Script and region.
     static FULL: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
-        let full = PARADIGMS.iter().filter_map(|tag| resolved(tag).ok());
+        let full = PARADIGMS.iter().filter_map(|tag| expand_tag(tag).ok());
         full.map(|full| (full.key(), full.region)).collect()
     });
     let key = full.key();
-    let group = groups::of([&full.language, &full.script, &full.region]);
+    let group = groups::group_of([&full.language, &full.script, &full.region]);
     let paradigm = FULL
         .iter()
         .any(|(k, region)| *k == key && *region == full.region);

@@ -1,12 +1,12 @@
-//! What travels with each object says as much as the whole table.
+//! Checks that distances from resolved values equal those from the full CLDR table.
 
 use meridian_language::{
-    LanguageError, REACH, Variety, Wanted, cldr_distance, distance, spoken, wanted,
+    LanguageError, REACH, Variety, DesiredLanguage, cldr_distance, distance, resolve_spoken, resolve_desired,
 };
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// Regions of every kind that CLDR tells apart, with the groupings that people use in tags.
+/// Regions from every CLDR group, and the macroregions commonly used in tags.
 const REGIONS: [&str; 30] = [
     "US", "CA", "PH", "PR", "GB", "AU", "IN", "IE", "ZA", "001", "150", "ES", "MX", "AR", "419",
     "003", "BR", "PT", "AO", "MA", "DZ", "EH", "EG", "SA", "TW", "HK", "MO", "CN", "SG", "DE",
@@ -16,8 +16,8 @@ fn source() -> Value {
     serde_json::from_str(include_str!("../data/source.json")).unwrap()
 }
 
-/// Every pattern of so many subtags that a rule names, without wildcards.
-fn named(subtags: usize) -> BTreeSet<String> {
+/// Returns all rule patterns with this number of subtags and no wildcard.
+fn rule_patterns(subtags: usize) -> BTreeSet<String> {
     let source = source();
     let rules = source["languageMatch"].as_array().unwrap().iter();
     let sides = rules.flat_map(|rule| [&rule["_desired"], &rule["_supported"]]);
@@ -27,10 +27,10 @@ fn named(subtags: usize) -> BTreeSet<String> {
         .collect()
 }
 
-/// Compares for each visitor and each agent; says how many pairs that was.
-fn agree(visitors: &BTreeSet<String>, agents: &BTreeSet<String>) -> usize {
-    let agents: Vec<Variety> = agents.iter().filter_map(|tag| spoken(tag).ok()).collect();
-    let visitors: Vec<Wanted> = visitors.iter().filter_map(|tag| wanted(tag).ok()).collect();
+/// Compares both distances for every visitor and agent. Returns the number of pairs.
+fn assert_agreement(visitors: &BTreeSet<String>, agents: &BTreeSet<String>) -> usize {
+    let agents: Vec<Variety> = agents.iter().filter_map(|tag| resolve_spoken(tag).ok()).collect();
+    let visitors: Vec<DesiredLanguage> = visitors.iter().filter_map(|tag| resolve_desired(tag).ok()).collect();
     for visitor in &visitors {
         assert_eq!(visitor.near[0], (visitor.variety.key.clone(), 0));
         assert!(visitor.near.is_sorted_by_key(|(_, apart)| *apart));
@@ -49,22 +49,22 @@ fn agree(visitors: &BTreeSet<String>, agents: &BTreeSet<String>) -> usize {
 }
 
 fn all_agree(tags: &BTreeSet<String>) -> usize {
-    agree(tags, tags)
+    assert_agreement(tags, tags)
 }
 
 #[test]
 fn for_every_language_that_cldr_names() {
-    let languages = named(1);
+    let languages = rule_patterns(1);
     let abroad = languages.iter().map(|language| format!("{language}-GB"));
-    let agents: BTreeSet<String> = abroad.chain(languages.clone()).chain(named(2)).collect();
-    let visitors = languages.into_iter().chain(named(2)).collect();
-    let pairs = agree(&visitors, &agents);
+    let agents: BTreeSet<String> = abroad.chain(languages.clone()).chain(rule_patterns(2)).collect();
+    let visitors = languages.into_iter().chain(rule_patterns(2)).collect();
+    let pairs = assert_agreement(&visitors, &agents);
     assert!(pairs > 200_000, "{pairs}");
 }
 
 #[test]
 fn for_every_language_in_every_script() {
-    let keys = named(2);
+    let keys = rule_patterns(2);
     let scripts: BTreeSet<&str> = keys
         .iter()
         .filter_map(|key| Some(key.split_once('-')?.1))
@@ -77,7 +77,7 @@ fn for_every_language_in_every_script() {
     let all = languages
         .iter()
         .flat_map(|language| scripts.iter().map(move |script| tag(language, script)));
-    let pairs = agree(&keys, &all.collect());
+    let pairs = assert_agreement(&keys, &all.collect());
     assert!(pairs > 50_000, "{pairs}");
 }
 
@@ -95,7 +95,7 @@ fn for_every_region_and_script_that_matters() {
 }
 
 #[test]
-fn for_every_region_of_the_languages_that_tell_regions_apart() {
+fn for_every_region_of_grouped_languages() {
     let letters = || 'A'..='Z';
     for key in ["en", "es", "pt", "ar", "zh-Hant"] {
         // Among all pairs of letters is every country.
@@ -103,17 +103,17 @@ fn for_every_region_of_the_languages_that_tell_regions_apart() {
             .flat_map(|a| letters().map(move |b| format!("{key}-{a}{b}")))
             .collect();
         let some = REGIONS.map(|region| format!("{key}-{region}")).into();
-        let pairs = agree(&some, &all) + agree(&all, &some);
+        let pairs = assert_agreement(&some, &all) + assert_agreement(&all, &some);
         assert!(pairs > 35_000, "{pairs}");
     }
 }
 
-/// CLDR calls a few languages of its own table otherwise and knows no likely script of others: their rules never hold.
+/// Some languages in CLDR's table are aliases or have no likely script. Their rules never match.
 #[test]
-fn languages_of_the_table_that_nobody_is_said_to_speak() {
+fn lists_unreachable_languages() {
     let (mut renamed, mut unknown) = (Vec::new(), Vec::new());
-    for tag in named(1) {
-        match spoken(&tag) {
+    for tag in rule_patterns(1) {
+        match resolve_spoken(&tag) {
             Ok(variety) if variety.tag != tag => renamed.push(format!("{tag} {}", variety.tag)),
             Ok(_) => {}
             Err(error) => {

@@ -1,26 +1,26 @@
-//! The awkward languages, one by one, and the examples of the documentation.
+//! Tests difficult languages and the examples in the documentation.
 
 use meridian_language::{
-    FAR, LanguageError, NEAR, canonical, distance, spoken, visitor_languages, wanted,
+    FAR, LanguageError, NEAR, canonical, distance, resolve_spoken, visitor_languages, resolve_desired,
 };
 
-fn apart(visitor: &str, agent: &str) -> Option<u16> {
-    distance(&wanted(visitor).unwrap(), &spoken(agent).unwrap())
+fn tag_distance(visitor: &str, agent: &str) -> Option<u16> {
+    distance(&resolve_desired(visitor).unwrap(), &resolve_spoken(agent).unwrap())
 }
 
-/// What is spoken with its distance, as listed: nearest first.
+/// Asserts the distance to each spoken language. The list must be ordered closest first.
 fn expect(visitor: &str, agents: &[(&str, u16)]) {
     let found: Vec<(&str, u16)> = agents
         .iter()
-        .map(|(tag, _)| (*tag, apart(visitor, tag).unwrap_or(u16::MAX)))
+        .map(|(tag, _)| (*tag, tag_distance(visitor, tag).unwrap_or(u16::MAX)))
         .collect();
     assert_eq!(found, agents, "{visitor}");
     assert!(found.is_sorted_by_key(|(_, apart)| *apart), "{visitor}");
 }
 
-/// Neither is a way out for who wants the other.
-fn nothing_in_common(a: &str, b: &str) {
-    assert_eq!((apart(a, b), apart(b, a)), (None, None), "{a} and {b}");
+/// Asserts that neither language is a fallback for the other.
+fn assert_unrelated(a: &str, b: &str) {
+    assert_eq!((tag_distance(a, b), tag_distance(b, a)), (None, None), "{a} and {b}");
 }
 
 #[test]
@@ -29,8 +29,8 @@ fn portuguese() {
     expect("pt-PT", &[("pt-AO", 40), ("pt", 49)]);
     expect("pt", &[("pt-BR", 0), ("pt-PT", 49)]);
     // However close they are, CLDR does not relate them.
-    nothing_in_common("pt-BR", "es");
-    nothing_in_common("gl", "pt");
+    assert_unrelated("pt-BR", "es");
+    assert_unrelated("gl", "pt");
 }
 
 #[test]
@@ -60,19 +60,19 @@ fn spanish() {
     expect("es-419", &[("es-MX", 40), ("es-US", 40), ("es", 49)]);
     expect("es", &[("es-ES", 0), ("es-419", 49), ("es-MX", 50)]);
     expect("ca", &[("es", 200), ("es-419", 239), ("es-MX", 240)]);
-    assert_eq!(apart("es", "ca"), None);
+    assert_eq!(tag_distance("es", "ca"), None);
 }
 
 #[test]
-fn the_north() {
+fn scandinavian() {
     expect("no", &[("no", 0), ("nb", 10), ("da", 120), ("nn", 200)]);
     expect("nb", &[("nb", 0), ("no", 10), ("da", 120), ("nn", 200)]);
     expect("nn", &[("nn", 0), ("no", 200), ("nb", 200)]);
     expect("da", &[("da", 0), ("no", 120), ("nb", 120)]);
     expect("da-NO", &[("nb", 80)]);
-    nothing_in_common("nn", "da");
+    assert_unrelated("nn", "da");
     for other in ["no", "nb", "nn", "da"] {
-        nothing_in_common("sv", other);
+        assert_unrelated("sv", other);
     }
 }
 
@@ -98,11 +98,11 @@ fn chinese() {
         ],
     );
     expect("zh", &[("zh-CN", 0), ("zh-SG", 40), ("zh-TW", 540)]);
-    // The same region, so the script alone.
+    // Only the script differs.
     expect("zh-Hant-CN", &[("zh", 500)]);
     expect("yue", &[("zh-HK", 100), ("zh-TW", 140), ("zh", 640)]);
-    assert_eq!(apart("zh-HK", "yue"), None);
-    assert!(apart("zh-Hant", "zh-Hans") > Some(FAR));
+    assert_eq!(tag_distance("zh-HK", "yue"), None);
+    assert!(tag_distance("zh-Hant", "zh-Hans") > Some(FAR));
 }
 
 #[test]
@@ -121,8 +121,8 @@ fn serbian_and_its_neighbours() {
     expect("bs", &[("hr", 80)]);
     expect("sh", &[("sr-Latn", 0), ("sr", 50)]);
     for other in ["sr-Latn", "sr", "sh"] {
-        nothing_in_common("hr", other);
-        nothing_in_common("bs", other);
+        assert_unrelated("hr", other);
+        assert_unrelated("bs", other);
     }
 }
 
@@ -131,7 +131,7 @@ fn arabic() {
     expect("ar-MA", &[("ar-DZ", 40), ("ar-EG", 50), ("ar", 50)]);
     expect("ar", &[("ar-EG", 0), ("ar-SA", 40), ("ar-MA", 50)]);
     expect("ary", &[("ar-MA", 100), ("ar-EG", 140)]);
-    assert_eq!(apart("ar-MA", "ary"), None);
+    assert_eq!(tag_distance("ar-MA", "ary"), None);
 }
 
 #[test]
@@ -144,8 +144,8 @@ fn one_language_under_two_names() {
         ("in", "id"),
         ("sh", "sr-Latn"),
     ] {
-        assert_eq!(wanted(a), wanted(b));
-        assert_eq!(apart(a, b), Some(0));
+        assert_eq!(resolve_desired(a), resolve_desired(b));
+        assert_eq!(tag_distance(a, b), Some(0));
     }
 }
 
@@ -163,15 +163,15 @@ fn one_way_and_second_languages() {
         ("ru", "uz"),
         ("uk", "ru"),
     ] {
-        assert_eq!(apart(visitor, agent), None, "{visitor} {agent}");
+        assert_eq!(tag_distance(visitor, agent), None, "{visitor} {agent}");
     }
 }
 
 #[test]
-fn what_can_match_nobody_is_refused() {
+fn rejects_unmatchable_tags() {
     for tag in ["und", "und-DE", "mul", "zxx", "qaa"] {
-        assert_eq!(spoken(tag), Err(LanguageError::Unknown(tag.to_owned())));
-        assert_eq!(wanted(tag), Err(LanguageError::Unknown(tag.to_owned())));
+        assert_eq!(resolve_spoken(tag), Err(LanguageError::Unknown(tag.to_owned())));
+        assert_eq!(resolve_desired(tag), Err(LanguageError::Unknown(tag.to_owned())));
     }
     for tag in [
         "",
@@ -185,26 +185,26 @@ fn what_can_match_nobody_is_refused() {
         "en-",
         "français",
     ] {
-        assert_eq!(spoken(tag), Err(LanguageError::Malformed(tag.to_owned())));
-        assert_eq!(wanted(tag), Err(LanguageError::Malformed(tag.to_owned())));
+        assert_eq!(resolve_spoken(tag), Err(LanguageError::Malformed(tag.to_owned())));
+        assert_eq!(resolve_desired(tag), Err(LanguageError::Malformed(tag.to_owned())));
     }
     assert_eq!(
-        spoken("x-private").unwrap_err().to_string(),
+        resolve_spoken("x-private").unwrap_err().to_string(),
         "'x-private' is not a language tag; use BCP-47, such as pt-BR"
     );
 }
 
 #[test]
 fn variants_and_extensions_do_not_count() {
-    assert_eq!(apart("ca-valencia", "ca"), Some(0));
-    assert_eq!(apart("de-1901", "de-u-co-phonebk"), Some(0));
+    assert_eq!(tag_distance("ca-valencia", "ca"), Some(0));
+    assert_eq!(tag_distance("de-1901", "de-u-co-phonebk"), Some(0));
     assert_eq!(canonical("ca-valencia").as_deref(), Ok("ca-valencia"));
     assert_eq!(canonical("de-x-private").as_deref(), Ok("de"));
 }
 
 #[test]
-fn what_is_known_of_a_variety() {
-    let variety = spoken("zh-tw").unwrap();
+fn resolves_a_spoken_language() {
+    let variety = resolve_spoken("zh-tw").unwrap();
     assert_eq!(
         (variety.tag.as_str(), variety.key.as_str()),
         ("zh-TW", "zh-Hant")
@@ -213,14 +213,14 @@ fn what_is_known_of_a_variety() {
     let paradigms = [
         "en", "en-US", "en-GB", "es", "es-ES", "es-419", "pt", "pt-BR", "pt-PT",
     ];
-    assert!(paradigms.iter().all(|tag| spoken(tag).unwrap().paradigm));
+    assert!(paradigms.iter().all(|tag| resolve_spoken(tag).unwrap().paradigm));
     let others = ["en-AU", "en-Shaw", "es-MX", "pt-AO", "fr", "zh"];
-    assert!(!others.iter().any(|tag| spoken(tag).unwrap().paradigm));
+    assert!(!others.iter().any(|tag| resolve_spoken(tag).unwrap().paradigm));
 }
 
 #[test]
-fn what_travels_with_a_visitor() {
-    let near = |tag: &str| wanted(tag).unwrap().near;
+fn resolves_a_desired_language() {
+    let near = |tag: &str| resolve_desired(tag).unwrap().near;
     let listed = |keys: &[(&str, u16)]| -> Vec<(String, u16)> {
         keys.iter()
             .map(|(key, apart)| ((*key).to_owned(), *apart))
@@ -235,12 +235,12 @@ fn what_travels_with_a_visitor() {
         near("ca"),
         listed(&[("ca-Latn", 0), ("es-Latn", 200), ("ca-", 500), ("es-", 700)])
     );
-    let visitor = wanted("en-AU").unwrap();
+    let visitor = resolve_desired("en-AU").unwrap();
     assert_eq!(
         (visitor.regions, visitor.elsewhere),
         (vec![(1, 30), (2, 50), (3, 40)], 40)
     );
-    assert_eq!(wanted("fr-CA").unwrap().regions, []);
+    assert_eq!(resolve_desired("fr-CA").unwrap().regions, []);
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn a_browser_list_leads_to_varieties() {
     let list = visitor_languages("nn, nb;q=0.9, no;q=0.8, en-US;q=0.7, en;q=0.6");
     let keys: Vec<String> = list
         .iter()
-        .map(|(tag, _)| wanted(tag).unwrap().variety.key)
+        .map(|(tag, _)| resolve_desired(tag).unwrap().variety.key)
         .collect();
     assert_eq!(
         keys,
@@ -268,7 +268,7 @@ fn the_examples_of_the_documentation() {
         else {
             panic!("{row}");
         };
-        let apart = apart(visitor, agent);
+        let apart = tag_distance(visitor, agent);
         assert_eq!(
             apart.map_or("none".to_owned(), |apart| apart.to_string()),
             number,

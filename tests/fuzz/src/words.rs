@@ -1,7 +1,7 @@
 //! Fuzzes short text values: language tags, durations and time zones.
 
 use meridian_cli::time;
-use meridian_language::{canonical, cldr_distance, distance, spoken, visitor_languages, wanted};
+use meridian_language::{canonical, cldr_distance, distance, resolve_spoken, visitor_languages, resolve_desired};
 use meridian_node::convert::api;
 use meridian_routing::effect::Reject;
 use meridian_routing::limits;
@@ -34,17 +34,17 @@ fn check_zone(text: &str) {
 fn check_language_tag(text: &str) {
     let Ok(tag) = canonical(text) else {
         assert!(
-            spoken(text).is_err() && wanted(text).is_err(),
+            resolve_spoken(text).is_err() && resolve_desired(text).is_err(),
             "'{text}' is no tag"
         );
         return;
     };
     assert_eq!(canonical(&tag).as_ref(), Ok(&tag), "of '{text}'");
-    if let (Ok(variety), Ok(asked)) = (spoken(text), wanted(text)) {
+    if let (Ok(variety), Ok(asked)) = (resolve_spoken(text), resolve_desired(text)) {
         assert_eq!(distance(&asked, &variety), Some(0), "'{text}' is itself");
         assert_eq!(
             (Ok(&variety), Ok(&asked)),
-            (spoken(&tag).as_ref(), wanted(&tag).as_ref())
+            (resolve_spoken(&tag).as_ref(), resolve_desired(&tag).as_ref())
         );
     }
 }
@@ -52,7 +52,7 @@ fn check_language_tag(text: &str) {
 /// Checks that our tables and CLDR's algorithm give the same distance between two tags.
 fn check_language_distance(text: &str) {
     let pair = text.split_once(' ');
-    let pair = pair.and_then(|(a, b)| Some((wanted(a).ok()?, spoken(b).ok()?)));
+    let pair = pair.and_then(|(a, b)| Some((resolve_desired(a).ok()?, resolve_spoken(b).ok()?)));
     if let Some((asked, variety)) = pair
         && let Some(far) = distance(&asked, &variety)
     {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_calendar::{HORIZON_DAYS_MAX, Millis, Span, zone_data_version};
-use meridian_language::{LanguageError, NEAR, Variety, distance, spoken, wanted};
+use meridian_language::{LanguageError, NEAR, Variety, distance, resolve_spoken, resolve_desired};
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::command::{Command, ConfigChange, StampedCommand};
 use meridian_routing::ids::{RegionId, ScheduleId};
@@ -183,7 +183,7 @@ pub(super) fn queue_coverage<'a>(
     for tag in &queue.languages {
         let bad =
             |e: LanguageError| CliError::Failed(format!("queue '{}': languages: {e}", queue.id));
-        promised.insert(language_label(&spoken(tag).map_err(bad)?));
+        promised.insert(language_label(&resolve_spoken(tag).map_err(bad)?));
     }
     let mut labels = promised.clone();
     let all = configuration.agents.iter();
@@ -193,7 +193,7 @@ pub(super) fn queue_coverage<'a>(
         for language in &agent.languages {
             let bad =
                 |e: LanguageError| CliError::Failed(format!("agent '{}': languages: {e}", agent.id));
-            let variety = spoken(&language.language).map_err(bad)?;
+            let variety = resolve_spoken(&language.language).map_err(bad)?;
             labels.insert(language_label(&variety));
             if language.level >= level {
                 good.push(variety);
@@ -204,7 +204,7 @@ pub(super) fn queue_coverage<'a>(
         }
     }
     let language = |label: String| {
-        let wanted = wanted(&label).map_err(|e| CliError::Failed(format!("language: {e}")))?;
+        let wanted = resolve_desired(&label).map_err(|e| CliError::Failed(format!("language: {e}")))?;
         let near = |v: &Variety| distance(&wanted, v).is_some_and(|apart| apart <= NEAR);
         let (mut shifts, mut unscheduled) = (BTreeMap::new(), Vec::new());
         for (agent, _) in speakers.iter().filter(|(_, good)| good.iter().any(near)) {
@@ -240,7 +240,7 @@ pub(super) fn queue_coverage<'a>(
 /// Returns the shortest tag that identifies the language and script: `pt`, but `zh-Hant`.
 fn language_label(variety: &Variety) -> String {
     let language = variety.key.split('-').next().unwrap_or_default();
-    match spoken(language) {
+    match resolve_spoken(language) {
         Ok(likely) if likely.key == variety.key => language.to_owned(),
         _ => variety.key.clone(),
     }

@@ -59,7 +59,7 @@ fn parse_level(text: &str) -> Level {
 /// Resolves a tag's locale data, as a node does before proposing.
 fn resolve_language(text: &str) -> Option<ResolvedLanguage> {
     let tag = text.split_once(':').map_or(text, |(tag, _)| tag);
-    let wanted = meridian_language::wanted(tag).ok()?;
+    let wanted = meridian_language::resolve_desired(tag).ok()?;
     let near = wanted.near.into_iter().map(|(key, d)| (key, d.into()));
     let regions = wanted.regions.into_iter();
     Some(ResolvedLanguage {
