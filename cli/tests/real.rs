@@ -101,7 +101,7 @@ async fn applies_config_and_explains_a_chat() {
     let bruno = candidates.iter().find(|c| c["agent_id"] == "bruno");
     assert_eq!(bruno.unwrap()["rule"], "presence", "{timeline}");
     let page = cli(&["chats", "explain", &id, "--fresh"]).await;
-    assert!(out(&page).contains("What happened"), "{}", out(&page));
+    assert!(out(&page).contains("Timeline"), "{}", out(&page));
 
     // Each version is listed, can be shown and can be restored.
     let changed = dir.path().join("changed.yaml");

@@ -22,7 +22,7 @@ use crate::error::{CliError, ServerError};
 use crate::completers;
 use crate::output::{DisplayClock, pluralize};
 use crate::time::parse_duration;
-use crate::view::{Agent, Chat, OfferView};
+use crate::view::{AgentStateView, ChatView, OfferView};
 
 /// Timeout for the reply to a sign-off.
 const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(2);
@@ -64,15 +64,15 @@ pub struct AgentWorkArgs {
 enum SessionEventView {
     Welcome {
         session_epoch: u64,
-        chats: Vec<Chat>,
+        chats: Vec<ChatView>,
     },
     Offer(OfferView),
     OfferWithdrawn {
         chat_id: String,
         assignment: u64,
     },
-    Chat(Chat),
-    Agent(Agent),
+    Chat(ChatView),
+    Agent(AgentStateView),
     Refused {
         code: &'static str,
         message: String,
@@ -405,7 +405,7 @@ fn print_server_event(context: &Context, event: Event) -> Result<(), CliError> {
     let view = match event {
         Event::Welcome(w) => SessionEventView::Welcome {
             session_epoch: w.epoch,
-            chats: w.chats.into_iter().map(Chat::from).collect(),
+            chats: w.chats.into_iter().map(ChatView::from).collect(),
         },
         Event::Reply(reply) if reply.code == 0 => return Ok(()),
         Event::Reply(reply) => SessionEventView::Refused {
@@ -438,19 +438,19 @@ fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(),
                 let count = pluralize(chats.len(), "open chat");
                 let chats = chats
                     .iter()
-                    .map(|c| format!("; {}, {}", c.brief(), c.about()));
+                    .map(|c| format!("; {}, {}", c.summary(), c.describe_for_agent()));
                 let chats = chats.collect::<String>();
                 format!("signed on, session {session_epoch}, {count}{chats}")
             }
-            SessionEventView::Offer(offer) => offer.line(&clock),
+            SessionEventView::Offer(offer) => offer.event_line(&clock),
             SessionEventView::OfferWithdrawn { chat_id, .. } => format!("offer of {chat_id} withdrawn"),
             // An automatically accepted chat had no offer, so print its details here.
-            SessionEventView::Chat(chat) if chat.is_active() => format!("{}, {}", chat.brief(), chat.about()),
-            SessionEventView::Chat(chat) => chat.brief(),
+            SessionEventView::Chat(chat) if chat.is_active() => format!("{}, {}", chat.summary(), chat.describe_for_agent()),
+            SessionEventView::Chat(chat) => chat.summary(),
             SessionEventView::Agent(agent) if agent.is_not_responding() => {
-                format!("{}; type `available` to take chats again", agent.brief())
+                format!("{}; type `available` to take chats again", agent.summary())
             }
-            SessionEventView::Agent(agent) => agent.brief(),
+            SessionEventView::Agent(agent) => agent.summary(),
             SessionEventView::Refused { code, message, .. } => format!("rejected ({code}): {message}"),
             SessionEventView::Fenced { session_epoch } => format!("session {session_epoch} took over"),
             SessionEventView::SignedOff => "signed off".to_owned(),

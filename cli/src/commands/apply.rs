@@ -11,7 +11,7 @@ use super::{Context, config, confirm, new_request_id};
 use crate::args::ActorArgs;
 use crate::client::MESSAGE_BYTES_MAX;
 use crate::error::CliError;
-use crate::view::Changes;
+use crate::view::ChangesView;
 use crate::config_file::ConfigFile;
 
 /// Apply a configuration file
@@ -56,8 +56,8 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
         if !command.dry_run && !command.yes {
             let plan = send_apply(context, &command, &file, None, true).await?;
             if plan.removed > 0 {
-                output.print_note(plan.diff(output.paint_err).trim_end());
-                confirm::confirm(&format!("Remove {}?", plan.removed_words()), false)?;
+                output.print_note(plan.render_diff(output.paint_err).trim_end());
+                confirm::confirm(&format!("Remove {}?", plan.format_removed()), false)?;
             }
         }
         send_apply(context, &command, &file, None, command.dry_run).await?
@@ -67,7 +67,7 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
     if output.only_ids() {
         return Ok(());
     }
-    output.print_document(&changes, || changes.diff(output.paint))
+    output.print_document(&changes, || changes.render_diff(output.paint))
 }
 
 /// Merges the file into the current configuration and applies it. Retries after a concurrent
@@ -77,7 +77,7 @@ async fn merge_and_apply(
     command: &ApplyCommand,
     name: &str,
     text: &str,
-) -> Result<Changes, CliError> {
+) -> Result<ChangesView, CliError> {
     let (mut current, mut version) = config::fetch_latest_config(context).await?;
     loop {
         let file = ConfigFile::parse_partial(name, text, &current)?;
@@ -101,7 +101,7 @@ async fn send_apply(
     file: &ConfigFile,
     if_version: Option<u64>,
     dry_run: bool,
-) -> Result<Changes, CliError> {
+) -> Result<ChangesView, CliError> {
     let request = api::ApplyRequest {
         request_id: new_request_id(),
         actor: command.actor.name.clone(),
@@ -119,7 +119,7 @@ async fn send_apply(
             .await
     });
     let answer = call.await.map_err(|failure| file.locate_violations(failure))?;
-    Ok(Changes::new(dry_run, answer.value))
+    Ok(ChangesView::new(dry_run, answer.value))
 }
 
 fn read_input(path: &str) -> Result<(String, String), CliError> {

@@ -17,7 +17,7 @@ use super::{Context, stop_signal};
 use crate::error::{CliError, ServerError};
 use crate::output::{DisplayClock, TableCell, Tabular};
 use crate::time::rfc3339;
-use crate::view::millis_of;
+use crate::view::parse_timestamp_ms;
 
 const S3_HELP: &str = "\
 S3-compatible stores are configured by environment variables:
@@ -43,7 +43,7 @@ pub struct CreateBackupArgs {
     place: PathBuf,
     /// Back up the state at this time, such as 2026-11-25T14:30Z, within the node's replay
     /// retention
-    #[arg(long, value_name = "TIME", value_parser = millis_of, conflicts_with = "at_index")]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp_ms, conflicts_with = "at_index")]
     at: Option<i64>,
     /// Back up the state just after this log index
     #[arg(long, value_name = "INDEX")]

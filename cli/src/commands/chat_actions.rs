@@ -11,7 +11,7 @@ use crate::args::ActorArgs;
 use crate::error::CliError;
 use crate::completers;
 use crate::output::DisplayClock;
-use crate::view::{Outlook, millis_of};
+use crate::view::{AvailabilityView, parse_timestamp_ms};
 
 /// Arguments of `meridian chats message`.
 #[derive(Debug, Args)]
@@ -26,7 +26,7 @@ pub struct LeaveMessageArgs {
     #[arg(long)]
     contact: String,
     /// Callback time, such as 2026-12-01T09:00:00Z; defaults to as soon as possible
-    #[arg(long, value_name = "TIME", value_parser = millis_of)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp_ms)]
     call_back_at: Option<i64>,
 }
 
@@ -156,10 +156,10 @@ pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> 
             .output
             .print_note(&format!("ignored {field} '{value}': {reason}"));
     }
-    let outlook = Outlook::from(outlook);
+    let outlook = AvailabilityView::from(outlook);
     context
         .output
-        .print_document(&outlook, || outlook.sentence(&DisplayClock::system()))
+        .print_document(&outlook, || outlook.describe_availability(&DisplayClock::system()))
 }
 
 /// Leaves a message.

@@ -11,7 +11,7 @@ use crate::client::supervisor_client;
 use crate::error::CliError;
 use crate::completers;
 use crate::output::{DisplayClock, Tabular as _};
-use crate::view::{Chat, Explanation, millis_of};
+use crate::view::{ChatView, ExplanationView, parse_timestamp_ms};
 
 /// Subcommands of `meridian chats`.
 #[derive(Debug, Subcommand)]
@@ -103,7 +103,7 @@ pub struct ExplainChatArgs {
     #[command(flatten)]
     one: ReadChatArgs,
     /// Explain as of this time, with all candidate agents; for example 2026-11-25T14:30Z
-    #[arg(long, value_name = "TIME", value_parser = millis_of, conflicts_with = "at_index")]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp_ms, conflicts_with = "at_index")]
     at: Option<i64>,
     /// Explain as of just after this log index, as listed in the timeline
     #[arg(long, value_name = "INDEX")]
@@ -233,7 +233,7 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
     }
 }
 
-async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat>, CliError> {
+async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<ChatView>, CliError> {
     let rows = pagination::fetch_all_pages(async |page_token| {
         let request = api::ListChatsRequest {
             consistency: list.read.consistency(),
@@ -249,7 +249,7 @@ async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat
         let page = call.await?.value;
         Ok((page.chats, page.next_page_token))
     });
-    Ok(rows.await?.into_iter().map(Chat::from).collect())
+    Ok(rows.await?.into_iter().map(ChatView::from).collect())
 }
 
 pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(), CliError> {
@@ -257,10 +257,10 @@ pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(
     if context.output.only_ids() {
         return context.output.print_text(&chat.chat_id);
     }
-    let view = Chat::from(chat);
+    let view = ChatView::from(chat);
     context
         .output
-        .print_document(&view, || view.sheet(&DisplayClock::system(), context.output.paint))
+        .print_document(&view, || view.render_details(&DisplayClock::system(), context.output.paint))
 }
 
 /// Fetches and prints a chat after a visitor's request, whose own response has only visitor fields.
@@ -301,19 +301,19 @@ async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Cl
     let call = context.cluster.call(request, async |channel, request| {
         supervisor_client(channel).explain_chat(request).await
     });
-    let explanation = Explanation::new(call.await?.value, historical);
+    let explanation = ExplanationView::new(call.await?.value, historical);
     context.output.print_document(&explanation, || {
-        explanation.story(&DisplayClock::system(), context.output.paint)
+        explanation.render_timeline(&DisplayClock::system(), context.output.paint)
     })
 }
 
 async fn watch_chat(context: &Context, chat_id: String) -> Result<(), CliError> {
     let output = &context.output;
     let show = |chat: api::Chat| {
-        let view = Chat::from(chat);
+        let view = ChatView::from(chat);
         output.print_event(&view, || match output.quiet {
             true => view.id(),
-            false => view.line(&DisplayClock::system()),
+            false => view.event_line(&DisplayClock::system()),
         })?;
         Ok(view.is_closed())
     };

@@ -15,7 +15,7 @@ use crate::args::{ActorArgs, WatchArgs};
 use crate::error::CliError;
 use crate::completers;
 use crate::time::parse_millis;
-use crate::view::{Answered, Leadership, Logged, Member, Status};
+use crate::view::{EndpointStatusResult, LeadershipView, LogFilterView, ClusterMemberView, ClusterStatusView};
 
 /// Subcommands of `meridian cluster`.
 #[derive(Debug, Subcommand)]
@@ -217,10 +217,10 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
     match command {
         ClusterCommand::Status(WatchArgs { watch: true }) => {
             let output = &context.output;
-            let page = |status: &Status| {
+            let page = |status: &ClusterStatusView| {
                 let problems = status.problems().iter();
                 let problems = problems.map(|p| format!("{}\n", output.paint.error(p)));
-                status.page(output) + &problems.collect::<String>()
+                status.render_status(output) + &problems.collect::<String>()
             };
             watch::poll_document(context, async || collect_status(context).await, page).await
         }
@@ -284,25 +284,25 @@ pub(super) fn failure_reason(failure: &CliError) -> String {
 }
 
 /// Combines the responses of all endpoints into one status.
-pub(super) async fn collect_status(context: &Context) -> Result<Status, CliError> {
+pub(super) async fn collect_status(context: &Context) -> Result<ClusterStatusView, CliError> {
     let answers = fetch_all_statuses(&context.cluster).await.into_iter();
     let to_result = |(endpoint, answer): (_, Result<crate::client::NodeResponse<_>, _>)| {
         (endpoint, answer.map(|a| a.value).map_err(|f| failure_reason(&f)))
     };
-    let answers: Vec<Answered> = answers.map(to_result).collect();
-    let silent = |(endpoint, answer): &Answered| {
+    let answers: Vec<EndpointStatusResult> = answers.map(to_result).collect();
+    let silent = |(endpoint, answer): &EndpointStatusResult| {
         let why = answer.as_ref().err()?;
         Some((endpoint.clone(), why.clone()))
     };
     let tried = answers.iter().filter_map(silent).collect();
-    Status::new(answers).ok_or(CliError::Unreachable { tried })
+    ClusterStatusView::new(answers).ok_or(CliError::Unreachable { tried })
 }
 
 async fn show_status(context: &Context) -> Result<(), CliError> {
     let status = collect_status(context).await?;
     context
         .output
-        .print_document(&status, || status.page(&context.output))?;
+        .print_document(&status, || status.render_status(&context.output))?;
     match status.is_healthy() {
         true => Ok(()),
         false => Err(CliError::Failed(status.problems().join("; "))),
@@ -313,7 +313,7 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
     let cluster = &context.cluster;
     let list = async || {
         let members = fetch_status(cluster).await?.value.members.into_iter();
-        Ok::<Vec<_>, CliError>(members.map(Member::from).collect())
+        Ok::<Vec<_>, CliError>(members.map(ClusterMemberView::from).collect())
     };
     let changed = match verb {
         MembersSubcommand::List(WatchArgs { watch: true }) => return watch::poll_list(context, list).await,
@@ -343,7 +343,7 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
             call.await?.value.members
         }
     };
-    let members: Vec<_> = changed.into_iter().map(Member::from).collect();
+    let members: Vec<_> = changed.into_iter().map(ClusterMemberView::from).collect();
     context.output.print_list(&members)
 }
 
@@ -377,7 +377,7 @@ async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), 
         .print_note(&format!("{endpoint}: the cluster is formed; {led}"));
     let members = members.into_iter().map(|mut member| {
         member.leader = member.node_id == leader_id;
-        Member::from(member)
+        ClusterMemberView::from(member)
     });
     let members: Vec<_> = members.collect();
     context.output.print_list(&members)
@@ -402,9 +402,9 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
     if command.watch.watch {
         let fetch = async || {
             let now = fetch_leadership(&context.cluster).await?;
-            Ok::<_, CliError>(Leadership::from(now))
+            Ok::<_, CliError>(LeadershipView::from(now))
         };
-        return watch::poll_document(context, fetch, |now: &Leadership| now.page(output)).await;
+        return watch::poll_document(context, fetch, |now: &LeadershipView| now.render_leadership(output)).await;
     }
     let shown = if command.pin.is_some() || command.unpin {
         let request = api::PinLeaderRequest {
@@ -420,8 +420,8 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
     } else {
         Some(fetch_leadership(&context.cluster).await?)
     };
-    let shown = Leadership::from(shown.unwrap_or_default());
-    output.print_document(&shown, || shown.page(output))?;
+    let shown = LeadershipView::from(shown.unwrap_or_default());
+    output.print_document(&shown, || shown.render_leadership(output))?;
     match shown.leader_id() {
         Some(_) => Ok(()),
         None => Err(CliError::Failed(
@@ -493,7 +493,7 @@ async fn run_log_level(context: &Context, command: LogLevelCommand) -> Result<()
 pub(super) async fn get_or_set_log_filters(
     context: &Context,
     filter: Option<(String, u32)>,
-) -> Result<(Vec<Logged>, Vec<(String, String)>), CliError> {
+) -> Result<(Vec<LogFilterView>, Vec<(String, String)>), CliError> {
     let (mut logged, mut unreachable) = (Vec::new(), Vec::new());
     for (endpoint, node) in context.cluster.per_endpoint() {
         let answer = match filter.clone() {
@@ -512,7 +512,7 @@ pub(super) async fn get_or_set_log_filters(
             }
         };
         match answer {
-            Ok(now) => logged.push(Logged::new(endpoint, now.unwrap_or_default())),
+            Ok(now) => logged.push(LogFilterView::new(endpoint, now.unwrap_or_default())),
             // Continue with the other endpoints.
             Err(CliError::Unreachable { tried }) => unreachable.extend(tried),
             Err(error) => return Err(error),

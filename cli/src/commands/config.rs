@@ -12,7 +12,7 @@ use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::client::MESSAGE_BYTES_MAX;
 use crate::error::CliError;
 use crate::completers;
-use crate::view::{Changes, Version};
+use crate::view::{ChangesView, ConfigVersionView};
 use crate::config_file::{ConfigObjectKind, ConfigYaml};
 
 /// Subcommands of `meridian config`.
@@ -113,7 +113,7 @@ pub(super) async fn fetch_history(
     context: &Context,
     limit: u32,
     read: ConsistencyArgs,
-) -> Result<Vec<Version>, CliError> {
+) -> Result<Vec<ConfigVersionView>, CliError> {
     let request = api::ListConfigurationVersionsRequest {
         consistency: read.consistency(),
         page_size: limit,
@@ -127,7 +127,7 @@ pub(super) async fn fetch_history(
             .await
     });
     let versions = call.await?.value.versions;
-    Ok(versions.into_iter().map(Version::from).collect())
+    Ok(versions.into_iter().map(ConfigVersionView::from).collect())
 }
 
 /// Returns the objects of one kind, or only the one with `id`.
@@ -191,11 +191,11 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).apply(request).await
     });
-    let changes = Changes::new(args.dry_run, call.await?.value);
+    let changes = ChangesView::new(args.dry_run, call.await?.value);
     let output = &context.output;
     match output.only_ids() {
         true => Ok(()),
-        false => output.print_document(&changes, || changes.diff(output.paint)),
+        false => output.print_document(&changes, || changes.render_diff(output.paint)),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::args::ActorArgs;
 use crate::error::CliError;
 use crate::output::pluralize;
 use crate::time::{format_rough, now_ms, parse_millis};
-use crate::view::Member;
+use crate::view::ClusterMemberView;
 
 /// Interval between checks of a drain's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -196,6 +196,6 @@ pub(super) async fn send_drain_request(
 }
 
 fn print_members(context: &Context, members: Vec<api::Member>) -> Result<(), CliError> {
-    let members: Vec<_> = members.into_iter().map(Member::from).collect();
+    let members: Vec<_> = members.into_iter().map(ClusterMemberView::from).collect();
     context.output.print_list(&members)
 }

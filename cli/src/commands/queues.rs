@@ -10,7 +10,7 @@ use crate::client::{NodeResponse, supervisor_client};
 use crate::error::CliError;
 use crate::completers;
 use crate::output::Tabular as _;
-use crate::view::Queue;
+use crate::view::QueueStateView;
 
 const AFTER_HELP: &str = "\
 Queues are part of the configuration:
@@ -66,20 +66,20 @@ pub async fn run(context: &Context, command: QueuesCommand) -> Result<(), CliErr
     };
     if list.watch.watch {
         let open = async || watch_queues(context).await;
-        return watch::stream_table(context, open, |_: &Queue| true).await;
+        return watch::stream_table(context, open, |_: &QueueStateView| true).await;
     }
     let rows = fetch_queues(context, list.read).await?;
-    let rows: Vec<_> = rows.into_iter().map(Queue::from).collect();
+    let rows: Vec<_> = rows.into_iter().map(QueueStateView::from).collect();
     context.output.print_list(&rows)
 }
 
 async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), CliError> {
     let queue = fetch_queue(context, &show.queue_id, show.read).await?;
     if show.watch.watch {
-        let keep = |queue: &Queue| queue.id() == show.queue_id;
+        let keep = |queue: &QueueStateView| queue.id() == show.queue_id;
         return watch::stream_table(context, async || watch_queues(context).await, keep).await;
     }
-    context.output.print_object(&Queue::from(queue))
+    context.output.print_object(&QueueStateView::from(queue))
 }
 
 /// Fetches one queue.

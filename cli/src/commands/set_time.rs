@@ -9,13 +9,13 @@ use super::{Context, confirm, new_request_id};
 use crate::args::ActorArgs;
 use crate::error::CliError;
 use crate::time::{format_rough, rfc3339};
-use crate::view::millis_of;
+use crate::view::parse_timestamp_ms;
 
 /// Arguments of `meridian cluster set-time`.
 #[derive(Debug, Args)]
 pub struct SetTimeArgs {
     /// Correct time, such as 2026-12-01T09:00:00Z; defaults to the time of a majority of voters
-    #[arg(value_name = "TIME", value_parser = millis_of)]
+    #[arg(value_name = "TIME", value_parser = parse_timestamp_ms)]
     to: Option<i64>,
     /// Skip the confirmation prompt
     #[arg(long)]

@@ -21,7 +21,7 @@ use crate::args::{GlobalArgs, ConsistencyArgs};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::credentials::CredentialArgs;
-use crate::view::{Agent, Leadership, Queue};
+use crate::view::{AgentStateView, LeadershipView, QueueStateView};
 use crate::config_file::ConfigYaml;
 use scrub::Scrubber;
 
@@ -190,15 +190,15 @@ async fn collect_parts(context: &Context, global: &GlobalArgs, command: &Support
     parts.collect_part("configuration-history.json", history).await;
     let queues = async {
         let queues = queues::fetch_queues(context, read).await?.into_iter();
-        Ok(queues.map(Queue::from).collect::<Vec<_>>())
+        Ok(queues.map(QueueStateView::from).collect::<Vec<_>>())
     };
     parts.collect_part("queues.json", queues).await;
     let agents = async {
         let agents = agents::fetch_agents(context, Default::default()).await?.into_iter();
-        Ok(agents.map(Agent::from).collect::<Vec<_>>())
+        Ok(agents.map(AgentStateView::from).collect::<Vec<_>>())
     };
     parts.collect_part("agents.json", agents).await;
-    let leadership = async { Ok(Leadership::from(cluster::fetch_leadership(cluster).await?)) };
+    let leadership = async { Ok(LeadershipView::from(cluster::fetch_leadership(cluster).await?)) };
     parts.collect_part("leadership.json", leadership).await;
     let logged = async { Ok(cluster::get_or_set_log_filters(context, None).await?.0) };
     parts.collect_part("logs.json", logged).await;

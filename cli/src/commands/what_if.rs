@@ -10,7 +10,7 @@ use crate::client::supervisor_client;
 use crate::error::CliError;
 use crate::completers;
 use crate::time::format_millis;
-use crate::view::Chat;
+use crate::view::ChatView;
 
 /// Arguments of `meridian agents what-if`.
 #[derive(Debug, Args)]
@@ -35,7 +35,7 @@ pub struct FairnessArgs {
 
 #[derive(Serialize)]
 struct WhatIfReport {
-    offered: Vec<Chat>,
+    offered: Vec<ChatView>,
     load: u32,
     capacity: u32,
     refusals: Vec<IneligibleChatRow>,
@@ -69,7 +69,7 @@ pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<
         }
     };
     let report = WhatIfReport {
-        offered: response.offered.into_iter().map(Chat::from).collect(),
+        offered: response.offered.into_iter().map(ChatView::from).collect(),
         load: response.load,
         capacity: response.capacity,
         refusals: response.refusals.into_iter().map(refusal).collect(),
@@ -86,7 +86,7 @@ impl WhatIfReport {
             n => format!("agent {agent} would be offered {n} now, and carry {load}/{capacity}\n"),
         };
         for chat in &self.offered {
-            text += &format!("  {}\n", chat.brief());
+            text += &format!("  {}\n", chat.summary());
         }
         for ineligible in &self.refusals {
             text += &format!(

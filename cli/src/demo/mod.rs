@@ -27,7 +27,7 @@ use crate::commands::stop_signal;
 use crate::error::CliError;
 use crate::output::{DisplayClock, Format, Output, pluralize};
 use crate::time::now_ms;
-use crate::view::Explanation;
+use crate::view::ExplanationView;
 use day::DemoRun;
 use error::DemoError;
 use final_state::FinalState;
@@ -177,7 +177,7 @@ fn print_report(
     let Some(sample) = sample else {
         return Ok(());
     };
-    let timeline = Explanation::new(sample, false).story(&DisplayClock::system(), output.paint);
+    let timeline = ExplanationView::new(sample, false).render_timeline(&DisplayClock::system(), output.paint);
     output.print_text(&format!(
         "\nRouting of one chat, from `meridian chats explain`\n{timeline}"
     ))

@@ -1,4 +1,4 @@
-//! What applying a file changes.
+//! The diff that `meridian apply` prints.
 
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
@@ -8,31 +8,31 @@ use crate::output::{Painter, pluralize, printable};
 
 /// One object's change.
 #[derive(Clone, Debug, Serialize)]
-pub struct Change {
+pub struct ChangeView {
     kind: String,
     id: Option<String>,
     change: String,
     fields: Vec<String>,
 }
 
-/// What applying changes.
+/// The changes made by applying a file.
 #[derive(Clone, Debug, Serialize)]
-pub struct Changes {
+pub struct ChangesView {
     dry_run: bool,
     added: usize,
     changed: usize,
-    /// How many objects go.
+    /// Number of removed objects.
     pub removed: usize,
-    changes: Vec<Change>,
+    changes: Vec<ChangeView>,
     log_index: Option<u64>,
 }
 
-impl Changes {
-    /// From the answer.
+impl ChangesView {
+    /// Builds the view from the response.
     pub fn new(dry_run: bool, response: api::ApplyResponse) -> Self {
-        let change = |c: api::ObjectChange| Change {
+        let change = |c: api::ObjectChange| ChangeView {
             kind: c.kind,
-            id: super::given(c.id),
+            id: super::non_empty(c.id),
             change: change_word(c.change),
             fields: c.fields,
         };
@@ -48,7 +48,7 @@ impl Changes {
         }
     }
 
-    /// The last line: `3 added, 1 changed, 0 removed`.
+    /// Returns the summary line, such as `3 added, 1 changed, 0 removed`.
     pub fn summary(&self) -> String {
         let dry = if self.dry_run { " (dry run)" } else { "" };
         if self.changes.is_empty() {
@@ -60,13 +60,13 @@ impl Changes {
         )
     }
 
-    /// What goes, for a question: `1 object`, `2 objects`.
-    pub fn removed_words(&self) -> String {
+    /// Formats the number of removed objects for a prompt: `1 object`, `2 objects`.
+    pub fn format_removed(&self) -> String {
         pluralize(self.removed, "object")
     }
 
-    /// A diff for people.
-    pub fn diff(&self, paint: Painter) -> String {
+    /// Renders the changes as a diff.
+    pub fn render_diff(&self, paint: Painter) -> String {
         let mut text = String::new();
         for change in &self.changes {
             let id = change
@@ -110,13 +110,13 @@ mod tests {
             ],
             ..Default::default()
         };
-        let changes = Changes::new(true, response);
+        let changes = ChangesView::new(true, response);
         let paint = |when| Painter::new(when, false);
         assert_eq!(
-            changes.diff(paint(crate::output::ColorMode::Never)),
+            changes.render_diff(paint(crate::output::ColorMode::Never)),
             "~ workspace\n    name: A -> B\n+ agent ana\n- queue old\n1 added, 1 changed, 1 removed (dry run)\n"
         );
-        let coloured = changes.diff(paint(crate::output::ColorMode::Always));
+        let coloured = changes.render_diff(paint(crate::output::ColorMode::Always));
         assert!(
             coloured.contains("\u{1b}[32m+ agent ana\u{1b}[0m"),
             "{coloured}"
@@ -124,8 +124,8 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_changes_nothing_says_so() {
-        let summary = |dry_run| Changes::new(dry_run, api::ApplyResponse::default()).summary();
+    fn reports_an_empty_diff() {
+        let summary = |dry_run| ChangesView::new(dry_run, api::ApplyResponse::default()).summary();
         assert_eq!(summary(false), "nothing to change");
         assert_eq!(summary(true), "nothing to change (dry run)");
     }

@@ -1,15 +1,15 @@
-//! Chats, offers, and why a chat went where it went.
+//! Views of chats, offers and routing explanations.
 
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::{Wait, closed_word, given, phase_word, purpose_word, shown, watch_word};
+use super::{WaitView, closed_word, non_empty, phase_word, purpose_word, or_dash, watch_word};
 use crate::output::{DisplayClock, TableCell, Painter, Tabular, Tone, pluralize, printable, render_table};
 use crate::time::rfc3339;
 
 /// A chat.
 #[derive(Clone, Debug, Serialize)]
-pub struct Chat {
+pub struct ChatView {
     chat_id: String,
     queue_id: String,
     phase: String,
@@ -22,16 +22,16 @@ pub struct Chat {
     close_reason: Option<String>,
     log_index: u64,
     #[serde(flatten)]
-    more: More,
+    more: ChatExtras,
     #[serde(skip)]
     arrived_ms: i64,
     #[serde(skip)]
     due_ms: i64,
 }
 
-/// What few chats have; left out where they do not.
+/// Rarely used chat fields, omitted when unset.
 #[derive(Clone, Debug, Default, Serialize)]
-struct More {
+struct ChatExtras {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     vip: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,7 @@ struct More {
     #[serde(skip_serializing_if = "Option::is_none")]
     owner_agent_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    expected_wait: Option<Wait>,
+    expected_wait: Option<WaitView>,
     #[serde(skip_serializing_if = "Option::is_none")]
     assist_of: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -70,10 +70,10 @@ struct More {
     note: Option<String>,
 }
 
-impl More {
-    fn of(c: &mut api::Chat) -> Self {
-        let take = |text: &mut String| given(std::mem::take(text));
-        // One offered to is told as the agent.
+impl ChatExtras {
+    fn take_from(c: &mut api::Chat) -> Self {
+        let take = |text: &mut String| non_empty(std::mem::take(text));
+        // A single offer is already shown in the agent field.
         let offered_to = std::mem::take(&mut c.offered_to);
         let companion = |p: &api::Companion| {
             let who = if p.agent_id.is_empty() {
@@ -95,7 +95,7 @@ impl More {
             },
             via_queue_id: take(&mut c.via_queue_id).filter(|via| *via != c.queue_id),
             owner_agent_id: take(&mut c.owner_agent_id),
-            expected_wait: c.expected_wait.map(Wait::from),
+            expected_wait: c.expected_wait.map(WaitView::from),
             purpose: (c.purpose != 0).then(|| purpose_word(c.purpose)),
             assist_of: take(&mut c.assist_of),
             companions: c.companions.iter().map(companion).collect(),
@@ -111,20 +111,20 @@ impl More {
         }
     }
 
-    fn lines(&self) -> Vec<(&'static str, String)> {
+    fn labelled_fields(&self) -> Vec<(&'static str, String)> {
         let one = [
             ("vip", self.vip.then(|| "yes".to_owned())),
             ("channel", self.channel.clone()),
             ("kind", self.kind.clone()),
-            ("offered to", joined(&self.offered_to)),
+            ("offered to", join_non_empty(&self.offered_to)),
             ("via", self.via_queue_id.clone()),
             ("owner", self.owner_agent_id.clone()),
-            ("wait", self.expected_wait.map(|w| w.words())),
+            ("wait", self.expected_wait.map(|w| w.format_range())),
             ("assists", self.assist_of.clone()),
             ("purpose", self.purpose.clone()),
-            ("with", joined(&self.companions)),
-            ("watched by", joined(&self.watchers)),
-            ("given up", self.lease_ends_at.clone()),
+            ("with", join_non_empty(&self.companions)),
+            ("watched by", join_non_empty(&self.watchers)),
+            ("lease ends", self.lease_ends_at.clone()),
             ("message", self.message.clone()),
             ("contact", self.contact.clone()),
             ("call back", self.call_back_at.clone()),
@@ -139,13 +139,13 @@ impl More {
     }
 }
 
-fn joined(words: &[String]) -> Option<String> {
+fn join_non_empty(words: &[String]) -> Option<String> {
     (!words.is_empty()).then(|| words.join(", "))
 }
 
-impl From<api::Chat> for Chat {
+impl From<api::Chat> for ChatView {
     fn from(mut c: api::Chat) -> Self {
-        let more = More::of(&mut c);
+        let more = ChatExtras::take_from(&mut c);
         Self {
             more,
             chat_id: c.chat_id,
@@ -154,7 +154,7 @@ impl From<api::Chat> for Chat {
             languages: c.languages,
             priority: c.priority,
             arrived_at: rfc3339(c.arrived_ms),
-            agent_id: given(c.agent_id),
+            agent_id: non_empty(c.agent_id),
             position: (c.position != 0).then_some(c.position),
             due_at: rfc3339(c.due_ms),
             close_reason: (c.closed != 0).then(|| closed_word(c.closed)),
@@ -165,7 +165,7 @@ impl From<api::Chat> for Chat {
     }
 }
 
-impl Tabular for Chat {
+impl Tabular for ChatView {
     const HEADER: &'static [&'static str] = &[
         "chat",
         "queue",
@@ -188,12 +188,12 @@ impl Tabular for Chat {
         vec![
             TableCell::from(&self.chat_id),
             TableCell::from(&self.queue_id),
-            TableCell(self.phase_shown(), self.tone()),
+            TableCell(self.phase_label(), self.tone()),
             TableCell::from(self.languages.join(",")),
             TableCell::from(self.priority),
             TableCell::from(clock.format_relative(self.arrived_ms)),
-            TableCell::from(shown(self.agent_id.as_deref())),
-            TableCell::from(shown(position.as_deref())),
+            TableCell::from(or_dash(self.agent_id.as_deref())),
+            TableCell::from(or_dash(position.as_deref())),
             TableCell::from(clock.format_relative(self.due_ms)),
         ]
     }
@@ -202,26 +202,26 @@ impl Tabular for Chat {
         let more = &self.more;
         vec![
             TableCell::from(more.channel.as_deref().unwrap_or("chat")),
-            TableCell::from(shown(more.kind.as_deref())),
-            TableCell::from(shown(more.owner_agent_id.as_deref())),
-            TableCell::from(shown(more.via_queue_id.as_deref())),
+            TableCell::from(or_dash(more.kind.as_deref())),
+            TableCell::from(or_dash(more.owner_agent_id.as_deref())),
+            TableCell::from(or_dash(more.via_queue_id.as_deref())),
             TableCell::from(self.log_index),
         ]
     }
 }
 
-impl Chat {
-    /// Whether nothing more will happen to it.
+impl ChatView {
+    /// True if the chat is closed.
     pub fn is_closed(&self) -> bool {
         self.phase == "closed"
     }
 
-    /// Whether an agent talks in it.
+    /// True if an agent is talking in the chat.
     pub fn is_active(&self) -> bool {
         self.phase == "active"
     }
 
-    fn phase_shown(&self) -> String {
+    fn phase_label(&self) -> String {
         match &self.close_reason {
             Some(reason) => format!("{} ({reason})", self.phase),
             None => self.phase.clone(),
@@ -236,13 +236,13 @@ impl Chat {
         }
     }
 
-    /// Field by field, for one chat alone.
-    pub fn sheet(&self, clock: &DisplayClock, paint: Painter) -> String {
+    /// Renders the chat with one field per line.
+    pub fn render_details(&self, clock: &DisplayClock, paint: Painter) -> String {
         let at = |ms: i64| format!("{}  ({})", clock.format_local(ms), clock.format_relative(ms));
         let mut lines = vec![
             ("chat", self.chat_id.clone()),
             ("queue", self.queue_id.clone()),
-            ("phase", self.phase_shown()),
+            ("phase", self.phase_label()),
             ("languages", self.languages.join(", ")),
             ("priority", self.priority.to_string()),
             ("arrived", at(self.arrived_ms)),
@@ -252,7 +252,7 @@ impl Chat {
         if self.due_ms != 0 {
             lines.push(("due", at(self.due_ms)));
         }
-        lines.extend(self.more.lines());
+        lines.extend(self.more.labelled_fields());
         lines.push(("log index", self.log_index.to_string()));
         let line = |(name, value): (&str, String)| {
             format!(
@@ -264,13 +264,14 @@ impl Chat {
         lines.into_iter().map(line).collect()
     }
 
-    /// Id and phase in one line.
-    pub fn brief(&self) -> String {
-        format!("chat {} is {}", self.chat_id, self.phase_shown())
+    /// Returns the id and phase in one line.
+    pub fn summary(&self) -> String {
+        format!("chat {} is {}", self.chat_id, self.phase_label())
     }
 
-    /// Queue, language and everything that the visitor or a colleague wrote, for the agent who gets the chat.
-    pub fn about(&self) -> String {
+    /// Describes the chat for its agent: queue, languages and any text from the visitor or a
+    /// colleague.
+    pub fn describe_for_agent(&self) -> String {
         let languages = match &self.languages[..] {
             [] => String::new(),
             some => format!(" in {}", some.join(", ")),
@@ -294,9 +295,9 @@ impl Chat {
         )
     }
 
-    /// One line for a stream of changes.
-    pub fn line(&self, clock: &DisplayClock) -> String {
-        let mut text = format!("{}  {}", clock.format_local(clock.now_ms), self.phase_shown());
+    /// Formats one line for a stream of changes.
+    pub fn event_line(&self, clock: &DisplayClock) -> String {
+        let mut text = format!("{}  {}", clock.format_local(clock.now_ms), self.phase_label());
         if let Some(position) = self.position {
             text.push_str(&format!(", position {position}"));
         }
@@ -317,7 +318,7 @@ impl Chat {
 /// An offer to an agent.
 #[derive(Clone, Debug, Serialize)]
 pub struct OfferView {
-    chat: Chat,
+    chat: ChatView,
     assignment: u64,
     until_at: Option<String>,
     #[serde(skip)]
@@ -336,24 +337,24 @@ impl From<api::Offer> for OfferView {
 }
 
 impl OfferView {
-    /// One line for a stream of events.
-    pub fn line(&self, clock: &DisplayClock) -> String {
-        let (id, about) = (&self.chat.chat_id, self.chat.about());
+    /// Formats one line for a stream of events.
+    pub fn event_line(&self, clock: &DisplayClock) -> String {
+        let (id, about) = (&self.chat.chat_id, self.chat.describe_for_agent());
         let until = clock.format_relative(self.until_ms);
         format!("offer of {id}, answer {until}, {about}")
     }
 }
 
-/// How one agent stands towards a chat.
+/// One agent's eligibility for a chat.
 #[derive(Clone, Debug, Serialize)]
-pub struct Weighed {
+pub struct CandidateView {
     agent_id: String,
     eligible: bool,
     rule: String,
     reason: String,
 }
 
-impl From<api::Candidate> for Weighed {
+impl From<api::Candidate> for CandidateView {
     fn from(c: api::Candidate) -> Self {
         Self {
             agent_id: c.agent_id,
@@ -364,7 +365,7 @@ impl From<api::Candidate> for Weighed {
     }
 }
 
-impl Weighed {
+impl CandidateView {
     fn row(&self) -> Vec<TableCell> {
         let (word, tone) = if self.eligible {
             ("yes", Tone::Good)
@@ -380,19 +381,19 @@ impl Weighed {
     }
 }
 
-/// Rows for people; the rest is counted by rule. Programs get every agent.
+/// Maximum candidates in a table; the rest are counted by rule. Machine-readable output lists all.
 const ROWS_MAX: usize = 12;
 
-/// The agents closest to taking the chat, and how many more each rule refused; `refused` counts all of them.
-fn candidates(list: &[Weighed], refused: &[(String, u32)], paint: Painter) -> String {
+/// Renders the closest candidates and counts the rest by rule. `rejected` holds each rule's total.
+fn render_candidates(list: &[CandidateView], rejected: &[(String, u32)], paint: Painter) -> String {
     let shown = &list[..list.len().min(ROWS_MAX)];
-    let rows = shown.iter().map(Weighed::row).collect();
+    let rows = shown.iter().map(CandidateView::row).collect();
     let table = render_table(&["agent", "eligible", "rule", "reason"], rows, paint);
     let of = |rule: &str| {
-        let refused = shown.iter().filter(|c| !c.eligible && c.rule == rule);
-        refused.count() as u32
+        let rejected = shown.iter().filter(|c| !c.eligible && c.rule == rule);
+        rejected.count() as u32
     };
-    let rest = refused
+    let rest = rejected
         .iter()
         .map(|(rule, n)| (n.saturating_sub(of(rule)), rule));
     let rest: Vec<_> = rest.filter(|(n, _)| *n > 0).collect();
@@ -404,60 +405,60 @@ fn candidates(list: &[Weighed], refused: &[(String, u32)], paint: Painter) -> St
         .iter()
         .map(|(n, rule)| format!("{n} by {rule}"))
         .collect();
-    let rest = format!("and {more} more who cannot: {}", rest.join(", "));
+    let rest = format!("and {more} more not eligible: {}", rest.join(", "));
     format!("{}\n{}\n", table.trim_end_matches('\n'), paint.dim(&rest))
 }
 
-/// Counts the agents that each rule refused, most first.
-fn refused_by_rule(list: &[Weighed]) -> Vec<(String, u32)> {
+/// Counts the agents that each rule rejected, in descending order.
+fn rejected_by_rule(list: &[CandidateView]) -> Vec<(String, u32)> {
     let mut counts = std::collections::BTreeMap::<_, u32>::new();
-    for refused in list.iter().filter(|c| !c.eligible) {
-        *counts.entry(refused.rule.clone()).or_default() += 1;
+    for candidate in list.iter().filter(|c| !c.eligible) {
+        *counts.entry(candidate.rule.clone()).or_default() += 1;
     }
     let mut counts: Vec<_> = counts.into_iter().collect();
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     counts
 }
 
-/// A step in a chat's story.
+/// An event in a chat's timeline.
 #[derive(Clone, Debug, Serialize)]
-pub struct Moment {
+pub struct ChatEventView {
     log_index: u64,
-    /// Of the configuration in force.
+    /// Configuration version at the time of the event.
     version: u64,
     at: Option<String>,
     what: String,
     agent_id: Option<String>,
     detail: Option<String>,
-    candidates: Vec<Weighed>,
-    /// Whether those are all, and not a sample.
+    candidates: Vec<CandidateView>,
+    /// True if `candidates` is complete and not a sample.
     complete: bool,
     #[serde(skip)]
     at_ms: i64,
 }
 
-/// A chat's story.
+/// A chat with its timeline and candidate agents.
 #[derive(Clone, Debug, Serialize)]
-pub struct Explanation {
-    chat: Chat,
-    events: Vec<Moment>,
-    candidates: Vec<Weighed>,
+pub struct ExplanationView {
+    chat: ChatView,
+    events: Vec<ChatEventView>,
+    candidates: Vec<CandidateView>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    waits: Option<Waits>,
+    waits: Option<WaitReasonsView>,
     log_index: u64,
-    /// When it was so.
+    /// The time that the explanation describes.
     at: Option<String>,
     #[serde(skip)]
-    former: bool,
+    historical: bool,
 }
 
-/// Why nobody takes it.
+/// The reasons that a chat is still waiting.
 #[derive(Clone, Debug, Serialize)]
-struct Waits {
+struct WaitReasonsView {
     summary: String,
-    /// Agents that each rule refused first, most first.
+    /// Agent counts by the first rule that rejected them, in descending order.
     rules: Vec<(String, u32)>,
-    next_step: Option<NextStep>,
+    next_step: Option<NextStepView>,
     next_shift_at: Option<String>,
     #[serde(skip)]
     next_shift_ms: i64,
@@ -465,9 +466,9 @@ struct Waits {
 
 /// Changes that the next relaxation step brings.
 #[derive(Clone, Debug, Serialize)]
-struct NextStep {
+struct NextStepView {
     at: Option<String>,
-    /// Agents that it lets in beside those let in now.
+    /// Number of additional agents that the step admits.
     agents: u32,
     agents_at_work: u32,
     changes: Vec<String>,
@@ -475,7 +476,7 @@ struct NextStep {
     at_ms: i64,
 }
 
-impl From<api::NextStep> for NextStep {
+impl From<api::NextStep> for NextStepView {
     fn from(next: api::NextStep) -> Self {
         Self {
             at: rfc3339(next.at_ms),
@@ -487,13 +488,13 @@ impl From<api::NextStep> for NextStep {
     }
 }
 
-impl NextStep {
-    fn words(&self) -> String {
+impl NextStepView {
+    fn describe_step(&self) -> String {
         let agents = pluralize(self.agents as usize, "more agent");
         let mut words = match (self.agents, self.agents_at_work) {
-            (0, _) => "lets in nobody else".to_owned(),
-            (_, 0) => format!("lets in {agents}, none at work"),
-            (_, at_work) => format!("lets in {agents}, {at_work} at work"),
+            (0, _) => "admits no more agents".to_owned(),
+            (_, 0) => format!("admits {agents}, none at work"),
+            (_, at_work) => format!("admits {agents}, {at_work} at work"),
         };
         if !self.changes.is_empty() {
             words += &format!(": {}", self.changes.join(", "));
@@ -502,47 +503,47 @@ impl NextStep {
     }
 }
 
-impl From<api::WaitReasons> for Waits {
+impl From<api::WaitReasons> for WaitReasonsView {
     fn from(w: api::WaitReasons) -> Self {
         Self {
             summary: w.summary,
             rules: w.rules.into_iter().map(|r| (r.rule, r.agents)).collect(),
-            next_step: w.next_step.map(NextStep::from),
+            next_step: w.next_step.map(NextStepView::from),
             next_shift_at: rfc3339(w.next_shift_ms),
             next_shift_ms: w.next_shift_ms,
         }
     }
 }
 
-impl Explanation {
-    /// As of now, or of a former moment.
-    pub fn new(e: api::ExplainChatResponse, former: bool) -> Self {
-        let moment = |m: api::ChatEvent| Moment {
+impl ExplanationView {
+    /// Builds the view. `historical` is true if the response describes a past state.
+    pub fn new(e: api::ExplainChatResponse, historical: bool) -> Self {
+        let moment = |m: api::ChatEvent| ChatEventView {
             log_index: m.log_index,
             version: m.version,
             at: rfc3339(m.at_ms),
             what: m.what,
-            agent_id: given(m.agent_id),
-            detail: given(m.detail),
-            candidates: m.candidates.into_iter().map(Weighed::from).collect(),
+            agent_id: non_empty(m.agent_id),
+            detail: non_empty(m.detail),
+            candidates: m.candidates.into_iter().map(CandidateView::from).collect(),
             complete: m.complete,
             at_ms: m.at_ms,
         };
         Self {
             chat: e.chat.unwrap_or_default().into(),
             events: e.events.into_iter().map(moment).collect(),
-            candidates: e.candidates.into_iter().map(Weighed::from).collect(),
-            waits: e.waits.map(Waits::from),
+            candidates: e.candidates.into_iter().map(CandidateView::from).collect(),
+            waits: e.waits.map(WaitReasonsView::from),
             log_index: e.log_index,
             at: rfc3339(e.at_ms),
-            former,
+            historical,
         }
     }
 
-    /// The story for people.
-    pub fn story(&self, clock: &DisplayClock, paint: Painter) -> String {
-        let mut text = self.chat.sheet(clock, paint);
-        text.push_str(&format!("\n{}\n", paint.bold("What happened")));
+    /// Renders the chat, its timeline and its candidates as text.
+    pub fn render_timeline(&self, clock: &DisplayClock, paint: Painter) -> String {
+        let mut text = self.chat.render_details(clock, paint);
+        text.push_str(&format!("\n{}\n", paint.bold("Timeline")));
         for event in &self.events {
             let mut line = format!("{}  {}", clock.format_local(event.at_ms), event.what);
             for part in [&event.agent_id, &event.detail].into_iter().flatten() {
@@ -553,16 +554,16 @@ impl Explanation {
             let index = paint.dim(&index);
             text.push_str(&format!("{line}  {index}\n"));
             if !event.candidates.is_empty() {
-                let refused = refused_by_rule(&event.candidates);
-                text.push_str(&indent(&candidates(&event.candidates, &refused, paint)));
+                let rejected = rejected_by_rule(&event.candidates);
+                text.push_str(&indent(&render_candidates(&event.candidates, &rejected, paint)));
             }
         }
         if let Some(waits) = &self.waits {
-            text.push_str(&format!("\n{}\n", paint.bold("Why it waits")));
+            text.push_str(&format!("\n{}\n", paint.bold("Reason for waiting")));
             text.push_str(&format!("    {}\n", printable(&waits.summary)));
             let at = |at: i64| format!("{}  ({})", clock.format_local(at), clock.format_relative(at));
             if let Some(next) = &waits.next_step {
-                let (at, words) = (at(next.at_ms), next.words());
+                let (at, words) = (at(next.at_ms), next.describe_step());
                 text.push_str(&format!("    next step {at} {}\n", printable(&words)));
             }
             if waits.next_shift_ms != 0 {
@@ -571,12 +572,12 @@ impl Explanation {
             }
         }
         if !self.candidates.is_empty() {
-            let when = if self.former { "then" } else { "now" };
-            let title = format!("Who could take it {when}, closest first");
+            let when = if self.historical { "then" } else { "now" };
+            let title = format!("Candidates {when}, closest first");
             text.push_str(&format!("\n{}\n", paint.bold(&title)));
             let all = self.waits.as_ref().map(|waits| waits.rules.clone());
-            let refused = all.unwrap_or_else(|| refused_by_rule(&self.candidates));
-            text.push_str(&indent(&candidates(&self.candidates, &refused, paint)));
+            let rejected = all.unwrap_or_else(|| rejected_by_rule(&self.candidates));
+            text.push_str(&indent(&render_candidates(&self.candidates, &rejected, paint)));
         }
         text
     }
@@ -605,8 +606,8 @@ mod tests {
     }
 
     #[test]
-    fn absent_is_null_for_programs_and_a_dash_for_people() {
-        let view = Chat::from(chat());
+    fn absent_fields_are_null_or_a_dash() {
+        let view = ChatView::from(chat());
         let json = serde_json::to_value(&view).unwrap();
         assert_eq!(json["agent_id"], serde_json::Value::Null);
         assert_eq!(json["position"], 2);
@@ -633,7 +634,7 @@ mod tests {
     }
 
     #[test]
-    fn a_story_names_index_and_rule() {
+    fn timeline_shows_index_and_rule() {
         let candidate = api::Candidate {
             agent_id: "bo".to_owned(),
             eligible: false,
@@ -650,7 +651,7 @@ mod tests {
             candidates: Vec::new(),
             complete: false,
         };
-        let told = api::ExplainChatResponse {
+        let response = api::ExplainChatResponse {
             waits: Some(api::WaitReasons {
                 summary: "of the agents in reach it is kept from 1 by shift".to_owned(),
                 next_step: Some(api::NextStep {
@@ -667,14 +668,14 @@ mod tests {
             log_index: 8,
             at_ms: 1_000_000,
         };
-        let story = Explanation::new(told, false);
+        let explanation = ExplanationView::new(response, false);
         let clock = DisplayClock {
             now_ms: 1_000_000,
             zone: TimeZone::UTC,
         };
         let paint = Painter::new(crate::output::ColorMode::Never, false);
         assert_eq!(
-            story.story(&clock, paint),
+            explanation.render_timeline(&clock, paint),
             "\
 chat       c1
 queue      sales
@@ -685,14 +686,14 @@ arrived    1970-01-01T00:14:00+00:00  (2m40s ago)
 position   2
 log index  7
 
-What happened
+Timeline
 1970-01-01T00:14:01+00:00  declined, ana, busy  (log index 5, configuration 2)
 
-Why it waits
+Reason for waiting
     of the agents in reach it is kept from 1 by shift
-    next step 1970-01-01T00:17:40+00:00  (in 1m) lets in 3 more agents, 1 at work: language level working
+    next step 1970-01-01T00:17:40+00:00  (in 1m) admits 3 more agents, 1 at work: language level working
 
-Who could take it now, closest first
+Candidates now, closest first
     AGENT  ELIGIBLE  RULE      REASON
     bo     no        language  speaks no ca
 "
@@ -700,7 +701,7 @@ Who could take it now, closest first
     }
 
     #[test]
-    fn the_closest_are_listed_and_the_rest_is_counted() {
+    fn lists_closest_candidates_and_counts_the_rest() {
         let candidate = |i: usize, rule: &str| api::Candidate {
             agent_id: format!("a{i}"),
             eligible: false,
@@ -709,12 +710,12 @@ Who could take it now, closest first
         };
         let near = (0..3).map(|i| candidate(i, "presence"));
         let far = (3..60).map(|i| candidate(i, "language"));
-        let list: Vec<Weighed> = near.chain(far).map(Weighed::from).collect();
+        let list: Vec<CandidateView> = near.chain(far).map(CandidateView::from).collect();
         let paint = Painter::new(crate::output::ColorMode::Never, false);
-        let table = candidates(&list, &refused_by_rule(&list), paint);
+        let table = render_candidates(&list, &rejected_by_rule(&list), paint);
         assert_eq!(table.lines().count(), 1 + ROWS_MAX + 1, "{table}");
         assert!(table.contains("a0 ") && table.contains("a2 "), "{table}");
-        let last = "\nand 48 more who cannot: 48 by language\n";
+        let last = "\nand 48 more not eligible: 48 by language\n";
         assert!(table.ends_with(last), "{table}");
     }
 }

@@ -1,4 +1,4 @@
-//! The cluster and its members, and whether all is well with them.
+//! Views of the cluster, its members and its health.
 
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
@@ -8,7 +8,7 @@ use crate::time::{format_rough, rfc3339};
 
 /// A member.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Member {
+pub struct ClusterMemberView {
     node_id: u64,
     region_id: String,
     peer_address: String,
@@ -19,7 +19,7 @@ pub struct Member {
     drained_by: Option<String>,
 }
 
-impl From<api::Member> for Member {
+impl From<api::Member> for ClusterMemberView {
     fn from(m: api::Member) -> Self {
         Self {
             node_id: m.node_id,
@@ -34,8 +34,8 @@ impl From<api::Member> for Member {
     }
 }
 
-/// What a member is, in a table.
-pub(crate) fn role(leader: bool, voter: bool) -> TableCell {
+/// Returns the table cell for a member's role.
+pub(crate) fn role_cell(leader: bool, voter: bool) -> TableCell {
     match (leader, voter) {
         (true, _) => TableCell("leader".to_owned(), Tone::Good),
         (false, true) => TableCell::from("voter"),
@@ -43,7 +43,7 @@ pub(crate) fn role(leader: bool, voter: bool) -> TableCell {
     }
 }
 
-impl Tabular for Member {
+impl Tabular for ClusterMemberView {
     const HEADER: &'static [&'static str] = &[
         "node",
         "region",
@@ -58,7 +58,7 @@ impl Tabular for Member {
     }
 
     fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
-        let role = match (role(self.leader, self.voter), &self.drained_by) {
+        let role = match (role_cell(self.leader, self.voter), &self.drained_by) {
             (TableCell(role, _), Some(_)) => TableCell(format!("{role}, drained"), Tone::Warn),
             (role, None) => role,
         };
@@ -73,9 +73,9 @@ impl Tabular for Member {
     }
 }
 
-/// A node that is invited.
+/// A pending invitation of a node.
 #[derive(Clone, Debug, Serialize)]
-struct Invited {
+struct InvitationView {
     node_id: u64,
     replaces_node_id: Option<u64>,
     until: Option<String>,
@@ -83,7 +83,7 @@ struct Invited {
     waits_for: Option<String>,
 }
 
-impl From<api::Invitation> for Invited {
+impl From<api::Invitation> for InvitationView {
     fn from(i: api::Invitation) -> Self {
         Self {
             node_id: i.node_id,
@@ -95,16 +95,16 @@ impl From<api::Invitation> for Invited {
     }
 }
 
-impl Invited {
-    /// One line for people.
-    fn words(&self) -> String {
+impl InvitationView {
+    /// Returns a one-line description.
+    fn describe_invitation(&self) -> String {
         let place = self
             .replaces_node_id
             .map(|id| format!(" in place of node {id}"));
         let waits = self
             .waits_for
             .as_deref()
-            .unwrap_or("the leader tells what it waits for");
+            .unwrap_or("query the leader for its status");
         format!(
             "node {} is invited to vote{} by {}: {}",
             self.node_id,
@@ -115,7 +115,7 @@ impl Invited {
     }
 }
 
-/// One endpoint, and what the node behind it says of itself.
+/// The status reported by one endpoint.
 #[derive(Clone, Debug, Serialize)]
 pub struct NodeStatus {
     endpoint: String,
@@ -135,8 +135,8 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// A node that answered.
-    pub fn reached(endpoint: String, s: &api::ClusterStatusResponse) -> Self {
+    /// Builds the status of a node that responded.
+    pub fn from_response(endpoint: String, s: &api::ClusterStatusResponse) -> Self {
         Self {
             endpoint,
             reachable: true,
@@ -155,8 +155,8 @@ impl NodeStatus {
         }
     }
 
-    /// A node that did not.
-    pub fn silent(endpoint: String, error: String) -> Self {
+    /// Builds the status of an unreachable node.
+    pub fn from_error(endpoint: String, error: String) -> Self {
         Self {
             endpoint,
             reachable: false,
@@ -197,10 +197,10 @@ impl Tabular for NodeStatus {
 
     fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         let number = |n: Option<u64>| TableCell::from(n.map_or("-".to_owned(), |n| n.to_string()));
-        let text = |t: &Option<String>| TableCell::from(super::shown(t.as_deref()));
+        let text = |t: &Option<String>| TableCell::from(super::or_dash(t.as_deref()));
         let writes = match (self.writes_in_hand, self.writes_waiting) {
-            (Some(hand), Some(0)) => TableCell::from(hand.to_string()),
-            (Some(hand), Some(wait)) => TableCell(format!("{hand}, {wait} wait"), Tone::Warn),
+            (Some(in_flight), Some(0)) => TableCell::from(in_flight.to_string()),
+            (Some(in_flight), Some(wait)) => TableCell(format!("{in_flight}, {wait} waiting"), Tone::Warn),
             _ => TableCell::from("-"),
         };
         let role = match (self.reachable, self.leader_id) {
@@ -225,16 +225,16 @@ impl Tabular for NodeStatus {
     }
 }
 
-/// What a node logs.
+/// A node's log filter.
 #[derive(Clone, Debug, Serialize)]
-pub struct Logged {
+pub struct LogFilterView {
     endpoint: String,
     filter: String,
     for_ms: Option<u32>,
 }
 
-impl Logged {
-    /// What the node behind an endpoint said.
+impl LogFilterView {
+    /// Builds the view from an endpoint's response.
     pub fn new(endpoint: String, logged: api::LogFilter) -> Self {
         Self {
             endpoint,
@@ -244,7 +244,7 @@ impl Logged {
     }
 }
 
-impl Tabular for Logged {
+impl Tabular for LogFilterView {
     const HEADER: &'static [&'static str] = &["endpoint", "logs", "for"];
 
     fn id(&self) -> String {
@@ -261,9 +261,9 @@ impl Tabular for Logged {
     }
 }
 
-/// How the cluster was made of another.
+/// A restore or recovery that created this cluster from another.
 #[derive(Clone, Debug, Serialize)]
-struct Founding {
+struct ClusterOriginView {
     at: Option<String>,
     actor: String,
     from: String,
@@ -279,7 +279,7 @@ struct Founding {
     state_hash: String,
 }
 
-impl From<api::Founding> for Founding {
+impl From<api::Founding> for ClusterOriginView {
     fn from(f: api::Founding) -> Self {
         Self {
             at: rfc3339(f.at_ms),
@@ -299,11 +299,11 @@ impl From<api::Founding> for Founding {
     }
 }
 
-impl Founding {
-    /// One line for people.
-    fn words(&self) -> String {
+impl ClusterOriginView {
+    /// Returns a one-line description.
+    fn describe_origin(&self) -> String {
         let (how, loss) = match self.loss_accepted {
-            true => ("recovered", ", giving up what only other nodes had"),
+            true => ("recovered", ", discarding entries that only other nodes had"),
             false => ("restored", ""),
         };
         format!(
@@ -319,50 +319,51 @@ impl Founding {
     }
 }
 
-/// Entries a voter may be behind: more than are under way between regions, less than a snapshot.
+/// Maximum lag of a healthy voter, in entries. More than are in flight between regions, fewer than
+/// between snapshots.
 const LAG_MAX: u64 = 1_000;
 
 /// The cluster as its nodes see it.
 #[derive(Clone, Debug, Serialize)]
-pub struct Status {
+pub struct ClusterStatusView {
     cluster_id: String,
     leader_id: Option<u64>,
     failover_ms_max: u32,
     healthy: bool,
     problems: Vec<String>,
     nodes: Vec<NodeStatus>,
-    members: Vec<Member>,
-    invited: Vec<Invited>,
+    members: Vec<ClusterMemberView>,
+    invited: Vec<InvitationView>,
     founded: String,
-    foundings: Vec<Founding>,
+    foundings: Vec<ClusterOriginView>,
 }
 
-/// What an endpoint said, or why it said nothing.
-pub type Answered = (String, Result<api::ClusterStatusResponse, String>);
+/// An endpoint with its status response or error.
+pub type EndpointStatusResult = (String, Result<api::ClusterStatusResponse, String>);
 
-impl Status {
-    /// From what every endpoint said; `None` when none did.
-    pub fn new(answers: Vec<Answered>) -> Option<Self> {
-        let heard: Vec<_> = answers
+impl ClusterStatusView {
+    /// Combines the responses of all endpoints. Returns `None` if none responded.
+    pub fn new(answers: Vec<EndpointStatusResult>) -> Option<Self> {
+        let responses: Vec<_> = answers
             .iter()
             .filter_map(|(endpoint, answer)| Some((endpoint.as_str(), answer.as_ref().ok()?)))
             .collect();
-        let newest = newest(&answers)?.clone();
-        // Only the leader knows what those wait for that are invited.
+        let newest = newest_status(&answers)?.clone();
+        // Only the leader knows what an invited node is waiting for.
         let leads = |(_, s): &&(&str, &api::ClusterStatusResponse)| s.node_id == newest.leader_id;
-        let leader = heard.iter().find(leads).map_or(&newest, |(_, s)| *s);
-        let invited = leader.invited.iter().cloned().map(Invited::from).collect();
+        let leader = responses.iter().find(leads).map_or(&newest, |(_, s)| *s);
+        let invited = leader.invited.iter().cloned().map(InvitationView::from).collect();
         let mut problems = Vec::new();
         for (endpoint, answer) in &answers {
             if let Err(why) = answer {
                 problems.push(format!("{endpoint} is unreachable: {why}"));
             }
         }
-        problems.extend(disagreements(&heard, &newest));
-        problems.extend(voters(&heard, &newest));
-        let node = |(endpoint, answer): Answered| match answer {
-            Ok(status) => NodeStatus::reached(endpoint, &status),
-            Err(why) => NodeStatus::silent(endpoint, why),
+        problems.extend(find_disagreements(&responses, &newest));
+        problems.extend(find_lagging_voters(&responses, &newest));
+        let node = |(endpoint, answer): EndpointStatusResult| match answer {
+            Ok(status) => NodeStatus::from_response(endpoint, &status),
+            Err(why) => NodeStatus::from_error(endpoint, why),
         };
         Some(Self {
             cluster_id: newest.cluster_id,
@@ -371,25 +372,25 @@ impl Status {
             healthy: problems.is_empty(),
             problems,
             nodes: answers.into_iter().map(node).collect(),
-            members: newest.members.into_iter().map(Member::from).collect(),
+            members: newest.members.into_iter().map(ClusterMemberView::from).collect(),
             invited,
             founded: newest.founded,
-            foundings: newest.foundings.into_iter().map(Founding::from).collect(),
+            foundings: newest.foundings.into_iter().map(ClusterOriginView::from).collect(),
         })
     }
 
-    /// Whether nothing is wrong.
+    /// True if no problem was found.
     pub fn is_healthy(&self) -> bool {
         self.healthy
     }
 
-    /// What is wrong.
+    /// Returns the problems found.
     pub fn problems(&self) -> &[String] {
         &self.problems
     }
 
-    /// For people.
-    pub fn page(&self, output: &crate::output::Output) -> String {
+    /// Renders the status as text.
+    pub fn render_status(&self, output: &crate::output::Output) -> String {
         let paint = output.paint;
         let leader = self
             .leader_id
@@ -404,10 +405,10 @@ impl Status {
             text.push_str(&format!("\n{}\n", output.format_table(&self.members)));
         }
         for invited in &self.invited {
-            text.push_str(&format!("\n{}\n", invited.words()));
+            text.push_str(&format!("\n{}\n", invited.describe_invitation()));
         }
-        // What comes first is what it is by now.
-        let foundings: Vec<_> = self.foundings.iter().rev().map(Founding::words).collect();
+        // Newest first.
+        let foundings: Vec<_> = self.foundings.iter().rev().map(ClusterOriginView::describe_origin).collect();
         if !foundings.is_empty() {
             text.push_str(&format!("\n{}\n", foundings.join("\n")));
         }
@@ -415,26 +416,26 @@ impl Status {
     }
 }
 
-/// What the node says that knows most.
-pub fn newest(answers: &[Answered]) -> Option<&api::ClusterStatusResponse> {
-    let heard = answers
+/// Returns the response of the most up-to-date node.
+pub fn newest_status(answers: &[EndpointStatusResult]) -> Option<&api::ClusterStatusResponse> {
+    let responses = answers
         .iter()
         .filter_map(|(_, answer)| answer.as_ref().ok());
-    heard.max_by_key(|s| (s.term, s.leader_id != 0, s.applied_index))
+    responses.max_by_key(|s| (s.term, s.leader_id != 0, s.applied_index))
 }
 
-/// What nodes that answered say against each other.
-fn disagreements(
-    heard: &[(&str, &api::ClusterStatusResponse)],
+/// Reports a missing leader, unready nodes, and nodes that disagree on cluster, leader or state.
+fn find_disagreements(
+    responses: &[(&str, &api::ClusterStatusResponse)],
     newest: &api::ClusterStatusResponse,
 ) -> Vec<String> {
     let mut found = Vec::new();
     if newest.leader_id == 0 {
         found.push("no leader is known: nothing can be changed until one is elected".to_owned());
     }
-    for (i, (a, one)) in heard.iter().enumerate() {
+    for (i, (a, one)) in responses.iter().enumerate() {
         if !one.not_ready.is_empty() {
-            found.push(format!("{a} takes no agents: {}", one.not_ready));
+            found.push(format!("{a} is not ready: {}", one.not_ready));
         }
         if one.cluster_id != newest.cluster_id {
             let (own, other) = (printable(&one.cluster_id), printable(&newest.cluster_id));
@@ -452,7 +453,7 @@ fn disagreements(
                 newest.leader_id
             )),
         }
-        for (b, other) in &heard[i + 1..] {
+        for (b, other) in &responses[i + 1..] {
             let index = one.applied_index;
             let same = other.applied_index != index || other.state_hash == one.state_hash;
             if !same && other.cluster_id == one.cluster_id {
@@ -465,30 +466,30 @@ fn disagreements(
     found
 }
 
-/// Voters that are behind, or of whom nobody has heard.
-fn voters(
-    heard: &[(&str, &api::ClusterStatusResponse)],
+/// Reports voters that lag or whose position is unknown.
+fn find_lagging_voters(
+    responses: &[(&str, &api::ClusterStatusResponse)],
     newest: &api::ClusterStatusResponse,
 ) -> Vec<String> {
     let own = |(_, s): &&(&str, &api::ClusterStatusResponse)| s.cluster_id == newest.cluster_id;
-    let heard: Vec<_> = heard.iter().filter(own).map(|(_, s)| *s).collect();
-    // Only the leader knows what the others hold.
-    let leader = heard.iter().find(|s| s.node_id == newest.leader_id);
-    let committed = heard.iter().map(|s| s.committed_index).max().unwrap_or(0);
+    let responses: Vec<_> = responses.iter().filter(own).map(|(_, s)| *s).collect();
+    // Only the leader knows the other members' log positions.
+    let leader = responses.iter().find(|s| s.node_id == newest.leader_id);
+    let committed = responses.iter().map(|s| s.committed_index).max().unwrap_or(0);
     let mut found = Vec::new();
     for voter in newest.members.iter().filter(|m| m.voter) {
         let id = voter.node_id;
         let known = leader.and_then(|l| l.members.iter().find(|m| m.node_id == id));
-        let holds = match heard.iter().find(|s| s.node_id == id) {
+        let position = match responses.iter().find(|s| s.node_id == id) {
             Some(own) => Some(own.applied_index),
             None => known.map(|m| m.matched_index).filter(|index| *index > 0),
         };
-        match holds {
+        match position {
             None => found.push(format!(
                 "voter {id} did not answer; name its endpoint with --endpoint"
             )),
             Some(index) if index + LAG_MAX < committed => found.push(format!(
-                "voter {id} lags: it stands at index {index} of {committed}"
+                "voter {id} lags: it is at index {index} of {committed}"
             )),
             Some(_) => {}
         }
@@ -500,7 +501,7 @@ fn voters(
 mod tests {
     use super::*;
 
-    fn status(node_id: u64) -> api::ClusterStatusResponse {
+    fn healthy_status(node_id: u64) -> api::ClusterStatusResponse {
         let member = |node_id| api::Member {
             node_id,
             voter: true,
@@ -517,23 +518,23 @@ mod tests {
         }
     }
 
-    /// What is wrong once three good answers are doctored.
-    fn problems(doctor: impl FnOnce(&mut Vec<Answered>)) -> Vec<String> {
-        let mut answers: Vec<Answered> = (1..=3)
-            .map(|id| (format!("n{id}"), Ok(status(id))))
+    /// Returns the problems found after `mutate` has changed three healthy responses.
+    fn problems_after(mutate: impl FnOnce(&mut Vec<EndpointStatusResult>)) -> Vec<String> {
+        let mut answers: Vec<EndpointStatusResult> = (1..=3)
+            .map(|id| (format!("n{id}"), Ok(healthy_status(id))))
             .collect();
-        doctor(&mut answers);
-        let status = Status::new(answers).expect("one answered");
+        mutate(&mut answers);
+        let status = ClusterStatusView::new(answers).expect("one answered");
         assert_eq!(status.is_healthy(), status.problems().is_empty());
         status.problems().to_vec()
     }
 
-    fn node(answers: &mut [Answered], i: usize) -> &mut api::ClusterStatusResponse {
+    fn response_mut(answers: &mut [EndpointStatusResult], i: usize) -> &mut api::ClusterStatusResponse {
         answers[i].1.as_mut().expect("an answer")
     }
 
     #[test]
-    fn a_founding_tells_who_made_the_cluster_of_what() {
+    fn origin_shows_actor_and_source() {
         let made = api::Founding {
             at_ms: 1_000,
             actor: "operator:ann".to_owned(),
@@ -545,16 +546,16 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            Founding::from(made).words(),
-            "recovered by operator:ann at 1970-01-01T00:00:01.000Z from /data/3, giving up what only other nodes had: \
+            ClusterOriginView::from(made).describe_origin(),
+            "recovered by operator:ann at 1970-01-01T00:00:01.000Z from /data/3, discarding entries that only other nodes had: \
              cluster 'c' up to log index 7, its state 000000000000000a of -"
         );
     }
 
     #[test]
-    fn what_an_invited_node_waits_for_is_told_as_the_leader_says() {
-        let mut answers: Vec<Answered> = (1..=2)
-            .map(|id| (format!("n{id}"), Ok(status(id))))
+    fn invitation_status_comes_from_the_leader() {
+        let mut answers: Vec<EndpointStatusResult> = (1..=2)
+            .map(|id| (format!("n{id}"), Ok(healthy_status(id))))
             .collect();
         let invitation = |waits_for: &str| api::Invitation {
             node_id: 4,
@@ -563,11 +564,11 @@ mod tests {
             waits_for: waits_for.to_owned(),
             ..Default::default()
         };
-        node(&mut answers, 0).invited = vec![invitation("it lags")];
-        let second = node(&mut answers, 1);
+        response_mut(&mut answers, 0).invited = vec![invitation("it lags")];
+        let second = response_mut(&mut answers, 1);
         (second.applied_index, second.invited) = (10, vec![invitation("")]);
-        let status = Status::new(answers).expect("they answered");
-        let words: Vec<_> = status.invited.iter().map(Invited::words).collect();
+        let status = ClusterStatusView::new(answers).expect("they answered");
+        let words: Vec<_> = status.invited.iter().map(InvitationView::describe_invitation).collect();
         assert_eq!(
             words,
             ["node 4 is invited to vote in place of node 3 by operator:ann: it lags"]
@@ -575,35 +576,35 @@ mod tests {
     }
 
     #[test]
-    fn three_nodes_of_one_mind_are_healthy() {
-        assert_eq!(problems(|_| {}), Vec::<String>::new());
-        assert!(Status::new(vec![("n1".to_owned(), Err("refused".to_owned()))]).is_none());
+    fn agreeing_nodes_are_healthy() {
+        assert_eq!(problems_after(|_| {}), Vec::<String>::new());
+        assert!(ClusterStatusView::new(vec![("n1".to_owned(), Err("refused".to_owned()))]).is_none());
     }
 
     #[test]
-    fn replicas_that_differ_are_told() {
-        let told = problems(|answers| {
-            node(answers, 1).state_hash = 8;
-            let third = node(answers, 2);
+    fn reports_diverged_replicas() {
+        let reported = problems_after(|answers| {
+            response_mut(answers, 1).state_hash = 8;
+            let third = response_mut(answers, 2);
             (third.applied_index, third.state_hash) = (8, 5);
         });
-        assert_eq!(told, ["n1 and n2 hold different states at index 9"]);
+        assert_eq!(reported, ["n1 and n2 hold different states at index 9"]);
     }
 
     #[test]
-    fn nodes_that_disagree_on_leader_or_cluster_are_told() {
-        let told = problems(|answers| node(answers, 2).leader_id = 2);
-        assert!(told[0].contains("follows node"), "{told:?}");
-        let told = problems(|answers| node(answers, 1).not_ready = "it stops".to_owned());
-        assert_eq!(told, ["n2 takes no agents: it stops"]);
-        let told = problems(|answers| node(answers, 1).leader_id = 0);
-        assert_eq!(told, ["n2 knows no leader; others follow node 1"]);
-        let told = problems(|answers| {
-            let stranger = node(answers, 2);
+    fn reports_leader_and_cluster_mismatches() {
+        let reported = problems_after(|answers| response_mut(answers, 2).leader_id = 2);
+        assert!(reported[0].contains("follows node"), "{reported:?}");
+        let reported = problems_after(|answers| response_mut(answers, 1).not_ready = "it stops".to_owned());
+        assert_eq!(reported, ["n2 is not ready: it stops"]);
+        let reported = problems_after(|answers| response_mut(answers, 1).leader_id = 0);
+        assert_eq!(reported, ["n2 knows no leader; others follow node 1"]);
+        let reported = problems_after(|answers| {
+            let stranger = response_mut(answers, 2);
             (stranger.cluster_id, stranger.applied_index) = ("d".to_owned(), 1);
         });
         assert_eq!(
-            told,
+            reported,
             [
                 "n3 belongs to cluster 'd', not 'c'",
                 "voter 3 did not answer; name its endpoint with --endpoint"
@@ -612,27 +613,27 @@ mod tests {
     }
 
     #[test]
-    fn voters_that_lag_or_are_silent_are_told() {
-        let told = problems(|answers| answers[2].1 = Err("refused".to_owned()));
+    fn reports_lagging_and_unreachable_voters() {
+        let reported = problems_after(|answers| answers[2].1 = Err("refused".to_owned()));
         assert_eq!(
-            told,
+            reported,
             [
                 "n3 is unreachable: refused",
                 "voter 3 did not answer; name its endpoint with --endpoint"
             ]
         );
-        // The leader speaks for a voter nobody asked.
-        let told = problems(|answers| {
+        // The leader reports the position of a voter that was not queried.
+        let reported = problems_after(|answers| {
             answers.pop();
-            node(answers, 0).members[2].matched_index = 9;
+            response_mut(answers, 0).members[2].matched_index = 9;
         });
-        assert_eq!(told, Vec::<String>::new());
-        let told = problems(|answers| {
+        assert_eq!(reported, Vec::<String>::new());
+        let reported = problems_after(|answers| {
             for i in [0, 1] {
-                let ahead = node(answers, i);
+                let ahead = response_mut(answers, i);
                 (ahead.applied_index, ahead.committed_index) = (5_000, 5_000);
             }
         });
-        assert_eq!(told, ["voter 3 lags: it stands at index 9 of 5000"]);
+        assert_eq!(reported, ["voter 3 lags: it is at index 9 of 5000"]);
     }
 }

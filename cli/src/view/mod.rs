@@ -1,28 +1,28 @@
-//! What commands print: shapes of our own with stable names, so that the wire may grow without them.
+//! Output types of the commands. Their field names are stable, so the API can change independently.
 
 mod changes;
 mod chat;
 mod cluster;
 mod leadership;
-mod outlook;
+mod estimated_wait;
 mod state;
 mod version;
 
-pub use changes::{Change, Changes};
-pub use chat::{Chat, Explanation, Moment, OfferView, Weighed};
-pub(crate) use cluster::role;
-pub use cluster::{Answered, Logged, Member, NodeStatus, Status, newest};
-pub use leadership::Leadership;
-pub use outlook::{Outlook, Wait, millis_of};
-pub use state::{Agent, Queue};
-pub use version::Version;
+pub use changes::{ChangeView, ChangesView};
+pub use chat::{ChatView, ExplanationView, ChatEventView, OfferView, CandidateView};
+pub(crate) use cluster::role_cell;
+pub use cluster::{EndpointStatusResult, LogFilterView, ClusterMemberView, NodeStatus, ClusterStatusView, newest_status};
+pub use leadership::LeadershipView;
+pub use estimated_wait::{AvailabilityView, WaitView, parse_timestamp_ms};
+pub use state::{AgentStateView, QueueStateView};
+pub use version::ConfigVersionView;
 
 use meridian_proto::livechat::v1 as api;
 
-/// An enum of the API as a lower-case word: its name without the prefix.
+/// Defines a function that returns an API enum's name in lower case, without its prefix.
 macro_rules! words {
     ($name:ident, $enum:ty, $prefix:literal) => {
-        /// The value as a lower-case word; `unknown` for one this build does not know.
+        /// Returns the value's lower-case name, or `unknown` if this build does not know it.
         pub fn $name(value: i32) -> String {
             let known = <$enum>::try_from(value).map(|v| v.as_str_name());
             let bare = known.ok().and_then(|name| name.strip_prefix($prefix));
@@ -39,7 +39,7 @@ words!(purpose_word, api::Purpose, "PURPOSE_");
 words!(watch_word, api::WatchMode, "WATCH_MODE_");
 words!(change_word, api::ChangeKind, "CHANGE_KIND_");
 
-/// The sign before a changed object, by the word for how it changed.
+/// Returns the diff marker for a kind of change.
 fn change_sign(word: &str) -> char {
     match word {
         "added" => '+',
@@ -48,13 +48,13 @@ fn change_sign(word: &str) -> char {
     }
 }
 
-/// Text that may be absent: empty becomes `None`.
-fn given(text: String) -> Option<String> {
+/// Returns `None` for an empty string.
+fn non_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// Text for a table: `-` where there is none.
-fn shown(text: Option<&str>) -> String {
+/// Returns the text, or `-` if there is none.
+fn or_dash(text: Option<&str>) -> String {
     text.unwrap_or("-").to_owned()
 }
 
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn enums_become_words() {
+    fn formats_enum_names() {
         assert_eq!(
             presence_word(api::Presence::NotResponding as i32),
             "not_responding"

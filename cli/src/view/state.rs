@@ -1,15 +1,15 @@
-//! Agents and queues as they are.
+//! Views of the current state of agents and queues.
 
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::{Wait, given, presence_word, shown};
+use super::{WaitView, non_empty, presence_word, or_dash};
 use crate::output::{DisplayClock, TableCell, Tabular, Tone};
 use crate::time::{format_rough, rfc3339};
 
 /// An agent.
 #[derive(Clone, Debug, Serialize)]
-pub struct Agent {
+pub struct AgentStateView {
     agent_id: String,
     name: String,
     region_id: String,
@@ -38,7 +38,7 @@ pub struct Agent {
     shift_edge_ms: i64,
 }
 
-impl From<api::AgentState> for Agent {
+impl From<api::AgentState> for AgentStateView {
     fn from(a: api::AgentState) -> Self {
         Self {
             agent_id: a.agent_id,
@@ -53,7 +53,7 @@ impl From<api::AgentState> for Agent {
             node_id: (a.node_id != 0).then_some(a.node_id),
             shift_edge_at: rfc3339(a.shift_edge_ms),
             log_index: a.log_index,
-            team: given(a.team),
+            team: non_empty(a.team),
             extra: (a.extra != 0).then_some(a.extra),
             bot: a.bot,
             break_due_at: rfc3339(a.break_due_ms),
@@ -64,7 +64,7 @@ impl From<api::AgentState> for Agent {
     }
 }
 
-impl Tabular for Agent {
+impl Tabular for AgentStateView {
     const HEADER: &'static [&'static str] = &[
         "agent",
         "name",
@@ -114,17 +114,17 @@ impl Tabular for Agent {
 
     fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
         vec![
-            TableCell::from(shown(self.team.as_deref())),
+            TableCell::from(or_dash(self.team.as_deref())),
             TableCell::from(self.session_epoch),
             TableCell::from(self.extra.unwrap_or(0)),
-            TableCell::from(shown(self.break_due_at.as_deref())),
+            TableCell::from(or_dash(self.break_due_at.as_deref())),
         ]
     }
 }
 
 /// A queue.
 #[derive(Clone, Debug, Serialize)]
-pub struct Queue {
+pub struct QueueStateView {
     queue_id: String,
     open: bool,
     next_opening_at: Option<String>,
@@ -136,7 +136,7 @@ pub struct Queue {
     agents_ready: u32,
     agents_at_work: u32,
     tracked: u32,
-    /// Of the last half hour, in percent.
+    /// Service level over the last 30 minutes, in percent.
     service_level: Option<u32>,
     service_level_target: Option<u32>,
     accepted: u32,
@@ -146,7 +146,7 @@ pub struct Queue {
     wait_mean_ms: u32,
     handle_mean_ms: u32,
     wait_error_ms: Option<u32>,
-    expected_wait: Option<Wait>,
+    expected_wait: Option<WaitView>,
     closed_until: Option<String>,
     closed_why: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -157,7 +157,7 @@ pub struct Queue {
     oldest_arrival_ms: i64,
 }
 
-impl From<api::QueueState> for Queue {
+impl From<api::QueueState> for QueueStateView {
     fn from(q: api::QueueState) -> Self {
         Self {
             queue_id: q.queue_id,
@@ -180,9 +180,9 @@ impl From<api::QueueState> for Queue {
             wait_mean_ms: q.wait_ms,
             handle_mean_ms: q.handle_ms,
             wait_error_ms: q.wait_error_ms,
-            expected_wait: q.expected_wait.map(Wait::from),
+            expected_wait: q.expected_wait.map(WaitView::from),
             closed_until: rfc3339(q.closed_until_ms),
-            closed_why: given(q.closed_why),
+            closed_why: non_empty(q.closed_why),
             removed: q.removed,
             next_opening_ms: q.next_opening_ms,
             oldest_arrival_ms: q.oldest_arrival_ms,
@@ -190,7 +190,7 @@ impl From<api::QueueState> for Queue {
     }
 }
 
-impl Tabular for Queue {
+impl Tabular for QueueStateView {
     const HEADER: &'static [&'static str] = &[
         "queue",
         "state",
@@ -211,7 +211,7 @@ impl Tabular for Queue {
         "abandoned",
         "mean wait",
         "mean handling",
-        "closed why",
+        "close reason",
     ];
 
     fn id(&self) -> String {
@@ -231,9 +231,9 @@ impl Tabular for Queue {
             }
             (None, _) => TableCell::from("-"),
         };
-        let wait = self.expected_wait.map(|w| w.brief());
+        let wait = self.expected_wait.map(|w| w.format_mean());
         let state = match (self.open, self.next_opening_ms) {
-            _ if self.closed_until.is_some() => TableCell("closed at once".to_owned(), Tone::Bad),
+            _ if self.closed_until.is_some() => TableCell("emergency close".to_owned(), Tone::Bad),
             (true, _) => TableCell("open".to_owned(), Tone::Good),
             (false, 0) => TableCell("closed".to_owned(), Tone::Warn),
             (false, at) => TableCell(format!("opens {}", clock.format_relative(at)), Tone::Warn),
@@ -251,7 +251,7 @@ impl Tabular for Queue {
             TableCell::from(self.deferred),
             TableCell::from(clock.format_relative(self.oldest_arrival_ms)),
             level,
-            TableCell::from(shown(wait.as_deref())),
+            TableCell::from(or_dash(wait.as_deref())),
             TableCell(self.agents_ready.to_string(), ready),
         ]
     }
@@ -269,24 +269,24 @@ impl Tabular for Queue {
             TableCell::from(self.abandoned),
             TableCell::from(mean(self.wait_mean_ms)),
             TableCell::from(mean(self.handle_mean_ms)),
-            TableCell::from(shown(self.closed_why.as_deref())),
+            TableCell::from(or_dash(self.closed_why.as_deref())),
         ]
     }
 }
 
-impl Agent {
-    /// The presence as a word, to filter by.
+impl AgentStateView {
+    /// Returns the name of the presence, for filtering.
     pub fn presence(&self) -> &str {
         &self.presence
     }
 
-    /// Whether offers ran out, so that none are made until the agent says otherwise.
+    /// True if the agent let offers expire and gets no more until their presence changes.
     pub fn is_not_responding(&self) -> bool {
         self.presence == "not_responding"
     }
 
-    /// Presence, shift and load in one line.
-    pub fn brief(&self) -> String {
+    /// Returns presence, shift and load in one line.
+    pub fn summary(&self) -> String {
         let shift = if self.on_shift {
             "on shift"
         } else {
@@ -317,7 +317,7 @@ mod tests {
 
     #[test]
     fn agents_are_shown() {
-        let agent = Agent::from(api::AgentState {
+        let agent = AgentStateView::from(api::AgentState {
             agent_id: "ana".to_owned(),
             name: "Ana".to_owned(),
             region_id: "eu".to_owned(),
@@ -344,7 +344,7 @@ mod tests {
 
     #[test]
     fn queues_are_shown() {
-        let queue = Queue::from(api::QueueState {
+        let queue = QueueStateView::from(api::QueueState {
             queue_id: "sales".to_owned(),
             next_opening_ms: 4_600_000,
             waiting: 2,

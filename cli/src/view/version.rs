@@ -3,43 +3,43 @@
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::{change_sign, change_word, shown};
+use super::{change_sign, change_word, or_dash};
 use crate::output::{DisplayClock, TableCell, Tabular};
 use crate::time::rfc3339;
 
-/// Who changed the configuration and when.
+/// A configuration version with its author and time.
 #[derive(Clone, Debug, Serialize)]
-pub struct Version {
+pub struct ConfigVersionView {
     version: u64,
     log_index: u64,
     at: Option<String>,
     actor: Option<String>,
-    /// How many objects were changed; of very many only the first are told.
+    /// Number of changed objects. `changes` is truncated for large changes.
     changed: u32,
-    changes: Vec<Object>,
+    changes: Vec<ObjectChangeView>,
     #[serde(skip)]
     at_ms: i64,
 }
 
 #[derive(Clone, Debug, Serialize)]
-struct Object {
+struct ObjectChangeView {
     kind: String,
     id: Option<String>,
     change: String,
 }
 
-impl From<api::ConfigurationVersion> for Version {
+impl From<api::ConfigurationVersion> for ConfigVersionView {
     fn from(v: api::ConfigurationVersion) -> Self {
-        let object = |c: api::ObjectChange| Object {
+        let object = |c: api::ObjectChange| ObjectChangeView {
             kind: c.kind,
-            id: super::given(c.id),
+            id: super::non_empty(c.id),
             change: change_word(c.change),
         };
         Self {
             version: v.version,
             log_index: v.log_index,
             at: rfc3339(v.at_ms),
-            actor: super::given(v.actor),
+            actor: super::non_empty(v.actor),
             changed: v.changed,
             changes: v.changes.into_iter().map(object).collect(),
             at_ms: v.at_ms,
@@ -47,18 +47,18 @@ impl From<api::ConfigurationVersion> for Version {
     }
 }
 
-/// How many objects a row names.
-const NAMED: usize = 4;
+/// Maximum number of objects named in a row.
+const OBJECTS_SHOWN_MAX: usize = 4;
 
-impl Version {
-    /// `+ queue vip, ~ agent ana, - region ap, 3 more`.
-    fn words(&self) -> String {
-        let name = |o: &Object| {
+impl ConfigVersionView {
+    /// Summarises the changes, such as `+ queue vip, ~ agent ana, - region ap, 3 more`.
+    fn summarise_changes(&self) -> String {
+        let name = |o: &ObjectChangeView| {
             let sign = change_sign(&o.change);
             let id = o.id.as_deref().map(|id| format!(" {id}"));
             format!("{sign} {}{}", o.kind, id.unwrap_or_default())
         };
-        let mut words: Vec<String> = self.changes.iter().take(NAMED).map(name).collect();
+        let mut words: Vec<String> = self.changes.iter().take(OBJECTS_SHOWN_MAX).map(name).collect();
         let more = (self.changed as usize).saturating_sub(words.len());
         if more > 0 {
             words.push(format!("{more} more"));
@@ -67,7 +67,7 @@ impl Version {
     }
 }
 
-impl Tabular for Version {
+impl Tabular for ConfigVersionView {
     const HEADER: &'static [&'static str] = &["version", "when", "who", "changes"];
     const WIDE_HEADER: &'static [&'static str] = &["objects", "log index"];
 
@@ -79,8 +79,8 @@ impl Tabular for Version {
         vec![
             self.version.into(),
             clock.format_local(self.at_ms).into(),
-            shown(self.actor.as_deref()).into(),
-            self.words().into(),
+            or_dash(self.actor.as_deref()).into(),
+            self.summarise_changes().into(),
         ]
     }
 
@@ -110,7 +110,7 @@ mod tests {
             ],
             ..Default::default()
         };
-        let words = |v: &api::ConfigurationVersion| Version::from(v.clone()).words();
+        let words = |v: &api::ConfigurationVersion| ConfigVersionView::from(v.clone()).summarise_changes();
         assert_eq!(words(&version), "~ workspace, + queue vip");
         version.changes = vec![change("agent", "ana", api::ChangeKind::Removed); 5];
         version.changed = 900;

@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1 as api;
 
 use crate::output::{TableCell, Tone, printable};
 use crate::time::format_rough;
-use crate::view::{Answered, Status, newest};
+use crate::view::{EndpointStatusResult, ClusterStatusView, newest_status};
 
 /// Number of polls for which the log length is kept: ten minutes at one poll per two seconds.
 const ROUNDS: usize = 300;
@@ -36,7 +36,7 @@ struct EndpointHistory {
 #[derive(Debug, Default)]
 pub struct NodeTracker {
     /// Results of the last poll.
-    answers: Vec<Answered>,
+    answers: Vec<EndpointStatusResult>,
     /// Problems, as `meridian cluster status` reports them.
     problems: Vec<String>,
     /// The last status of the most up-to-date node. It is kept while no node responds.
@@ -90,12 +90,12 @@ impl NodeTracker {
         }
         let answers = polls.into_iter().map(|said| (said.endpoint, said.status));
         self.answers = answers.collect();
-        let status = Status::new(self.answers.clone());
+        let status = ClusterStatusView::new(self.answers.clone());
         self.problems = match &status {
             Some(status) => status.problems().to_vec(),
             None => self.endpoint_errors(),
         };
-        if let Some(newest) = newest(&self.answers) {
+        if let Some(newest) = newest_status(&self.answers) {
             if newest.leader_id != 0 {
                 self.leader_seen_at = now_ms;
             }
@@ -109,7 +109,7 @@ impl NodeTracker {
     }
 
     fn endpoint_errors(&self) -> Vec<String> {
-        let why = |(endpoint, answer): &Answered| {
+        let why = |(endpoint, answer): &EndpointStatusResult| {
             let why = answer.as_ref().err()?;
             Some(format!("{endpoint}: {why}"))
         };
@@ -161,7 +161,7 @@ impl NodeTracker {
     /// Returns the Unix time in ms when a leader was last seen, or 0 if never. Returns `None` while
     /// there is a leader.
     pub fn leaderless_since(&self) -> Option<i64> {
-        let led = newest(&self.answers).is_some_and(|s| s.leader_id != 0);
+        let led = newest_status(&self.answers).is_some_and(|s| s.leader_id != 0);
         (!led).then_some(self.leader_seen_at)
     }
 
@@ -171,7 +171,7 @@ impl NodeTracker {
     }
 
     /// Returns an endpoint's result from the last poll.
-    pub fn last_result(&self, endpoint: &str) -> Option<&Answered> {
+    pub fn last_result(&self, endpoint: &str) -> Option<&EndpointStatusResult> {
         self.answers.iter().find(|(asked, _)| asked == endpoint)
     }
 

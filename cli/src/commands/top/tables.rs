@@ -11,7 +11,7 @@ use super::model::{ActivityCounts, AgentActivity, DashboardModel, DashboardRegio
 use super::nodes::DashboardNode;
 use crate::output::{DisplayClock, TableCell, Tabular as _, Tone, printable, encode_yaml};
 use crate::time::format_rough;
-use crate::view::{Agent, Chat, NodeStatus, Queue, role};
+use crate::view::{AgentStateView, ChatView, NodeStatus, QueueStateView, role_cell};
 
 /// One of the dashboard's tables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl TableKind {
                 "place", "queue", "language", "waited", "state", "region", "chat",
             ],
             Self::Regions => &["region", "time", "waiting", "ready", "busy", "sun"],
-            Self::Agents => Agent::HEADER,
+            Self::Agents => AgentStateView::HEADER,
             Self::Nodes => &["node", "region", "role", "behind", "state"],
         }
     }
@@ -245,7 +245,7 @@ impl DashboardRow<'_> {
             RowData::Queue(queue) => queue_cells(model, queue, clock),
             RowData::Chat(chat) => chat_cells(model, chat, clock),
             RowData::Region(region, agents) => self.region_cells(model, (*region, agents), clock),
-            RowData::Agent(agent) => Agent::from((*agent).clone()).row(clock),
+            RowData::Agent(agent) => AgentStateView::from((*agent).clone()).row(clock),
             RowData::Node(node) => node_cells(node),
         }
     }
@@ -282,9 +282,9 @@ impl DashboardRow<'_> {
     /// Returns all fields of the object, as `-o yaml` prints them.
     pub fn details(&self, model: &DashboardModel, clock: &DisplayClock) -> String {
         let text = match &self.data {
-            RowData::Queue(queue) => encode_yaml(&Queue::from((*queue).clone())),
-            RowData::Chat(chat) => encode_yaml(&Chat::from((*chat).clone())),
-            RowData::Agent(agent) => encode_yaml(&Agent::from((*agent).clone())),
+            RowData::Queue(queue) => encode_yaml(&QueueStateView::from((*queue).clone())),
+            RowData::Chat(chat) => encode_yaml(&ChatView::from((*chat).clone())),
+            RowData::Agent(agent) => encode_yaml(&AgentStateView::from((*agent).clone())),
             RowData::Region(region, agents) => encode_yaml(&RegionDetails {
                 region: &self.id,
                 zone: region.map_or("", |r| &r.zone),
@@ -297,10 +297,10 @@ impl DashboardRow<'_> {
                 let answer = node.endpoint.as_ref().and_then(|e| model.nodes.last_result(e));
                 match answer {
                     Some((endpoint, Ok(status))) => {
-                        encode_yaml(&NodeStatus::reached(endpoint.clone(), status))
+                        encode_yaml(&NodeStatus::from_response(endpoint.clone(), status))
                     }
                     Some((endpoint, Err(why))) => {
-                        encode_yaml(&NodeStatus::silent(endpoint.clone(), why.clone()))
+                        encode_yaml(&NodeStatus::from_error(endpoint.clone(), why.clone()))
                     }
                     None => Ok(
                         "This node's endpoint is unknown. Pass it with --endpoint."
@@ -326,9 +326,9 @@ struct RegionDetails<'a> {
 
 /// Returns the cells of `meridian queues`, with wait and service level compared to their targets.
 fn queue_cells(model: &DashboardModel, queue: &api::QueueState, clock: &DisplayClock) -> Vec<TableCell> {
-    let cells = Queue::from(queue.clone()).row(clock);
+    let cells = QueueStateView::from(queue.clone()).row(clock);
     let cell = |name: &&str| {
-        let place = Queue::HEADER.iter().position(|told| told == name);
+        let place = QueueStateView::HEADER.iter().position(|told| told == name);
         let mut cell = place.map_or(TableCell::from("-"), |place| cells[place].clone());
         let promised = queue.service_level_target;
         match *name {
@@ -393,7 +393,7 @@ fn node_cells(node: &DashboardNode) -> Vec<TableCell> {
     vec![
         TableCell::from(&node.name),
         TableCell::from(printable(&node.region)),
-        role(node.leader, node.voter),
+        role_cell(node.leader, node.voter),
         TableCell::from(behind),
         node.state.clone(),
     ]

@@ -1,21 +1,21 @@
-//! How a chat would fare, and how long one waits.
+//! Views of queue availability and the estimated wait.
 
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::{chance_word, given};
+use super::{chance_word, non_empty};
 use crate::output::DisplayClock;
 use crate::time::{format_millis, rfc3339};
 
-/// How long a chat is expected to wait.
+/// A chat's estimated wait.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Wait {
+pub struct WaitView {
     mean_ms: u32,
     low_ms: u32,
     high_ms: u32,
 }
 
-impl From<api::ExpectedWait> for Wait {
+impl From<api::ExpectedWait> for WaitView {
     fn from(w: api::ExpectedWait) -> Self {
         Self {
             mean_ms: w.mean_ms,
@@ -25,9 +25,9 @@ impl From<api::ExpectedWait> for Wait {
     }
 }
 
-impl Wait {
-    /// To the second: more would be a promise nobody can keep.
-    pub fn words(&self) -> String {
+impl WaitView {
+    /// Formats the mean and range in whole seconds. The estimate is not more precise than that.
+    pub fn format_range(&self) -> String {
         let seconds = |ms: u32| format_millis(u64::from(ms) / 1000 * 1000);
         format!(
             "{} ({} to {})",
@@ -37,54 +37,54 @@ impl Wait {
         )
     }
 
-    /// The mean alone.
-    pub fn brief(&self) -> String {
+    /// Formats only the mean.
+    pub fn format_mean(&self) -> String {
         format_millis(u64::from(self.mean_ms) / 1000 * 1000)
     }
 }
 
-/// How a chat would fare.
+/// The availability and estimated wait for a new chat.
 #[derive(Clone, Debug, Serialize)]
-pub struct Outlook {
+pub struct AvailabilityView {
     chance: String,
     position: Option<u32>,
-    expected_wait: Option<Wait>,
+    expected_wait: Option<WaitView>,
     opens_at: Option<String>,
     opens_local: Option<String>,
     #[serde(skip)]
     opens_ms: i64,
 }
 
-impl From<api::GetOutlookResponse> for Outlook {
+impl From<api::GetOutlookResponse> for AvailabilityView {
     fn from(o: api::GetOutlookResponse) -> Self {
         Self {
             chance: chance_word(o.chance),
             position: (o.position != 0).then_some(o.position),
-            expected_wait: o.expected_wait.map(Wait::from),
+            expected_wait: o.expected_wait.map(WaitView::from),
             opens_at: rfc3339(o.opens_ms),
-            opens_local: given(o.opens_local),
+            opens_local: non_empty(o.opens_local),
             opens_ms: o.opens_ms,
         }
     }
 }
 
-impl Outlook {
-    /// For people.
-    pub fn sentence(&self, clock: &DisplayClock) -> String {
+impl AvailabilityView {
+    /// Returns a one-line description.
+    pub fn describe_availability(&self, clock: &DisplayClock) -> String {
         let mut text = match self.chance.as_str() {
-            "open" => "open: somebody could take it at once",
-            "busy" => "busy: it would wait for somebody who is at work",
-            "unstaffed" => "unstaffed: nobody who could take it is at work",
-            "full" => "full: it would be refused, since as many wait as the queue lets",
-            "closed" => "closed: it would be put off until the queue opens",
+            "open" => "open: an agent is available now",
+            "busy" => "busy: the chat would wait for an agent",
+            "unstaffed" => "unstaffed: no eligible agent is at work",
+            "full" => "full: the chat would be rejected, because the queue is at its limit",
+            "closed" => "closed: the chat would be deferred until the queue opens",
             _ => "unknown to this version",
         }
         .to_owned();
         if let Some(position) = self.position {
-            text += &format!("; place {position} in line");
+            text += &format!("; position {position}");
         }
         if let Some(wait) = self.expected_wait {
-            text += &format!("; a wait of {}", wait.words());
+            text += &format!("; estimated wait {}", wait.format_range());
         }
         if let Some(local) = &self.opens_local {
             text += &format!("; from {local}, {}", clock.format_relative(self.opens_ms));
@@ -93,11 +93,11 @@ impl Outlook {
     }
 }
 
-/// A time as RFC 3339 has it, in ms since 1970.
+/// Parses an RFC 3339 time into milliseconds since the Unix epoch.
 ///
 /// # Errors
-/// It is not one.
-pub fn millis_of(text: &str) -> Result<i64, String> {
+/// Fails if the text is not a valid time.
+pub fn parse_timestamp_ms(text: &str) -> Result<i64, String> {
     let at = text.parse::<jiff::Timestamp>();
     at.map(|at| at.as_millisecond())
         .map_err(|_| format!("'{text}' is not a time; write it like 2026-12-01T09:00:00Z"))
@@ -109,12 +109,12 @@ mod tests {
     use jiff::tz::TimeZone;
 
     #[test]
-    fn a_wait_is_told_with_its_range_and_an_opening_in_the_visitors_time() {
+    fn shows_wait_range_and_local_opening_time() {
         let clock = DisplayClock {
             now_ms: 0,
             zone: TimeZone::UTC,
         };
-        let busy = Outlook::from(api::GetOutlookResponse {
+        let busy = AvailabilityView::from(api::GetOutlookResponse {
             chance: api::Chance::Busy.into(),
             position: 2,
             expected_wait: Some(api::ExpectedWait {
@@ -125,26 +125,28 @@ mod tests {
             ..Default::default()
         });
         assert_eq!(
-            busy.sentence(&clock),
-            "busy: it would wait for somebody who is at work; place 2 in line; a wait of 1m30s (26s to 2m34s)"
+            busy.describe_availability(&clock),
+            "busy: the chat would wait for an agent; position 2; estimated wait 1m30s (26s to \
+             2m34s)"
         );
-        let closed = Outlook::from(api::GetOutlookResponse {
+        let closed = AvailabilityView::from(api::GetOutlookResponse {
             chance: api::Chance::Closed.into(),
             opens_ms: 3_600_000,
             opens_local: "1969-12-31T22:00:00-03:00".to_owned(),
             ..Default::default()
         });
         assert_eq!(
-            closed.sentence(&clock),
-            "closed: it would be put off until the queue opens; from 1969-12-31T22:00:00-03:00, in 1h"
+            closed.describe_availability(&clock),
+            "closed: the chat would be deferred until the queue opens; from \
+             1969-12-31T22:00:00-03:00, in 1h"
         );
     }
 
     #[test]
-    fn a_time_is_read_or_refused_with_an_example() {
-        assert_eq!(millis_of("1970-01-01T00:00:01Z"), Ok(1_000));
+    fn parses_a_time_or_suggests_an_example() {
+        assert_eq!(parse_timestamp_ms("1970-01-01T00:00:01Z"), Ok(1_000));
         assert_eq!(
-            millis_of("tomorrow").unwrap_err(),
+            parse_timestamp_ms("tomorrow").unwrap_err(),
             "'tomorrow' is not a time; write it like 2026-12-01T09:00:00Z"
         );
     }
