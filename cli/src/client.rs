@@ -490,17 +490,17 @@ mod tests {
                 Some(200),
                 RetryPolicy::Later,
             ),
-            (Code::ResourceExhausted, "LIMIT", Some(200), RetryPolicy::Never),
+            (Code::ResourceExhausted, "LIMIT_EXCEEDED", Some(200), RetryPolicy::Never),
             (Code::Unavailable, "NO_LEADER", Some(500), RetryPolicy::Later),
             (Code::Unavailable, "STOPPING", None, RetryPolicy::Elsewhere),
             (
                 Code::FailedPrecondition,
-                "LAGGING",
+                "MEMBER_LAGGING",
                 Some(1_000),
                 RetryPolicy::Later,
             ),
             (Code::FailedPrecondition, "CONFLICT", None, RetryPolicy::Never),
-            (Code::NotFound, "UNKNOWN", None, RetryPolicy::Never),
+            (Code::NotFound, "NOT_FOUND", None, RetryPolicy::Never),
         ] {
             assert_eq!(refused(code, reason, retry_ms), expected, "{reason}");
         }

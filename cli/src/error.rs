@@ -181,18 +181,18 @@ impl ServerError {
     fn hint(&self) -> Option<&'static str> {
         let field = self.violations.first().map_or("", |v| v.field.as_str());
         match (self.reason.as_ref()?.reason.as_str(), field) {
-            ("NOT_KNOWN", _) => {
+            ("UNAUTHENTICATED", _) => {
                 Some("authenticate with --cert and --key, --token-file, or a context that sets them")
             }
-            ("NOT_ALLOWED", _) => Some(
+            ("PERMISSION_DENIED", _) => Some(
                 "see docs/security.md for roles; `meridian context show` prints the credentials \
                  in use",
             ),
             ("NO_LEADER", _) => Some("run `meridian doctor` to find the cause and the fix"),
-            ("UNKNOWN", "agent_id") => Some("list agents with `meridian agents`"),
-            ("UNKNOWN", "queue_id") => Some("list queues with `meridian queues`"),
-            ("UNKNOWN", "region_id") => Some("list regions with `meridian config show region`"),
-            ("UNKNOWN", "chat_id") => Some("list open chats with `meridian chats list`"),
+            ("NOT_FOUND", "agent_id") => Some("list agents with `meridian agents`"),
+            ("NOT_FOUND", "queue_id") => Some("list queues with `meridian queues`"),
+            ("NOT_FOUND", "region_id") => Some("list regions with `meridian config show region`"),
+            ("NOT_FOUND", "chat_id") => Some("list open chats with `meridian chats list`"),
             _ => None,
         }
     }

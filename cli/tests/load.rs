@@ -196,7 +196,7 @@ async fn rejects_a_configured_cluster() {
     let rejected = cluster.run_load(&["--scenario", &scenario]).await;
     assert_eq!(rejected.status.code(), Some(2), "{}", out(&rejected));
     assert!(
-        err(&rejected).contains("--on-configured"),
+        err(&rejected).contains("--allow-existing-config"),
         "{}",
         err(&rejected)
     );

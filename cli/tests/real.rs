@@ -95,7 +95,7 @@ async fn applies_config_and_explains_a_chat() {
     assert_eq!(explained.status.code(), Some(0), "{}", err(&explained));
     let timeline = parse_json(&out(&explained));
     let arrived = &timeline["events"][0];
-    assert_eq!(arrived["what"], "arrived", "{timeline}");
+    assert_eq!(arrived["kind"], "arrived", "{timeline}");
     assert!(arrived["log_index"].as_u64() > Some(0), "{timeline}");
     let candidates = timeline["candidates"].as_array().unwrap();
     let bruno = candidates.iter().find(|c| c["agent_id"] == "bruno");
@@ -174,7 +174,7 @@ async fn applies_config_and_explains_a_chat() {
     };
     let queue = about("queue lonely").expect("a finding for the queue without agents");
     assert_eq!(queue["severity"], "warning", "{queue}");
-    assert!(queue["cure"].as_str().is_some_and(|c| c.contains("queues")));
+    assert!(queue["fix"].as_str().is_some_and(|c| c.contains("queues")));
     let voter = about("membership").expect("one voter alone");
     assert_eq!(voter["severity"], "warning", "{voter}");
     assert!(
@@ -350,7 +350,7 @@ async fn support_bundle_has_no_personal_data() {
         "call me sesquipedalian",
     ];
     cli(&[&["chats", "message", id], &contact[..]].concat()).await;
-    let away = ["closures", "close", "--queue", "sales", "--why"];
+    let away = ["closures", "close", "--queue", "sales", "--reason"];
     cli(&[&away[..], &["Zelda is ill, 203.0.113.9"]].concat()).await;
     let key = ["keys", "create", "quux-laptop", "--role", "visitor"];
     let key = out(&cli(&[&key[..], &["--for", "xaver"]].concat()).await);
@@ -386,7 +386,7 @@ async fn support_bundle_has_no_personal_data() {
     let status = parse_json(&parts["status.json"]);
     assert_eq!(status["nodes"][0]["endpoint"], url, "{status}");
     let audit = parse_json(&parts["audit.json"]);
-    let printed = audit.as_array().unwrap().iter().map(|r| &r["what"]);
+    let printed = audit.as_array().unwrap().iter().map(|r| &r["action"]);
     let printed: Vec<_> = printed.filter_map(Value::as_str).collect();
     let removed = printed
         .iter()

@@ -52,7 +52,7 @@ async fn recovered_status(id: u64, data: &Path, chat: &str) -> Value {
     run_cli(&node, &["cluster", "init", "--member", &member]).await;
     let status = run_cli(&node, &["cluster", "status", "-o", "json"]).await;
     let timeline = run_cli(&node, &["chats", "explain", chat, "--fresh", "-o", "json"]).await;
-    assert_eq!(parse_json(&out(&timeline))["events"][0]["what"], "arrived");
+    assert_eq!(parse_json(&out(&timeline))["events"][0]["kind"], "arrived");
     parse_json(&out(&status))
 }
 
@@ -115,7 +115,7 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
         "{printed}"
     );
 
-    let made = &recovered_status(7, &new, &chat).await["foundings"][0];
+    let made = &recovered_status(7, &new, &chat).await["origins"][0];
     assert_eq!(made["actor"], "operator:tester", "{made}");
     assert_eq!(
         (&made["from"], &made["loss_accepted"]),

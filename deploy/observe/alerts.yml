@@ -19,13 +19,13 @@ groups:
           summary: "Nobody leads cluster {{ $labels.meridian_cluster }}: no chat is taken in"
           runbook_url: docs/runbooks/no-leader.md
 
-      - alert: MeridianNoVoterToSpare
-        expr: min by (meridian_cluster) (meridian_raft_voters_to_spare) <= 0
+      - alert: MeridianNoFaultTolerance
+        expr: min by (meridian_cluster) (meridian_raft_fault_tolerance) <= 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Cluster {{ $labels.meridian_cluster }} stops with the next voter that is lost"
-          runbook_url: docs/runbooks/no-voter-to-spare.md
+          runbook_url: docs/runbooks/no-fault-tolerance.md
 
       - alert: MeridianNodeNotReady
         expr: meridian_ready == 0
@@ -50,7 +50,7 @@ groups:
           summary: "The leader of {{ $labels.meridian_cluster }} changed {{ $value | humanize }} times in a quarter of an hour"
           runbook_url: docs/runbooks/leader-changes.md
 
-      - alert: MeridianMemberFar
+      - alert: MeridianPeerLatencyHigh
         expr: >
           meridian_peer_round_trip_seconds{voter="true"}
           > on (meridian_cluster, meridian_node) group_left ()
@@ -61,9 +61,9 @@ groups:
           summary: >-
             From node {{ $labels.meridian_node }} to node {{ $labels.member }} and back takes {{ $value | humanizeDuration }},
             longer than heartbeats may
-          runbook_url: docs/runbooks/member-far.md
+          runbook_url: docs/runbooks/peer-latency-high.md
 
-      - alert: MeridianReplicaLags
+      - alert: MeridianReplicaLagging
         expr: >
           max by (meridian_cluster) (meridian_raft_committed_index)
           - on (meridian_cluster) group_right ()
@@ -72,9 +72,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.meridian_node }} is {{ $value | humanize }} log entries behind"
-          runbook_url: docs/runbooks/replica-lags.md
+          runbook_url: docs/runbooks/replica-lagging.md
 
-      - alert: MeridianReplicasDiffer
+      - alert: MeridianReplicasDiverged
         # Hashes of the same minute of the log, of the last five of them.
         expr: >
           count by (meridian_cluster) (
@@ -84,7 +84,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Replicas of {{ $labels.meridian_cluster }} hold different states"
-          runbook_url: docs/runbooks/replicas-differ.md
+          runbook_url: docs/runbooks/replicas-diverged.md
 
       - alert: MeridianClockSkew
         expr: >
@@ -106,7 +106,7 @@ groups:
 
   - name: meridian-calls
     rules:
-      - alert: MeridianWritesFail
+      - alert: MeridianWritesFailing
         expr: >
           sum by (meridian_cluster) (rate(meridian_write_duration_seconds_count{result=~"unavailable|busy|fault"}[5m]))
           / sum by (meridian_cluster) (rate(meridian_write_duration_seconds_count[5m])) > 0.01
@@ -114,9 +114,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the writes to {{ $labels.meridian_cluster }} come to nothing"
-          runbook_url: docs/runbooks/writes-fail.md
+          runbook_url: docs/runbooks/writes-failing.md
 
-      - alert: MeridianCallsFail
+      - alert: MeridianCallsFailing
         expr: >
           sum by (meridian_cluster, rpc_method) (
             rate(rpc_server_call_duration_seconds_count{rpc_response_status_code=~"INTERNAL|UNKNOWN|DATA_LOSS|UNAVAILABLE"}[5m])
@@ -125,38 +125,38 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.rpc_method }} fail"
-          runbook_url: docs/runbooks/calls-fail.md
+          runbook_url: docs/runbooks/calls-failing.md
 
-      - alert: MeridianClientsRefused
+      - alert: MeridianClientsRejected
         expr: >
-          sum by (meridian_cluster, meridian_node, what, why) (rate(meridian_refused_total{why!="node"}[5m])) > 0.1
+          sum by (meridian_cluster, meridian_node, kind, reason) (rate(meridian_rejected_total{reason!="node"}[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.meridian_node }} refuses clients ({{ $labels.what }}, {{ $labels.why }})"
-          runbook_url: docs/runbooks/clients-refused.md
+          summary: "Node {{ $labels.meridian_node }} refuses clients ({{ $labels.kind }}, {{ $labels.reason }})"
+          runbook_url: docs/runbooks/clients-rejected.md
 
-      - alert: MeridianLimitsOutgrown
-        expr: sum by (meridian_cluster, meridian_node, what) (increase(meridian_refused_total{why="node"}[5m])) > 0
+      - alert: MeridianNodeLimitReached
+        expr: sum by (meridian_cluster, meridian_node, kind) (increase(meridian_rejected_total{reason="node"}[5m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.meridian_node }} is full: it refuses every further {{ $labels.what }}"
-          runbook_url: docs/runbooks/limits-outgrown.md
+          summary: "Node {{ $labels.meridian_node }} is full: it refuses every further {{ $labels.kind }}"
+          runbook_url: docs/runbooks/node-limit-reached.md
 
   - name: meridian-storage
     rules:
-      - alert: MeridianSyncSlow
+      - alert: MeridianFsyncSlow
         expr: >
           histogram_quantile(0.99, sum by (meridian_cluster, meridian_node, le) (
-            rate(meridian_storage_sync_duration_seconds_bucket[10m])
+            rate(meridian_storage_fsync_duration_seconds_bucket[10m])
           ))
           > on (meridian_cluster, meridian_node) group_left ()
-          meridian_storage_sync_limit_seconds
+          meridian_storage_fsync_limit_seconds
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The disk of node {{ $labels.meridian_node }} takes {{ $value | humanizeDuration }} for a sync"
-          runbook_url: docs/runbooks/sync-slow.md
+          runbook_url: docs/runbooks/fsync-slow.md
 
       - alert: MeridianStorageStalls
         expr: sum by (meridian_cluster, meridian_node) (increase(meridian_storage_stalls_total[10m])) > 0

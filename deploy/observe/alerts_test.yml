@@ -36,17 +36,17 @@ tests:
 
   - interval: 30s
     input_series:
-      - {series: 'meridian_raft_voters_to_spare{meridian_cluster="c", meridian_node="1"}', values: '1 0x20'}
-      - {series: 'meridian_raft_voters_to_spare{meridian_cluster="d", meridian_node="1"}', values: '1x20'}
+      - {series: 'meridian_raft_fault_tolerance{meridian_cluster="c", meridian_node="1"}', values: '1 0x20'}
+      - {series: 'meridian_raft_fault_tolerance{meridian_cluster="d", meridian_node="1"}', values: '1x20'}
     alert_rule_test:
-      - {alertname: MeridianNoVoterToSpare, eval_time: 5m}
-      - alertname: MeridianNoVoterToSpare
+      - {alertname: MeridianNoFaultTolerance, eval_time: 5m}
+      - alertname: MeridianNoFaultTolerance
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c}
             exp_annotations:
               summary: Cluster c stops with the next voter that is lost
-              runbook_url: docs/runbooks/no-voter-to-spare.md
+              runbook_url: docs/runbooks/no-fault-tolerance.md
 
   - interval: 30s
     input_series:
@@ -99,14 +99,14 @@ tests:
       - {series: 'meridian_peer_round_trip_seconds{meridian_cluster="c", meridian_node="1", member="4", voter="false"}', values: '0.9x20'}
       - {series: 'meridian_peer_round_trip_limit_seconds{meridian_cluster="c", meridian_node="1"}', values: '0.25x20'}
     alert_rule_test:
-      - {alertname: MeridianMemberFar, eval_time: 9m}
-      - alertname: MeridianMemberFar
+      - {alertname: MeridianPeerLatencyHigh, eval_time: 9m}
+      - alertname: MeridianPeerLatencyHigh
         eval_time: 11m
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", member: "2", voter: "true"}
             exp_annotations:
               summary: From node 1 to node 2 and back takes 300ms, longer than heartbeats may
-              runbook_url: docs/runbooks/member-far.md
+              runbook_url: docs/runbooks/peer-latency-high.md
 
   - interval: 1m
     input_series:
@@ -115,14 +115,14 @@ tests:
       - {series: 'meridian_raft_applied_index{meridian_cluster="c", meridian_node="1"}', values: '9990x20'}
       - {series: 'meridian_raft_applied_index{meridian_cluster="c", meridian_node="2"}', values: '2000x20'}
     alert_rule_test:
-      - {alertname: MeridianReplicaLags, eval_time: 4m}
-      - alertname: MeridianReplicaLags
+      - {alertname: MeridianReplicaLagging, eval_time: 4m}
+      - alertname: MeridianReplicaLagging
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "2"}
             exp_annotations:
               summary: Node 2 is 8k log entries behind
-              runbook_url: docs/runbooks/replica-lags.md
+              runbook_url: docs/runbooks/replica-lagging.md
 
   - interval: 30s
     input_series:
@@ -133,14 +133,14 @@ tests:
       - {series: 'meridian_state_hash{meridian_cluster="d", meridian_node="1", minute="7"}', values: '_ _ 11 11 _ _'}
       - {series: 'meridian_state_hash{meridian_cluster="d", meridian_node="2", minute="7"}', values: '_ _ _ 13 13 _'}
     alert_rule_test:
-      - {alertname: MeridianReplicasDiffer, eval_time: 1m}
-      - alertname: MeridianReplicasDiffer
+      - {alertname: MeridianReplicasDiverged, eval_time: 1m}
+      - alertname: MeridianReplicasDiverged
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: critical, meridian_cluster: d}
             exp_annotations:
               summary: Replicas of d hold different states
-              runbook_url: docs/runbooks/replicas-differ.md
+              runbook_url: docs/runbooks/replicas-diverged.md
 
   - interval: 30s
     input_series:
@@ -181,14 +181,14 @@ tests:
       - {series: 'meridian_write_duration_seconds_count{meridian_cluster="d", command="chat", result="done"}', values: '0+90x30'}
       - {series: 'meridian_write_duration_seconds_count{meridian_cluster="d", command="chat", result="rejected"}', values: '0+10x30'}
     alert_rule_test:
-      - {alertname: MeridianWritesFail, eval_time: 4m}
-      - alertname: MeridianWritesFail
+      - {alertname: MeridianWritesFailing, eval_time: 4m}
+      - alertname: MeridianWritesFailing
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: critical, meridian_cluster: c}
             exp_annotations:
               summary: 10% of the writes to c come to nothing
-              runbook_url: docs/runbooks/writes-fail.md
+              runbook_url: docs/runbooks/writes-failing.md
 
   - interval: 1m
     input_series:
@@ -197,62 +197,62 @@ tests:
       # A mistake of whoever asks.
       - {series: 'rpc_server_call_duration_seconds_count{meridian_cluster="c", rpc_method="A/C", rpc_response_status_code="INVALID_ARGUMENT"}', values: '0+25x30'}
     alert_rule_test:
-      - {alertname: MeridianCallsFail, eval_time: 4m}
-      - alertname: MeridianCallsFail
+      - {alertname: MeridianCallsFailing, eval_time: 4m}
+      - alertname: MeridianCallsFailing
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, rpc_method: A/B}
             exp_annotations:
               summary: 25% of the calls of A/B fail
-              runbook_url: docs/runbooks/calls-fail.md
+              runbook_url: docs/runbooks/calls-failing.md
 
   - interval: 1m
     input_series:
-      - {series: 'meridian_refused_total{meridian_cluster="c", meridian_node="1", what="call", why="address"}', values: '0+60x30'}
-      - {series: 'meridian_refused_total{meridian_cluster="c", meridian_node="1", what="message", why="slow"}', values: '0+1x30'}
+      - {series: 'meridian_rejected_total{meridian_cluster="c", meridian_node="1", kind="call", reason="address"}', values: '0+60x30'}
+      - {series: 'meridian_rejected_total{meridian_cluster="c", meridian_node="1", kind="message", reason="slow"}', values: '0+1x30'}
     alert_rule_test:
-      - {alertname: MeridianClientsRefused, eval_time: 4m}
-      - alertname: MeridianClientsRefused
+      - {alertname: MeridianClientsRejected, eval_time: 4m}
+      - alertname: MeridianClientsRejected
         eval_time: 10m
         exp_alerts:
-          - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", what: call, why: address}
+          - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", kind: call, reason: address}
             exp_annotations:
               summary: Node 1 refuses clients (call, address)
-              runbook_url: docs/runbooks/clients-refused.md
+              runbook_url: docs/runbooks/clients-rejected.md
 
   - interval: 1m
     input_series:
-      - {series: 'meridian_refused_total{meridian_cluster="c", meridian_node="1", what="connection", why="node"}', values: '0x5 3x10'}
-      - {series: 'meridian_refused_total{meridian_cluster="c", meridian_node="1", what="connection", why="address"}', values: '0x5 3x10'}
+      - {series: 'meridian_rejected_total{meridian_cluster="c", meridian_node="1", kind="connection", reason="node"}', values: '0x5 3x10'}
+      - {series: 'meridian_rejected_total{meridian_cluster="c", meridian_node="1", kind="connection", reason="address"}', values: '0x5 3x10'}
     alert_rule_test:
-      - {alertname: MeridianLimitsOutgrown, eval_time: 5m}
-      - alertname: MeridianLimitsOutgrown
+      - {alertname: MeridianNodeLimitReached, eval_time: 5m}
+      - alertname: MeridianNodeLimitReached
         eval_time: 7m
         exp_alerts:
-          - exp_labels: {severity: critical, meridian_cluster: c, meridian_node: "1", what: connection}
+          - exp_labels: {severity: critical, meridian_cluster: c, meridian_node: "1", kind: connection}
             exp_annotations:
               summary: "Node 1 is full: it refuses every further connection"
-              runbook_url: docs/runbooks/limits-outgrown.md
+              runbook_url: docs/runbooks/node-limit-reached.md
 
   - interval: 1m
     input_series:
-      - {series: 'meridian_storage_sync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.05"}', values: '0+90x30'}
-      - {series: 'meridian_storage_sync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.1"}', values: '0+98x30'}
-      - {series: 'meridian_storage_sync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.2"}', values: '0+100x30'}
-      - {series: 'meridian_storage_sync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="+Inf"}', values: '0+100x30'}
-      - {series: 'meridian_storage_sync_limit_seconds{meridian_cluster="c", meridian_node="1"}', values: '0.05x30'}
-      - {series: 'meridian_storage_sync_duration_seconds_bucket{meridian_cluster="c", meridian_node="2", le="0.05"}', values: '0+100x30'}
-      - {series: 'meridian_storage_sync_duration_seconds_bucket{meridian_cluster="c", meridian_node="2", le="+Inf"}', values: '0+100x30'}
-      - {series: 'meridian_storage_sync_limit_seconds{meridian_cluster="c", meridian_node="2"}', values: '0.05x30'}
+      - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.05"}', values: '0+90x30'}
+      - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.1"}', values: '0+98x30'}
+      - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.2"}', values: '0+100x30'}
+      - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="+Inf"}', values: '0+100x30'}
+      - {series: 'meridian_storage_fsync_limit_seconds{meridian_cluster="c", meridian_node="1"}', values: '0.05x30'}
+      - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="2", le="0.05"}', values: '0+100x30'}
+      - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="2", le="+Inf"}', values: '0+100x30'}
+      - {series: 'meridian_storage_fsync_limit_seconds{meridian_cluster="c", meridian_node="2"}', values: '0.05x30'}
     alert_rule_test:
-      - {alertname: MeridianSyncSlow, eval_time: 10m}
-      - alertname: MeridianSyncSlow
+      - {alertname: MeridianFsyncSlow, eval_time: 10m}
+      - alertname: MeridianFsyncSlow
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
               summary: The disk of node 1 takes 150ms for a sync
-              runbook_url: docs/runbooks/sync-slow.md
+              runbook_url: docs/runbooks/fsync-slow.md
 
   - interval: 1m
     input_series:

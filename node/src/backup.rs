@@ -197,14 +197,14 @@ impl VerifiedBackup {
         first: &SeedNode,
         audit: &RestoreAudit,
     ) -> Result<(), RestoreError> {
-        let origin = log::Founding {
+        let origin = log::ClusterOrigin {
             at: audit.at,
             actor: audit.actor.clone(),
             from: audit.from.clone(),
             loss_accepted: audit.loss_accepted,
-            founded: first.node.cluster_uuid.clone(),
+            cluster_uuid: first.node.cluster_uuid.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            of: self.header().backup.clone(),
+            source: self.header().backup.clone(),
             log_index: last_applied_index(self.header()),
         };
         let record = history::encode_cluster_origin(self.origin_count + 1, &origin);
@@ -262,7 +262,7 @@ pub fn salvage(
     let identity = remains.identity();
     let backup = log::Backup {
         cluster_id: identity.cluster_id.clone(),
-        founded: remains.cluster_uuid(),
+        cluster_uuid: remains.cluster_uuid(),
         node_id: identity.node_id,
         at_ms: now,
         version: env!("CARGO_PKG_VERSION").to_owned(),

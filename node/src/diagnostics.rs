@@ -207,8 +207,8 @@ fn add_findings(
         severity: severity.into(),
         kind: kind.to_owned(),
         id,
-        what,
-        cure: fix.to_owned(),
+        problem: what,
+        fix: fix.to_owned(),
     };
     if ids.len() > LISTED_MAX {
         let first = ids.first().cloned().unwrap_or_default();
@@ -305,7 +305,7 @@ fn check_disk(facts: &NodeFacts, found: &mut Vec<Finding>) {
                  configured: writes are delayed and elections may fail"
             ),
             "if this persists, use a dedicated disk, or restart the nodes one at a time with a \
-             higher --slowest-sync-ms",
+             higher --fsync-p999-ms",
         );
     }
 }
@@ -403,8 +403,8 @@ fn check_horizons(state: &State, found: &mut Vec<Finding>) {
             severity: Severity::Warning.into(),
             kind: "schedule".to_owned(),
             id: schedule.id.to_string(),
-            what: format!("its shifts are known for {days} more days"),
-            cure: match schedule.source.is_empty() {
+            problem: format!("its shifts are known for {days} more days"),
+            fix: match schedule.source.is_empty() {
                 true => "it was given as spans: apply it again with those of the coming months"
                     .to_owned(),
                 false => {
@@ -563,8 +563,8 @@ fn check_drains(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
             severity: severity.into(),
             kind: "node".to_owned(),
             id: id.to_string(),
-            what: format!("it accepts no agents or visitors: drained by {}", drain.by),
-            cure: format!("run `meridian cluster drain {id} --undo` when maintenance is done"),
+            problem: format!("it accepts no agents or visitors: drained by {}", drain.by),
+            fix: format!("run `meridian cluster drain {id} --undo` when maintenance is done"),
         });
     }
 }
@@ -594,8 +594,8 @@ fn check_emergency_closes(state: &State, found: &mut Vec<Finding>) {
         found.push(Finding {
             severity: Severity::Notice.into(),
             kind: kind.to_owned(),
-            what: format!("emergency close by {}: {}", closure.by, closure.why),
-            cure: format!("`meridian closures open --{kind} {id}` opens it again"),
+            problem: format!("emergency close by {}: {}", closure.by, closure.why),
+            fix: format!("`meridian closures open --{kind} {id}` opens it again"),
             id,
         });
     }

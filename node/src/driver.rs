@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use meridian_proto::peer::v1 as peer;
-use meridian_proto::peer::v1::handed::Request as Handed;
+use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_routing::command::Command;
 use meridian_routing::effect::{Answer, Reject};
 use meridian_routing::ids::*;
@@ -431,7 +431,7 @@ impl Driver {
         // The entry carries this span's context, so that every replica's work joins the trace.
         let traceparent = telemetry::traceparent(&Span::current());
         let bytes = command::encode(0, request, actor, &traceparent, command);
-        let done = self.send_to_leader(Handed::Command(bytes), until).await?;
+        let done = self.send_to_leader(LeaderRequest::Command(bytes), until).await?;
         // A commit proves contact with a majority. Other responses do not: the leader may be
         // isolated too.
         self.set_isolated_since(None);
@@ -476,13 +476,13 @@ impl Driver {
 
     /// Stamps a command with this leader's time and commits it. Its trace continues through `span`,
     /// if that is traced.
-    async fn propose(&self, bytes: &[u8], span: Span) -> Result<peer::Answered, AttemptError> {
+    async fn propose(&self, bytes: &[u8], span: Span) -> Result<peer::ForwardedResponse, AttemptError> {
         let through = |trace| telemetry::propagate_context(&span, trace);
         let stamped = command::stamp(bytes, self.next_stamp()?, through);
         let stamped = stamped.map_err(|e| AttemptError::Internal(e.to_string()))?;
         let proposed = self.group().map_err(retryable)?.propose(stamped);
         let (index, reply) = proposed.instrument(span).await?;
-        Ok(peer::Answered {
+        Ok(peer::ForwardedResponse {
             index,
             reply,
             ..Default::default()
@@ -491,10 +491,10 @@ impl Driver {
 
     /// Handles a request for the leader, from this node or a peer. A follower returns a leader hint
     /// and never forwards again.
-    async fn handle_forwarded(&self, from: Peer, request: Handed) -> Result<peer::Answered, AttemptError> {
+    async fn handle_forwarded(&self, from: Peer, request: LeaderRequest) -> Result<peer::ForwardedResponse, AttemptError> {
         let group = self.group().map_err(retryable)?;
         match request {
-            Handed::Command(bytes) => {
+            LeaderRequest::Command(bytes) => {
                 // A local request is already inside the span of its write.
                 let span = match from == self.node {
                     true => Span::none(),
@@ -508,17 +508,17 @@ impl Driver {
                 }
                 return Ok(response);
             }
-            Handed::Leadership(_) => {
+            LeaderRequest::Leadership(_) => {
                 let status = group.status();
                 if status.role != RaftRole::Leader {
                     return Err(AttemptError::NotLeader(status.leader));
                 }
-                return Ok(peer::Answered {
+                return Ok(peer::ForwardedResponse {
                     leadership: Some(self.leadership.placement_report(group, &status)),
                     ..Default::default()
                 });
             }
-            Handed::AddLearner(node) => {
+            LeaderRequest::AddLearner(node) => {
                 group
                     .add_learner(
                         node.id,
@@ -530,28 +530,28 @@ impl Driver {
                     )
                     .await?
             }
-            Handed::Promote(id) => group.promote(id).await?,
-            Handed::Spare(spare) => group.check_quorum_without(&spare.nodes.into_iter().collect()).await?,
-            Handed::WaitsFor(id) => {
+            LeaderRequest::Promote(id) => group.promote(id).await?,
+            LeaderRequest::CheckQuorumWithout(spare) => group.check_quorum_without(&spare.nodes.into_iter().collect()).await?,
+            LeaderRequest::PendingReason(id) => {
                 let status = group.status();
                 if status.role != RaftRole::Leader {
                     return Err(AttemptError::NotLeader(status.leader));
                 }
                 let mut blockers = membership::promotion_blockers(self, group, &status);
-                return Ok(peer::Answered {
-                    waits_for: blockers.remove(&id).unwrap_or_default(),
+                return Ok(peer::ForwardedResponse {
+                    pending_reason: blockers.remove(&id).unwrap_or_default(),
                     ..Default::default()
                 });
             }
-            Handed::Remove(id) => group.remove_member(id).await?,
-            Handed::TransferLeader(id) => {
+            LeaderRequest::Remove(id) => group.remove_member(id).await?,
+            LeaderRequest::TransferLeader(id) => {
                 group.transfer_leader(id).await?;
                 if id != self.node {
                     metrics::observe_leader_transfer("operator");
                 }
             }
         }
-        Ok(peer::Answered::default())
+        Ok(peer::ForwardedResponse::default())
     }
 
     /// Asks the leader to change the membership or transfer leadership. Repeating a completed
@@ -559,7 +559,7 @@ impl Driver {
     ///
     /// # Errors
     /// [`WriteError::ChangeRejected`] with the reason, or as for a write.
-    pub async fn change_cluster(&self, change: Handed) -> Result<(), WriteError> {
+    pub async fn change_cluster(&self, change: LeaderRequest) -> Result<(), WriteError> {
         self.send_to_leader(change, self.request_deadline()).await.map(drop)
     }
 
@@ -569,7 +569,7 @@ impl Driver {
     /// # Errors
     /// As for a write.
     pub async fn fetch_leadership(&self) -> Result<Option<peer::Leadership>, WriteError> {
-        let request = Handed::Leadership(peer::AskLeadership {});
+        let request = LeaderRequest::Leadership(peer::LeadershipRequest {});
         match self.send_to_leader(request, self.request_deadline()).await {
             Ok(response) => Ok(response.leadership),
             // The leader does not know this request.
@@ -583,15 +583,15 @@ impl Driver {
     /// # Errors
     /// As for a write.
     pub async fn fetch_promotion_blocker(&self, id: Peer) -> Result<String, WriteError> {
-        let response = self.send_to_leader(Handed::WaitsFor(id), self.request_deadline()).await?;
-        Ok(response.waits_for)
+        let response = self.send_to_leader(LeaderRequest::PendingReason(id), self.request_deadline()).await?;
+        Ok(response.pending_reason)
     }
 
     async fn send_to_leader(
         &self,
-        request: Handed,
+        request: LeaderRequest,
         until: Instant,
-    ) -> Result<peer::Answered, WriteError> {
+    ) -> Result<peer::ForwardedResponse, WriteError> {
         self.retry_unless_isolated(until, |leader| {
             let request = request.clone();
             async move {
@@ -600,7 +600,7 @@ impl Driver {
                 }
                 let group = self.group().map_err(retryable)?;
                 let to = self.find_member(leader)?;
-                let bytes = peer::Handed {
+                let bytes = peer::ForwardedRequest {
                     request: Some(request),
                 }
                 .encode_to_vec();
@@ -608,7 +608,7 @@ impl Driver {
                     .forward_command(&to, bytes)
                     .await
                     .map_err(|status| AttemptError::from_status(&status))?;
-                peer::Answered::decode(&reply[..])
+                peer::ForwardedResponse::decode(&reply[..])
                     .map_err(|e| AttemptError::Internal(format!("a forwarded reply does not decode: {e}")))
             }
         })
@@ -881,11 +881,11 @@ impl AttemptError {
 /// Metadata key for a follower's leader hint.
 const LEADER: &str = "meridian-leader";
 /// Metadata key that marks a temporary rejection.
-const NOT_YET: &str = "meridian-not-yet";
+const NOT_YET: &str = "meridian-retryable";
 /// Metadata key that marks a permanent rejection.
-const REJECTED: &str = "meridian-refused";
+const REJECTED: &str = "meridian-rejected";
 /// Metadata key that marks an internal error of the responding node.
-const FAULT: &str = "meridian-fault";
+const FAULT: &str = "meridian-internal-error";
 
 /// Handles forwarded requests and read index requests from peers. Never forwards a second time.
 pub struct ForwardHandler(pub Arc<Driver>);
@@ -893,7 +893,7 @@ pub struct ForwardHandler(pub Arc<Driver>);
 #[tonic::async_trait]
 impl PeerHandler for ForwardHandler {
     async fn forward(&self, _group: u32, from: Peer, bytes: Vec<u8>) -> Result<Vec<u8>, Status> {
-        let forwarded = peer::Handed::decode(&bytes[..])
+        let forwarded = peer::ForwardedRequest::decode(&bytes[..])
             .map_err(|e| Status::invalid_argument(e.to_string()))?;
         let request = forwarded.request.ok_or_else(|| {
             Status::invalid_argument("the forwarded request is empty or from a newer version")

@@ -100,7 +100,7 @@ pub enum NodeError {
     #[error("{0}")]
     Oidc(String),
     /// The apply trace file cannot be created.
-    #[error("--witness {0}: {1}")]
+    #[error("--apply-trace {0}: {1}")]
     ApplyTrace(std::path::PathBuf, std::io::Error),
     /// Metrics cannot be set up.
     #[error("metrics: {0}")]
@@ -123,7 +123,7 @@ pub struct Node {
 
 /// Returns the observer that the settings or the environment select, if any.
 fn select_apply_observer(settings: &NodeSettings, env: &Environment) -> Result<Option<Arc<dyn ApplyObserver>>, NodeError> {
-    if let Some(path) = &settings.witness {
+    if let Some(path) = &settings.apply_trace {
         let writer = ApplyTraceWriter::new(path).map_err(|why| NodeError::ApplyTrace(path.clone(), why))?;
         return Ok(Some(Arc::new(writer)));
     }
@@ -144,7 +144,7 @@ impl Node {
     }
 
     async fn assemble(settings: &NodeSettings, env: Environment) -> Result<Self, NodeError> {
-        let timing = Timing::derive(settings.round_trip_ms, settings.slowest_sync_ms)?;
+        let timing = Timing::derive(settings.round_trip_ms, settings.fsync_p999_ms)?;
         let tls = Tls::open(settings)?;
         let network = env.network.clone();
         let listeners = [
@@ -195,7 +195,7 @@ impl Node {
             leadership,
             &timing,
         );
-        let require_auth = tls.is_some() || settings.access.check_access;
+        let require_auth = tls.is_some() || settings.access.require_auth;
         let web = WebLayer::new(&settings.web, (!require_auth).then(|| network.clone()));
         let oidc = OidcProvider::open(&settings.access.sign_on, network.clone(), require_auth);
         let oidc = oidc.map_err(NodeError::Oidc)?;
@@ -213,7 +213,7 @@ impl Node {
         config.log_to_keep = settings.snapshot_every / 2;
         config.supported_feature_level = settings.supported_feature_level;
         config.clock = clock;
-        config.replay_bytes = settings.past_mib.saturating_mul(1 << 20);
+        config.replay_bytes = settings.replay_retention_mib.saturating_mul(1 << 20);
         let group = RaftGroup::start(config, machine).await?;
         driver.attach_group(group.clone());
 
@@ -235,7 +235,7 @@ impl Node {
         let proxies = TrustedProxies::new(&settings.trusted_proxies);
         let connections = connection_limiter::accept_clients(clients, settings.connections_max, proxies, listener);
         let response_limit = PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
-        let places_max = settings.access.public_places_max;
+        let places_max = settings.access.anonymous_waiting_max;
         tasks.spawn(serve_clients(
             driver.clone(),
             (
@@ -266,7 +266,7 @@ impl Node {
         tasks.spawn(announce_start(driver.clone()));
         match tls {
             Some(tls) => tasks.spawn(tls.run_reload()),
-            None if settings.access.check_access => tracing::warn!(
+            None if settings.access.require_auth => tracing::warn!(
                 "there is no TLS: local users can read the traffic; enable it with --cert, --key \
                  and --ca"
             ),

@@ -95,7 +95,7 @@ impl Driver {
     ///
     /// # Errors
     /// [`WriteError::Internal`] if reading or decoding fails.
-    pub async fn read_cluster_origins(&self) -> Result<Vec<log::Founding>, WriteError> {
+    pub async fn read_cluster_origins(&self) -> Result<Vec<log::ClusterOrigin>, WriteError> {
         let read = self.group()?.with_history(|get| {
             let mut origins = Vec::new();
             for number in 1.. {

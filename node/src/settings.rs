@@ -96,8 +96,8 @@ pub struct NodeSettings {
     pub round_trip_ms: u64,
     /// Worst fsync time of any voter, in ms (99.9th percentile, at most 1000). Election timeouts
     /// allow for it.
-    #[arg(long, env = "MERIDIAN_SLOWEST_SYNC_MS", default_value_t = 50)]
-    pub slowest_sync_ms: u64,
+    #[arg(long, env = "MERIDIAN_FSYNC_P999_MS", default_value_t = 50)]
+    pub fsync_p999_ms: u64,
     /// Leader placement policy while this node leads. A pinned region overrides it.
     #[arg(
         long,
@@ -120,15 +120,15 @@ pub struct NodeSettings {
     #[arg(long, env = "MERIDIAN_TRUSTED_PROXIES", value_name = "NETWORK", value_parser = parse_network, value_delimiter = ',')]
     pub trusted_proxies: Vec<IpNet>,
     /// Override the address of a peer, as ID=HOST:PORT. Useful for tunnels and tests. Repeatable.
-    #[arg(long = "dial", env = "MERIDIAN_DIAL", value_parser = parse_address_override, value_delimiter = ',')]
-    pub dial: Vec<(u64, String)>,
+    #[arg(long = "peer-address-override", env = "MERIDIAN_PEER_ADDRESS_OVERRIDE", value_parser = parse_address_override, value_delimiter = ',')]
+    pub peer_address_overrides: Vec<(u64, String)>,
     /// Number of log entries between snapshots, at least 100.
     #[arg(long, env = "MERIDIAN_SNAPSHOT_EVERY", default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(100..))]
     pub snapshot_every: u64,
     /// Extra disk space for old states and log entries, in MiB. They are replayed to explain past
     /// routing decisions. 0 keeps none.
-    #[arg(long, env = "MERIDIAN_PAST_MIB", default_value_t = 1_024)]
-    pub past_mib: u64,
+    #[arg(long, env = "MERIDIAN_REPLAY_RETENTION_MIB", default_value_t = 1_024)]
+    pub replay_retention_mib: u64,
     /// Send traces and metrics to this OTLP collector, such as https://collector:4317. Plain
     /// http:// is allowed only on this machine. Off by default.
     #[arg(long, env = "MERIDIAN_OTLP", default_value = "")]
@@ -137,8 +137,8 @@ pub struct NodeSettings {
     #[arg(long, env = "MERIDIAN_CHECK_INVARIANTS", hide = true)]
     pub check_invariants: bool,
     /// Write every applied command and the resulting state hash to this file. For tests.
-    #[arg(long, env = "MERIDIAN_WITNESS", hide = true)]
-    pub witness: Option<PathBuf>,
+    #[arg(long, env = "MERIDIAN_APPLY_TRACE", hide = true)]
+    pub apply_trace: Option<PathBuf>,
     /// Highest feature level that this node advertises. Upgrade tests add one to imitate the next
     /// version.
     #[arg(long, env = "MERIDIAN_SUPPORTED_FEATURE_LEVEL", hide = true, default_value_t = feature_level::SUPPORTED, value_parser = clap::value_parser!(u32).range(1..=i64::from(feature_level::SUPPORTED) + 1))]
@@ -184,6 +184,6 @@ fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
 impl NodeSettings {
     /// Returns the peer addresses that override those in the membership.
     pub fn peer_address_overrides(&self) -> BTreeMap<u64, String> {
-        self.dial.iter().cloned().collect()
+        self.peer_address_overrides.iter().cloned().collect()
     }
 }

@@ -71,7 +71,7 @@ impl AuthFixture {
         fixture.put_key("of-anna", AccessRole::Agent, "anna").await;
         let dir = fixture._dir;
         fixture.node.stop().await;
-        let node = start_node(&settings(&[&["--check-access"], more].concat())).await;
+        let node = start_node(&settings(&[&["--require-auth"], more].concat())).await;
         let mut ready = node.driver().readiness();
         let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
         joined.expect("in time").expect("a driver");
@@ -425,11 +425,11 @@ async fn agent_key_is_valid_only_for_its_agent() {
             Code::PermissionDenied
         };
         assert_eq!(code, expected, "{key} as {agent}");
-        let nothing = ActRequest {
+        let nothing = PerformActionRequest {
             agent_id: agent.into(),
             ..Default::default()
         };
-        let rejected = desktop.act(with_token(nothing, Some(key))).await;
+        let rejected = desktop.perform_action(with_token(nothing, Some(key))).await;
         let code = rejected.expect_err("the action is missing").code();
         assert_eq!(code != Code::PermissionDenied, may, "{key} as {agent}");
     }
@@ -438,7 +438,7 @@ async fn agent_key_is_valid_only_for_its_agent() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn anonymous_visitors_can_only_start_chats() {
-    let fixture = AuthFixture::new(&["--public-visitors"]).await;
+    let fixture = AuthFixture::new(&["--allow-anonymous-visitors"]).await;
     let mut visitor = fixture.visitor();
     let started = visitor
         .start_chat(chat_request("a"))
@@ -456,12 +456,12 @@ async fn anonymous_visitors_can_only_start_chats() {
         ..chat_request("b")
     };
     for (request, field) in [(urgent, "priority: "), (by_phone, "channel: ")] {
-        let question = GetOutlookRequest {
+        let question = EstimateWaitRequest {
             chat: Some(request.clone()),
             ..Default::default()
         };
         let started = visitor.start_chat(request).await.map(drop);
-        let estimated = visitor.get_outlook(question).await.map(drop);
+        let estimated = visitor.estimate_wait(question).await.map(drop);
         for answer in [started, estimated] {
             let status = answer.expect_err("rejected");
             assert_eq!(status.code(), Code::InvalidArgument);
@@ -475,7 +475,7 @@ async fn anonymous_visitors_can_only_start_chats() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn anonymous_rate_limit_does_not_affect_api_keys() {
-    let fixture = AuthFixture::new(&["--public-visitors", "--public-chats-per-minute=2"]).await;
+    let fixture = AuthFixture::new(&["--allow-anonymous-visitors", "--anonymous-chats-per-minute=2"]).await;
     let mut visitor = fixture.visitor();
     for request in ["a", "b"] {
         let started = visitor.start_chat(chat_request(request)).await;
@@ -485,7 +485,7 @@ async fn anonymous_rate_limit_does_not_affect_api_keys() {
     let status = visitor.start_chat(elsewhere).await.expect_err("too many");
     assert_eq!(status.code(), Code::ResourceExhausted);
     assert!(
-        status.message().contains("--public-chats-per-minute"),
+        status.message().contains("--anonymous-chats-per-minute"),
         "{status}"
     );
     let known = visitor.start_chat(with_token(chat_request("d"), Some("visitor"))).await;
@@ -503,8 +503,8 @@ fn through_proxy<T>(message: T, by: &str) -> Request<T> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn trusted_proxy_identifies_anonymous_visitors() {
-    let pace = "--public-chats-per-minute=1";
-    let fixture = AuthFixture::new(&["--public-visitors", pace, "--trusted-proxies=127.0.0.1"]).await;
+    let pace = "--anonymous-chats-per-minute=1";
+    let fixture = AuthFixture::new(&["--allow-anonymous-visitors", pace, "--trusted-proxies=127.0.0.1"]).await;
     let mut visitor = fixture.visitor();
     for (request, by) in [("a", "192.0.2.1"), ("b", "192.0.2.2, 127.0.0.1")] {
         let started = visitor.start_chat(through_proxy(chat_request(request), by)).await;
@@ -585,7 +585,7 @@ async fn audit_log_records_the_authenticated_actor() {
     }
     let records: Vec<_> = records
         .iter()
-        .map(|r| (r.actor.as_str(), r.what.as_str()))
+        .map(|r| (r.actor.as_str(), r.action.as_str()))
         .collect();
     assert_eq!(
         records[records.len() - 2..],

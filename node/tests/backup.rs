@@ -10,7 +10,7 @@ use std::process::{Command, Output};
 use cluster::world::{support_agent, always_open, apply_config};
 use cluster::{Process, spawn_node, retry_on_nodes, start_cluster, wait_until};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::backup_request::Then;
+use meridian_proto::livechat::v1::backup_request::AsOf;
 use meridian_proto::livechat::v1::backup_response::Part;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -59,7 +59,7 @@ async fn phase(node: &Process, chat_id: &str) -> Option<ChatPhase> {
     let request = ExplainChatRequest {
         consistency: Consistency::Linearizable.into(),
         chat_id: chat_id.to_owned(),
-        then: None,
+        as_of: None,
     };
     let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         let mut client = SupervisorServiceClient::new(channel);
@@ -73,8 +73,8 @@ async fn phase(node: &Process, chat_id: &str) -> Option<ChatPhase> {
 }
 
 /// Waits until a node reports `count` cluster origins, and returns them.
-async fn wait_for_origins(node: &Process, count: usize) -> Vec<Founding> {
-    let fetch = async || node.status().await.map_or(vec![], |s| s.foundings);
+async fn wait_for_origins(node: &Process, count: usize) -> Vec<ClusterOrigin> {
+    let fetch = async || node.status().await.map_or(vec![], |s| s.origins);
     wait_until("the node reports its cluster origins", async || {
         fetch().await.len() == count
     })
@@ -82,9 +82,9 @@ async fn wait_for_origins(node: &Process, count: usize) -> Vec<Founding> {
     fetch().await
 }
 
-async fn download_backup(node: &Process, then: Option<Then>, file: &Path) -> BackupHead {
+async fn download_backup(node: &Process, then: Option<AsOf>, file: &Path) -> BackupHead {
     let mut admin = AdminServiceClient::new(node.channel.clone());
-    let stream = admin.backup(BackupRequest { then }).await;
+    let stream = admin.backup(BackupRequest { as_of: then }).await;
     let mut stream = stream.expect("a backup").into_inner();
     let (mut head, mut bytes) = (None, Vec::new());
     while let Some(response) = stream.message().await.expect("a part") {
@@ -159,11 +159,11 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     .await;
     let of_now = download_backup(&nodes[2], None, &now).await;
     assert!(of_now.log_index >= late.log_index && of_now.node_id == 3);
-    let at = Some(Then::AtIndex(stays.log_index));
+    let at = Some(AsOf::AtIndex(stays.log_index));
     let of_then = download_backup(&nodes[0], at, &then).await;
     assert_eq!(of_then.log_index, stays.log_index);
     let status = nodes[2].status().await.expect("it answers");
-    assert_eq!(of_now.founded, status.founded);
+    assert_eq!(of_now.cluster_uuid, status.cluster_uuid);
     if status.applied_index == of_now.log_index {
         assert_eq!(of_now.state_hash, status.state_hash);
     }
@@ -198,16 +198,16 @@ async fn restores_current_and_past_backups_as_new_clusters() {
         (made.log_index, made.state_hash, made.from_node_id),
         (of_now.log_index, of_now.state_hash, 3)
     );
-    assert_eq!(made.from_founded, of_now.founded);
+    assert_eq!(made.from_cluster_uuid, of_now.cluster_uuid);
     assert!(!made.loss_accepted && made.at_ms >= made.state_at_ms);
-    assert_eq!(nodes[0].status().await.expect("it answers").foundings, []);
+    assert_eq!(nodes[0].status().await.expect("it answers").origins, []);
     let child = dir.join("child.backup");
     let of_child = download_backup(&one, None, &child).await;
     let (grandchild, _) = restore_and_start(dir, 14, &["restore", "--from", &path(&child)]);
     let line = wait_for_origins(&grandchild, 2).await;
     assert_eq!(&line[0], made);
-    assert_eq!(line[1].from_founded, of_child.founded);
-    assert_eq!(line[0].founded, of_child.founded);
+    assert_eq!(line[1].from_cluster_uuid, of_child.cluster_uuid);
+    assert_eq!(line[0].cluster_uuid, of_child.cluster_uuid);
     drop(grandchild);
 
     // The new cluster accepts chats and new members, but no member of the original cluster.
@@ -244,10 +244,10 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     })
     .await;
     let after = nodes[1].status().await.expect("it answers");
-    assert_eq!(after.founded, before.founded);
+    assert_eq!(after.cluster_uuid, before.cluster_uuid);
     assert_ne!(
-        one.status().await.expect("it answers").founded,
-        after.founded
+        one.status().await.expect("it answers").cluster_uuid,
+        after.cluster_uuid
     );
     assert_eq!(
         &wait_for_origins(&three, 1).await[0],

@@ -90,7 +90,7 @@ async fn documented_examples_work() {
     let script: String = blocks.filter(|block| block.contains("$NODE")).collect();
     let output = shell(dir.path(), &script.replace("127.0.0.1:7001", &address)).await;
     for expected in [
-        r#""chance":"CHANCE_"#,
+        r#""availability":"AVAILABILITY_"#,
         r#""phase":"CHAT_PHASE_WAITING""#,
         r#""phase":"CHAT_PHASE_CLOSED""#,
         "event: end",

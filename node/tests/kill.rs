@@ -423,7 +423,7 @@ async fn assert_nothing_lost(node: &Process, acked: &AckedActions) {
         let request = ExplainChatRequest {
             consistency: Consistency::Local.into(),
             chat_id: id.clone(),
-            then: None,
+            as_of: None,
         };
         let timeline = retry_on_nodes(channels, 0, async |channel| {
             SupervisorServiceClient::new(channel)
@@ -438,8 +438,8 @@ async fn assert_nothing_lost(node: &Process, acked: &AckedActions) {
         for action in actions {
             let recorded = events.iter().any(|e| match action.what {
                 // Leaving ends an active chat, abandons a waiting one, or follows the end.
-                "left" => ["abandoned", "ended"].contains(&e.what.as_str()),
-                what => e.what == what && e.agent_id == action.agent && e.log_index <= action.by_index,
+                "left" => ["abandoned", "ended"].contains(&e.kind.as_str()),
+                what => e.kind == what && e.agent_id == action.agent && e.log_index <= action.by_index,
             });
             assert!(
                 recorded,
@@ -474,7 +474,7 @@ async fn assert_replicas_converge(nodes: &[Process]) {
 fn assert_single_owner(id: &str, events: &[ChatEvent]) {
     let mut owner: Option<&str> = None;
     for event in events {
-        match event.what.as_str() {
+        match event.kind.as_str() {
             "accepted" => {
                 assert!(
                     owner.is_none(),

@@ -109,12 +109,12 @@ async fn time_ahead(nodes: &[Process], first: usize, id: &str) -> i64 {
 /// Returns a node's diagnostic findings about clocks.
 async fn clock_findings(node: &Process) -> Vec<String> {
     let mut admin = AdminServiceClient::new(node.channel.clone());
-    let Ok(examined) = admin.examine(ExamineRequest {}).await else {
+    let Ok(examined) = admin.diagnose(DiagnoseRequest {}).await else {
         return Vec::new();
     };
     let findings = examined.into_inner().findings.into_iter();
-    let matching = findings.filter(|f| f.what.contains("clock"));
-    matching.map(|f| format!("{} {}: {}", f.kind, f.id, f.what))
+    let matching = findings.filter(|f| f.problem.contains("clock"));
+    matching.map(|f| format!("{} {}: {}", f.kind, f.id, f.problem))
         .collect()
 }
 

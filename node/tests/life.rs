@@ -10,7 +10,7 @@ use cluster::world::{anna_state, apply_anna_config};
 use cluster::{Process, spawn_node, retry_on_nodes, start_cluster, start_cluster_with_each, wait_until};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_message::Action;
-use meridian_proto::livechat::v1::drain_nodes_request::What;
+use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -40,7 +40,7 @@ fn drain_request(node_id: u64) -> DrainNodesRequest {
     DrainNodesRequest {
         request_id: format!("drain-{node_id}"),
         actor: "ann".into(),
-        what: Some(What::NodeId(node_id)),
+        target: Some(Target::NodeId(node_id)),
         within_ms: 20_000,
         ..Default::default()
     }
@@ -220,7 +220,7 @@ async fn invited_node_keeps_its_id_until_removed() {
     let invited = spawn_node(dir.path(), 4, ports[0], ports[1], &joining);
     wait_until("the invited node is ready", async || {
         let status = invited.status().await;
-        status.is_some_and(|status| !status.founded.is_empty() && status.not_ready.is_empty())
+        status.is_some_and(|status| !status.cluster_uuid.is_empty() && status.not_ready.is_empty())
     })
     .await;
 

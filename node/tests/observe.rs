@@ -208,13 +208,13 @@ async fn exports_the_metrics_that_dashboards_use() {
         r#"meridian_queue_language_uncovered{language="en",queue="q",} 1"#,
         r#"meridian_queue_recent_abandoned{queue="q",} 1"#,
         r#"meridian_queue_service_level_ratio{queue="q",} 0"#,
-        r#"meridian_watched{kind="chat",} 1"#,
+        r#"meridian_subscriptions{kind="chat",} 1"#,
         r#"meridian_raft_role{group="1",role="leader",} 1"#,
         r#"meridian_raft_role{group="1",role="follower",} 0"#,
-        r#"meridian_raft_voters_to_spare{group="1",} 0"#,
+        r#"meridian_raft_fault_tolerance{group="1",} 0"#,
         r#"meridian_raft_leader_changes_total{group="1",} 1"#,
-        r#"meridian_refused_total{what="call",why="node",} 0"#,
-        r#"meridian_region_sun_place{region="eu",} 1"#,
+        r#"meridian_rejected_total{kind="call",reason="node",} 0"#,
+        r#"meridian_region_sun_rank{region="eu",} 1"#,
         r#"meridian_ready{} 1"#,
         r#"meridian_sessions{} 0"#,
         r#"meridian_chats_accepted_total{} 2"#,
@@ -455,7 +455,7 @@ async fn errors_name_the_unknown_or_invalid_field() {
             let rejected = rejected.expect_err("unknown");
             assert_eq!(
                 (rejected.code(), reason(&rejected)),
-                (Code::NotFound, "UNKNOWN".into())
+                (Code::NotFound, "NOT_FOUND".into())
             );
             field(&rejected)
         })

@@ -9,7 +9,7 @@ use cluster::world::{support_agent, always_open, apply_config};
 use cluster::{Process, retry_on_nodes, start_cluster, wait_until};
 use futures::StreamExt as _;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::explain_chat_request::Then;
+use meridian_proto::livechat::v1::explain_chat_request::AsOf;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -21,12 +21,12 @@ const AGENTS: usize = 40;
 async fn explain_at(
     node: &Process,
     chat_id: &str,
-    then: Option<Then>,
+    then: Option<AsOf>,
 ) -> Result<ExplainChatResponse, Status> {
     let request = ExplainChatRequest {
         consistency: Consistency::Linearizable.into(),
         chat_id: chat_id.into(),
-        then,
+        as_of: then,
     };
     let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         let mut client = SupervisorServiceClient::new(channel);
@@ -68,7 +68,7 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
     anna.set_available().await;
     assert_eq!(anna.accept_next().await, early);
     let now = explain_at(&nodes[0], &early, None).await.expect("a timeline");
-    let offered = now.events.iter().find(|e| e.what == "offered");
+    let offered = now.events.iter().find(|e| e.kind == "offered");
     let offered = offered.expect("it was offered").clone();
     assert!(offered.candidates.len() < AGENTS, "a sample is recorded");
     drop(anna);
@@ -85,29 +85,29 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
     // Replay from the newest snapshot reproduces the current state and violates no invariant.
     for node in &nodes {
         let mut admin = AdminServiceClient::new(node.channel.clone());
-        let examined = admin.examine(ExamineRequest {}).await;
+        let examined = admin.diagnose(DiagnoseRequest {}).await;
         let findings = examined.expect("diagnostics").into_inner().findings;
-        let is_problem = |f: &&Finding| f.severity() == Severity::Critical || f.what.contains("commands");
+        let is_problem = |f: &&Finding| f.severity() == Severity::Critical || f.problem.contains("commands");
         assert_eq!(findings.iter().find(is_problem), None);
     }
 
     // Before the offer, the chat was waiting and no agent was available.
     let mut explanations = Vec::new();
     for node in &nodes {
-        let then = Some(Then::AtIndex(offered.log_index - 1));
+        let then = Some(AsOf::AtIndex(offered.log_index - 1));
         let response = explain_at(node, &early, then).await.expect("retained");
         let chat = response.chat.as_ref().expect("the chat");
         assert_eq!(chat.phase(), ChatPhase::Waiting, "as it was then");
         assert_eq!(response.candidates.len(), AGENTS);
         let rejected = |rule: &str| response.candidates.iter().filter(|c| c.rule == rule).count();
         assert_eq!((rejected("presence"), rejected("language")), (20, 20));
-        assert!(response.waits.is_some() && response.events.len() == 1);
+        assert!(response.wait_reasons.is_some() && response.events.len() == 1);
         explanations.push(response);
     }
     assert!(explanations.windows(2).all(|pair| pair[0] == pair[1]));
 
     // The replayed offer lists every agent as a candidate.
-    let index = Some(Then::AtIndex(offered.log_index));
+    let index = Some(AsOf::AtIndex(offered.log_index));
     let response = explain_at(&nodes[2], &early, index).await.expect("retained");
     assert_eq!(
         response.chat.as_ref().expect("the chat").phase(),
@@ -120,11 +120,11 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
     assert_eq!(response.log_index, offered.log_index);
 
     // Query by time. A time before the chat's arrival is rejected.
-    let at = Some(Then::AtMs(offered.at_ms));
+    let at = Some(AsOf::AtMs(offered.at_ms));
     let by_time = explain_at(&nodes[0], &early, at).await.expect("retained");
     assert!(by_time.log_index >= offered.log_index && by_time.at_ms <= offered.at_ms);
     let arrived = now.chat.as_ref().expect("the chat").arrived_ms;
-    let before = explain_at(&nodes[0], &early, Some(Then::AtMs(arrived - 1))).await;
+    let before = explain_at(&nodes[0], &early, Some(AsOf::AtMs(arrived - 1))).await;
     let before = before.expect_err("it had not arrived");
     assert_eq!(before.code(), Code::InvalidArgument, "{before}");
 
@@ -134,7 +134,7 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
     let again = explain_at(&nodes[2], &early, index).await.expect("retained");
     assert_eq!(again, response);
     nodes[2].kill();
-    nodes[2].arguments.extend(["--past-mib".into(), "0".into()]);
+    nodes[2].arguments.extend(["--replay-retention-mib".into(), "0".into()]);
     nodes[2].restart();
     let gone = explain_at(&nodes[2], &early, index).await;
     let gone = gone.expect_err("nothing is kept");

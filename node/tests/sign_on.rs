@@ -93,12 +93,12 @@ async fn oidc_token_is_the_only_credential_needed() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_cluster::free_ports(2).expect("ports");
     let more = [
-        "--check-access",
-        "--sign-on",
+        "--require-auth",
+        "--oidc-issuer",
         url.as_str(),
-        "--sign-on-audience=chat",
-        "--sign-on-domain=example.com",
-        "--sign-on-role=helpers=agent,admins=operator",
+        "--oidc-audience=chat",
+        "--oidc-domain=example.com",
+        "--oidc-role=helpers=agent,admins=operator",
     ];
     let node = spawn_node(dir.path(), 1, ports[0], ports[1], &more);
     let claims_for = |name: &str, group: &str| {

@@ -201,7 +201,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     .await;
     // The first key can only be created while authentication is off.
     node.kill();
-    node.arguments.push("--check-access".into());
+    node.arguments.push("--require-auth".into());
     node.restart();
 
     let site = format!("mkey.site.{KEY}");

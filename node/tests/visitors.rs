@@ -174,20 +174,20 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
     apply_anna_config(&nodes).await;
     let node = &nodes[0];
     let estimate = async || {
-        let request = GetOutlookRequest {
+        let request = EstimateWaitRequest {
             chat: Some(chat_request("", 0)),
             zone: "Asia/Kolkata".into(),
         };
         let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
             VisitorServiceClient::new(channel)
-                .get_outlook(request.clone())
+                .estimate_wait(request.clone())
                 .await
         });
         response.await.expect("an estimate").into_inner()
     };
-    let chance = async || estimate().await.chance();
+    let chance = async || estimate().await.availability();
     wait_until("the queue is unstaffed", async || {
-        chance().await == Chance::Unstaffed
+        chance().await == Availability::Unstaffed
     })
     .await;
 
@@ -209,7 +209,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
     assert_eq!(estimate().await.position, 2, "behind the one that waits");
 
     // A browser without a valid language or time zone.
-    let unreadable = GetOutlookRequest {
+    let unreadable = EstimateWaitRequest {
         chat: Some(StartChatRequest {
             languages: Vec::new(),
             accept_language: "*, xx;q=0.5".into(),
@@ -219,37 +219,37 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
     };
     let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         VisitorServiceClient::new(channel)
-            .get_outlook(unreadable.clone())
+            .estimate_wait(unreadable.clone())
             .await
     });
     let response = response.await.expect("an estimate").into_inner();
-    assert_eq!(response.chance(), Chance::Unstaffed);
+    assert_eq!(response.availability(), Availability::Unstaffed);
 
     let mut anna = Desktop::open(node, 0).await.expect("a session");
     anna.set_available().await;
     assert_eq!(anna.accept_next().await, waits, "as predicted");
-    assert_eq!(chance().await, Chance::Open);
+    assert_eq!(chance().await, Availability::Open);
     let second = start_chat(node, "second", 0).await;
     assert_eq!(anna.accept_next().await, second);
-    assert_eq!(chance().await, Chance::Busy);
+    assert_eq!(chance().await, Availability::Busy);
 
     let closed = async |open: bool| {
-        let request = CloseNowRequest {
+        let request = SetEmergencyCloseRequest {
             request_id: format!("close {open}"),
             actor: "ops".into(),
-            what: Some(close_now_request::What::QueueId("support".into())),
+            target: Some(set_emergency_close_request::Target::QueueId("support".into())),
             open,
-            why: "a flood".into(),
+            reason: "a flood".into(),
             ..Default::default()
         };
         let done = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
-            AdminServiceClient::new(channel).close_now(request.clone()).await
+            AdminServiceClient::new(channel).set_emergency_close(request.clone()).await
         });
-        done.await.expect("done").into_inner().closed.len()
+        done.await.expect("done").into_inner().emergency_closes.len()
     };
     assert_eq!(closed(false).await, 1);
-    assert_eq!(chance().await, Chance::Closed);
+    assert_eq!(chance().await, Availability::Closed);
     assert_eq!(estimate().await.opens_ms, 0, "until it is opened again");
     assert_eq!(closed(true).await, 0);
-    assert_eq!(chance().await, Chance::Busy);
+    assert_eq!(chance().await, Availability::Busy);
 }

@@ -131,7 +131,7 @@ struct CurlSession {
 
 impl CurlSession {
     fn open(node: &Process) -> Self {
-        let address = method_url(node, "AgentService/Attend");
+        let address = method_url(node, "AgentService/Subscribe");
         let hello = json!({"agentId": "anna"}).to_string();
         let mut curl = Command::new("curl")
             .args(["-sSN", "--max-time", "60"])
@@ -165,7 +165,7 @@ async fn an_agent_can_work_by_curl_and_act_at_any_node() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster_with(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
-    let link = method_url(&nodes[0], "AgentService/Attend?message=%7B%7D");
+    let link = method_url(&nodes[0], "AgentService/Subscribe?message=%7B%7D");
     let got = curl(&[&link]).await;
     assert_eq!(got.status, 501, "a link must open no session: {got:?}");
 
@@ -173,7 +173,7 @@ async fn an_agent_can_work_by_curl_and_act_at_any_node() {
     let epoch = desk.next_event("welcome").await["epoch"].clone();
     let act = async |node: &Process, epoch: &Value, message: &Value| {
         let request = json!({"agentId": "anna", "epoch": epoch, "message": message});
-        post(node, "AgentService/Act", &request, &[]).await
+        post(node, "AgentService/PerformAction", &request, &[]).await
     };
     let ready = json!({"requestId": "1", "setPresence": {"presence": "PRESENCE_AVAILABLE"}});
     let done = act(&nodes[1], &epoch, &ready).await;
@@ -260,7 +260,7 @@ async fn only_allowed_origins_may_call() {
         assert_eq!(rejected.status, 403, "{foreign}: {rejected:?}");
         assert_eq!(
             detail(&rejected, "google.rpc.ErrorInfo")["reason"],
-            "NOT_ALLOWED"
+            "PERMISSION_DENIED"
         );
     }
 }

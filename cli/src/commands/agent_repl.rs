@@ -209,7 +209,7 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
                 PurposeArg::Consult => api::Purpose::Consult,
                 PurposeArg::Join => api::Purpose::Join,
             };
-            Action::AskFor(api::AskFor {
+            Action::RequestAssist(api::RequestAssist {
                 chat_id: active(chat)?,
                 purpose: purpose.into(),
                 to: Some(to.into_proto()),
@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     fn parses_assist_escalate_and_transfer() {
-        let Action::AskFor(ask) = action_for("ask join a1 --skill law:7 --note 'a \"hard\" case'") else {
+        let Action::RequestAssist(ask) = action_for("ask join a1 --skill law:7 --note 'a \"hard\" case'") else {
             panic!("an ask");
         };
         assert_eq!(ask.purpose(), api::Purpose::Join);

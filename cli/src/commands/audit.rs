@@ -19,7 +19,7 @@ const PAGE_SIZE: u32 = 500;
 const AFTER_HELP: &str = "\
 Each record has a digest over its content and the previous record. Store the last digest that
 `verify` prints outside the cluster. Later, check that no record up to it has changed:
-  meridian audit verify --known 1203:9f86d081884c7d65...";
+  meridian audit verify --checkpoint 1203:9f86d081884c7d65...";
 
 /// Subcommands of `meridian audit`.
 #[derive(Debug, Subcommand)]
@@ -46,7 +46,7 @@ pub struct ListAuditArgs {
 pub struct VerifyAuditArgs {
     /// Record number and digest saved from an earlier run
     #[arg(long, value_name = "NUMBER:DIGEST", value_parser = parse_checkpoint)]
-    known: Option<(u64, String)>,
+    checkpoint: Option<(u64, String)>,
 }
 
 fn parse_checkpoint(text: &str) -> Result<(u64, String), String> {
@@ -67,7 +67,7 @@ pub(super) struct AuditRow {
     log_index: u64,
     at: Option<String>,
     actor: String,
-    what: String,
+    action: String,
     digest: String,
     #[serde(skip)]
     at_ms: i64,
@@ -86,7 +86,7 @@ impl Tabular for AuditRow {
             TableCell::from(self.number),
             TableCell::from(clock.format_local(self.at_ms)),
             TableCell::from(&self.actor),
-            TableCell::from(&self.what),
+            TableCell::from(&self.action),
         ]
     }
 
@@ -114,7 +114,7 @@ pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), CliErr
         AuditCommand::List(list) => context.output.print_list(&fetch_rows(context, list.from).await?),
         AuditCommand::Verify(verify) => {
             let (records, last) = fetch_records(context, 1).await?;
-            let end = verify_chain(&records, verify.known.as_ref()).map_err(CliError::Failed)?;
+            let end = verify_chain(&records, verify.checkpoint.as_ref()).map_err(CliError::Failed)?;
             if end != last {
                 return Err(CliError::Failed(
                     "records are missing: the last digest does not match the cluster state".to_owned(),
@@ -152,9 +152,9 @@ pub(super) async fn fetch_latest_redacted(context: &Context, count: u64) -> Resu
     let mut latest = fetch_rows(context, last.saturating_sub(count) + 1).await?;
     for record in &mut latest {
         // A reason follows the action after ": ". Configuration changes have none.
-        if !record.what.starts_with("configuration ") {
-            let done = record.what.split(": ").next();
-            record.what = done.unwrap_or_default().to_owned();
+        if !record.action.starts_with("configuration ") {
+            let done = record.action.split(": ").next();
+            record.action = done.unwrap_or_default().to_owned();
         }
     }
     Ok(latest)
@@ -167,7 +167,7 @@ async fn fetch_rows(context: &Context, from: u64) -> Result<Vec<AuditRow>, CliEr
         log_index: record.log_index,
         at: rfc3339(record.at_ms),
         actor: record.actor,
-        what: record.what,
+        action: record.action,
         digest: hex(&record.digest),
         at_ms: record.at_ms,
     });
@@ -213,7 +213,7 @@ fn verify_chain(records: &[api::AuditRecord], known: Option<&(u64, String)>) -> 
             index: record.log_index,
             at: record.at_ms,
             actor: record.actor.clone(),
-            what: record.what.clone(),
+            what: record.action.clone(),
             digest: before,
         };
         if record.number != number {
@@ -226,13 +226,13 @@ fn verify_chain(records: &[api::AuditRecord], known: Option<&(u64, String)>) -> 
         let noted = known.filter(|(known, _)| *known == number);
         if noted.is_some_and(|(_, digest)| !hex(&before).starts_with(digest.as_str())) {
             return Err(format!(
-                "the digest of record {number} does not match --known"
+                "the digest of record {number} does not match --checkpoint"
             ));
         }
     }
     if let Some((number, _)) = known.filter(|(number, _)| *number > records.len() as u64) {
         return Err(format!(
-            "record {number} from --known no longer exists"
+            "record {number} from --checkpoint no longer exists"
         ));
     }
     Ok(match records.is_empty() {
@@ -267,7 +267,7 @@ mod tests {
                 log_index: record.index,
                 at_ms: record.at,
                 actor: record.actor,
-                what: record.what,
+                action: record.what,
                 digest: record.digest.to_vec(),
             }
         });
@@ -294,7 +294,7 @@ mod tests {
         assert!(
             verify_chain(&whole, Some(&other))
                 .unwrap_err()
-                .contains("does not match --known")
+                .contains("does not match --checkpoint")
         );
         let gone = verify_chain(&whole[..1], Some(&noted)).unwrap_err();
         assert!(gone.contains("no longer exists"), "{gone}");

@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use meridian_places::{BackupStore, BackupStoreError, BackupDigest, BackupWriter, backup_name};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::backup_request::Then;
+use meridian_proto::livechat::v1::backup_request::AsOf;
 use meridian_proto::livechat::v1::backup_response::Part;
 use serde::Serialize;
 use tonic::Streaming;
@@ -67,7 +67,7 @@ struct BackupOutput {
     new: bool,
     endpoint: String,
     cluster_id: String,
-    founded: String,
+    cluster_uuid: String,
     node_id: u64,
     log_index: u64,
     at_ms: i64,
@@ -160,7 +160,7 @@ async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<B
     // Check the store first, so that the node does not build a backup that cannot be saved.
     store.prepare().await?;
     let request = api::BackupRequest {
-        then: (create.at.map(Then::AtMs)).or(create.at_index.map(Then::AtIndex)),
+        as_of: (create.at.map(AsOf::AtMs)).or(create.at_index.map(AsOf::AtIndex)),
     };
     let call = context.cluster.open_stream(request, async |channel, request| {
         AdminServiceClient::new(channel).backup(request).await
@@ -208,7 +208,7 @@ async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<B
         new,
         endpoint,
         cluster_id: head.cluster_id,
-        founded: head.founded,
+        cluster_uuid: head.cluster_uuid,
         node_id: head.node_id,
         log_index: head.log_index,
         at_ms: head.at_ms,

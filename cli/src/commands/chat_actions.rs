@@ -136,13 +136,13 @@ pub struct EstimateWaitArgs {
 
 /// Shows the estimated wait for a new chat.
 pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> Result<(), CliError> {
-    let request = api::GetOutlookRequest {
+    let request = api::EstimateWaitRequest {
         chat: Some(args.chat.to_request()),
         zone: args.zone,
     };
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel)
-            .get_outlook(request)
+            .estimate_wait(request)
             .await
     });
     let outlook = call.await?.value;

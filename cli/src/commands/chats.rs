@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::explain_chat_request::Then;
+use meridian_proto::livechat::v1::explain_chat_request::AsOf;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 
 use super::{Context, chat_actions, watch, pagination, new_request_id};
@@ -291,13 +291,13 @@ async fn show_chat(context: &Context, one: ReadChatArgs) -> Result<(), CliError>
 }
 
 async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), CliError> {
-    let at = args.at.map(Then::AtMs);
+    let at = args.at.map(AsOf::AtMs);
     let request = api::ExplainChatRequest {
         consistency: args.one.read.consistency(),
         chat_id: args.one.chat_id,
-        then: at.or(args.at_index.map(Then::AtIndex)),
+        as_of: at.or(args.at_index.map(AsOf::AtIndex)),
     };
-    let historical = request.then.is_some();
+    let historical = request.as_of.is_some();
     let call = context.cluster.call(request, async |channel, request| {
         supervisor_client(channel).explain_chat(request).await
     });

@@ -501,14 +501,14 @@ pub(super) async fn get_or_set_log_filters(
                 let call = node.call(api::GetLogFilterRequest {}, async |channel, request| {
                     admin_client(channel).get_log_filter(request).await
                 });
-                call.await.map(|answer| answer.value.logged)
+                call.await.map(|answer| answer.value.log_filter)
             }
             Some((filter, for_ms)) => {
                 let request = api::SetLogFilterRequest { filter, for_ms };
                 let call = node.call(request, async |channel, request| {
                     admin_client(channel).set_log_filter(request).await
                 });
-                call.await.map(|answer| answer.value.logged)
+                call.await.map(|answer| answer.value.log_filter)
             }
         };
         match answer {

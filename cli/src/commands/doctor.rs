@@ -49,8 +49,8 @@ enum Severity {
 pub(super) struct DoctorFinding {
     severity: Severity,
     about: String,
-    pub(super) what: String,
-    cure: String,
+    pub(super) problem: String,
+    fix: String,
 }
 
 impl Tabular for DoctorFinding {
@@ -63,8 +63,8 @@ impl Tabular for DoctorFinding {
         vec![
             severity.into(),
             self.about.clone().into(),
-            self.what.clone().into(),
-            self.cure.clone().into(),
+            self.problem.clone().into(),
+            self.fix.clone().into(),
         ]
     }
 }
@@ -73,7 +73,7 @@ impl Tabular for DoctorFinding {
 struct NodeDiagnosis {
     endpoint: String,
     status: api::ClusterStatusResponse,
-    diagnostics: api::ExamineResponse,
+    diagnostics: api::DiagnoseResponse,
     /// Lower and upper bound of the node's clock minus the local clock, in ms.
     clock_offset_ms: (i64, i64),
 }
@@ -143,7 +143,7 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     let statuses = async || fetch_statuses(context, &reachable).await;
     found.extend(check_state_hashes(joined_nodes(&nodes).len(), statuses).await);
     // Sort by severity. Equal findings from several replicas become adjacent and are merged.
-    let sort_key = |f: &DoctorFinding| (Reverse(f.severity), f.about.clone(), f.what.clone());
+    let sort_key = |f: &DoctorFinding| (Reverse(f.severity), f.about.clone(), f.problem.clone());
     found.sort_by_cached_key(sort_key);
     found.dedup();
     let node_count = nodes.len();
@@ -154,8 +154,8 @@ fn unreachable_finding(endpoint: &str, why: &CliError) -> DoctorFinding {
     DoctorFinding {
         severity: Severity::Critical,
         about: endpoint.to_owned(),
-        what: format!("does not answer: {}", failure_reason(why)),
-        cure: "check that the node is running, and read its log".to_owned(),
+        problem: format!("does not answer: {}", failure_reason(why)),
+        fix: "check that the node is running, and read its log".to_owned(),
     }
 }
 
@@ -163,8 +163,8 @@ async fn diagnose_node(endpoint: String, cluster: &ClusterClient) -> Result<Node
     let status = super::cluster::fetch_status(cluster).await?.value;
     let (began, before) = (Instant::now(), now_ms());
     let long = cluster.with_min_timeout(DIAGNOSTICS_TIMEOUT);
-    let examined = long.call(api::ExamineRequest {}, async |channel, request| {
-        AdminServiceClient::new(channel).examine(request).await
+    let examined = long.call(api::DiagnoseRequest {}, async |channel, request| {
+        AdminServiceClient::new(channel).diagnose(request).await
     });
     let examined = examined.await?.value;
     // The node read its clock during the round trip, before it ran the diagnostics.
@@ -182,18 +182,18 @@ async fn diagnose_node(endpoint: String, cluster: &ClusterClient) -> Result<Node
 
 /// Returns the nodes that belong to a cluster, or all nodes if none does.
 fn joined_nodes(nodes: &[NodeDiagnosis]) -> Vec<&NodeDiagnosis> {
-    let none = nodes.iter().all(|n| n.status.founded.is_empty());
+    let none = nodes.iter().all(|n| n.status.cluster_uuid.is_empty());
     let joined = nodes
         .iter()
-        .filter(|n| none || !n.status.founded.is_empty());
+        .filter(|n| none || !n.status.cluster_uuid.is_empty());
     joined.collect()
 }
 
 /// Reports nodes that no leader has reached yet, while others form a cluster. They know neither members nor a leader.
 fn check_unjoined_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
-    let formed = nodes.iter().find(|n| !n.status.founded.is_empty());
+    let formed = nodes.iter().find(|n| !n.status.cluster_uuid.is_empty());
     let Some(formed) = formed else { return };
-    for node in nodes.iter().filter(|n| n.status.founded.is_empty()) {
+    for node in nodes.iter().filter(|n| n.status.cluster_uuid.is_empty()) {
         let id = node.status.node_id;
         let member = formed.status.members.iter().find(|m| m.node_id == id);
         let (what, fix) = match member {
@@ -217,8 +217,8 @@ fn check_unjoined_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>)
         found.push(DoctorFinding {
             severity: Severity::Warning,
             about: format!("node {id}"),
-            what,
-            cure: fix,
+            problem: what,
+            fix,
         });
     }
 }
@@ -233,12 +233,12 @@ fn check_removed_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) 
     let member = |id| members.iter().any(|m| m.node_id == id);
     let left = nodes
         .iter()
-        .filter(|n| !n.status.founded.is_empty() && !member(n.status.node_id));
+        .filter(|n| !n.status.cluster_uuid.is_empty() && !member(n.status.node_id));
     found.extend(left.map(|node| DoctorFinding {
         severity: Severity::Warning,
         about: format!("node {}", node.status.node_id),
-        what: "it was removed from the cluster and still runs".to_owned(),
-        cure: "stop it; it rejects all clients".to_owned(),
+        problem: "it was removed from the cluster and still runs".to_owned(),
+        fix: "stop it; it rejects all clients".to_owned(),
     }));
 }
 
@@ -259,15 +259,15 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             found.push(DoctorFinding {
                 severity,
                 about: "cluster".to_owned(),
-                what: format!(
+                problem: format!(
                     "nodes differ in {what}: {}",
                     groups.collect::<Vec<_>>().join("; ")
                 ),
-                cure: fix.to_owned(),
+                fix: fix.to_owned(),
             });
         }
     };
-    let name = |n: &NodeDiagnosis| format!("'{}' founded {}", n.status.cluster_id, n.status.founded);
+    let name = |n: &NodeDiagnosis| format!("'{}' founded {}", n.status.cluster_id, n.status.cluster_uuid);
     differ(
         "cluster identity",
         Severity::Critical,
@@ -297,8 +297,8 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
         found.push(DoctorFinding {
             severity: Severity::Critical,
             about: "cluster".to_owned(),
-            what: "there is no leader, so no write can commit".to_owned(),
-            cure: "start the voters that are down; if they are permanently lost, see docs/recovery.md".to_owned(),
+            problem: "there is no leader, so no write can commit".to_owned(),
+            fix: "start the voters that are down; if they are permanently lost, see docs/recovery.md".to_owned(),
         });
     }
     let last = nodes
@@ -312,8 +312,8 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             found.push(DoctorFinding {
                 severity: Severity::Warning,
                 about: format!("node {}", node.status.node_id),
-                what: format!("is {behind} log entries behind"),
-                cure: "check its log, its disk and its connection to the leader".to_owned(),
+                problem: format!("is {behind} log entries behind"),
+                fix: "check its log, its disk and its connection to the leader".to_owned(),
             });
         }
     }
@@ -331,8 +331,8 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
         found.push(DoctorFinding {
             severity,
             about: "membership".to_owned(),
-            what,
-            cure: fix.to_owned(),
+            problem: what,
+            fix: fix.to_owned(),
         });
     };
     match voters.len() {
@@ -406,14 +406,14 @@ fn check_clocks(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
         found.push(DoctorFinding {
             severity: Severity::Warning,
             about: "clocks".to_owned(),
-            what: format!(
+            problem: format!(
                 "node {} is ahead of node {} by {} at least; this machine's clock is nearer to node {}'s",
                 first.status.node_id,
                 last.status.node_id,
                 format_millis(apart),
                 nearer.status.node_id
             ),
-            cure: "synchronize all clocks with NTP; skew makes logs hard to compare"
+            fix: "synchronize all clocks with NTP; skew makes logs hard to compare"
                 .to_owned(),
         });
     }
@@ -431,8 +431,8 @@ fn add_node_findings(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             about: format!("{} {}", finding.kind, finding.id)
                 .trim_end()
                 .to_owned(),
-            what: finding.what.clone(),
-            cure: finding.cure.clone(),
+            problem: finding.problem.clone(),
+            fix: finding.fix.clone(),
         });
     }
 }
@@ -472,8 +472,8 @@ async fn check_state_hashes(
                 return Some(DoctorFinding {
                     severity: Severity::Critical,
                     about: "state".to_owned(),
-                    what: format!("replicas differ at log index {index}: {}", details.collect::<Vec<_>>().join(", ")),
-                    cure: "take a backup from the majority that agrees, replace the node that differs, and report it".to_owned(),
+                    problem: format!("replicas differ at log index {index}: {}", details.collect::<Vec<_>>().join(", ")),
+                    fix: "take a backup from the majority that agrees, replace the node that differs, and report it".to_owned(),
                 });
             }
         }
@@ -484,9 +484,9 @@ async fn check_state_hashes(
     Some(DoctorFinding {
         severity: Severity::Notice,
         about: "state".to_owned(),
-        what:
+        problem:
             "the nodes were never seen at the same log index, so not all states were compared"
                 .to_owned(),
-        cure: "retry under lower load".to_owned(),
+        fix: "retry under lower load".to_owned(),
     })
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::drain_nodes_request::What;
+use meridian_proto::livechat::v1::drain_nodes_request::Target;
 
 use super::{Context, cluster, confirm, nodes, new_request_id};
 use crate::args::ActorArgs;
@@ -155,10 +155,10 @@ impl DrillCommand {
         let request = api::DrainNodesRequest {
             request_id: new_request_id(),
             actor: power.actor.name.clone(),
-            what: match self {
+            target: match self {
                 Self::Leader { .. } => None,
-                Self::Node { node_id, .. } => Some(What::NodeId(*node_id)),
-                Self::Region { region_id, .. } => Some(What::RegionId(region_id.clone())),
+                Self::Node { node_id, .. } => Some(Target::NodeId(*node_id)),
+                Self::Region { region_id, .. } => Some(Target::RegionId(region_id.clone())),
             },
             within_ms: DRAIN_DEADLINE_MS,
             ..Default::default()

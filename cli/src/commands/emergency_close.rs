@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::close_now_request::What;
+use meridian_proto::livechat::v1::set_emergency_close_request::Target;
 use serde::Serialize;
 
 use super::{Context, watch, new_request_id};
@@ -46,7 +46,7 @@ pub struct CloseArgs {
     lasts: Option<u64>,
     /// Reason for closing
     #[arg(long, default_value = "")]
-    why: String,
+    reason: String,
     #[command(flatten)]
     actor: ActorArgs,
 }
@@ -73,10 +73,10 @@ pub struct CloseTargetArgs {
 }
 
 impl CloseTargetArgs {
-    fn into_proto(self) -> What {
+    fn into_proto(self) -> Target {
         match (self.queue, self.region) {
-            (Some(queue), _) => What::QueueId(queue),
-            (None, region) => What::RegionId(region.unwrap_or_default()),
+            (Some(queue), _) => Target::QueueId(queue),
+            (None, region) => Target::RegionId(region.unwrap_or_default()),
         }
     }
 }
@@ -87,18 +87,18 @@ struct EmergencyCloseRow {
     kind: &'static str,
     id: String,
     until: Option<String>,
-    why: String,
+    reason: String,
     by: String,
     #[serde(skip)]
     until_ms: i64,
 }
 
-impl From<api::Closed> for EmergencyCloseRow {
-    fn from(c: api::Closed) -> Self {
-        use api::closed::What;
-        let (kind, id) = match c.what {
-            Some(What::QueueId(id)) => ("queue", id),
-            Some(What::RegionId(id)) => ("region", id),
+impl From<api::EmergencyClose> for EmergencyCloseRow {
+    fn from(c: api::EmergencyClose) -> Self {
+        use api::emergency_close::Target;
+        let (kind, id) = match c.target {
+            Some(Target::QueueId(id)) => ("queue", id),
+            Some(Target::RegionId(id)) => ("region", id),
             None => ("", String::new()),
         };
         let until_ms = Some(c.until_ms).filter(|until| *until < INDEFINITE_MS);
@@ -106,7 +106,7 @@ impl From<api::Closed> for EmergencyCloseRow {
             kind,
             id,
             until: until_ms.and_then(rfc3339),
-            why: c.why,
+            reason: c.reason,
             by: c.by,
             until_ms: until_ms.unwrap_or(0),
         }
@@ -129,7 +129,7 @@ impl Tabular for EmergencyCloseRow {
                 0 => TableCell::from("by hand"),
                 until => TableCell::from(clock.format_relative(until)),
             },
-            TableCell::from(&self.why),
+            TableCell::from(&self.reason),
             TableCell::from(&self.by),
         ]
     }
@@ -150,21 +150,21 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
         EmergencyCloseCommand::Close(close) => {
             let now = DisplayClock::system().now_ms;
             let until = close.lasts.map(|ms| now.saturating_add_unsigned(ms));
-            let request = api::CloseNowRequest {
+            let request = api::SetEmergencyCloseRequest {
                 request_id: new_request_id(),
                 actor: close.actor.name,
-                what: Some(close.what.into_proto()),
+                target: Some(close.what.into_proto()),
                 until_ms: until.unwrap_or(0),
                 open: false,
-                why: close.why,
+                reason: close.reason,
             };
             send_close_request(context, request).await?
         }
         EmergencyCloseCommand::Open(open) => {
-            let request = api::CloseNowRequest {
+            let request = api::SetEmergencyCloseRequest {
                 request_id: new_request_id(),
                 actor: open.actor.name,
-                what: Some(open.what.into_proto()),
+                target: Some(open.what.into_proto()),
                 open: true,
                 ..Default::default()
             };
@@ -177,24 +177,24 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
     context.output.print_list(&closed)
 }
 
-fn to_rows(closed: Vec<api::Closed>) -> Vec<EmergencyCloseRow> {
+fn to_rows(closed: Vec<api::EmergencyClose>) -> Vec<EmergencyCloseRow> {
     closed.into_iter().map(EmergencyCloseRow::from).collect()
 }
 
 async fn fetch_closes(context: &Context, read: ConsistencyArgs) -> Result<Vec<EmergencyCloseRow>, CliError> {
-    let request = api::ListClosedRequest {
+    let request = api::ListEmergencyClosesRequest {
         consistency: read.consistency(),
     };
     let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel).list_closed(request).await
+        AdminServiceClient::new(channel).list_emergency_closes(request).await
     });
-    Ok(to_rows(call.await?.value.closed))
+    Ok(to_rows(call.await?.value.emergency_closes))
 }
 
 /// Closes or reopens, and returns the emergency closes that are then active.
-async fn send_close_request(context: &Context, request: api::CloseNowRequest) -> Result<Vec<EmergencyCloseRow>, CliError> {
+async fn send_close_request(context: &Context, request: api::SetEmergencyCloseRequest) -> Result<Vec<EmergencyCloseRow>, CliError> {
     let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel).close_now(request).await
+        AdminServiceClient::new(channel).set_emergency_close(request).await
     });
-    Ok(to_rows(call.await?.value.closed))
+    Ok(to_rows(call.await?.value.emergency_closes))
 }

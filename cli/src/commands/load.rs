@@ -54,7 +54,7 @@ pub struct LoadCommand {
     json: Option<PathBuf>,
     /// Add the scenario's queues and agents even if the cluster has another configuration
     #[arg(long)]
-    on_configured: bool,
+    allow_existing_config: bool,
 }
 
 /// Runs a scenario or merges reports.
@@ -117,7 +117,7 @@ impl LoadCommand {
         let options = LoadRunOptions {
             share: self.share.unwrap_or(LoadShare::WHOLE),
             start_at_ms: self.start_at.map(Timestamp::as_millisecond),
-            on_configured: self.on_configured,
+            on_configured: self.allow_existing_config,
         };
         let pools = context
             .cluster

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::drain_nodes_request::What;
+use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use serde::Serialize;
 
 use super::{Context, keys, new_request_id};
@@ -115,9 +115,9 @@ pub async fn drain_nodes(context: &Context, command: DrainArgs) -> Result<(), Cl
     let request = api::DrainNodesRequest {
         request_id: new_request_id(),
         actor: command.actor.name,
-        what: match (command.node_id, command.region) {
-            (Some(id), _) => Some(What::NodeId(id)),
-            (None, region) => region.map(What::RegionId),
+        target: match (command.node_id, command.region) {
+            (Some(id), _) => Some(Target::NodeId(id)),
+            (None, region) => region.map(Target::RegionId),
         },
         within_ms: u32::try_from(command.within).unwrap_or(u32::MAX),
         undo: command.undo,

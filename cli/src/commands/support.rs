@@ -175,10 +175,10 @@ async fn collect_parts(context: &Context, global: &GlobalArgs, command: &Support
         let mut found = doctor::diagnose_cluster(context).await?.findings;
         for finding in &mut found {
             // Remove the free-text reason, which follows the actor's name.
-            if finding.what.starts_with("emergency close by ")
-                && let Some((done, _)) = finding.what.split_once(": ")
+            if finding.problem.starts_with("emergency close by ")
+                && let Some((done, _)) = finding.problem.split_once(": ")
             {
-                finding.what = done.to_owned();
+                finding.problem = done.to_owned();
             }
         }
         Ok(found)

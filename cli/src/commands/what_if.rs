@@ -38,7 +38,7 @@ struct WhatIfReport {
     offered: Vec<ChatView>,
     load: u32,
     capacity: u32,
-    refusals: Vec<IneligibleChatRow>,
+    ineligible: Vec<IneligibleChatRow>,
     log_index: u64,
 }
 
@@ -60,7 +60,7 @@ pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<
         supervisor_client(channel).what_if(request).await
     });
     let response = call.await?.value;
-    let refusal = |r: api::Refusal| {
+    let refusal = |r: api::IneligibleChat| {
         let candidate = r.candidate.unwrap_or_default();
         IneligibleChatRow {
             chat_id: r.chat_id,
@@ -72,7 +72,7 @@ pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<
         offered: response.offered.into_iter().map(ChatView::from).collect(),
         load: response.load,
         capacity: response.capacity,
-        refusals: response.refusals.into_iter().map(refusal).collect(),
+        ineligible: response.ineligible.into_iter().map(refusal).collect(),
         log_index: response.log_index,
     };
     context.output.print_document(&report, || report.render(&agent))
@@ -88,7 +88,7 @@ impl WhatIfReport {
         for chat in &self.offered {
             text += &format!("  {}\n", chat.summary());
         }
-        for ineligible in &self.refusals {
+        for ineligible in &self.ineligible {
             text += &format!(
                 "  not chat {}: {} ({})\n",
                 ineligible.chat_id, ineligible.reason, ineligible.rule
@@ -147,11 +147,11 @@ pub(super) async fn show_fairness(context: &Context, args: FairnessArgs) -> Resu
 }
 
 fn compute_fairness(agents: Vec<api::AgentState>) -> FairnessReport {
-    let accepted = |a: &api::AgentState| a.tally.unwrap_or_default().accepted;
+    let accepted = |a: &api::AgentState| a.stats.unwrap_or_default().accepted;
     let all: u64 = agents.iter().map(accepted).sum();
     let gini = gini(agents.iter().map(accepted).collect());
     let part = |a: api::AgentState| {
-        let t = a.tally.unwrap_or_default();
+        let t = a.stats.unwrap_or_default();
         AgentShare {
             agent_id: a.agent_id,
             offers: t.offers,
@@ -212,7 +212,7 @@ mod tests {
     fn computes_each_agents_share() {
         let agent = |id: &str, accepted| api::AgentState {
             agent_id: id.to_owned(),
-            tally: Some(api::AgentTally {
+            stats: Some(api::AgentStats {
                 accepted,
                 offers: accepted + 1,
                 handled: accepted,

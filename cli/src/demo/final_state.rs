@@ -96,7 +96,7 @@ async fn fetch_chat(supervisor: &mut DemoSupervisorClient, id: &str) -> Result<O
     let request = api::ExplainChatRequest {
         consistency: api::Consistency::Local.into(),
         chat_id: id.to_owned(),
-        then: None,
+        as_of: None,
     };
     let call = retry_request("a chat's timeline", async || {
         match supervisor.clone().explain_chat(request.clone()).await {

@@ -188,8 +188,8 @@ fn pick_sample_chat(evidence: &FinalState) -> Option<api::ExplainChatResponse> {
     let known = evidence.records.values().flatten();
     let answered = known.filter(|r| r.chat.answered_ms > 0);
     let record = answered.max_by_key(|r| {
-        let offers = r.events.iter().filter(|e| e.what == "offered").count();
-        let lost = r.events.iter().any(|e| e.what == "agent lost");
+        let offers = r.events.iter().filter(|e| e.kind == "offered").count();
+        let lost = r.events.iter().any(|e| e.kind == "agent lost");
         let candidates = r.events.iter().flat_map(|e| &e.candidates);
         let rules: BTreeSet<&str> = candidates.map(|c| c.rule.as_str()).collect();
         // Prefer few offers, then a lost agent, then many different rules.

@@ -83,7 +83,7 @@ impl ChatExtras {
             };
             format!("{who} ({}, {})", purpose_word(p.purpose), p.assist_chat_id)
         };
-        let watcher = |w: &api::Watcher| format!("{} ({})", w.who, watch_word(w.mode));
+        let watcher = |w: &api::Watcher| format!("{} ({})", w.actor, watch_word(w.mode));
         Self {
             vip: c.vip,
             channel: take(&mut c.channel).filter(|c| c != "chat"),
@@ -427,7 +427,7 @@ pub struct ChatEventView {
     /// Configuration version at the time of the event.
     version: u64,
     at: Option<String>,
-    what: String,
+    kind: String,
     agent_id: Option<String>,
     detail: Option<String>,
     candidates: Vec<CandidateView>,
@@ -444,7 +444,7 @@ pub struct ExplanationView {
     events: Vec<ChatEventView>,
     candidates: Vec<CandidateView>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    waits: Option<WaitReasonsView>,
+    wait_reasons: Option<WaitReasonsView>,
     log_index: u64,
     /// The time that the explanation describes.
     at: Option<String>,
@@ -522,7 +522,7 @@ impl ExplanationView {
             log_index: m.log_index,
             version: m.version,
             at: rfc3339(m.at_ms),
-            what: m.what,
+            kind: m.kind,
             agent_id: non_empty(m.agent_id),
             detail: non_empty(m.detail),
             candidates: m.candidates.into_iter().map(CandidateView::from).collect(),
@@ -533,7 +533,7 @@ impl ExplanationView {
             chat: e.chat.unwrap_or_default().into(),
             events: e.events.into_iter().map(moment).collect(),
             candidates: e.candidates.into_iter().map(CandidateView::from).collect(),
-            waits: e.waits.map(WaitReasonsView::from),
+            wait_reasons: e.wait_reasons.map(WaitReasonsView::from),
             log_index: e.log_index,
             at: rfc3339(e.at_ms),
             historical,
@@ -545,7 +545,7 @@ impl ExplanationView {
         let mut text = self.chat.render_details(clock, paint);
         text.push_str(&format!("\n{}\n", paint.bold("Timeline")));
         for event in &self.events {
-            let mut line = format!("{}  {}", clock.format_local(event.at_ms), event.what);
+            let mut line = format!("{}  {}", clock.format_local(event.at_ms), event.kind);
             for part in [&event.agent_id, &event.detail].into_iter().flatten() {
                 line.push_str(&format!(", {}", printable(part)));
             }
@@ -558,7 +558,7 @@ impl ExplanationView {
                 text.push_str(&indent(&render_candidates(&event.candidates, &rejected, paint)));
             }
         }
-        if let Some(waits) = &self.waits {
+        if let Some(waits) = &self.wait_reasons {
             text.push_str(&format!("\n{}\n", paint.bold("Reason for waiting")));
             text.push_str(&format!("    {}\n", printable(&waits.summary)));
             let at = |at: i64| format!("{}  ({})", clock.format_local(at), clock.format_relative(at));
@@ -575,7 +575,7 @@ impl ExplanationView {
             let when = if self.historical { "then" } else { "now" };
             let title = format!("Candidates {when}, closest first");
             text.push_str(&format!("\n{}\n", paint.bold(&title)));
-            let all = self.waits.as_ref().map(|waits| waits.rules.clone());
+            let all = self.wait_reasons.as_ref().map(|waits| waits.rules.clone());
             let rejected = all.unwrap_or_else(|| rejected_by_rule(&self.candidates));
             text.push_str(&indent(&render_candidates(&self.candidates, &rejected, paint)));
         }
@@ -645,14 +645,14 @@ mod tests {
             log_index: 5,
             version: 2,
             at_ms: 841_000,
-            what: "declined".to_owned(),
+            kind: "declined".to_owned(),
             agent_id: "ana".to_owned(),
             detail: "busy".to_owned(),
             candidates: Vec::new(),
             complete: false,
         };
         let response = api::ExplainChatResponse {
-            waits: Some(api::WaitReasons {
+            wait_reasons: Some(api::WaitReasons {
                 summary: "of the agents in reach it is kept from 1 by shift".to_owned(),
                 next_step: Some(api::NextStep {
                     at_ms: 1_060_000,

@@ -80,7 +80,7 @@ struct InvitationView {
     replaces_node_id: Option<u64>,
     until: Option<String>,
     by: String,
-    waits_for: Option<String>,
+    pending_reason: Option<String>,
 }
 
 impl From<api::Invitation> for InvitationView {
@@ -90,7 +90,7 @@ impl From<api::Invitation> for InvitationView {
             replaces_node_id: (i.replaces_node_id != 0).then_some(i.replaces_node_id),
             until: rfc3339(i.until_ms),
             by: i.by,
-            waits_for: (!i.waits_for.is_empty()).then_some(i.waits_for),
+            pending_reason: (!i.pending_reason.is_empty()).then_some(i.pending_reason),
         }
     }
 }
@@ -102,7 +102,7 @@ impl InvitationView {
             .replaces_node_id
             .map(|id| format!(" in place of node {id}"));
         let waits = self
-            .waits_for
+            .pending_reason
             .as_deref()
             .unwrap_or("query the leader for its status");
         format!(
@@ -130,7 +130,7 @@ pub struct NodeStatus {
     snapshot_index: Option<u64>,
     state_hash: Option<String>,
     version: Option<String>,
-    writes_in_hand: Option<u32>,
+    writes_in_flight: Option<u32>,
     writes_waiting: Option<u32>,
 }
 
@@ -150,7 +150,7 @@ impl NodeStatus {
             snapshot_index: (s.snapshot_index != 0).then_some(s.snapshot_index),
             state_hash: Some(format!("{:016x}", s.state_hash)),
             version: Some(s.version.clone()),
-            writes_in_hand: Some(s.writes_in_hand),
+            writes_in_flight: Some(s.writes_in_flight),
             writes_waiting: Some(s.writes_waiting),
         }
     }
@@ -170,7 +170,7 @@ impl NodeStatus {
             snapshot_index: None,
             state_hash: None,
             version: None,
-            writes_in_hand: None,
+            writes_in_flight: None,
             writes_waiting: None,
         }
     }
@@ -198,7 +198,7 @@ impl Tabular for NodeStatus {
     fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         let number = |n: Option<u64>| TableCell::from(n.map_or("-".to_owned(), |n| n.to_string()));
         let text = |t: &Option<String>| TableCell::from(super::or_dash(t.as_deref()));
-        let writes = match (self.writes_in_hand, self.writes_waiting) {
+        let writes = match (self.writes_in_flight, self.writes_waiting) {
             (Some(in_flight), Some(0)) => TableCell::from(in_flight.to_string()),
             (Some(in_flight), Some(wait)) => TableCell(format!("{in_flight}, {wait} waiting"), Tone::Warn),
             _ => TableCell::from("-"),
@@ -268,10 +268,10 @@ struct ClusterOriginView {
     actor: String,
     from: String,
     loss_accepted: bool,
-    founded: String,
+    cluster_uuid: String,
     version: String,
     from_cluster_id: String,
-    from_founded: String,
+    from_cluster_uuid: String,
     from_node_id: u64,
     from_version: String,
     log_index: u64,
@@ -279,17 +279,17 @@ struct ClusterOriginView {
     state_hash: String,
 }
 
-impl From<api::Founding> for ClusterOriginView {
-    fn from(f: api::Founding) -> Self {
+impl From<api::ClusterOrigin> for ClusterOriginView {
+    fn from(f: api::ClusterOrigin) -> Self {
         Self {
             at: rfc3339(f.at_ms),
             actor: f.actor,
             from: f.from,
             loss_accepted: f.loss_accepted,
-            founded: f.founded,
+            cluster_uuid: f.cluster_uuid,
             version: f.version,
             from_cluster_id: f.from_cluster_id,
-            from_founded: f.from_founded,
+            from_cluster_uuid: f.from_cluster_uuid,
             from_node_id: f.from_node_id,
             from_version: f.from_version,
             log_index: f.log_index,
@@ -334,8 +334,8 @@ pub struct ClusterStatusView {
     nodes: Vec<NodeStatus>,
     members: Vec<ClusterMemberView>,
     invited: Vec<InvitationView>,
-    founded: String,
-    foundings: Vec<ClusterOriginView>,
+    cluster_uuid: String,
+    origins: Vec<ClusterOriginView>,
 }
 
 /// An endpoint with its status response or error.
@@ -374,8 +374,8 @@ impl ClusterStatusView {
             nodes: answers.into_iter().map(node).collect(),
             members: newest.members.into_iter().map(ClusterMemberView::from).collect(),
             invited,
-            founded: newest.founded,
-            foundings: newest.foundings.into_iter().map(ClusterOriginView::from).collect(),
+            cluster_uuid: newest.cluster_uuid,
+            origins: newest.origins.into_iter().map(ClusterOriginView::from).collect(),
         })
     }
 
@@ -408,7 +408,7 @@ impl ClusterStatusView {
             text.push_str(&format!("\n{}\n", invited.describe_invitation()));
         }
         // Newest first.
-        let foundings: Vec<_> = self.foundings.iter().rev().map(ClusterOriginView::describe_origin).collect();
+        let foundings: Vec<_> = self.origins.iter().rev().map(ClusterOriginView::describe_origin).collect();
         if !foundings.is_empty() {
             text.push_str(&format!("\n{}\n", foundings.join("\n")));
         }
@@ -535,7 +535,7 @@ mod tests {
 
     #[test]
     fn origin_shows_actor_and_source() {
-        let made = api::Founding {
+        let made = api::ClusterOrigin {
             at_ms: 1_000,
             actor: "operator:ann".to_owned(),
             from: "/data/3".to_owned(),
@@ -561,7 +561,7 @@ mod tests {
             node_id: 4,
             replaces_node_id: 3,
             by: "operator:ann".to_owned(),
-            waits_for: waits_for.to_owned(),
+            pending_reason: waits_for.to_owned(),
             ..Default::default()
         };
         response_mut(&mut answers, 0).invited = vec![invitation("it lags")];

@@ -46,7 +46,7 @@ impl WaitView {
 /// The availability and estimated wait for a new chat.
 #[derive(Clone, Debug, Serialize)]
 pub struct AvailabilityView {
-    chance: String,
+    availability: String,
     position: Option<u32>,
     expected_wait: Option<WaitView>,
     opens_at: Option<String>,
@@ -55,10 +55,10 @@ pub struct AvailabilityView {
     opens_ms: i64,
 }
 
-impl From<api::GetOutlookResponse> for AvailabilityView {
-    fn from(o: api::GetOutlookResponse) -> Self {
+impl From<api::EstimateWaitResponse> for AvailabilityView {
+    fn from(o: api::EstimateWaitResponse) -> Self {
         Self {
-            chance: chance_word(o.chance),
+            availability: chance_word(o.availability),
             position: (o.position != 0).then_some(o.position),
             expected_wait: o.expected_wait.map(WaitView::from),
             opens_at: rfc3339(o.opens_ms),
@@ -71,7 +71,7 @@ impl From<api::GetOutlookResponse> for AvailabilityView {
 impl AvailabilityView {
     /// Returns a one-line description.
     pub fn describe_availability(&self, clock: &DisplayClock) -> String {
-        let mut text = match self.chance.as_str() {
+        let mut text = match self.availability.as_str() {
             "open" => "open: an agent is available now",
             "busy" => "busy: the chat would wait for an agent",
             "unstaffed" => "unstaffed: no eligible agent is at work",
@@ -114,8 +114,8 @@ mod tests {
             now_ms: 0,
             zone: TimeZone::UTC,
         };
-        let busy = AvailabilityView::from(api::GetOutlookResponse {
-            chance: api::Chance::Busy.into(),
+        let busy = AvailabilityView::from(api::EstimateWaitResponse {
+            availability: api::Availability::Busy.into(),
             position: 2,
             expected_wait: Some(api::ExpectedWait {
                 mean_ms: 90_400,
@@ -129,8 +129,8 @@ mod tests {
             "busy: the chat would wait for an agent; position 2; estimated wait 1m30s (26s to \
              2m34s)"
         );
-        let closed = AvailabilityView::from(api::GetOutlookResponse {
-            chance: api::Chance::Closed.into(),
+        let closed = AvailabilityView::from(api::EstimateWaitResponse {
+            availability: api::Availability::Closed.into(),
             opens_ms: 3_600_000,
             opens_local: "1969-12-31T22:00:00-03:00".to_owned(),
             ..Default::default()

@@ -34,7 +34,7 @@ macro_rules! words {
 words!(presence_word, api::Presence, "PRESENCE_");
 words!(phase_word, api::ChatPhase, "CHAT_PHASE_");
 words!(closed_word, api::CloseReason, "CLOSE_REASON_");
-words!(chance_word, api::Chance, "CHANCE_");
+words!(chance_word, api::Availability, "AVAILABILITY_");
 words!(purpose_word, api::Purpose, "PURPOSE_");
 words!(watch_word, api::WatchMode, "WATCH_MODE_");
 words!(change_word, api::ChangeKind, "CHANGE_KIND_");

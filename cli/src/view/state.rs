@@ -148,7 +148,7 @@ pub struct QueueStateView {
     wait_error_ms: Option<u32>,
     expected_wait: Option<WaitView>,
     closed_until: Option<String>,
-    closed_why: Option<String>,
+    closed_reason: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     removed: bool,
     #[serde(skip)]
@@ -182,7 +182,7 @@ impl From<api::QueueState> for QueueStateView {
             wait_error_ms: q.wait_error_ms,
             expected_wait: q.expected_wait.map(WaitView::from),
             closed_until: rfc3339(q.closed_until_ms),
-            closed_why: non_empty(q.closed_why),
+            closed_reason: non_empty(q.closed_reason),
             removed: q.removed,
             next_opening_ms: q.next_opening_ms,
             oldest_arrival_ms: q.oldest_arrival_ms,
@@ -269,7 +269,7 @@ impl Tabular for QueueStateView {
             TableCell::from(self.abandoned),
             TableCell::from(mean(self.wait_mean_ms)),
             TableCell::from(mean(self.handle_mean_ms)),
-            TableCell::from(or_dash(self.closed_why.as_deref())),
+            TableCell::from(or_dash(self.closed_reason.as_deref())),
         ]
     }
 }

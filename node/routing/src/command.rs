@@ -320,13 +320,13 @@ impl Command {
             Self::EndChat { .. } => "end_chat",
             Self::FinishWrapUp { .. } => "finish_wrap_up",
             Self::TransferChat { .. } => "transfer_chat",
-            Self::RequestAssist { .. } => "ask_for",
+            Self::RequestAssist { .. } => "request_assist",
             Self::VisitorSeen { .. } => "visitor_seen",
             Self::VisitorGone { .. } => "visitor_gone",
             Self::LeaveMessage { .. } => "leave_message",
             Self::Escalate { .. } => "escalate",
             Self::CloseTracked { .. } => "close_tracked",
-            Self::EmergencyClose { .. } => "shut",
+            Self::EmergencyClose { .. } => "set_emergency_close",
             Self::Supervise { .. } => "supervise",
             Self::MoveChat { .. } => "move_chat",
             Self::Tick => "tick",
@@ -334,8 +334,8 @@ impl Command {
             Self::PinLeader { .. } => "pin_leader",
             Self::PutApiKey(_) => "put_api_key",
             Self::RemoveApiKey { .. } => "remove_api_key",
-            Self::SignTokens { .. } => "sign_tokens",
-            Self::Record { .. } => "record",
+            Self::SignTokens { .. } => "set_token_secret",
+            Self::Record { .. } => "record_audit",
             Self::DrainNodes { .. } => "drain_nodes",
             Self::InviteNode { .. } => "invite_node",
             Self::EndInvitation { .. } => "end_invitation",
@@ -471,7 +471,7 @@ impl Command {
                     CloseTarget::Queue(queue) => id("queue_id", queue.as_str())?,
                     CloseTarget::Region(region) => id("region_id", region.as_str())?,
                 }
-                check_length("why", why, 0, REASON_BYTES_MAX)
+                check_length("reason", why, 0, REASON_BYTES_MAX)
             }
             Self::Supervise { chat, .. } => chat_id(chat),
             Self::MoveChat { chat, to, note } => {
@@ -489,7 +489,7 @@ impl Command {
                 check_length("acts_for", &key.acts_for, 0, NAME_BYTES_MAX)
             }
             Self::RemoveApiKey { id: key } => id("id", key),
-            Self::Record { what } => check_length("what", what, 1, AUDIT_BYTES_MAX),
+            Self::Record { what } => check_length("action", what, 1, AUDIT_BYTES_MAX),
             Self::DrainNodes { nodes, within_ms } => {
                 check_range("nodes", nodes.len() as u64, 1, NODES_MAX as u64)?;
                 nodes.iter().try_for_each(|node| node_id(*node))?;
@@ -503,7 +503,7 @@ impl Command {
             }
             Self::EndInvitation { node, why } => {
                 node_id(*node)?;
-                check_length("why", why, 1, REASON_BYTES_MAX)
+                check_length("reason", why, 1, REASON_BYTES_MAX)
             }
             Self::SetTime { to } => {
                 // A negative time is as wrong as 0.

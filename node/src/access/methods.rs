@@ -19,7 +19,7 @@ const SERVICES: &[(&str, Methods)] = &[
     (
         "livechat.v1.VisitorService",
         &[
-            ("GetOutlook", VISITORS),
+            ("EstimateWait", VISITORS),
             ("StartChat", VISITORS),
             ("WatchChat", VISITORS),
             ("LeaveMessage", VISITORS),
@@ -31,7 +31,7 @@ const SERVICES: &[(&str, Methods)] = &[
     // Team leads take chats too, but only under their own name.
     (
         "livechat.v1.AgentService",
-        &[("Work", AGENTS), ("Attend", AGENTS), ("Act", AGENTS)],
+        &[("Work", AGENTS), ("Subscribe", AGENTS), ("PerformAction", AGENTS)],
     ),
     (
         "livechat.v1.SupervisorService",
@@ -56,12 +56,12 @@ const SERVICES: &[(&str, Methods)] = &[
         &[
             ("GetConfiguration", READERS),
             ("ListConfigurationVersions", READERS),
-            ("ListClosed", READERS),
-            ("CloseNow", SUPERVISORS),
+            ("ListEmergencyCloses", READERS),
+            ("SetEmergencyClose", SUPERVISORS),
             ("ClusterStatus", AUDITORS),
             ("GetLeadership", AUDITORS),
             ("GetLogFilter", AUDITORS),
-            ("Examine", AUDITORS),
+            ("Diagnose", AUDITORS),
             ("Apply", OPERATORS_ONLY),
             ("InitializeCluster", OPERATORS_ONLY),
             ("InviteNode", OPERATORS_ONLY),
@@ -102,7 +102,7 @@ const REFLECTION: [&str; 2] = [
 const REFLECTION_ROLES: &[AccessRole] = &[Agent, Auditor, Supervisor];
 /// Methods that anonymous visitors may call, if the node allows such visitors.
 const PUBLIC: [&str; 2] = [
-    "/livechat.v1.VisitorService/GetOutlook",
+    "/livechat.v1.VisitorService/EstimateWait",
     "/livechat.v1.VisitorService/StartChat",
 ];
 

@@ -143,7 +143,7 @@ impl Principal {
     /// Checks that the principal may act as this agent.
     ///
     /// # Errors
-    /// NOT_ALLOWED.
+    /// PERMISSION_DENIED.
     pub fn check_agent(&self, id: &str) -> Result<(), Status> {
         match &self.scope {
             Scope::One(name) if self.role != AccessRole::Operator && name != id => Err(permission_denied(
@@ -156,7 +156,7 @@ impl Principal {
     /// Checks that the principal may join this node to the cluster.
     ///
     /// # Errors
-    /// NOT_ALLOWED.
+    /// PERMISSION_DENIED.
     pub fn check_node(&self, id: NodeId) -> Result<(), Status> {
         match &self.scope {
             Scope::One(name) if self.role == AccessRole::Node && *name != id.to_string() => Err(
@@ -225,7 +225,7 @@ fn check_rate(limiter: &KeyedRateLimiter, key: &String, too_many: &str) -> Resul
         limiter.retain_recent();
     }
     allowed.map_err(|_| {
-        metrics::observe_rejection("call", "pace");
+        metrics::observe_rejection("call", "rate_limit");
         overloaded(too_many)
     })
 }
@@ -266,13 +266,13 @@ impl AccessLayer {
             driver,
             rules: AccessRules::default(),
             require_auth,
-            allow_anonymous: settings.public_visitors,
+            allow_anonymous: settings.allow_anonymous_visitors,
             oidc,
             call_limits: [
                 limiter(Quota::per_second, calls),
                 limiter(Quota::per_second, many),
             ],
-            anonymous_chat_limit: limiter(Quota::per_minute, settings.public_chats_per_minute),
+            anonymous_chat_limit: limiter(Quota::per_minute, settings.anonymous_chats_per_minute),
             log_throttle: LogThrottle::default(),
         }))
     }
@@ -383,7 +383,7 @@ impl AccessControl {
         check_rate(
             &self.anonymous_chat_limit,
             &format!("{address:?}"),
-            "too many chats started from your address; retry shortly (--public-chats-per-minute)",
+            "too many chats started from your address; retry shortly (--anonymous-chats-per-minute)",
         )
     }
 

@@ -11,23 +11,23 @@ use super::AccessRole;
 pub struct AccessSettings {
     /// Require authentication even without TLS, for example behind a local proxy. With TLS it is
     /// always required.
-    #[arg(long, env = "MERIDIAN_CHECK_ACCESS")]
-    pub check_access: bool,
+    #[arg(long, env = "MERIDIAN_REQUIRE_AUTH")]
+    pub require_auth: bool,
     /// Let visitors start chats without credentials, for example from a static web page.
-    #[arg(long, env = "MERIDIAN_PUBLIC_VISITORS")]
-    pub public_visitors: bool,
+    #[arg(long, env = "MERIDIAN_ALLOW_ANONYMOUS_VISITORS")]
+    pub allow_anonymous_visitors: bool,
     /// Maximum calls per second per caller, and the burst size. Operators and gateways that serve
     /// many people get 100 times as many.
     #[arg(long, env = "MERIDIAN_CALLS_PER_SECOND", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub calls_per_second: u32,
     /// Maximum chats per minute that anonymous visitors may start from one address, and the burst
     /// size. Behind a proxy, also set --trusted-proxies.
-    #[arg(long, env = "MERIDIAN_PUBLIC_CHATS_PER_MINUTE", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    pub public_chats_per_minute: u32,
+    #[arg(long, env = "MERIDIAN_ANONYMOUS_CHATS_PER_MINUTE", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub anonymous_chats_per_minute: u32,
     /// Maximum queue positions that anonymous visitors from one address may hold, per node. A whole
     /// office or mobile network may share one address.
-    #[arg(long, env = "MERIDIAN_PUBLIC_PLACES_MAX", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    pub public_places_max: u32,
+    #[arg(long, env = "MERIDIAN_ANONYMOUS_WAITING_MAX", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub anonymous_waiting_max: u32,
     /// OpenID Connect (OIDC).
     #[command(flatten)]
     pub sign_on: OidcSettings,
@@ -39,8 +39,8 @@ pub struct OidcSettings {
     /// Accept tokens from this OpenID Connect (OIDC) issuer, such as https://login.example.com.
     /// Must match the `iss` claim exactly. Signing keys are fetched from the issuer.
     #[arg(
-        long = "sign-on",
-        env = "MERIDIAN_SIGN_ON",
+        long = "oidc-issuer",
+        env = "MERIDIAN_OIDC_ISSUER",
         value_name = "URL",
         requires = "audience"
     )]
@@ -48,8 +48,8 @@ pub struct OidcSettings {
     /// Required `aud` claim of OIDC tokens: the name under which this cluster is registered with
     /// the provider.
     #[arg(
-        long = "sign-on-audience",
-        env = "MERIDIAN_SIGN_ON_AUDIENCE",
+        long = "oidc-audience",
+        env = "MERIDIAN_OIDC_AUDIENCE",
         value_name = "NAME",
         requires = "issuer"
     )]
@@ -57,16 +57,16 @@ pub struct OidcSettings {
     /// Read the OIDC signing keys from this JWKS file instead of fetching them. Reloaded when it
     /// changes.
     #[arg(
-        long = "sign-on-keys",
-        env = "MERIDIAN_SIGN_ON_KEYS",
+        long = "oidc-jwks",
+        env = "MERIDIAN_OIDC_JWKS",
         value_name = "FILE",
         requires = "issuer"
     )]
     pub keys: Option<PathBuf>,
     /// OIDC claim that holds the user name. For an agent, the name must be the agent id.
     #[arg(
-        long = "sign-on-name-claim",
-        env = "MERIDIAN_SIGN_ON_NAME_CLAIM",
+        long = "oidc-name-claim",
+        env = "MERIDIAN_OIDC_NAME_CLAIM",
         value_name = "CLAIM",
         default_value = "email",
         requires = "issuer"
@@ -75,8 +75,8 @@ pub struct OidcSettings {
     /// Accept only OIDC users with an address in this domain. The user name becomes the part before
     /// the @, in lower case.
     #[arg(
-        long = "sign-on-domain",
-        env = "MERIDIAN_SIGN_ON_DOMAIN",
+        long = "oidc-domain",
+        env = "MERIDIAN_OIDC_DOMAIN",
         value_name = "DOMAIN",
         requires = "issuer"
     )]
@@ -84,8 +84,8 @@ pub struct OidcSettings {
     /// OIDC claim that holds the user's roles or groups. Use dots for nested claims, such as
     /// realm_access.roles.
     #[arg(
-        long = "sign-on-role-claim",
-        env = "MERIDIAN_SIGN_ON_ROLE_CLAIM",
+        long = "oidc-role-claim",
+        env = "MERIDIAN_OIDC_ROLE_CLAIM",
         value_name = "CLAIM",
         default_value = "roles",
         requires = "issuer"
@@ -93,7 +93,7 @@ pub struct OidcSettings {
     pub role_claim: String,
     /// Map a value of the role claim to a role, such as support-leads=supervisor. Repeatable; the
     /// highest role wins. By default agent, auditor, supervisor and operator map to themselves.
-    #[arg(long = "sign-on-role", env = "MERIDIAN_SIGN_ON_ROLE", value_name = "WORD=ROLE", value_parser = parse_role_mapping, value_delimiter = ',', requires = "issuer")]
+    #[arg(long = "oidc-role", env = "MERIDIAN_OIDC_ROLE", value_name = "WORD=ROLE", value_parser = parse_role_mapping, value_delimiter = ',', requires = "issuer")]
     pub roles: Vec<(String, AccessRole)>,
 }
 

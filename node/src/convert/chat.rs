@@ -33,7 +33,7 @@ pub(super) fn write_phase(p: &Phase) -> log::Phase {
         Phase::WrapUp { agent, until } => Out::WrapUp(held(agent, *until)),
         Phase::Deferred { due, why } => Out::Deferred(Deferred {
             due: *due,
-            why: *why as u32,
+            reason: *why as u32,
         }),
         Phase::Tracked {
             channel,
@@ -80,10 +80,10 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
             why: DeferralReason::MaxWait,
         },
         In::Deferred(d) => {
-            let why = DeferralReason::ALL.into_iter().find(|why| *why as u32 == d.why);
+            let why = DeferralReason::ALL.into_iter().find(|why| *why as u32 == d.reason);
             Phase::Deferred {
                 due: d.due,
-                why: require_field(why, "phase.why")?,
+                why: require_field(why, "phase.reason")?,
             }
         }
         In::Closed(1) => Phase::Closed(ChatOutcome::Answered),
@@ -93,13 +93,13 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
     })
 }
 
-fn write_refusal((agent, until): &(AgentId, Millis)) -> log::Refusal {
-    log::Refusal {
+fn write_refusal((agent, until): &(AgentId, Millis)) -> log::Exclusion {
+    log::Exclusion {
         agent: agent.to_string(),
         until: *until,
     }
 }
-fn read_refusal(r: log::Refusal) -> (AgentId, Millis) {
+fn read_refusal(r: log::Exclusion) -> (AgentId, Millis) {
     (AgentId::from(r.agent), r.until)
 }
 
@@ -111,8 +111,8 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         PageState::Disconnected(until) => (None, Some(until)),
     };
     let watcher = |w: &Watcher| log::Watcher {
-        who: w.who.clone(),
-        how: w.mode as u32,
+        actor: w.who.clone(),
+        mode: w.mode as u32,
     };
     log::Chat {
         id: c.id.to_string(),
@@ -131,7 +131,7 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         since: c.since,
         assignment: c.assignment,
         deferrals: c.deferrals,
-        refusals: c.refusals.iter().map(write_refusal).collect(),
+        exclusions: c.refusals.iter().map(write_refusal).collect(),
         transferred_by: c.transferred_by.as_ref().map(write_refusal),
         answered: c.answered,
         answered_by: c.answered_by.as_ref().map(|a| a.to_string()),
@@ -148,12 +148,12 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         owner: c.owner.as_ref().map(|a| a.to_string()),
         estimate_ms: c.estimate_ms,
         last: c.last_agent.as_ref().map(|a| a.to_string()),
-        toward: c.region_hold.as_ref().map(write_target_region),
+        target_region: c.region_hold.as_ref().map(write_target_region),
         people_only: c.people_only,
         assist_of: c.assist.as_ref().map(|(of, _)| of.to_string()),
         purpose: c.assist.as_ref().map_or(0, |(_, purpose)| *purpose as u32),
         patience_ms: c.patience_ms,
-        asked: c.assist_count,
+        assists_requested: c.assist_count,
         watchers: c.watchers.iter().map(watcher).collect(),
         lease_ms: c.lease_ms,
         page_node,
@@ -166,8 +166,8 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
 pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
     let watcher = |w: log::Watcher| {
         Ok(Watcher {
-            who: w.who,
-            mode: require_field(read_watch(w.how)?, "chat.watchers.how")?,
+            who: w.actor,
+            mode: require_field(read_watch(w.mode)?, "chat.watchers.mode")?,
         })
     };
     let assist = c.assist_of.map(ChatId::from);
@@ -188,7 +188,7 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         since: c.since,
         assignment: c.assignment,
         deferrals: c.deferrals,
-        refusals: c.refusals.into_iter().map(read_refusal).collect(),
+        refusals: c.exclusions.into_iter().map(read_refusal).collect(),
         transferred_by: c.transferred_by.map(read_refusal),
         answered: c.answered,
         answered_by: c.answered_by.map(AgentId::from),
@@ -208,11 +208,11 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         owner: c.owner.map(AgentId::from),
         estimate_ms: c.estimate_ms,
         last_agent: c.last.map(AgentId::from),
-        region_hold: c.toward.map(read_target_region),
+        region_hold: c.target_region.map(read_target_region),
         people_only: c.people_only,
         assist: assist.transpose()?,
         patience_ms: c.patience_ms,
-        assist_count: c.asked,
+        assist_count: c.assists_requested,
         watchers: c.watchers.into_iter().map(watcher).collect::<CodecResult<_>>()?,
         lease_ms: c.lease_ms,
         page: match (c.page_node, c.page_gone) {
@@ -226,13 +226,13 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
     })
 }
 
-pub(super) fn write_target_region(t: &RegionHold) -> log::Toward {
-    log::Toward {
+pub(super) fn write_target_region(t: &RegionHold) -> log::TargetRegion {
+    log::TargetRegion {
         region: t.region.to_string(),
         hold_ms: t.hold_ms,
     }
 }
-pub(super) fn read_target_region(t: log::Toward) -> RegionHold {
+pub(super) fn read_target_region(t: log::TargetRegion) -> RegionHold {
     RegionHold {
         region: RegionId::from(t.region),
         hold_ms: t.hold_ms,
@@ -256,7 +256,7 @@ pub(super) fn read_watch(number: u32) -> CodecResult<Option<SupervisionMode>> {
 }
 
 pub(super) fn write_stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
-    let minute = |m: &MinuteStats| log::Minute {
+    let minute = |m: &MinuteStats| log::MinuteStats {
         minute: m.minute,
         accepted: m.accepted,
         answered: m.answered,
@@ -275,7 +275,7 @@ pub(super) fn write_stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
     }
 }
 pub(super) fn read_stats(s: log::QueueStats) -> (QueueId, QueueStats) {
-    let minute = |m: log::Minute| MinuteStats {
+    let minute = |m: log::MinuteStats| MinuteStats {
         minute: m.minute,
         accepted: m.accepted,
         answered: m.answered,
@@ -294,27 +294,27 @@ pub(super) fn read_stats(s: log::QueueStats) -> (QueueId, QueueStats) {
     (QueueId::from(s.queue), stats)
 }
 
-pub(super) fn write_emergency_close(what: &CloseTarget, c: &EmergencyClose) -> log::Closure {
-    use log::closure::What as Out;
-    log::Closure {
-        what: Some(match what {
+pub(super) fn write_emergency_close(what: &CloseTarget, c: &EmergencyClose) -> log::EmergencyClose {
+    use log::emergency_close::Target as Out;
+    log::EmergencyClose {
+        target: Some(match what {
             CloseTarget::Queue(id) => Out::Queue(id.to_string()),
             CloseTarget::Region(id) => Out::Region(id.to_string()),
         }),
         until: c.until,
-        why: c.why.clone(),
+        reason: c.why.clone(),
         by: c.by.clone(),
     }
 }
-pub(super) fn read_emergency_close(c: log::Closure) -> CodecResult<(CloseTarget, EmergencyClose)> {
-    use log::closure::What as In;
-    let what = match require_field(c.what, "closure.what")? {
+pub(super) fn read_emergency_close(c: log::EmergencyClose) -> CodecResult<(CloseTarget, EmergencyClose)> {
+    use log::emergency_close::Target as In;
+    let what = match require_field(c.target, "emergency_close.target")? {
         In::Queue(id) => CloseTarget::Queue(QueueId::from(id)),
         In::Region(id) => CloseTarget::Region(RegionId::from(id)),
     };
     let closure = EmergencyClose {
         until: c.until,
-        why: c.why,
+        why: c.reason,
         by: c.by,
     };
     Ok((what, closure))

@@ -1,7 +1,7 @@
 //! Encodes and decodes commands and replies for the network and the log.
 
 use meridian_proto::log::v1 as log;
-use meridian_proto::log::v1::stamped::Command as Wire;
+use meridian_proto::log::v1::stamped_command::Command as Wire;
 use meridian_routing::access::{Digest, Secret};
 use meridian_routing::command::*;
 use meridian_routing::effect::{Answer, UnmetPreference, Reject};
@@ -52,7 +52,7 @@ pub fn encode(
     traceparent: &str,
     command: &Command,
 ) -> Vec<u8> {
-    let stamped = log::Stamped {
+    let stamped = log::StampedCommand {
         version: VERSION,
         at,
         request_id: request.id.clone(),
@@ -117,8 +117,8 @@ pub(super) fn read_digest(bytes: &[u8]) -> Result<Digest, CodecError> {
     }
 }
 
-fn decode_envelope(bytes: &[u8]) -> Result<log::Stamped, CodecError> {
-    let stamped = log::Stamped::decode(bytes).map_err(|e| CodecError::Decode {
+fn decode_envelope(bytes: &[u8]) -> Result<log::StampedCommand, CodecError> {
+    let stamped = log::StampedCommand::decode(bytes).map_err(|e| CodecError::Decode {
         what: "command",
         why: e.to_string(),
     })?;
@@ -132,7 +132,7 @@ fn decode_envelope(bytes: &[u8]) -> Result<log::Stamped, CodecError> {
 }
 
 fn write_command(command: &Command) -> Wire {
-    let of_agent = |agent: &AgentId, epoch: &Epoch, chat: Option<&ChatId>| log::OfAgent {
+    let of_agent = |agent: &AgentId, epoch: &Epoch, chat: Option<&ChatId>| log::SessionRef {
         agent: agent.to_string(),
         epoch: *epoch,
         chat: chat.map(|c| c.to_string()).unwrap_or_default(),
@@ -162,7 +162,7 @@ fn write_command(command: &Command) -> Wire {
                 resolved: new.resolved.iter().map(model::write_resolved_language).collect(),
             })
         }
-        Command::LeaveChat { chat } => Wire::LeaveChat(log::OfChat {
+        Command::LeaveChat { chat } => Wire::LeaveChat(log::ChatRef {
             chat: chat.to_string(),
         }),
         Command::RateChat {
@@ -251,7 +251,7 @@ fn write_command(command: &Command) -> Wire {
             to,
             patience_ms,
             note,
-        } => Wire::AskFor(log::AskFor {
+        } => Wire::RequestAssist(log::RequestAssist {
             to: Some(log::TransferChat {
                 agent: agent.to_string(),
                 epoch: *epoch,
@@ -262,16 +262,16 @@ fn write_command(command: &Command) -> Wire {
         }),
         Command::Supervise { chat, mode: how } => Wire::Supervise(log::Supervise {
             chat: chat.to_string(),
-            how: how.map_or(0, |how| how as u32),
+            mode: how.map_or(0, |how| how as u32),
         }),
         Command::MoveChat { chat, to, note } => Wire::MoveChat(log::MoveChat {
             to: Some(write_transfer(chat, to, note)),
         }),
-        Command::VisitorSeen { chat, node } => Wire::VisitorSeen(log::OfVisitor {
+        Command::VisitorSeen { chat, node } => Wire::VisitorSeen(log::VisitorRef {
             chat: chat.to_string(),
             node: *node,
         }),
-        Command::VisitorGone { chat, node } => Wire::VisitorGone(log::OfVisitor {
+        Command::VisitorGone { chat, node } => Wire::VisitorGone(log::VisitorRef {
             chat: chat.to_string(),
             node: *node,
         }),
@@ -304,13 +304,13 @@ fn write_command(command: &Command) -> Wire {
             chat: chat.to_string(),
             outcome: outcome.clone(),
         }),
-        Command::EmergencyClose { target: what, until, why } => Wire::Shut(log::Shut {
-            what: Some(match what {
-                CloseTarget::Queue(id) => log::shut::What::Queue(id.to_string()),
-                CloseTarget::Region(id) => log::shut::What::Region(id.to_string()),
+        Command::EmergencyClose { target: what, until, why } => Wire::SetEmergencyClose(log::SetEmergencyClose {
+            target: Some(match what {
+                CloseTarget::Queue(id) => log::set_emergency_close::Target::Queue(id.to_string()),
+                CloseTarget::Region(id) => log::set_emergency_close::Target::Region(id.to_string()),
             }),
             until: *until,
-            why: why.clone(),
+            reason: why.clone(),
         }),
         Command::Tick => Wire::Tick(log::Tick {}),
         Command::SetFeatureLevel { level } => {
@@ -321,11 +321,11 @@ fn write_command(command: &Command) -> Wire {
         }),
         Command::PutApiKey(key) => Wire::PutApiKey(access::write_api_key(key)),
         Command::RemoveApiKey { id } => Wire::RemoveApiKey(log::RemoveApiKey { id: id.clone() }),
-        Command::SignTokens { secret, replace } => Wire::SignTokens(log::SignTokens {
+        Command::SignTokens { secret, replace } => Wire::SetTokenSecret(log::SetTokenSecret {
             secret: secret.0.to_vec(),
             replace: *replace,
         }),
-        Command::Record { what } => Wire::Record(log::Record { what: what.clone() }),
+        Command::Record { what } => Wire::RecordAudit(log::RecordAudit { action: what.clone() }),
         Command::DrainNodes { nodes, within_ms } => Wire::DrainNodes(log::DrainNodes {
             nodes: nodes.clone(),
             within_ms: *within_ms,
@@ -336,7 +336,7 @@ fn write_command(command: &Command) -> Wire {
         }),
         Command::EndInvitation { node, why } => Wire::EndInvitation(log::EndInvitation {
             node: *node,
-            why: why.clone(),
+            reason: why.clone(),
         }),
         Command::SetTime { to } => Wire::SetTime(log::SetTime { to: *to }),
     }
@@ -455,8 +455,8 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
             to: read_destination(t.to)?,
             take_back: t.take_back,
         },
-        Wire::AskFor(a) => {
-            let t = a.to.ok_or(CodecError::Missing("ask_for.to"))?;
+        Wire::RequestAssist(a) => {
+            let t = a.to.ok_or(CodecError::Missing("request_assist.to"))?;
             Command::RequestAssist {
                 agent: agent(t.agent),
                 epoch: t.epoch,
@@ -469,7 +469,7 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
         }
         Wire::Supervise(s) => Command::Supervise {
             chat: id(s.chat),
-            mode: chat::read_watch(s.how)?,
+            mode: chat::read_watch(s.mode)?,
         },
         Wire::MoveChat(m) => {
             let t = m.to.ok_or(CodecError::Missing("move_chat.to"))?;
@@ -508,13 +508,13 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
             chat: id(c.chat),
             outcome: c.outcome,
         },
-        Wire::Shut(s) => Command::EmergencyClose {
-            target: match s.what.ok_or(CodecError::Missing("shut.what"))? {
-                log::shut::What::Queue(id) => CloseTarget::Queue(QueueId::from(id)),
-                log::shut::What::Region(id) => CloseTarget::Region(RegionId::from(id)),
+        Wire::SetEmergencyClose(s) => Command::EmergencyClose {
+            target: match s.target.ok_or(CodecError::Missing("set_emergency_close.target"))? {
+                log::set_emergency_close::Target::Queue(id) => CloseTarget::Queue(QueueId::from(id)),
+                log::set_emergency_close::Target::Region(id) => CloseTarget::Region(RegionId::from(id)),
             },
             until: s.until,
-            why: s.why,
+            why: s.reason,
         },
         Wire::Tick(_) => Command::Tick,
         Wire::SetFeatureLevel(s) => Command::SetFeatureLevel { level: s.level },
@@ -523,11 +523,11 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
         },
         Wire::PutApiKey(key) => Command::PutApiKey(access::read_api_key(key)?),
         Wire::RemoveApiKey(r) => Command::RemoveApiKey { id: r.id },
-        Wire::SignTokens(s) => Command::SignTokens {
+        Wire::SetTokenSecret(s) => Command::SignTokens {
             secret: Secret(access::read_exact_digest(&s.secret, "sign_tokens.secret")?),
             replace: s.replace,
         },
-        Wire::Record(r) => Command::Record { what: r.what },
+        Wire::RecordAudit(r) => Command::Record { what: r.action },
         Wire::DrainNodes(d) => Command::DrainNodes {
             nodes: d.nodes,
             within_ms: d.within_ms,
@@ -543,7 +543,7 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
         }
         Wire::EndInvitation(e) => Command::EndInvitation {
             node: e.node,
-            why: e.why,
+            why: e.reason,
         },
         Wire::SetTime(s) => Command::SetTime { to: s.to },
     })
@@ -614,7 +614,7 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
             chat,
             phase,
             ignored,
-        }) => Out::Chat(log::ChatAt {
+        }) => Out::Chat(log::ChatStatus {
             chat: chat.to_string(),
             phase: Some(chat::write_phase(phase)),
             ignored: ignored.iter().map(write_ignored).collect(),
@@ -663,15 +663,15 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
     log::Reply { result: Some(out) }
 }
 
-fn write_ignored(ignored: &UnmetPreference) -> log::Ignored {
-    log::Ignored {
+fn write_ignored(ignored: &UnmetPreference) -> log::IgnoredPreference {
+    log::IgnoredPreference {
         field: ignored.field.clone(),
         value: ignored.value.clone(),
         reason: ignored.reason.clone(),
     }
 }
 
-fn read_ignored(ignored: log::Ignored) -> UnmetPreference {
+fn read_ignored(ignored: log::IgnoredPreference) -> UnmetPreference {
     UnmetPreference {
         field: ignored.field,
         value: ignored.value,

@@ -78,7 +78,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::Agent(a) => Out::Agent(model::write_agent_state(a)),
         Entity::Chat(c) => Out::Chat(Box::new(chat::write_chat(c))),
         Entity::Stats(queue, stats) => Out::Stats(chat::write_stats(queue, stats)),
-        Entity::EmergencyClose(what, c) => Out::Closure(chat::write_emergency_close(what, c)),
+        Entity::EmergencyClose(what, c) => Out::EmergencyClose(chat::write_emergency_close(what, c)),
         Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
         Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
@@ -159,7 +159,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             let (queue, stats) = chat::read_stats(s);
             Entity::Stats(queue, stats)
         }
-        In::Closure(c) => {
+        In::EmergencyClose(c) => {
             let (what, closure) = chat::read_emergency_close(c)?;
             Entity::EmergencyClose(what, closure)
         }

@@ -72,7 +72,7 @@ pub fn encode_version(version: &ConfigVersion) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut entries = vec![(version_key(version.number), head.encode_to_vec())];
     for (position, entry) in version.changes.iter().enumerate() {
         let value = log::VersionChange {
-            how: entry.kind as u32,
+            kind: entry.kind as u32,
             undo: Some(write_change(&entry.undo)),
         };
         let key = change_key(version.number, position as u32);
@@ -104,9 +104,9 @@ pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), CodecError> 
 pub fn decode_change(bytes: &[u8]) -> Result<UndoEntry, CodecError> {
     let decoded = log::VersionChange::decode(bytes).map_err(|e| decode_error("change", &e))?;
     let all = [EditKind::Added, EditKind::Replaced, EditKind::Removed];
-    let how = all.into_iter().find(|how| *how as u32 == decoded.how);
+    let how = all.into_iter().find(|how| *how as u32 == decoded.kind);
     Ok(UndoEntry {
-        kind: require_field(how, "change.how")?,
+        kind: require_field(how, "change.kind")?,
         undo: read_change(require_field(decoded.undo, "change.undo")?)?,
     })
 }
@@ -123,7 +123,7 @@ pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
         index: record.index,
         at: record.at,
         actor: record.actor.clone(),
-        what: record.what.clone(),
+        action: record.what.clone(),
         digest: record.digest.to_vec(),
     };
     (record_key(record.number), value.encode_to_vec())
@@ -140,7 +140,7 @@ pub fn decode_record(bytes: &[u8]) -> Result<AuditEntry, CodecError> {
         index: read.index,
         at: read.at,
         actor: read.actor,
-        what: read.what,
+        what: read.action,
         digest: read_exact_digest(&read.digest, "record.digest")?,
     })
 }
@@ -154,7 +154,7 @@ pub fn cluster_origin_key(number: u64) -> Vec<u8> {
 }
 
 /// Encodes a cluster origin as a key and a value.
-pub fn encode_cluster_origin(number: u64, origin: &log::Founding) -> (Vec<u8>, Vec<u8>) {
+pub fn encode_cluster_origin(number: u64, origin: &log::ClusterOrigin) -> (Vec<u8>, Vec<u8>) {
     (cluster_origin_key(number), origin.encode_to_vec())
 }
 
@@ -163,8 +163,8 @@ pub fn encode_cluster_origin(number: u64, origin: &log::Founding) -> (Vec<u8>, V
 ///
 /// # Errors
 /// The bytes are not a cluster origin.
-pub fn decode_cluster_origin(bytes: &[u8]) -> Result<log::Founding, CodecError> {
-    log::Founding::decode(bytes).map_err(|e| decode_error("founding", &e))
+pub fn decode_cluster_origin(bytes: &[u8]) -> Result<log::ClusterOrigin, CodecError> {
+    log::ClusterOrigin::decode(bytes).map_err(|e| decode_error("founding", &e))
 }
 
 fn decode_error(what: &'static str, why: &prost::DecodeError) -> CodecError {

@@ -100,17 +100,17 @@ pub(super) fn read_wanted_languages(tags: Vec<String>, weights: &[u32]) -> Vec<W
     .collect()
 }
 
-pub(super) fn write_resolved_language(r: &ResolvedLanguage) -> log::Resolved {
-    let near = r.near.iter().map(|(key, distance)| log::resolved::Apart {
+pub(super) fn write_resolved_language(r: &ResolvedLanguage) -> log::ResolvedLanguage {
+    let near = r.near.iter().map(|(key, distance)| log::resolved_language::KeyDistance {
         key: key.clone(),
         distance: *distance,
     });
     let regions = r.regions.iter();
-    let regions = regions.map(|(group, distance)| log::resolved::GroupApart {
+    let regions = regions.map(|(group, distance)| log::resolved_language::GroupDistance {
         group: *group,
         distance: *distance,
     });
-    log::Resolved {
+    log::ResolvedLanguage {
         language: r.language.to_string(),
         data: r.data.clone(),
         key: r.key.clone(),
@@ -122,7 +122,7 @@ pub(super) fn write_resolved_language(r: &ResolvedLanguage) -> log::Resolved {
         elsewhere: r.elsewhere,
     }
 }
-pub(super) fn read_resolved_language(r: log::Resolved) -> ResolvedLanguage {
+pub(super) fn read_resolved_language(r: log::ResolvedLanguage) -> ResolvedLanguage {
     let regions = r.regions.into_iter();
     ResolvedLanguage {
         language: Language::from(r.language),
@@ -384,7 +384,7 @@ pub(super) fn read_queue(q: log::Queue) -> CodecResult<Queue> {
 
 pub(super) fn write_agent(a: &Agent) -> log::Agent {
     let plain = |s: &QueueAssignment| s.rank == 1 && s.chats_max == 0;
-    let served = |s: &QueueAssignment| log::Served {
+    let served = |s: &QueueAssignment| log::ServedQueue {
         rank: s.rank,
         chats_max: s.chats_max,
     };
@@ -472,7 +472,7 @@ pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
         overtime: a.overtime,
         turn: a.turn,
         pass: a.pass,
-        tally: (t != AgentCounters::default()).then_some(log::Tally {
+        stats: (t != AgentCounters::default()).then_some(log::AgentStats {
             offers: t.offers,
             accepted: t.accepted,
             declined: t.declined,
@@ -487,7 +487,7 @@ pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
     }
 }
 pub(super) fn read_agent_state(a: log::AgentState) -> CodecResult<AgentState> {
-    let t = a.tally.unwrap_or_default();
+    let t = a.stats.unwrap_or_default();
     Ok(AgentState {
         config: read_agent(require_field(a.config, "agent.config")?)?,
         presence: read_presence(a.presence)?,

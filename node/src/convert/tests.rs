@@ -169,7 +169,7 @@ fn damaged_and_newer_bytes_are_errors() {
     ));
     assert!(command::decode_reply(&[0xff, 0xff]).is_err());
     assert!(entity::decode(&[]).is_err());
-    let newer = meridian_proto::log::v1::Stamped {
+    let newer = meridian_proto::log::v1::StampedCommand {
         version: command::VERSION + 1,
         ..Default::default()
     };

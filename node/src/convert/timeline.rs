@@ -13,22 +13,22 @@ pub(super) fn write_event(e: &TimelineEvent) -> log::Event {
         index: e.index,
         at: e.at,
         version: e.version,
-        what: e.kind as u32,
+        kind: e.kind as u32,
         agent: e.agent.as_ref().map(|a| a.to_string()),
         detail: e.detail.clone(),
         candidates: e.candidates.iter().map(write_candidate).collect(),
     }
 }
 pub(super) fn read_event(e: log::Event) -> CodecResult<TimelineEvent> {
-    let what = EventKind::ALL.into_iter().find(|w| *w as u32 == e.what);
+    let what = EventKind::ALL.into_iter().find(|w| *w as u32 == e.kind);
     // Skip candidates stored in the old text format.
-    let candidates = e.candidates.into_iter().filter(|c| c.standing != 0);
+    let candidates = e.candidates.into_iter().filter(|c| c.outcome != 0);
     let candidates = candidates.map(read_candidate);
     Ok(TimelineEvent {
         index: e.index,
         at: e.at,
         version: e.version,
-        kind: require_field(what, "event.what")?,
+        kind: require_field(what, "event.kind")?,
         agent: e.agent.map(AgentId::from),
         detail: e.detail,
         candidates: candidates.collect::<CodecResult<_>>()?,
@@ -39,24 +39,24 @@ fn write_candidate(c: &Candidate) -> log::Candidate {
     let (reason, figures, name) = write_reason(&c.reason);
     log::Candidate {
         agent: c.agent.to_string(),
-        standing: c.verdict as u32,
-        theirs: c.affinity.map_or(0, |b| b as u32),
+        outcome: c.verdict as u32,
+        affinity: c.affinity.map_or(0, |b| b as u32),
         reason,
-        figures,
+        values: figures,
         name: name.to_owned(),
     }
 }
 fn read_candidate(c: log::Candidate) -> CodecResult<Candidate> {
     let standings = [CandidateVerdict::Chosen, CandidateVerdict::Eligible, CandidateVerdict::Refused];
-    let standing = standings.into_iter().find(|s| *s as u32 == c.standing);
-    let theirs = match c.theirs {
+    let standing = standings.into_iter().find(|s| *s as u32 == c.outcome);
+    let theirs = match c.affinity {
         0 => None,
-        n => Some(require_field(read_affinity(n.into()), "candidate.theirs")?),
+        n => Some(require_field(read_affinity(n.into()), "candidate.affinity")?),
     };
-    let reason = read_reason(c.reason, &c.figures, c.name);
+    let reason = read_reason(c.reason, &c.values, c.name);
     Ok(Candidate {
         agent: AgentId::from(c.agent),
-        verdict: require_field(standing, "candidate.standing")?,
+        verdict: require_field(standing, "candidate.outcome")?,
         reason: require_field(reason, "candidate.reason")?,
         affinity: theirs,
     })

@@ -202,7 +202,7 @@ fn watcher_to_api(w: &Watcher) -> api::Watcher {
         SupervisionMode::Barge => api::WatchMode::Barge,
     };
     api::Watcher {
-        who: w.who.clone(),
+        actor: w.who.clone(),
         mode: mode.into(),
     }
 }
@@ -217,14 +217,14 @@ pub fn wait_to_api(w: WaitRange) -> api::ExpectedWait {
 }
 
 /// Returns all emergency closes.
-pub fn emergency_closes_to_api(state: &State) -> Vec<api::Closed> {
-    let one = |(what, c): (&CloseTarget, &EmergencyClose)| api::Closed {
-        what: Some(match what {
-            CloseTarget::Queue(id) => api::closed::What::QueueId(id.to_string()),
-            CloseTarget::Region(id) => api::closed::What::RegionId(id.to_string()),
+pub fn emergency_closes_to_api(state: &State) -> Vec<api::EmergencyClose> {
+    let one = |(what, c): (&CloseTarget, &EmergencyClose)| api::EmergencyClose {
+        target: Some(match what {
+            CloseTarget::Queue(id) => api::emergency_close::Target::QueueId(id.to_string()),
+            CloseTarget::Region(id) => api::emergency_close::Target::RegionId(id.to_string()),
         }),
         until_ms: c.until,
-        why: c.why.clone(),
+        reason: c.why.clone(),
         by: c.by.clone(),
     };
     state.emergency_closes().map(one).collect()
@@ -255,7 +255,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         removed: false,
         extra: a.config.extra,
         team: a.config.team.clone(),
-        tally: Some(api::AgentTally {
+        stats: Some(api::AgentStats {
             offers: a.tally.offers,
             accepted: a.tally.accepted,
             declined: a.tally.declined,
@@ -312,7 +312,7 @@ pub fn queue_state_to_api(state: &State, q: &Queue, now: Millis) -> api::QueueSt
         agents_at_work: state.agents_at_work(&q.id),
         tracked: counts.tracked,
         closed_until_ms: emergency.map_or(0, |c| c.until),
-        closed_why: emergency.map(|c| c.why.clone()).unwrap_or_default(),
+        closed_reason: emergency.map(|c| c.why.clone()).unwrap_or_default(),
     }
 }
 
@@ -347,7 +347,7 @@ pub fn invitation_to_api(node_id: NodeId, terms: &Invitation, waits_for: String)
         replaces_node_id: terms.replaces.unwrap_or(0),
         until_ms: terms.until,
         by: terms.by.clone(),
-        waits_for,
+        pending_reason: waits_for,
     }
 }
 
@@ -358,23 +358,23 @@ pub fn audit_record_to_api(record: AuditEntry) -> api::AuditRecord {
         log_index: record.index,
         at_ms: record.at,
         actor: record.actor,
-        what: record.what,
+        action: record.what,
         digest: record.digest.to_vec(),
     }
 }
 
 /// Converts the record of a restore or recovery from another cluster.
-pub fn cluster_origin_to_api(origin: log::Founding) -> api::Founding {
-    let source = origin.of.unwrap_or_default();
-    api::Founding {
+pub fn cluster_origin_to_api(origin: log::ClusterOrigin) -> api::ClusterOrigin {
+    let source = origin.source.unwrap_or_default();
+    api::ClusterOrigin {
         at_ms: origin.at,
         actor: origin.actor,
         from: origin.from,
         loss_accepted: origin.loss_accepted,
-        founded: origin.founded,
+        cluster_uuid: origin.cluster_uuid,
         version: origin.version,
         from_cluster_id: source.cluster_id,
-        from_founded: source.founded,
+        from_cluster_uuid: source.cluster_uuid,
         from_node_id: source.node_id,
         from_version: source.version,
         log_index: origin.log_index,
@@ -430,7 +430,7 @@ pub fn event_to_api(e: &TimelineEvent) -> api::ChatEvent {
         log_index: e.index,
         at_ms: e.at,
         version: e.version,
-        what: event_name(e.kind).to_owned(),
+        kind: event_name(e.kind).to_owned(),
         agent_id: e.agent.as_ref().map(|a| a.to_string()).unwrap_or_default(),
         detail: e.detail.clone(),
         candidates: e.candidates.iter().map(candidate_to_api).collect(),
@@ -523,15 +523,15 @@ mod tests {
 
     /// Every field sent to visitors. Add a field only if anonymous visitors may see it.
     const VISITOR_FIELDS: &[&str] = &[
+        "EstimateWaitResponse.availability",
+        "EstimateWaitResponse.expected_wait",
+        "EstimateWaitResponse.ignored",
+        "EstimateWaitResponse.opens_local",
+        "EstimateWaitResponse.opens_ms",
+        "EstimateWaitResponse.position",
         "ExpectedWait.high_ms",
         "ExpectedWait.low_ms",
         "ExpectedWait.mean_ms",
-        "GetOutlookResponse.chance",
-        "GetOutlookResponse.expected_wait",
-        "GetOutlookResponse.ignored",
-        "GetOutlookResponse.opens_local",
-        "GetOutlookResponse.opens_ms",
-        "GetOutlookResponse.position",
         "IgnoredPreference.field",
         "IgnoredPreference.reason",
         "IgnoredPreference.value",

@@ -86,7 +86,7 @@ impl DiagnosticsFixture {
         };
         assert_eq!(one.severity(), severity, "{one:?}");
         assert_eq!(format!("{} {}", one.kind, one.id), about, "{one:?}");
-        assert!(one.what.contains(text), "{one:?}");
+        assert!(one.problem.contains(text), "{one:?}");
         one.clone()
     }
 }
@@ -222,14 +222,14 @@ fn reports_a_near_horizon() {
     let mut world = DiagnosticsFixture::new();
     world.configure([ConfigChange::PutSchedule(schedule(300, 12))]);
     let found = world.assert_one_finding(Severity::Warning, "schedule office", "for 12 more days");
-    assert!(found.cure.contains("apply it again"), "{found:?}");
+    assert!(found.fix.contains("apply it again"), "{found:?}");
     let resolved = Schedule {
         source: vec![1],
         ..schedule(300, 12)
     };
     world.configure([ConfigChange::PutSchedule(resolved)]);
     let found = world.assert_one_finding(Severity::Warning, "schedule office", "for 12 more days");
-    assert!(found.cure.contains("see its log"), "{found:?}");
+    assert!(found.fix.contains("see its log"), "{found:?}");
     world.configure([ConfigChange::PutSchedule(schedule(300, 300))]);
     assert_eq!(world.findings(), []);
 }
@@ -348,7 +348,7 @@ fn reports_a_full_or_slow_disk() {
     assert_eq!(world.findings(), []);
     world.facts.slow_syncs = SLOW_SYNCS_MAX + 1;
     let found = world.assert_one_finding(Severity::Notice, "node 1", "longer than the 50 ms");
-    assert!(found.cure.contains("--slowest-sync-ms"), "{found:?}");
+    assert!(found.fix.contains("--fsync-p999-ms"), "{found:?}");
 }
 
 #[test]
@@ -365,7 +365,7 @@ fn reports_a_misconfigured_round_trip() {
     ] {
         world.facts.timing = Timing::derive(configured_ms, 50).expect("they fit");
         let found = world.assert_one_finding(severity, "node 1", why);
-        assert!(found.cure.contains("--round-trip-ms 221,"), "{found:?}");
+        assert!(found.fix.contains("--round-trip-ms 221,"), "{found:?}");
         world.facts.timing = Timing::derive(221, 50).expect("they fit");
         assert_eq!(world.findings(), []);
     }
@@ -392,12 +392,12 @@ fn a_voter_that_does_not_answer_is_reported_with_its_address() {
         "at 10.0.0.3:7101 (Connection refused): 2 of 3 voters answer, and the cluster stops below 2",
     );
     let fix = "add-learner 3=ap@HOST:PORT";
-    assert!(found.cure.contains(fix), "{found:?}");
+    assert!(found.fix.contains(fix), "{found:?}");
     // Without a majority, report this node instead of each unreachable one.
     world.facts.unreached.insert(2, unreached.clone());
     let text = "it reaches 1 of 3 voters and 2 are needed";
     let found = world.assert_one_finding(Severity::Critical, "node 1", text);
-    assert!(found.cure.contains("docs/recovery.md"), "{found:?}");
+    assert!(found.fix.contains("docs/recovery.md"), "{found:?}");
     world.facts.unreached.remove(&2);
     // A learner decides nothing.
     world.facts.members.insert(4, ("ap".to_owned(), false));
@@ -484,7 +484,7 @@ fn reports_an_incomplete_check() {
     assert_eq!(found, []);
     // There is one agent.
     check_invariants(&world.state, 2, &mut found);
-    let what = &found.first().expect("a finding").what;
+    let what = &found.first().expect("a finding").problem;
     assert!(what.starts_with("checked 2 of 3 waiting chats"), "{what}");
 }
 

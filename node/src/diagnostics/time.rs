@@ -124,7 +124,7 @@ mod tests {
         check_clocks(&seen, &mut found);
         let lines = found.iter().map(|f| {
             let (severity, about) = (f.severity(), format!("{} {}", f.kind, f.id));
-            format!("{severity:?} {}: {}", about.trim_end(), f.what)
+            format!("{severity:?} {}: {}", about.trim_end(), f.problem)
         });
         lines.collect()
     }

@@ -87,7 +87,7 @@ impl LeadershipTracker {
     pub fn placement_report(&self, group: &RaftGroup, status: &RaftStatus) -> peer::Leadership {
         let (led, writes) = self.tenure_and_writes(status);
         let view = placement_view(group, status, writes);
-        let weighed = |id: &NodeId| peer::leadership::Weighed {
+        let weighed = |id: &NodeId| peer::leadership::Member {
             node: *id,
             writes: view.writes.get(id).copied().unwrap_or(0),
             write_us: match view.voters.contains_key(id) {

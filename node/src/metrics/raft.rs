@@ -82,7 +82,7 @@ fn register_status(meter: &Meter, driver: &Arc<Driver>) {
         ),
         (
             (
-                "meridian.raft.voters_to_spare",
+                "meridian.raft.fault_tolerance",
                 "{node}",
                 "On the leader: number of further voters that can fail without losing the \
                  majority.",
@@ -163,7 +163,7 @@ fn register_members(meter: &Meter, driver: &Arc<Driver>) {
         ),
         (
             (
-                "meridian.raft.member_answers",
+                "meridian.raft.member_up",
                 "",
                 "On the leader: 1 if a member has responded within the last 5 seconds.",
             ),
@@ -219,7 +219,7 @@ fn member_labels(id: NodeId, member: &RaftMember) -> [KeyValue; 4] {
 
 /// Registers the inputs to leader placement.
 fn register_placement(meter: &Meter, driver: &Arc<Driver>) {
-    type StatusReader = fn(&meridian_proto::peer::v1::leadership::Weighed) -> Option<f64>;
+    type StatusReader = fn(&meridian_proto::peer::v1::leadership::Member) -> Option<f64>;
     let gauges: [(MetricInfo, StatusReader); 2] = [
         (
             (

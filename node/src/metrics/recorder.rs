@@ -71,7 +71,7 @@ pub(super) fn install_instruments(meter: &Meter) {
             &LATENCY_BUCKETS,
         ),
         syncs: seconds(
-            "meridian.storage.sync_duration",
+            "meridian.storage.fsync_duration",
             "Duration of log fsyncs. One fsync covers all pending writes.",
             &LATENCY_BUCKETS,
         ),
@@ -90,7 +90,7 @@ pub(super) fn install_instruments(meter: &Meter) {
             )
             .build(),
         rejected: meter
-            .u64_counter("meridian.refused")
+            .u64_counter("meridian.rejected")
             .with_unit("{refusal}")
             .with_description(
                 "Connections, calls and messages rejected by limits or access checks, by kind and \
@@ -125,14 +125,14 @@ const REJECTIONS: [(&str, &str); 12] = [
     ("call", "address"),
     ("call", "unknown"),
     ("call", "role"),
-    ("call", "pace"),
+    ("call", "rate_limit"),
     ("call", "origin"),
     ("message", "node"),
     ("message", "slow"),
 ];
 
 fn rejection_labels(kind: &'static str, reason: &'static str) -> [KeyValue; 2] {
-    [KeyValue::new("what", kind), KeyValue::new("why", reason)]
+    [KeyValue::new("kind", kind), KeyValue::new("reason", reason)]
 }
 
 fn seconds(took: Duration) -> f64 {

@@ -65,7 +65,7 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 ("at_work", state.agents_at_work(id)),
                 ("ready", state.agents_ready(id)),
             ] {
-                emit(count.into(), &[queue_label(id), KeyValue::new("who", who)]);
+                emit(count.into(), &[queue_label(id), KeyValue::new("state", who)]);
             }
         }
     });
@@ -299,7 +299,7 @@ fn register_agents(meter: &Meter, driver: &Arc<Driver>) {
 /// Registers the working hours and sun order of regions.
 fn register_regions(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
-        "meridian.region.at_work",
+        "meridian.region.open",
         "",
         "1 while a region is within its working hours.",
     );
@@ -312,7 +312,7 @@ fn register_regions(meter: &Meter, driver: &Arc<Driver>) {
         }
     });
     let about = (
-        "meridian.region.sun_place",
+        "meridian.region.sun_rank",
         "",
         "Rank of a region in sun order. Rank 1 has the most working time left and is tried first.",
     );
@@ -378,7 +378,7 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
 /// Registers the metrics that are local to this node.
 fn register_local(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
-        "meridian.watched",
+        "meridian.subscriptions",
         "{stream}",
         "Chats and agents with a subscription on this node.",
     );
@@ -412,7 +412,7 @@ fn register_local(meter: &Meter, driver: &Arc<Driver>) {
         ),
         (
             (
-                "meridian.writes_in_hand",
+                "meridian.writes_in_flight",
                 "{write}",
                 "Writes in flight on this node.",
             ),

@@ -67,9 +67,9 @@ fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
         }
     });
     let about = (
-        "meridian.storage.sync_limit",
+        "meridian.storage.fsync_limit",
         "s",
-        "Slowest fsync that the configured timing allows (--slowest-sync-ms).",
+        "Slowest fsync that the configured timing allows (--fsync-p999-ms).",
     );
     register_gauge(meter, driver, about, |d, emit| {
         if let Ok(raft) = d.group() {

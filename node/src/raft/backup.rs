@@ -296,7 +296,7 @@ impl OfflineStore {
         let stored = self.applied.membership.as_ref();
         let members = stored.and_then(|s| s.membership.as_ref());
         let mut nodes = members.into_iter().flat_map(|m| m.nodes.values());
-        nodes.next().map_or(String::new(), |n| n.founded.clone())
+        nodes.next().map_or(String::new(), |n| n.cluster_uuid.clone())
     }
 
     /// Returns the state records on disk.

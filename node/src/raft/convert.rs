@@ -82,7 +82,7 @@ pub fn encode_membership(membership: &Membership) -> pb::Membership {
                 let node = pb::Node {
                     address: node.address.clone(),
                     region: node.region.clone(),
-                    founded: node.cluster_uuid.clone(),
+                    cluster_uuid: node.cluster_uuid.clone(),
                 };
                 (id, node)
             })
@@ -107,7 +107,7 @@ pub fn decode_membership(membership: pb::Membership) -> Result<Membership, Malfo
             let node = RaftNode {
                 address: node.address,
                 region: node.region,
-                cluster_uuid: node.founded,
+                cluster_uuid: node.cluster_uuid,
             };
             (id, node)
         })

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_proto::peer::v1 as pb;
-use meridian_proto::peer::v1::forward_answer::Outcome;
+use meridian_proto::peer::v1::forward_many_reply::Outcome;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -105,8 +105,8 @@ async fn run_forwarder(
 /// One forwarding stream and its pending commands.
 struct ForwardStream {
     route: Option<pb::Route>,
-    send: mpsc::UnboundedSender<pb::ForwardPart>,
-    replies: ResponseStream<pb::ForwardAnswer>,
+    send: mpsc::UnboundedSender<pb::ForwardManyRequest>,
+    replies: ResponseStream<pb::ForwardManyReply>,
     waiting: BTreeMap<u64, oneshot::Sender<ForwardResult>>,
     last_number: u64,
 }
@@ -114,7 +114,7 @@ struct ForwardStream {
 impl ForwardStream {
     fn send(&mut self, forwarded: ForwardedCommand) {
         self.last_number += 1;
-        let part = pb::ForwardPart {
+        let part = pb::ForwardManyRequest {
             route: self.route,
             number: self.last_number,
             command: forwarded.command,
@@ -139,13 +139,13 @@ impl ForwardStream {
         }
     }
 
-    fn handle_response(&mut self, reply: pb::ForwardAnswer) {
+    fn handle_response(&mut self, reply: pb::ForwardManyReply) {
         let Some(waiting) = self.waiting.remove(&reply.number) else {
             return;
         };
         let answer = match reply.outcome {
             Some(Outcome::Reply(reply)) => Ok(reply),
-            Some(Outcome::Refusal(refusal)) => Err(wire::decode_status(refusal)),
+            Some(Outcome::Error(refusal)) => Err(wire::decode_status(refusal)),
             None => Err(Status::unavailable("the response has no outcome")),
         };
         // The caller may have stopped waiting.

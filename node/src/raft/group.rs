@@ -438,7 +438,7 @@ impl RaftGroup {
         let (status, reader) = (self.status(), self.reader.clone());
         let backup = log_pb::Backup {
             cluster_id: self.cluster.clone(),
-            founded: status.cluster_uuid().to_owned(),
+            cluster_uuid: status.cluster_uuid().to_owned(),
             node_id: status.node_id,
             at_ms,
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -26,7 +26,7 @@ use crate::cluster_time::clocks::ClockReading;
 /// The header that names the cluster.
 pub const CLUSTER_HEADER: &str = "meridian-cluster";
 /// The header that distinguishes clusters of the same name. Nodes omit it until they have joined.
-pub const CLUSTER_UUID_HEADER: &str = "meridian-founded";
+pub const CLUSTER_UUID_HEADER: &str = "meridian-cluster-uuid";
 /// The largest message between nodes, both ways: a batch of entries (see the log store's limit) or
 /// one very large command, with room to spare.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
 use meridian_proto::peer::v1 as pb;
-use meridian_proto::peer::v1::forward_answer::Outcome;
+use meridian_proto::peer::v1::forward_many_reply::Outcome;
 use meridian_proto::peer::v1::peer_server;
 use meridian_tls::Identity;
 use openraft::Raft;
@@ -390,11 +390,11 @@ impl peer_server::Peer for PeerService {
         Ok(Response::new(pb::ForwardReply { reply }))
     }
 
-    type ForwardManyStream = Pin<Box<dyn Stream<Item = Result<pb::ForwardAnswer, Status>> + Send>>;
+    type ForwardManyStream = Pin<Box<dyn Stream<Item = Result<pb::ForwardManyReply, Status>> + Send>>;
 
     async fn forward_many(
         &self,
-        request: Request<Streaming<pb::ForwardPart>>,
+        request: Request<Streaming<pb::ForwardManyRequest>>,
     ) -> Result<Response<Self::ForwardManyStream>, Status> {
         let identity = self.check_cluster(&request)?;
         let service = self.clone();
@@ -405,11 +405,11 @@ impl peer_server::Peer for PeerService {
                 let from = service.check_route(&identity, part.route.as_ref())?;
                 let (group, handler) = (service.peers.group(), &service.handler);
                 let done = handler.forward(group, from, part.command).await;
-                Ok(pb::ForwardAnswer {
+                Ok(pb::ForwardManyReply {
                     number: part.number,
                     outcome: Some(match done {
                         Ok(reply) => Outcome::Reply(reply),
-                        Err(status) => Outcome::Refusal(wire::encode_status(&status)),
+                        Err(status) => Outcome::Error(wire::encode_status(&status)),
                     }),
                 })
             }

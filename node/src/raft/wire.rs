@@ -87,24 +87,24 @@ pub fn decode_append_reply(message: &pb::AppendReply) -> Result<StreamAppendResu
 const METADATA_PREFIX: &str = "meridian-";
 
 /// Encodes the code, message and Meridian metadata of a status.
-pub fn encode_status(status: &Status) -> pb::Refusal {
+pub fn encode_status(status: &Status) -> pb::ForwardError {
     let marks = status.metadata().iter().filter_map(|pair| match pair {
         KeyAndValueRef::Ascii(key, value) if key.as_str().starts_with(METADATA_PREFIX) => {
             Some((key.as_str().to_owned(), value.to_str().ok()?.to_owned()))
         }
         _ => None,
     });
-    pb::Refusal {
+    pb::ForwardError {
         code: status.code() as i32,
         message: status.message().to_owned(),
-        marks: marks.collect(),
+        metadata: marks.collect(),
     }
 }
 
 /// Decodes a status, skipping invalid metadata.
-pub fn decode_status(refusal: pb::Refusal) -> Status {
+pub fn decode_status(refusal: pb::ForwardError) -> Status {
     let mut status = Status::new(Code::from_i32(refusal.code), refusal.message);
-    for (key, value) in refusal.marks {
+    for (key, value) in refusal.metadata {
         if let (Ok(key), Ok(value)) = (key.parse::<AsciiMetadataKey>(), value.parse()) {
             status.metadata_mut().insert(key, value);
         }
@@ -195,17 +195,17 @@ pub fn decode_transfer(
 
 /// Encodes a leadership transfer response.
 pub fn encode_transfer_reply(response: TransferLeaderResponse<Config>) -> pb::TransferLeaderReply {
-    use pb::transfer_leader_reply::{NotFlushed, Refusal, VoteChanged};
+    use pb::transfer_leader_reply::{NotFlushed, Rejection, VoteChanged};
     pb::TransferLeaderReply {
-        refusal: response.err().map(|error| match error {
+        rejection: response.err().map(|error| match error {
             TransferLeaderError::VoteChanged { expected, actual } => {
-                Refusal::VoteChanged(VoteChanged {
+                Rejection::VoteChanged(VoteChanged {
                     expected: Some(encode_vote(&expected)),
                     actual: Some(encode_vote(&actual)),
                 })
             }
             TransferLeaderError::LogNotFlushed { expected, actual } => {
-                Refusal::NotFlushed(NotFlushed {
+                Rejection::NotFlushed(NotFlushed {
                     expected: encode_log_id_opt(expected.as_ref()),
                     actual: encode_log_id_opt(actual.as_ref()),
                 })
@@ -221,14 +221,14 @@ pub fn encode_transfer_reply(response: TransferLeaderResponse<Config>) -> pb::Tr
 pub fn decode_transfer_reply(
     message: &pb::TransferLeaderReply,
 ) -> Result<TransferLeaderResponse<Config>, MalformedMessage> {
-    use pb::transfer_leader_reply::Refusal;
-    Ok(match &message.refusal {
+    use pb::transfer_leader_reply::Rejection;
+    Ok(match &message.rejection {
         None => Ok(()),
-        Some(Refusal::VoteChanged(changed)) => Err(TransferLeaderError::VoteChanged {
+        Some(Rejection::VoteChanged(changed)) => Err(TransferLeaderError::VoteChanged {
             expected: decode_vote(changed.expected.as_ref())?,
             actual: decode_vote(changed.actual.as_ref())?,
         }),
-        Some(Refusal::NotFlushed(not)) => Err(TransferLeaderError::LogNotFlushed {
+        Some(Rejection::NotFlushed(not)) => Err(TransferLeaderError::LogNotFlushed {
             expected: decode_log_id_opt(not.expected.as_ref()),
             actual: decode_log_id_opt(not.actual.as_ref()),
         }),
@@ -254,10 +254,10 @@ mod tests {
         );
         let mark = |key| back.metadata().get(key).and_then(|v| v.to_str().ok());
         assert_eq!((mark("meridian-leader"), mark("other")), (Some("3"), None));
-        let strange = pb::Refusal {
+        let strange = pb::ForwardError {
             code: 999,
             message: String::new(),
-            marks: [("meridian-\n".to_owned(), "\n".to_owned())].into(),
+            metadata: [("meridian-\n".to_owned(), "\n".to_owned())].into(),
         };
         assert_eq!(decode_status(strange).code(), Code::Unknown);
     }

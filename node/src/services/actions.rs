@@ -93,7 +93,7 @@ pub(super) fn action_to_command(
                 take_back: t.take_back,
             }
         }
-        Some(Action::AskFor(a)) => Command::RequestAssist {
+        Some(Action::RequestAssist(a)) => Command::RequestAssist {
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),

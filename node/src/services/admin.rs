@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use meridian_proto::livechat::v1::admin_service_server::AdminService;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::peer::v1::handed;
+use meridian_proto::peer::v1::forwarded_request;
 use meridian_routing::command::{Command, CloseTarget};
 use meridian_routing::ids::{NodeId, QueueId, RegionId};
 use meridian_routing::limits;
@@ -126,17 +126,17 @@ impl AdminHandler {
     async fn change_membership(
         &self,
         principal: &Principal,
-        change: handed::Request,
+        change: forwarded_request::Request,
     ) -> Result<Response<MembershipResponse>, Status> {
         let what = match &change {
-            handed::Request::AddLearner(node) => {
+            forwarded_request::Request::AddLearner(node) => {
                 format!(
                     "added node {} of region '{}' at {}",
                     node.id, node.region, node.address
                 )
             }
-            handed::Request::Promote(id) => format!("promoted node {id} to voter"),
-            handed::Request::Remove(id) => format!("removed node {id}"),
+            forwarded_request::Request::Promote(id) => format!("promoted node {id} to voter"),
+            forwarded_request::Request::Remove(id) => format!("removed node {id}"),
             _ => "changed the membership".to_owned(),
         };
         self.driver.change_cluster(change).await.map_err(|e| driver_status(&e))?;
@@ -224,18 +224,18 @@ impl AdminService for AdminHandler {
         }))
     }
 
-    async fn close_now(
+    async fn set_emergency_close(
         &self,
-        request: Request<CloseNowRequest>,
-    ) -> Result<Response<CloseNowResponse>, Status> {
+        request: Request<SetEmergencyCloseRequest>,
+    ) -> Result<Response<SetEmergencyCloseResponse>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
-        let what = match request.what {
-            Some(close_now_request::What::QueueId(id)) => CloseTarget::Queue(QueueId::from(id)),
-            Some(close_now_request::What::RegionId(id)) => CloseTarget::Region(RegionId::from(id)),
-            None => return Err(invalid("what", "is missing; name a queue or a region")),
+        let what = match request.target {
+            Some(set_emergency_close_request::Target::QueueId(id)) => CloseTarget::Queue(QueueId::from(id)),
+            Some(set_emergency_close_request::Target::RegionId(id)) => CloseTarget::Region(RegionId::from(id)),
+            None => return Err(invalid("target", "is missing; name a queue or a region")),
         };
         let until = match (request.open, request.until_ms) {
             (true, 0) => 0,
@@ -251,29 +251,29 @@ impl AdminService for AdminHandler {
         let command = Command::EmergencyClose {
             target: what,
             until,
-            why: request.why,
+            why: request.reason,
         };
         let written = self
             .driver
             .write(id, actor, origin, command)
             .await
             .map_err(|e| driver_status(&e))?;
-        Ok(Response::new(CloseNowResponse {
-            closed: view::emergency_closes_to_api(&self.driver.state()),
+        Ok(Response::new(SetEmergencyCloseResponse {
+            emergency_closes: view::emergency_closes_to_api(&self.driver.state()),
             log_index: written.index,
         }))
     }
 
-    async fn list_closed(
+    async fn list_emergency_closes(
         &self,
-        request: Request<ListClosedRequest>,
-    ) -> Result<Response<ListClosedResponse>, Status> {
+        request: Request<ListEmergencyClosesRequest>,
+    ) -> Result<Response<ListEmergencyClosesResponse>, Status> {
         if is_linearizable(request.into_inner().consistency)? {
             self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
         }
         let state = self.driver.state();
-        Ok(Response::new(ListClosedResponse {
-            closed: view::emergency_closes_to_api(&state),
+        Ok(Response::new(ListEmergencyClosesResponse {
+            emergency_closes: view::emergency_closes_to_api(&state),
             log_index: state.meta().index,
         }))
     }
@@ -387,13 +387,13 @@ impl AdminService for AdminHandler {
             state_hash,
             failover_ms_max: group.timing().failover_bound().as_millis() as u32,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            founded: status.cluster_uuid().to_owned(),
+            cluster_uuid: status.cluster_uuid().to_owned(),
             feature_level,
             supported_feature_level: group.supported_feature_level(),
-            foundings: foundings.into_iter().map(view::cluster_origin_to_api).collect(),
+            origins: foundings.into_iter().map(view::cluster_origin_to_api).collect(),
             not_ready: self.driver.not_ready_reason().unwrap_or_default(),
             invited,
-            writes_in_hand: self.driver.writes_in_flight() as u32,
+            writes_in_flight: self.driver.writes_in_flight() as u32,
             writes_waiting: self.driver.writes_waiting() as u32,
         }))
     }
@@ -429,7 +429,7 @@ impl AdminService for AdminHandler {
             (&self.cluster_id, &self.dial, &principal),
             request.into_inner(),
         )?;
-        let joined = self.change_membership(&principal, handed::Request::AddLearner(node)).await?;
+        let joined = self.change_membership(&principal, forwarded_request::Request::AddLearner(node)).await?;
         let members = joined.into_inner().members;
         Ok(Response::new(JoinResponse { members }))
     }
@@ -451,12 +451,12 @@ impl AdminService for AdminHandler {
         let node = members::validate_member(&self.dial, "member", &member)?;
         let group = self.driver.group().map_err(|e| driver_status(&e))?;
         members::check_address_free(group, member.node_id, &node.address)?;
-        let node = handed::Node {
+        let node = forwarded_request::Node {
             id: member.node_id,
             address: node.address,
             region: node.region,
         };
-        self.change_membership(&principal, handed::Request::AddLearner(node)).await
+        self.change_membership(&principal, forwarded_request::Request::AddLearner(node)).await
     }
 
     async fn promote(
@@ -466,7 +466,7 @@ impl AdminService for AdminHandler {
         let principal = principal_of(&request);
         let id = request.into_inner().node_id;
         self.require_member(id).await?;
-        self.change_membership(&principal, handed::Request::Promote(id)).await
+        self.change_membership(&principal, forwarded_request::Request::Promote(id)).await
     }
 
     async fn remove_member(
@@ -480,7 +480,7 @@ impl AdminService for AdminHandler {
         }
         let status = self.driver.group().map_err(|e| driver_status(&e))?.status();
         leadership::check_removable(self.driver.state().meta().pin.as_ref(), &status, id)?;
-        self.change_membership(&principal, handed::Request::Remove(id)).await
+        self.change_membership(&principal, forwarded_request::Request::Remove(id)).await
     }
 
     async fn transfer_leader(
@@ -501,7 +501,7 @@ impl AdminService for AdminHandler {
         }
         let began = Instant::now();
         self.driver
-            .change_cluster(handed::Request::TransferLeader(to))
+            .change_cluster(forwarded_request::Request::TransferLeader(to))
             .await
             .map_err(|e| driver_status(&e))?;
         self.record_audit(&principal, format!("transferred leadership to node {to}"));
@@ -564,7 +564,7 @@ impl AdminService for AdminHandler {
         _: Request<GetLogFilterRequest>,
     ) -> Result<Response<GetLogFilterResponse>, Status> {
         let logged = log_filter_to_api(logging::current_filter())?;
-        Ok(Response::new(GetLogFilterResponse { logged }))
+        Ok(Response::new(GetLogFilterResponse { log_filter: logged }))
     }
 
     async fn set_log_filter(
@@ -593,13 +593,13 @@ impl AdminService for AdminHandler {
         // The node's own log has the full filter.
         let filter: String = request.filter.chars().take(FILTER_CHARS_MAX).collect();
         self.record_audit(&principal, format!("set the log filter of node {node} to '{filter}'"));
-        Ok(Response::new(SetLogFilterResponse { logged }))
+        Ok(Response::new(SetLogFilterResponse { log_filter: logged }))
     }
 
-    async fn examine(
+    async fn diagnose(
         &self,
-        _: Request<ExamineRequest>,
-    ) -> Result<Response<ExamineResponse>, Status> {
+        _: Request<DiagnoseRequest>,
+    ) -> Result<Response<DiagnoseResponse>, Status> {
         let group = self.driver.group().map_err(|e| driver_status(&e))?;
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let guard = self.diagnostics_lock.clone().lock_owned().await;
@@ -623,7 +623,7 @@ impl AdminService for AdminHandler {
             diagnose(&copy, &facts)
         });
         let findings = findings.await;
-        Ok(Response::new(ExamineResponse {
+        Ok(Response::new(DiagnoseResponse {
             log_index,
             now_ms,
             findings: findings.map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?,
@@ -639,9 +639,9 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<Self::BackupStream>, Status> {
         let node = self.driver.node_id();
         self.record_audit(&principal_of(&request), format!("took a backup from node {node}"));
-        let moment = request.into_inner().then.map(|then| match then {
-            backup_request::Then::AtMs(at) => ReplayPoint::At(at),
-            backup_request::Then::AtIndex(index) => ReplayPoint::Index(index),
+        let moment = request.into_inner().as_of.map(|then| match then {
+            backup_request::AsOf::AtMs(at) => ReplayPoint::At(at),
+            backup_request::AsOf::AtIndex(index) => ReplayPoint::Index(index),
         });
         Ok(Response::new(backup::stream_backup(self.driver.clone(), moment)))
     }

@@ -61,7 +61,7 @@ type SessionCommand = (RequestKey, Command);
 #[tonic::async_trait]
 impl AgentService for AgentHandler {
     type WorkStream = ServerMessageStream;
-    type AttendStream = ServerMessageStream;
+    type SubscribeStream = ServerMessageStream;
 
     async fn work(
         &self,
@@ -81,7 +81,7 @@ impl AgentService for AgentHandler {
         self.start_session(&principal, origin, id, hello, messages.boxed()).await
     }
 
-    async fn attend(&self, request: Request<Hello>) -> Result<Response<ServerMessageStream>, Status> {
+    async fn subscribe(&self, request: Request<Hello>) -> Result<Response<ServerMessageStream>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let id = self.driver.new_id().into();
         let silent = stream::pending().boxed();
@@ -89,7 +89,7 @@ impl AgentService for AgentHandler {
             .await
     }
 
-    async fn act(&self, request: Request<ActRequest>) -> Result<Response<ActionReply>, Status> {
+    async fn perform_action(&self, request: Request<PerformActionRequest>) -> Result<Response<ActionReply>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         principal.check_agent(&request.agent_id)?;

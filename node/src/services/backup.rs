@@ -48,7 +48,7 @@ async fn send_all(backup: Arc<Backup>, send: &BackupSender) -> Result<(), String
     let source = backup.metadata();
     let head = BackupHead {
         cluster_id: source.cluster_id,
-        founded: source.founded,
+        cluster_uuid: source.cluster_uuid,
         node_id: source.node_id,
         log_index: backup.index(),
         at_ms: source.at_ms,

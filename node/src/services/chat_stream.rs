@@ -62,7 +62,7 @@ async fn find_in_state_or_history<T>(driver: &Driver, id: &ChatId, show: ChatVie
 /// Returns an open or closed chat.
 ///
 /// # Errors
-/// UNKNOWN, or an internal error.
+/// NOT_FOUND, or an internal error.
 pub(super) async fn load_chat<T>(driver: &Driver, id: &ChatId, show: ChatViewFn<T>) -> Result<T, Status> {
     find_in_state_or_history(driver, id, show).await.map(|look| look.view)
 }
@@ -73,7 +73,7 @@ pub(super) async fn load_chat<T>(driver: &Driver, id: &ChatId, show: ChatViewFn<
 /// this node is isolated, so that the visitor reconnects to another node.
 ///
 /// # Errors
-/// UNKNOWN, STOPPING if the node is drained, or STARTING if it is isolated.
+/// NOT_FOUND, STOPPING if the node is drained, or STARTING if it is isolated.
 pub(super) async fn stream_chat<T>(
     driver: &Arc<Driver>,
     presence: Option<&Arc<VisitorPresence>>,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_proto::livechat::v1::drain_nodes_request::What;
+use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
 use meridian_routing::command::Command;
@@ -63,13 +63,13 @@ pub(super) fn invite_command(
 ///
 /// # Errors
 /// - INVALID_FIELD for a wrong cluster, member or clock.
-/// - NOT_ALLOWED if the invitation is for another node.
+/// - PERMISSION_DENIED if the invitation is for another node.
 /// - CONFLICT if the node is a voter, or is reachable at another address.
 pub(super) fn validate_join(
     driver: &Driver,
     (cluster_id, dial, principal): (&str, &PeerDialer, &Principal),
     request: JoinRequest,
-) -> Result<peer::handed::Node, Status> {
+) -> Result<peer::forwarded_request::Node, Status> {
     if request.cluster_id != cluster_id {
         let problem = format!(
             "is '{}', and this cluster is '{cluster_id}'; start the node with --cluster {cluster_id}",
@@ -110,7 +110,7 @@ pub(super) fn validate_join(
         )));
     }
     members::check_address_free(group, id, &node.address)?;
-    Ok(peer::handed::Node {
+    Ok(peer::forwarded_request::Node {
         id,
         address: node.address,
         region: node.region,
@@ -120,7 +120,7 @@ pub(super) fn validate_join(
 /// Drains nodes, undoes a drain, or reports its progress.
 ///
 /// # Errors
-/// INVALID_FIELD, NOT_FOUND, LAGGING if too few reachable voters would remain, or any write error.
+/// INVALID_FIELD, NOT_FOUND, MEMBER_LAGGING if too few reachable voters would remain, or any write error.
 pub(super) async fn handle_drain(
     driver: &Driver,
     request: Request<DrainNodesRequest>,
@@ -133,7 +133,7 @@ pub(super) async fn handle_drain(
     );
     driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
     let group = driver.group().map_err(|e| driver_status(&e))?;
-    let nodes = select_members(&group.status(), request.what)?;
+    let nodes = select_members(&group.status(), request.target)?;
     let within_ms = match request.within_ms {
         0 => DEFAULT_DRAIN_MS,
         within => within,
@@ -146,7 +146,7 @@ pub(super) async fn handle_drain(
     if !request.undo {
         let drained: BTreeSet<_> = driver.state().meta().drains.keys().copied().collect();
         let nodes = (&nodes | &drained).into_iter().collect();
-        let spare = peer::handed::Request::Spare(peer::Nodes { nodes });
+        let spare = peer::forwarded_request::Request::CheckQuorumWithout(peer::Nodes { nodes });
         driver.change_cluster(spare).await.map_err(|e| driver_status(&e))?;
     }
     let log_index = match request.dry_run {
@@ -162,18 +162,18 @@ pub(super) async fn handle_drain(
 }
 
 /// Returns the members selected by node id or region.
-fn select_members(status: &raft::RaftStatus, what: Option<What>) -> Result<BTreeSet<NodeId>, Status> {
+fn select_members(status: &raft::RaftStatus, what: Option<Target>) -> Result<BTreeSet<NodeId>, Status> {
     let members = |is: &dyn Fn(NodeId, &raft::RaftMember) -> bool| -> BTreeSet<NodeId> {
         let known = status.members.iter().filter(|(id, m)| is(**id, m));
         known.map(|(id, _)| *id).collect()
     };
     let (nodes, missing) = match what {
-        None => return Err(invalid("what", "is missing; name a node or a region")),
-        Some(What::NodeId(id)) => (
+        None => return Err(invalid("target", "is missing; name a node or a region")),
+        Some(Target::NodeId(id)) => (
             members(&|other, _| other == id),
             not_found("node_id", "node", &id.to_string()),
         ),
-        Some(What::RegionId(region)) => (
+        Some(Target::RegionId(region)) => (
             members(&|_, member| member.node.region == region),
             not_found("region_id", "region", &region),
         ),

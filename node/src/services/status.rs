@@ -58,22 +58,22 @@ impl StatusReason {
     fn name(self) -> &'static str {
         match self {
             Self::InvalidField => "INVALID_FIELD",
-            Self::Unknown => "UNKNOWN",
+            Self::Unknown => "NOT_FOUND",
             Self::SessionFenced => "SESSION_FENCED",
             Self::Conflict => "CONFLICT",
-            Self::Lagging => "LAGGING",
-            Self::NotRetained => "NOT_KEPT",
-            Self::Limit => "LIMIT",
+            Self::Lagging => "MEMBER_LAGGING",
+            Self::NotRetained => "NOT_RETAINED",
+            Self::Limit => "LIMIT_EXCEEDED",
             Self::Overloaded => "OVERLOADED",
             Self::NoLeader => "NO_LEADER",
             Self::Starting => "STARTING",
             Self::Stopping => "STOPPING",
-            Self::ReplicaLags => "REPLICA_LAGS",
+            Self::ReplicaLags => "REPLICA_LAGGING",
             Self::StreamEnded => "STREAM_ENDED",
             Self::InProgress => "IN_PROGRESS",
             Self::Internal => "INTERNAL",
-            Self::Unauthenticated => "NOT_KNOWN",
-            Self::PermissionDenied => "NOT_ALLOWED",
+            Self::Unauthenticated => "UNAUTHENTICATED",
+            Self::PermissionDenied => "PERMISSION_DENIED",
         }
     }
 
@@ -255,13 +255,13 @@ mod tests {
             assert_eq!(again, error != WriteError::Stopping);
             reason(&status)
         });
-        assert_eq!(reasons, ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGS"]);
+        assert_eq!(reasons, ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGGING"]);
     }
 
     #[test]
     fn lagging_is_retryable_and_conflict_is_not() {
         let status = driver_status(&WriteError::NotYet("node 3 lags behind".into()));
-        assert_eq!(reason(&status), "LAGGING");
+        assert_eq!(reason(&status), "MEMBER_LAGGING");
         assert!(status.get_error_details().retry_info().is_some());
         let status = driver_status(&WriteError::ChangeRejected("node 3 is the only voter".into()));
         assert_eq!(reason(&status), "CONFLICT");

@@ -190,7 +190,7 @@ fn build_explanation(
             .collect(),
         log_index: state.meta().index,
         at_ms: state.meta().now,
-        waits: state.explain_wait(&chat.id, &candidates).map(wait_reasons_to_api),
+        wait_reasons: state.explain_wait(&chat.id, &candidates).map(wait_reasons_to_api),
     }
 }
 
@@ -390,9 +390,9 @@ impl SupervisorService for SupervisorHandler {
         let ask = request.into_inner();
         self.ensure_consistency(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
-        let moment = match ask.then {
-            Some(explain_chat_request::Then::AtMs(at)) => ReplayPoint::At(at),
-            Some(explain_chat_request::Then::AtIndex(index)) => ReplayPoint::Index(index),
+        let moment = match ask.as_of {
+            Some(explain_chat_request::AsOf::AtMs(at)) => ReplayPoint::At(at),
+            Some(explain_chat_request::AsOf::AtIndex(index)) => ReplayPoint::Index(index),
             None => {
                 let chat = self.find_chat(&id).await?;
                 let state = self.driver.state();
@@ -495,7 +495,7 @@ impl SupervisorService for SupervisorHandler {
         // The query copies the state again and applies commands, which is slow for a large state.
         let response = crate::blocking::spawn_blocking(move || {
             let what = copy.what_if(&agent, ask.overtime, REFUSALS_MAX)?;
-            let refusal = |(chat, c): &(ChatId, Weighed)| Refusal {
+            let refusal = |(chat, c): &(ChatId, Weighed)| IneligibleChat {
                 chat_id: chat.to_string(),
                 candidate: Some(view::candidate_to_api(c)),
             };
@@ -503,7 +503,7 @@ impl SupervisorService for SupervisorHandler {
                 offered: what.offered.iter().map(|c| view::chat_to_api(&copy, c)).collect(),
                 load: what.load,
                 capacity,
-                refusals: what.refusals.iter().map(refusal).collect(),
+                ineligible: what.refusals.iter().map(refusal).collect(),
                 log_index: copy.meta().index,
             })
         });

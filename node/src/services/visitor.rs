@@ -127,9 +127,9 @@ impl VisitorHandler {
             .waiting_limit
             .reserve(&state, address, (&new.queue, &new.chat));
         reserved.map(Some).ok_or_else(|| {
-            metrics::observe_rejection("call", "places");
+            metrics::observe_rejection("call", "waiting_limit");
             overloaded("too many chats from your address are waiting in this queue; retry when one is \
-                 answered (--public-places-max)")
+                 answered (--anonymous-waiting-max)")
         })
     }
 
@@ -220,10 +220,10 @@ impl VisitorHandler {
 
 #[tonic::async_trait]
 impl VisitorService for VisitorHandler {
-    async fn get_outlook(
+    async fn estimate_wait(
         &self,
-        request: Request<GetOutlookRequest>,
-    ) -> Result<Response<GetOutlookResponse>, Status> {
+        request: Request<EstimateWaitRequest>,
+    ) -> Result<Response<EstimateWaitResponse>, Status> {
         let principal = principal_of(&request);
         if let Scope::Chat(chat) = &principal.scope {
             self.authorize_chat(&principal, chat).await?;
@@ -252,14 +252,14 @@ impl VisitorService for VisitorHandler {
             )
         });
         let chance = match estimate.availability {
-            Found::Open => Chance::Open,
-            Found::Busy => Chance::Busy,
-            Found::Unstaffed => Chance::Unstaffed,
-            Found::Full => Chance::Full,
-            Found::Closed => Chance::Closed,
+            Found::Open => Availability::Open,
+            Found::Busy => Availability::Busy,
+            Found::Unstaffed => Availability::Unstaffed,
+            Found::Full => Availability::Full,
+            Found::Closed => Availability::Closed,
         };
-        Ok(Response::new(GetOutlookResponse {
-            chance: chance.into(),
+        Ok(Response::new(EstimateWaitResponse {
+            availability: chance.into(),
             position: estimate.place,
             expected_wait: estimate.wait.map(view::wait_to_api),
             opens_ms: estimate.opens.unwrap_or(0),

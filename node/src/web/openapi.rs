@@ -13,8 +13,8 @@ use super::errors::connect_code;
 const ABOUT: &str = "The Meridian API as JSON over HTTP. Each call maps to a gRPC method. Send requests with \
      POST. Watch methods also accept GET, for a browser's EventSource. Responses encode 64-bit \
      integers as strings. Omitted fields have their default value. AgentService.Work is a \
-     bidirectional stream and requires gRPC; over HTTP, use AgentService.Attend and \
-     AgentService.Act.";
+     bidirectional stream and requires gRPC; over HTTP, use AgentService.Subscribe and \
+     AgentService.PerformAction.";
 
 /// Returns the serialized document.
 pub(super) fn document_json() -> &'static str {

@@ -72,7 +72,7 @@ impl OriginPolicy {
         {
             return Err(reject_origin(format!(
                 "authentication is off, so use 127.0.0.1 or localhost instead of '{}', or enable \
-                 it (--check-access)",
+                 it (--require-auth)",
                 host.host()
             )));
         }

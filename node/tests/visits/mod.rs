@@ -14,7 +14,7 @@ fn field(status: &Status) -> &str {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reused_request_id_does_not_expose_a_chat() {
-    let fixture = AuthFixture::new(&["--public-visitors"]).await;
+    let fixture = AuthFixture::new(&["--allow-anonymous-visitors"]).await;
     // Test anonymously, and with a website's key but no visitor id.
     for key in [None, Some("visitor")] {
         let authorize = |request: StartChatRequest| shows(request, key);
@@ -56,7 +56,7 @@ async fn reused_request_id_does_not_expose_a_chat() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ignores_unknown_preferences_and_limits_waiting_chats() {
-    let fixture = AuthFixture::new(&["--public-visitors", "--public-places-max=2"]).await;
+    let fixture = AuthFixture::new(&["--allow-anonymous-visitors", "--anonymous-waiting-max=2"]).await;
     let mut visitor = fixture.visitor();
     let outdated = StartChatRequest {
         owner_agent_id: "left-last-year".into(),
@@ -95,14 +95,14 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     for tag in [
         "ga", "gd", "gv", "cy", "br", "kw", "fo", "is", "mt", "rm", "se", "smj",
     ] {
-        let request = GetOutlookRequest {
+        let request = EstimateWaitRequest {
             chat: Some(StartChatRequest {
                 languages: vec![tag.into()],
                 ..chat(tag)
             }),
             ..Default::default()
         };
-        visitor.get_outlook(request).await.expect("an estimate");
+        visitor.estimate_wait(request).await.expect("an estimate");
     }
     assert!(state() < before + 12, "each estimate caused a write");
 
@@ -111,7 +111,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     visitor.start_chat(chat("b")).await.expect("a place");
     let full = visitor.start_chat(chat("c")).await.expect_err("no place");
     assert_eq!(full.code(), Code::ResourceExhausted);
-    assert!(full.message().contains("--public-places-max"), "{full}");
+    assert!(full.message().contains("--anonymous-waiting-max"), "{full}");
     visitor.start_chat(chat("b")).await.expect("a retry");
     let first = first.into_inner();
     let leave = LeaveChatRequest {
@@ -177,13 +177,13 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         resume_epoch,
         ..Default::default()
     };
-    let desk = agents.attend(shows(hello(0), Some("of-anna"))).await;
+    let desk = agents.subscribe(shows(hello(0), Some("of-anna"))).await;
     let mut desk = desk.expect("a session").into_inner();
     let welcome = desk.message().await.expect("an open stream").expect("a welcome");
     let Some(Event::Welcome(Welcome { epoch, .. })) = welcome.event else {
         panic!("{welcome:?}");
     };
-    let available = ActRequest {
+    let available = PerformActionRequest {
         agent_id: "anna".into(),
         epoch,
         message: Some(AgentMessage {
@@ -194,7 +194,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
             })),
         }),
     };
-    let done = agents.act(shows(available, Some("of-anna"))).await;
+    let done = agents.perform_action(shows(available, Some("of-anna"))).await;
     done.expect("available");
     let request = StartChatRequest {
         topic: "My order has not come".into(),
@@ -232,7 +232,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
 
     // Simulate a page reload.
     drop(desk);
-    let desk = agents.attend(shows(hello(epoch), Some("of-anna"))).await;
+    let desk = agents.subscribe(shows(hello(epoch), Some("of-anna"))).await;
     let response = next_chat(&mut desk.expect("resumed").into_inner()).await;
     assert_eq!(
         (response.chat_id, response.topic.as_str(), response.note.as_str()),

@@ -107,11 +107,11 @@ impl NodeProcess {
             ("--cert", certificate(&own, "pem")),
             ("--key", certificate(&own, "key")),
             ("--round-trip-ms", worst.to_string()),
-            ("--slowest-sync-ms", SLOWEST_SYNC_MS.to_string()),
+            ("--fsync-p999-ms", SLOWEST_SYNC_MS.to_string()),
             // Snapshot often, so that restarted nodes receive snapshots too.
             ("--snapshot-every", "500".to_owned()),
-            ("--past-mib", "4".to_owned()),
-            ("--witness", apply_trace.display().to_string()),
+            ("--replay-retention-mib", "4".to_owned()),
+            ("--apply-trace", apply_trace.display().to_string()),
         ] {
             command.arg(flag).arg(value);
         }

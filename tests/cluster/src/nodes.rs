@@ -132,7 +132,7 @@ impl LocalCluster {
                 own.extend(["--round-trip-ms".to_owned(), worst]);
                 for (j, other) in placements.iter().enumerate().filter(|(j, _)| *j != i) {
                     let through = network.link_address(&placement.name, &other.name)?;
-                    own.extend(["--dial".to_owned(), format!("{}={through}", j + 1)]);
+                    own.extend(["--peer-address-override".to_owned(), format!("{}={through}", j + 1)]);
                 }
             }
             let client = format!("http://{}", clients[i]);

@@ -11,7 +11,7 @@ use meridian_node::replica::RoutingStateMachine;
 use meridian_node::raft::chunks::SnapshotReceiver;
 use meridian_node::raft::{PeerHandler as _, Timing, convert, wire};
 use meridian_node::storage::MemoryStorage;
-use meridian_proto::peer::v1::handed::Request;
+use meridian_proto::peer::v1::forwarded_request::Request;
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
 use meridian_routing::feature_level;
 use prost::Message;
@@ -92,7 +92,7 @@ pub fn raft(data: &[u8]) {
         let last = request.entries.last().map(|e| e.log_id);
         assert_eq!(wire::last_log_id(&request), last.or(request.prev_log_id));
     }
-    if let Ok(refusal) = peer::Refusal::decode(data) {
+    if let Ok(refusal) = peer::ForwardError::decode(data) {
         let status = wire::decode_status(refusal);
         let again = wire::decode_status(wire::encode_status(&status));
         assert_eq!(
@@ -121,7 +121,7 @@ pub fn handed(data: &[u8]) {
     let result = STARTING.with(|node| node.forward(0, 2, data.to_vec()).now_or_never());
     let result = result.expect("the future is ready");
     let refusal = result.expect_err("it belongs to no cluster yet");
-    let request = peer::Handed::decode(data).ok().and_then(|h| h.request);
+    let request = peer::ForwardedRequest::decode(data).ok().and_then(|h| h.request);
     let expected = match request {
         Some(_) => Code::Unavailable,
         None => Code::InvalidArgument,

@@ -41,7 +41,7 @@ pub enum LoadError {
     /// The cluster has another workspace's configuration.
     #[error(
         "the cluster is configured as '{0}', not for a load test; use a test cluster, or pass \
-         --on-configured to add the test's queues and agents to it"
+         --allow-existing-config to add the test's queues and agents to it"
     )]
     Configured(String),
     /// The start time passed during setup.

@@ -47,7 +47,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
         2 | 3 => {
             let purposes = [Purpose::Handover, Purpose::Consult, Purpose::Join];
             let purpose = purposes[random.random_range(0..purposes.len())];
-            Action::AskFor(AskFor {
+            Action::RequestAssist(RequestAssist {
                 chat_id,
                 purpose: purpose.into(),
                 to: Some(Destination {

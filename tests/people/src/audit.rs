@@ -151,7 +151,7 @@ async fn check_timeline(
     let ask = ExplainChatRequest {
         consistency: Consistency::Local.into(),
         chat_id: chat_id.to_owned(),
-        then: None,
+        as_of: None,
     };
     let events = match supervisor.explain_chat(ask).await {
         Ok(response) => response.into_inner().events,
@@ -169,7 +169,7 @@ async fn check_timeline(
     }
     for agent in owners {
         let was = |e: &ChatEvent| {
-            e.agent_id == *agent && ["accepted", "handed over"].contains(&e.what.as_str())
+            e.agent_id == *agent && ["accepted", "handed over"].contains(&e.kind.as_str())
         };
         ensure!(
             events.len() >= 64 || events.iter().any(was),
@@ -182,14 +182,14 @@ async fn check_timeline(
 
 /// Formats a timeline on one line.
 fn format_timeline(events: &[ChatEvent]) -> String {
-    let short = |e: &ChatEvent| format!("{} {} {}", e.log_index, e.what, e.agent_id);
+    let short = |e: &ChatEvent| format!("{} {} {}", e.log_index, e.kind, e.agent_id);
     events.iter().map(short).collect::<Vec<_>>().join(", ")
 }
 
 fn check_single_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()> {
     let mut owner: Option<&str> = None;
     for event in events {
-        match event.what.as_str() {
+        match event.kind.as_str() {
             "accepted" => {
                 let by = &event.agent_id;
                 ensure!(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::drain_nodes_request::What;
+use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -154,10 +154,10 @@ pub async fn failover_bound(harness: &WorkloadHarness) -> anyhow::Result<Duratio
 }
 
 /// Drains nodes within `within_ms`, or undoes the drain if it is `None`. Returns true on success.
-pub async fn drain_nodes(harness: WorkloadHarness, what: What, within_ms: Option<u32>, seed: u64) -> bool {
+pub async fn drain_nodes(harness: WorkloadHarness, what: Target, within_ms: Option<u32>, seed: u64) -> bool {
     let ask = DrainNodesRequest {
         request_id: format!("drain {seed:016x}"),
-        what: Some(what),
+        target: Some(what),
         within_ms: within_ms.unwrap_or(0),
         undo: within_ms.is_none(),
         ..Default::default()

@@ -58,7 +58,7 @@ pub fn sim_settings() -> NodeSettings {
         cluster: "sim".to_owned(),
         round_trip_ms: 200,
         snapshot_every: 100,
-        past_mib: 1,
+        replay_retention_mib: 1,
         ..<NodeSettings as clap::Parser>::parse_from(["sim", "--node-id=1", "--data=."])
     }
 }

@@ -11,7 +11,7 @@ use meridian_people::operator::OPERATOR;
 use meridian_people::harness::{ClientHost, WorkloadHarness, ClusterChannels as _};
 use meridian_people::fixture::region_name;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::drain_nodes_request::What;
+use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -49,7 +49,7 @@ pub struct SimNemesis {
     /// The node with a corrupted disk. There is at most one, and none during a replacement.
     damaged: Option<u64>,
     /// The drained nodes, which are stopped next.
-    drained: Option<What>,
+    drained: Option<Target>,
 }
 
 impl SimNemesis {

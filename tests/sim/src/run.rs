@@ -59,14 +59,14 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         dir: dir.to_owned(),
         // Slow disks expose responses that are sent before the fsync.
         settings: NodeSettings {
-            slowest_sync_ms: if random.random_bool(0.3) { 500 } else { 30 },
+            fsync_p999_ms: if random.random_bool(0.3) { 500 } else { 30 },
             ..sim_settings()
         },
         checker: Some(checker.clone()),
     };
     let mut machines: Vec<SimNode> = (1..=nodes)
         .map(|id| {
-            let slowest = environment.settings.slowest_sync_ms * 1_000;
+            let slowest = environment.settings.fsync_p999_ms * 1_000;
             let fsync_latency = Duration::from_micros(random.random_range(300..slowest));
             let at = (id, id as usize % 3);
             trace.log_event(format!("an fsync of node {id} takes {fsync_latency:?}"));

@@ -240,7 +240,7 @@ impl SunCluster {
                 },
                 // As rare as in production.
                 snapshot_every: 50_000,
-                past_mib: 0,
+                replay_retention_mib: 0,
                 ..usual
             },
             checker: None,

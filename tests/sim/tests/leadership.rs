@@ -91,7 +91,7 @@ impl ThreeRegionCluster {
     /// Starts a cluster with fast disks. Two visitors per second arrive and leave at once.
     async fn start() -> Self {
         let node_settings = NodeSettings {
-            slowest_sync_ms: 30,
+            fsync_p999_ms: 30,
             ..sim_settings()
         };
         let cluster = Self::start_idle(node_settings, Duration::from_millis(1)).await;
@@ -295,7 +295,7 @@ async fn the_first_campaign_wins_however_slow_the_disks() {
         let timing = Timing::derive(round_trip_ms, slowest_sync_ms).expect("it may be so slow");
         let node_settings = NodeSettings {
             round_trip_ms,
-            slowest_sync_ms,
+            fsync_p999_ms: slowest_sync_ms,
             ..sim_settings()
         };
         let mut cluster = ThreeRegionCluster::start_idle(node_settings, Duration::from_millis(ms)).await;

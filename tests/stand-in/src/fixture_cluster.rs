@@ -202,7 +202,7 @@ fn fixture_explanation() -> ExplainChatResponse {
     let event = |ago: i64, what: &str, agent: &str, detail: &str, candidates| ChatEvent {
         log_index: index_before(ago),
         at_ms: time_after(-ago),
-        what: what.to_owned(),
+        kind: what.to_owned(),
         agent_id: agent.to_owned(),
         detail: detail.to_owned(),
         candidates,
@@ -252,7 +252,7 @@ fn fixture_explanation() -> ExplainChatResponse {
         ],
         candidates: now,
         log_index: index_before(0),
-        waits: Some(WaitReasons {
+        wait_reasons: Some(WaitReasons {
             summary: summary.to_owned(),
             next_step: Some(NextStep {
                 at_ms: time_after(70),
@@ -294,19 +294,19 @@ fn fixture_status(node_id: u64) -> ClusterStatusResponse {
         state_hash: 0x5d1f_09c2_7ab3_e846,
         failover_ms_max: 2_400,
         version: "0.1.0".to_owned(),
-        founded: "1m8zr4c1qj0v5e9t7hx2wbn".to_owned(),
-        writes_in_hand: if node_id == 1 { 3 } else { 0 },
+        cluster_uuid: "1m8zr4c1qj0v5e9t7hx2wbn".to_owned(),
+        writes_in_flight: if node_id == 1 { 3 } else { 0 },
         ..Default::default()
     }
 }
 
-fn fixture_diagnostics() -> ExamineResponse {
+fn fixture_diagnostics() -> DiagnoseResponse {
     let finding = |severity: Severity, kind: &str, id: &str, what: &str, fix: &str| Finding {
         severity: severity.into(),
         kind: kind.to_owned(),
         id: id.to_owned(),
-        what: what.to_owned(),
-        cure: fix.to_owned(),
+        problem: what.to_owned(),
+        fix: fix.to_owned(),
     };
     let findings = vec![
         finding(
@@ -331,7 +331,7 @@ fn fixture_diagnostics() -> ExamineResponse {
             "delete it with `meridian keys delete`",
         ),
     ];
-    ExamineResponse {
+    DiagnoseResponse {
         log_index: index_before(0),
         now_ms: time_after(0),
         findings,

@@ -22,7 +22,7 @@ pub struct Script {
     /// The cluster status. Defaults to a single-node cluster.
     pub status: Option<ClusterStatusResponse>,
     /// The diagnostics response.
-    pub diagnostics: ExamineResponse,
+    pub diagnostics: DiagnoseResponse,
     /// Delay before the diagnostics response.
     pub diagnostics_delay: Duration,
     /// Agents to list.

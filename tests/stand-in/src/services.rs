@@ -41,7 +41,7 @@ fn not_mocked<T>() -> MockResult<T> {
 fn unknown_id_status(field: &str, kind: &str, id: &str) -> Status {
     let why = format!("no {kind} named '{id}'");
     let mut details = ErrorDetails::with_bad_request_violation(field, &why);
-    details.set_error_info("UNKNOWN", "meridian", HashMap::new());
+    details.set_error_info("NOT_FOUND", "meridian", HashMap::new());
     Status::with_error_details(Code::NotFound, format!("{field}: {why}"), details)
 }
 
@@ -72,7 +72,7 @@ fn leadership() -> Leadership {
 
 #[tonic::async_trait]
 impl AdminService for MockServices {
-    async fn close_now(&self, _: Request<CloseNowRequest>) -> MockResult<CloseNowResponse> {
+    async fn set_emergency_close(&self, _: Request<SetEmergencyCloseRequest>) -> MockResult<SetEmergencyCloseResponse> {
         not_mocked()
     }
 
@@ -86,21 +86,21 @@ impl AdminService for MockServices {
         }
     }
 
-    async fn list_closed(&self, _: Request<ListClosedRequest>) -> MockResult<ListClosedResponse> {
+    async fn list_emergency_closes(&self, _: Request<ListEmergencyClosesRequest>) -> MockResult<ListEmergencyClosesResponse> {
         self.record_request()?;
-        let closed = |what, until_ms| Closed {
-            what: Some(what),
+        let closed = |what, until_ms| EmergencyClose {
+            target: Some(what),
             until_ms,
-            why: "fire drill".to_owned(),
+            reason: "fire drill".to_owned(),
             by: "operator:ann".to_owned(),
         };
-        Ok(Response::new(ListClosedResponse {
-            closed: vec![
+        Ok(Response::new(ListEmergencyClosesResponse {
+            emergency_closes: vec![
                 closed(
-                    closed::What::QueueId("sales".to_owned()),
+                    emergency_close::Target::QueueId("sales".to_owned()),
                     253_402_300_799_999,
                 ),
-                closed(closed::What::RegionId("eu".to_owned()), 1_000),
+                closed(emergency_close::Target::RegionId("eu".to_owned()), 1_000),
             ],
             log_index: 1,
         }))
@@ -252,7 +252,7 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
-    async fn examine(&self, _: Request<ExamineRequest>) -> MockResult<ExamineResponse> {
+    async fn diagnose(&self, _: Request<DiagnoseRequest>) -> MockResult<DiagnoseResponse> {
         self.record_request()?;
         let lasts = self.script().diagnostics_delay;
         tokio::time::sleep(lasts).await;
@@ -406,7 +406,7 @@ impl SupervisorService for MockServices {
 impl VisitorService for MockServices {
     type WatchChatStream = MockStream<VisitorChat>;
 
-    async fn get_outlook(&self, _: Request<GetOutlookRequest>) -> MockResult<GetOutlookResponse> {
+    async fn estimate_wait(&self, _: Request<EstimateWaitRequest>) -> MockResult<EstimateWaitResponse> {
         not_mocked()
     }
 
@@ -458,13 +458,13 @@ impl VisitorService for MockServices {
 #[tonic::async_trait]
 impl AgentService for MockServices {
     type WorkStream = MockStream<ServerMessage>;
-    type AttendStream = MockStream<ServerMessage>;
+    type SubscribeStream = MockStream<ServerMessage>;
 
-    async fn attend(&self, _: Request<Hello>) -> MockResult<Self::AttendStream> {
+    async fn subscribe(&self, _: Request<Hello>) -> MockResult<Self::SubscribeStream> {
         not_mocked()
     }
 
-    async fn act(&self, _: Request<ActRequest>) -> MockResult<ActionReply> {
+    async fn perform_action(&self, _: Request<PerformActionRequest>) -> MockResult<ActionReply> {
         not_mocked()
     }
 

@@ -15,7 +15,7 @@ fn healthy_nodes() -> Vec<NodeDiagnosis> {
         endpoint: format!("http://n{id}:7001"),
         status: api::ClusterStatusResponse {
             cluster_id: "meridian".to_owned(),
-            founded: "a".to_owned(),
+            cluster_uuid: "a".to_owned(),
             node_id: id,
             leader_id: 1,
             applied_index: 9_000,
@@ -24,7 +24,7 @@ fn healthy_nodes() -> Vec<NodeDiagnosis> {
             members: members.to_vec(),
             ..Default::default()
         },
-        diagnostics: api::ExamineResponse::default(),
+        diagnostics: api::DiagnoseResponse::default(),
         clock_offset_ms: (-20, 20),
     };
     (1..=3).map(node).collect()
@@ -49,8 +49,8 @@ fn assert_single_finding(severity: Severity, about: &str, expected: &str, spoil:
         panic!("{expected}: {found:?}")
     };
     assert_eq!((one.severity, &one.about[..]), (severity, about), "{one:?}");
-    assert!(one.what.contains(expected), "{one:?}");
-    assert!(!one.cure.is_empty());
+    assert!(one.problem.contains(expected), "{one:?}");
+    assert!(!one.fix.is_empty());
 }
 
 /// Changes the member list on every node.
@@ -62,7 +62,7 @@ fn edit_members(nodes: &mut [NodeDiagnosis], change: impl Fn(&mut Vec<api::Membe
 fn reports_disagreeing_nodes() {
     use Severity::*;
     assert_single_finding(Critical, "cluster", "'meridian' founded b", |nodes| {
-        nodes[2].status.founded = "b".to_owned();
+        nodes[2].status.cluster_uuid = "b".to_owned();
     });
     assert_single_finding(
         Warning,
@@ -73,7 +73,7 @@ fn reports_disagreeing_nodes() {
                 members[2].peer_address = "10.0.0.3:7101".to_owned();
             });
             let outsider = &mut nodes[2].status;
-            (outsider.founded, outsider.leader_id) = (String::new(), 0);
+            (outsider.cluster_uuid, outsider.leader_id) = (String::new(), 0);
             (outsider.applied_index, outsider.members) = (0, vec![]);
         },
     );
@@ -147,7 +147,7 @@ fn reports_fragile_membership() {
     // Only two voters remain, which causes other findings too.
     let mut nodes = healthy_nodes();
     edit_members(&mut nodes, |members| members[2].voter = false);
-    let what: Vec<_> = run_checks(&nodes).into_iter().map(|f| f.what).collect();
+    let what: Vec<_> = run_checks(&nodes).into_iter().map(|f| f.problem).collect();
     assert!(what.contains(&"node 3 has no vote".to_owned()), "{what:?}");
 }
 
@@ -163,8 +163,8 @@ fn passes_node_findings_through() {
                 severity: says.into(),
                 kind: "queue".to_owned(),
                 id: "support".to_owned(),
-                what: "it never opens again".to_owned(),
-                cure: "another schedule".to_owned(),
+                problem: "it never opens again".to_owned(),
+                fix: "another schedule".to_owned(),
             });
         });
     }
@@ -176,7 +176,7 @@ fn reports_an_unreachable_node() {
     let why = CliError::Unreachable { tried };
     let found = unreachable_finding("http://n1:7001", &why);
     assert_eq!(found.severity, Severity::Critical);
-    assert_eq!(found.what, "does not answer: no connection");
+    assert_eq!(found.problem, "does not answer: no connection");
 }
 
 #[tokio::test]
@@ -192,12 +192,12 @@ async fn reports_diverged_or_incomparable_replicas() {
     assert_eq!(differs.severity, Severity::Critical);
     assert!(
         differs
-            .what
+            .problem
             .contains("differ at log index 9000: node 1 has"),
         "{differs:?}"
     );
     let apart = check_state_hashes(3, async || statuses(&|s| s.applied_index += s.node_id)).await;
     let apart = apart.expect("they are never met");
     assert_eq!(apart.severity, Severity::Notice);
-    assert!(apart.what.contains("never seen at the same log index"), "{apart:?}");
+    assert!(apart.problem.contains("never seen at the same log index"), "{apart:?}");
 }

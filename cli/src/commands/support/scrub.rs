@@ -10,7 +10,7 @@ use sha2::Sha256;
 /// Fields with names of people, or of API keys, which are often named after people.
 const NAME_FIELDS: [&str; 4] = ["agent_id", "name", "actor", "by"];
 /// Fields with free text.
-const FREE_TEXT_FIELDS: [&str; 3] = ["reason", "closed_why", "decline_reasons"];
+const FREE_TEXT_FIELDS: [&str; 3] = ["reason", "closed_reason", "decline_reasons"];
 /// Fields with the addresses of nodes.
 const NODE_ADDRESS_FIELDS: [&str; 4] = ["endpoint", "endpoints", "peer_address", "server_name"];
 /// Prefixes of quoted names in audit records.
@@ -232,12 +232,12 @@ mod tests {
         let gathered = json!({
             "agents": [{ "id": "ana", "name": "Ana Maria", "queues": ["support"] }],
             "found": [
-                { "about": "agent ana", "what": "serves no queue", "cure": "see http://10.0.0.1:7001/x" },
-                { "about": "agent ana-2", "what": "Ana Maria and banana are at ana@corp.example" },
+                { "about": "agent ana", "problem": "serves no queue", "fix": "see http://10.0.0.1:7001/x" },
+                { "about": "agent ana-2", "problem": "Ana Maria and banana are at ana@corp.example" },
             ],
             "audit": [
-                { "actor": "operator:ben", "what": "removed agent 'gone.girl'" },
-                { "actor": "-", "what": "made API key 'carl-laptop' of role visitor for 'dora'" },
+                { "actor": "operator:ben", "action": "removed agent 'gone.girl'" },
+                { "actor": "-", "action": "made API key 'carl-laptop' of role visitor for 'dora'" },
             ],
             "endpoints": "http://10.0.0.1:7001, https://[fd00::1]:7001",
             "closures": [{ "reason": "Ana is ill" }],

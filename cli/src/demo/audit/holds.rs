@@ -13,7 +13,7 @@ type Span = (u64, u64);
 
 /// Whether the event takes a chat out of the agent's hands; a talk that ended is still written up.
 fn ends_hold(event: &api::ChatEvent, agent: &str) -> bool {
-    match event.what.as_str() {
+    match event.kind.as_str() {
         "abandoned" | "expired" => true,
         "agent lost" | "transferred" | "wrapped up" | "declined" | "offer timed out"
         | "offer withdrawn" => event.agent_id == agent,
@@ -23,7 +23,7 @@ fn ends_hold(event: &api::ChatEvent, agent: &str) -> bool {
 
 /// Whether the event ends the agent's ownership.
 fn ends_ownership(event: &api::ChatEvent, agent: &str) -> bool {
-    matches!(event.what.as_str(), "agent lost" | "transferred" | "ended") && event.agent_id == agent
+    matches!(event.kind.as_str(), "agent lost" | "transferred" | "ended") && event.agent_id == agent
 }
 
 /// The index of the first event after `from` that ends it.
@@ -42,7 +42,7 @@ fn end(record: Option<&FinalChat>, from: u64, ends: impl Fn(&api::ChatEvent) -> 
 /// Whether an agent took the chat at or before an index, by its story.
 fn taken(record: Option<&FinalChat>, agent: &str, index: u64) -> Option<u64> {
     let took =
-        |e: &&api::ChatEvent| e.what == "accepted" && e.agent_id == agent && e.log_index <= index;
+        |e: &&api::ChatEvent| e.kind == "accepted" && e.agent_id == agent && e.log_index <= index;
     let event = record?.events.iter().rev().find(took)?;
     Some(event.log_index)
 }
@@ -169,7 +169,7 @@ fn overlap(claims: &[(&str, Span)]) -> Option<String> {
 fn two_owners(events: &[api::ChatEvent]) -> Option<String> {
     let mut owner: Option<&str> = None;
     for event in events {
-        match event.what.as_str() {
+        match event.kind.as_str() {
             "accepted" => {
                 if let Some(first) = owner.filter(|o| *o != event.agent_id) {
                     return Some(format!(

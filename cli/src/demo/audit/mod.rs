@@ -219,14 +219,14 @@ impl Audit<'_> {
             };
             let by_agent = |what: &'static str| {
                 let fits = move |e: &&api::ChatEvent| {
-                    e.what == what && e.agent_id == *agent && e.log_index <= deed.index
+                    e.kind == what && e.agent_id == *agent && e.log_index <= deed.index
                 };
                 let fit = record.events.iter().rev().filter(fits);
                 fit.map(|e| (chat.clone(), what, e.log_index))
                     .find(|key| !used.contains(key))
             };
             let told = |words: &[&str]| {
-                let what = |e: &api::ChatEvent| words.contains(&e.what.as_str());
+                let what = |e: &api::ChatEvent| words.contains(&e.kind.as_str());
                 record.events.iter().any(what)
             };
             let over = matches!(
@@ -333,7 +333,7 @@ fn disagreements(visit: &Visit, record: &FinalChat) -> Vec<String> {
         ));
     }
     // Overflow lends agents to a queue; only a transfer moves the chat.
-    let moved = record.events.iter().any(|e| e.what == "transferred");
+    let moved = record.events.iter().any(|e| e.kind == "transferred");
     if now.queue_id != visit.request.queue && !moved {
         found.push(format!(
             "was asked for in queue '{}', and is in '{}'",

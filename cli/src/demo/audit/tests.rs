@@ -20,7 +20,7 @@ struct Day {
 fn event(log_index: u64, what: &str, agent: &str) -> api::ChatEvent {
     api::ChatEvent {
         log_index,
-        what: what.into(),
+        kind: what.into(),
         agent_id: agent.into(),
         at_ms: 500,
         ..Default::default()
@@ -208,7 +208,7 @@ fn record<'a>(day: &'a mut Day, id: &str) -> &'a mut FinalChat {
 }
 
 fn drop_event(day: &mut Day, id: &str, what: &str) {
-    record(day, id).events.retain(|e| e.what != what);
+    record(day, id).events.retain(|e| e.kind != what);
 }
 
 #[test]

@@ -78,8 +78,8 @@ impl JwksCache {
             None if keys.is_secure_url(issuer) => {}
             None => {
                 return Err(format!(
-                    "--sign-on {issuer}: signing keys cannot be fetched securely; use an https:// \
-                     URL or a JWKS file (--sign-on-keys)"
+                    "--oidc-issuer {issuer}: signing keys cannot be fetched securely; use an https:// \
+                     URL or a JWKS file (--oidc-jwks)"
                 ));
             }
         }
@@ -92,7 +92,7 @@ impl JwksCache {
         let header = decode_header(token).map_err(|_| OidcError::InvalidSignature)?;
         // Not verified yet: used only to explain a rejection.
         let unverified: Claims = insecure_decode_claims(token).map_err(|_| OidcError::InvalidSignature)?;
-        let foreign_issuer = || OidcError::claim_mismatch("iss", unverified.get("iss"), &self.issuer, "--sign-on");
+        let foreign_issuer = || OidcError::claim_mismatch("iss", unverified.get("iss"), &self.issuer, "--oidc-issuer");
         if unverified
             .get("iss")
             .is_some_and(|issuer| *issuer != *self.issuer)
@@ -118,7 +118,7 @@ impl JwksCache {
                 ErrorKind::InvalidIssuer => foreign_issuer(),
                 ErrorKind::InvalidAudience => {
                     let found = unverified.get("aud");
-                    OidcError::claim_mismatch("aud", found, &self.audience, "--sign-on-audience")
+                    OidcError::claim_mismatch("aud", found, &self.audience, "--oidc-audience")
                 }
                 ErrorKind::MissingRequiredClaim(claim) => OidcError::MissingClaim(claim.clone()),
                 _ => OidcError::InvalidSignature,
@@ -166,7 +166,7 @@ impl JwksCache {
             serde_json::from_slice::<JwkSet>(&text).map_err(|error| error.to_string())
         });
         set.and_then(|set| self.replace_keys(&set))
-            .map_err(|why| format!("--sign-on-keys {}: {why}", file.display()))
+            .map_err(|why| format!("--oidc-jwks {}: {why}", file.display()))
     }
 
     /// Replaces the cached keys.
@@ -224,7 +224,7 @@ impl JwksCache {
         let metadata: ProviderMetadata = self.fetch_json(&client, &at).await?;
         if metadata.issuer != self.issuer {
             let name = metadata.issuer;
-            return Err(format!("{at} reports the issuer '{name}'; set --sign-on to that value"));
+            return Err(format!("{at} reports the issuer '{name}'; set --oidc-issuer to that value"));
         }
         self.fetch_json(&client, &metadata.jwks_uri).await
     }

@@ -57,7 +57,7 @@ pub enum OidcError {
     /// The user is authenticated but has no role.
     #[error(
         "the OIDC provider gives '{name}' no role here: `{claim}` of the token is {found}; map \
-         its values to roles with --sign-on-role"
+         its values to roles with --oidc-role"
     )]
     NoRole {
         /// The person.
@@ -126,8 +126,8 @@ impl OidcProvider {
         };
         if !require_auth {
             return Err(format!(
-                "--sign-on {issuer}: authentication is off; set --cert, --key and --ca, or \
-                 --check-access behind a local proxy"
+                "--oidc-issuer {issuer}: authentication is off; set --cert, --key and --ca, or \
+                 --require-auth behind a local proxy"
             ));
         }
         let mut roles = settings.roles.clone();
@@ -211,7 +211,7 @@ impl OidcProvider {
                     claim,
                     Some(&found),
                     &accepted,
-                    "--sign-on-domain",
+                    "--oidc-domain",
                 ))
             }
         }

@@ -89,13 +89,13 @@ fn settings(more: &[&str]) -> Result<OidcSettings, clap::Error> {
 
 /// Opens a provider as a node does.
 fn open_provider(issuer: &str, more: &[&str], require_auth: bool) -> Result<Option<Arc<OidcProvider>>, String> {
-    let base = ["--sign-on", issuer, "--sign-on-audience=chat"];
+    let base = ["--oidc-issuer", issuer, "--oidc-audience=chat"];
     let settings = settings(&[&base, more].concat()).expect("settings");
     OidcProvider::open(&settings, Environment::real().network, require_auth)
 }
 
 fn provider_with_keys(file: &NamedTempFile, more: &[&str]) -> Arc<OidcProvider> {
-    let keys = format!("--sign-on-keys={}", file.path().display());
+    let keys = format!("--oidc-jwks={}", file.path().display());
     let opened = open_provider(ISSUER, &[&[keys.as_str()], more].concat(), true);
     opened.expect("good settings").expect("a sign-on")
 }
@@ -107,9 +107,9 @@ fn maps_claims_to_a_principal() {
     let company = provider_with_keys(
         &file,
         &[
-            "--sign-on-domain=example.com",
-            "--sign-on-role-claim=realm.groups",
-            "--sign-on-role=helpers=agent,team=leads=supervisor",
+            "--oidc-domain=example.com",
+            "--oidc-role-claim=realm.groups",
+            "--oidc-role=helpers=agent,team=leads=supervisor",
         ],
     );
     let groups = |groups: Value| json!({"realm": {"groups": groups}});
@@ -154,26 +154,26 @@ fn maps_claims_to_a_principal() {
             json!({"iss": "https://login.example.com"}),
             [
                 r#"`iss` is "https://login.example.com", and"#,
-                r#"accept "https://login.example.com/" (--sign-on)"#,
+                r#"accept "https://login.example.com/" (--oidc-issuer)"#,
             ],
         ),
         (
             json!({"aud": ["mail", "news"]}),
             [
                 r#"`aud` is ["mail","news"], and"#,
-                r#"accept "chat" (--sign-on-audience)"#,
+                r#"accept "chat" (--oidc-audience)"#,
             ],
         ),
         (
             json!({"email": "anna@example.org"}),
             [
                 r#"`email` is "anna@example.org", and"#,
-                r#"accept "NAME@example.com" (--sign-on-domain)"#,
+                r#"accept "NAME@example.com" (--oidc-domain)"#,
             ],
         ),
         (
             json!({"email": "anna"}),
-            [r#"`email` is "anna""#, "--sign-on-domain"],
+            [r#"`email` is "anna""#, "--oidc-domain"],
         ),
     ] {
         let refusal = company.authenticate(&key.sign(&claims), NOW).expect_err("refused");
@@ -195,7 +195,7 @@ fn maps_claims_to_a_principal() {
 fn groups_that_were_left_out_are_reported_as_too_many() {
     let (file, key) = (NamedTempFile::new().unwrap(), SigningKey::new(Algorithm::EdDSA));
     publish(&file, vec![key.public_jwk()]);
-    let company = provider_with_keys(&file, &["--sign-on-role-claim=groups"]);
+    let company = provider_with_keys(&file, &["--oidc-role-claim=groups"]);
     let refusal = |claims: Value| company.authenticate(&key.sign(&claims), NOW).expect_err("refused");
     for left_out in [
         json!({"_claim_names": {"groups": "src1"}, "_claim_sources": {"src1": {}}}),
@@ -216,7 +216,7 @@ fn accepts_only_the_providers_signing_keys() {
     let secret = SigningKey(Algorithm::HS256, secret);
     let all = keys.iter().chain([&secret]);
     publish(&file, all.map(SigningKey::public_jwk).collect());
-    let company = provider_with_keys(&file, &["--sign-on-role-claim=realm.groups"]);
+    let company = provider_with_keys(&file, &["--oidc-role-claim=realm.groups"]);
     let operator = json!({"realm": {"groups": "operator"}});
     let believed = |token: &str| company.authenticate(token, NOW).map(|who| who.role);
     assert_eq!(believed(&secret.sign(&operator)), Err(OidcError::InvalidSignature));
@@ -232,7 +232,7 @@ fn accepts_only_the_providers_signing_keys() {
     let mut encrypts = keys[1].public_jwk();
     encrypts.common.public_key_use = Some(PublicKeyUse::Encryption);
     publish(&file, vec![encrypts, secret.public_jwk()]);
-    let given = format!("--sign-on-keys={}", file.path().display());
+    let given = format!("--oidc-jwks={}", file.path().display());
     let refused = open_provider(ISSUER, &[given.as_str()], true).map(drop);
     let refused = refused.expect_err("no key signs");
     assert!(refused.contains("no key that signs tokens"), "{refused}");
@@ -242,7 +242,7 @@ fn accepts_only_the_providers_signing_keys() {
 async fn reloads_keys_and_ignores_a_broken_file() {
     let (file, former) = (NamedTempFile::new().unwrap(), SigningKey::new(Algorithm::EdDSA));
     publish(&file, vec![former.public_jwk()]);
-    let company = provider_with_keys(&file, &["--sign-on-role-claim=realm.groups"]);
+    let company = provider_with_keys(&file, &["--oidc-role-claim=realm.groups"]);
     let believes = |key: &SigningKey| {
         let agent = json!({"realm": {"groups": "agent"}});
         company.authenticate(&key.sign(&agent), NOW).map(|who| who.role)
@@ -262,15 +262,15 @@ async fn reloads_keys_and_ignores_a_broken_file() {
 
 #[test]
 fn rejects_inconsistent_settings_with_a_fix() {
-    let url = "--sign-on=https://login.example.com";
+    let url = "--oidc-issuer=https://login.example.com";
     for (given, fix) in [
-        (vec![url], "--sign-on-audience"),
-        (vec!["--sign-on-role=leads=supervisor"], "--sign-on <URL>"),
+        (vec![url], "--oidc-audience"),
+        (vec!["--oidc-role=leads=supervisor"], "--oidc-issuer <URL>"),
         (
             vec![
                 url,
-                "--sign-on-audience=chat",
-                "--sign-on-role=page=visitor",
+                "--oidc-audience=chat",
+                "--oidc-role=page=visitor",
             ],
             "agent, auditor, supervisor or operator",
         ),
@@ -279,9 +279,9 @@ fn rejects_inconsistent_settings_with_a_fix() {
         assert!(refused.contains(fix), "{refused}");
     }
     for (issuer, more, asks, fix) in [
-        (ISSUER, vec![], false, "--check-access"),
-        ("http://10.0.0.1", vec![], true, "--sign-on-keys"),
-        (ISSUER, vec!["--sign-on-keys=/nothing"], true, "/nothing"),
+        (ISSUER, vec![], false, "--require-auth"),
+        ("http://10.0.0.1", vec![], true, "--oidc-jwks"),
+        (ISSUER, vec!["--oidc-jwks=/nothing"], true, "/nothing"),
     ] {
         let refused = open_provider(issuer, &more, asks).map(drop).expect_err("refused");
         assert!(refused.contains(fix), "{refused}");

@@ -84,11 +84,11 @@ impl peer_server::Peer for MockFollower {
         not_mocked()
     }
 
-    type ForwardManyStream = Pin<Box<dyn Stream<Item = Result<pb::ForwardAnswer, Status>> + Send>>;
+    type ForwardManyStream = Pin<Box<dyn Stream<Item = Result<pb::ForwardManyReply, Status>> + Send>>;
 
     async fn forward_many(
         &self,
-        _: Request<Streaming<pb::ForwardPart>>,
+        _: Request<Streaming<pb::ForwardManyRequest>>,
     ) -> Result<Response<Self::ForwardManyStream>, Status> {
         not_mocked()
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use meridian_people::operator;
 use meridian_people::fixture::region_name;
-use meridian_proto::livechat::v1::drain_nodes_request::What;
+use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
@@ -122,8 +122,8 @@ impl SimNemesis {
     async fn drain_random(&mut self, chance: &mut ChaCha8Rng) {
         let one = &self.nodes[chance.random_range(0..self.nodes.len())];
         let what = match chance.random_bool(0.3) {
-            true => What::RegionId(region_name(one.region)),
-            false => What::NodeId(one.id),
+            true => Target::RegionId(region_name(one.region)),
+            false => Target::NodeId(one.id),
         };
         let within_ms = chance.random_range(1_000..15_000);
         if self.request_drain(&what, Some(within_ms), chance).await {
@@ -134,10 +134,10 @@ impl SimNemesis {
     }
 
     /// Stops or kills the drained nodes, and restarts them after a while.
-    async fn restart_drained(&mut self, what: What, chance: &mut ChaCha8Rng) -> anyhow::Result<()> {
+    async fn restart_drained(&mut self, what: Target, chance: &mut ChaCha8Rng) -> anyhow::Result<()> {
         let drained = |machine: &&SimNode| match &what {
-            What::NodeId(id) => machine.id == *id,
-            What::RegionId(region) => region_name(machine.region) == *region,
+            Target::NodeId(id) => machine.id == *id,
+            Target::RegionId(region) => region_name(machine.region) == *region,
         };
         let drained = self.nodes.iter().filter(drained);
         let ids: Vec<u64> = drained.map(|m| m.id).collect();
@@ -168,7 +168,7 @@ impl SimNemesis {
 
     /// Drains nodes, or undoes the drain if `within_ms` is `None`. Returns true if that succeeded
     /// in time.
-    async fn request_drain(&self, what: &What, within_ms: Option<u32>, chance: &mut ChaCha8Rng) -> bool {
+    async fn request_drain(&self, what: &Target, within_ms: Option<u32>, chance: &mut ChaCha8Rng) -> bool {
         let asked = operator::drain_nodes(self.harness.clone(), what.clone(), within_ms, chance.random());
         timeout(DRAIN_TIMEOUT, asked).await.unwrap_or(false)
     }
@@ -180,7 +180,7 @@ impl SimNemesis {
             return Ok(());
         };
         for region in 0..3 {
-            let region = What::RegionId(region_name(region));
+            let region = Target::RegionId(region_name(region));
             let asked = operator::drain_nodes(self.harness.clone(), region, None, chance.random());
             let asked = timeout(MEMBERSHIP_TIMEOUT, asked).await;
             asked.context("cannot undo the drain")?;
