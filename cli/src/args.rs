@@ -6,16 +6,16 @@ use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, V
 
 use crate::client::ClusterClient;
 use crate::commands::{
-    agent_work, agents, apply, audit, backup, certs, chats, emergency_close, cluster, completion, config,
-    context, doctor, drill, hours, keys, load, man, queues, sun, support, top, wait,
+    agent_work, agents, apply, audit, backup, certs, chats, cluster, completion, config, context,
+    doctor, drill, emergency_close, hours, keys, load, man, queues, sun, support, top, wait,
 };
-use crate::error::{CliError, exit};
 use crate::completers;
-use crate::output::{OutputMode, ColorMode};
+use crate::credentials::CredentialArgs;
+use crate::error::{CliError, exit};
+use crate::output::{ColorMode, OutputMode};
 use crate::settings::SettingSources;
 use crate::suggest::suggest;
 use crate::time::parse_timeout;
-use crate::credentials::CredentialArgs;
 
 const AFTER_HELP: &str = "\
 Settings are resolved in this order: option, environment variable, context, default.

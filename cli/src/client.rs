@@ -12,9 +12,9 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 use tonic_types::StatusExt as _;
 
+use crate::credentials::{CredentialArgs, Token};
 use crate::error::{CliError, ServerError};
 use crate::time::format_millis;
-use crate::credentials::{Token, CredentialArgs};
 
 /// Timeout for one connection attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -75,7 +75,9 @@ impl ClusterClient {
         verbose: bool,
     ) -> Result<Self, CliError> {
         let urls = urls.iter().map(|u| u.trim()).filter(|u| !u.is_empty());
-        let nodes: Vec<NodeEndpoint> = urls.map(|url| parse_endpoint(url, trust)).collect::<Result<_, _>>()?;
+        let nodes: Vec<NodeEndpoint> = urls
+            .map(|url| parse_endpoint(url, trust))
+            .collect::<Result<_, _>>()?;
         if nodes.is_empty() {
             return Err(CliError::Usage(
                 "no endpoint is given; name one with --endpoint".to_owned(),
@@ -99,8 +101,7 @@ impl ClusterClient {
         match self.token {
             None => Ok(self),
             Some(_) => Err(CliError::Usage(
-                "--token: this command requires a certificate; use --cert and --key"
-                    .to_owned(),
+                "--token: this command requires a certificate; use --cert and --key".to_owned(),
             )),
         }
     }
@@ -204,7 +205,11 @@ impl ClusterClient {
     ///
     /// # Errors
     /// See [`ClusterClient::call`].
-    pub async fn open_stream<Q, R, F>(&self, request: Q, send: F) -> Result<NodeResponse<R>, CliError>
+    pub async fn open_stream<Q, R, F>(
+        &self,
+        request: Q,
+        send: F,
+    ) -> Result<NodeResponse<R>, CliError>
     where
         Q: Clone,
         F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
@@ -212,7 +217,12 @@ impl ClusterClient {
         self.send_with_retries(request, send, false).await
     }
 
-    async fn send_with_retries<Q, R, F>(&self, request: Q, send: F, timed: bool) -> Result<NodeResponse<R>, CliError>
+    async fn send_with_retries<Q, R, F>(
+        &self,
+        request: Q,
+        send: F,
+        timed: bool,
+    ) -> Result<NodeResponse<R>, CliError>
     where
         Q: Clone,
         F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
@@ -432,15 +442,18 @@ impl NodeEndpoint {
         match tokio::time::timeout_at((started + share).into(), send(channel, request)).await {
             Ok(Ok(response)) => Ok(response),
             // The transport has the same deadline and may hit it first.
-            Ok(Err(_)) | Err(_) if started.elapsed() >= share => {
-                Err(timed_out("answer (a change may still have been made)", share))
-            }
+            Ok(Err(_)) | Err(_) if started.elapsed() >= share => Err(timed_out(
+                "answer (a change may still have been made)",
+                share,
+            )),
             // Only transport errors have a source. A status sent by a node has none.
             Ok(Err(status)) if std::error::Error::source(&status).is_some() => {
                 Err(match self.transport_error(&status) {
                     // A TLS node gives a plaintext client no usable error.
                     EndpointError::Transport(why) if self.tls.is_none() => {
-                        EndpointError::Transport(format!("{why} (use https:// if the node has TLS)"))
+                        EndpointError::Transport(format!(
+                            "{why} (use https:// if the node has TLS)"
+                        ))
                     }
                     other => other,
                 })
@@ -471,7 +484,9 @@ mod tests {
     }
 
     fn endpoint_error(url: &str) -> String {
-        cluster(url, &CredentialArgs::default()).unwrap_err().to_string()
+        cluster(url, &CredentialArgs::default())
+            .unwrap_err()
+            .to_string()
     }
 
     #[test]
@@ -490,8 +505,18 @@ mod tests {
                 Some(200),
                 RetryPolicy::Later,
             ),
-            (Code::ResourceExhausted, "LIMIT_EXCEEDED", Some(200), RetryPolicy::Never),
-            (Code::Unavailable, "NO_LEADER", Some(500), RetryPolicy::Later),
+            (
+                Code::ResourceExhausted,
+                "LIMIT_EXCEEDED",
+                Some(200),
+                RetryPolicy::Never,
+            ),
+            (
+                Code::Unavailable,
+                "NO_LEADER",
+                Some(500),
+                RetryPolicy::Later,
+            ),
             (Code::Unavailable, "STOPPING", None, RetryPolicy::Elsewhere),
             (
                 Code::FailedPrecondition,
@@ -499,12 +524,20 @@ mod tests {
                 Some(1_000),
                 RetryPolicy::Later,
             ),
-            (Code::FailedPrecondition, "CONFLICT", None, RetryPolicy::Never),
+            (
+                Code::FailedPrecondition,
+                "CONFLICT",
+                None,
+                RetryPolicy::Never,
+            ),
             (Code::NotFound, "NOT_FOUND", None, RetryPolicy::Never),
         ] {
             assert_eq!(refused(code, reason, retry_ms), expected, "{reason}");
         }
-        assert_eq!(retry_policy(&Status::unavailable("a proxy")), RetryPolicy::Later);
+        assert_eq!(
+            retry_policy(&Status::unavailable("a proxy")),
+            RetryPolicy::Later
+        );
     }
 
     #[test]

@@ -67,7 +67,8 @@ pub fn queue_ids() -> ArgValueCandidates {
             supervisor_client(channel).list_queues(request).await
         });
         let queues = call.await?.value.queues.into_iter();
-        let named = queues.map(|q| candidate_with_help(q.queue_id, format!("{} waiting", q.waiting)));
+        let named =
+            queues.map(|q| candidate_with_help(q.queue_id, format!("{} waiting", q.waiting)));
         Ok(named.collect())
     })
 }
@@ -118,7 +119,11 @@ pub fn object_ids() -> ArgValueCandidates {
 pub fn node_ids() -> ArgValueCandidates {
     complete_from_cluster(async |cluster| {
         let named = |m: api::Member| candidate_with_help(m.node_id.to_string(), m.region_id);
-        Ok(fetch_members(&cluster).await?.into_iter().map(named).collect())
+        Ok(fetch_members(&cluster)
+            .await?
+            .into_iter()
+            .map(named)
+            .collect())
     })
 }
 
@@ -142,7 +147,9 @@ pub fn key_names() -> ArgValueCandidates {
                 .await
         });
         let keys = call.await?.value.api_keys.into_iter();
-        Ok(keys.map(|k| candidate_with_help(k.api_key_id, k.role)).collect())
+        Ok(keys
+            .map(|k| candidate_with_help(k.api_key_id, k.role))
+            .collect())
     })
 }
 
@@ -184,7 +191,8 @@ where
         let cluster = parse_partial_args()?.build_client().ok()?.without_notes();
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_all().build().ok()?;
-        let answer = runtime.block_on(async { tokio::time::timeout(COMPLETION_TIMEOUT, fetch(cluster)).await });
+        let answer = runtime
+            .block_on(async { tokio::time::timeout(COMPLETION_TIMEOUT, fetch(cluster)).await });
         answer.ok()?.ok()
     };
     ArgValueCandidates::new(move || names().unwrap_or_default())

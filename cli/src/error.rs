@@ -181,9 +181,9 @@ impl ServerError {
     fn hint(&self) -> Option<&'static str> {
         let field = self.violations.first().map_or("", |v| v.field.as_str());
         match (self.reason.as_ref()?.reason.as_str(), field) {
-            ("UNAUTHENTICATED", _) => {
-                Some("authenticate with --cert and --key, --token-file, or a context that sets them")
-            }
+            ("UNAUTHENTICATED", _) => Some(
+                "authenticate with --cert and --key, --token-file, or a context that sets them",
+            ),
             ("PERMISSION_DENIED", _) => Some(
                 "see docs/security.md for roles; `meridian context show` prints the credentials \
                  in use",

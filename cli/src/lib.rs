@@ -3,9 +3,11 @@
 pub mod args;
 pub mod client;
 pub mod commands;
+pub mod completers;
+pub mod config_file;
+pub mod credentials;
 pub mod demo;
 pub mod error;
-pub mod completers;
 pub mod node_binary;
 pub mod output;
 #[cfg(test)]
@@ -13,9 +15,7 @@ mod reference;
 pub mod settings;
 mod suggest;
 pub mod time;
-pub mod credentials;
 pub mod view;
-pub mod config_file;
 
 use std::io::Write as _;
 use std::process::ExitCode;

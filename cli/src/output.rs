@@ -327,7 +327,10 @@ impl Output {
     }
 
     /// Formats rows as a table with a header.
-    pub fn format_table<'a, T: Tabular + 'a>(&self, rows: impl IntoIterator<Item = &'a T>) -> String {
+    pub fn format_table<'a, T: Tabular + 'a>(
+        &self,
+        rows: impl IntoIterator<Item = &'a T>,
+    ) -> String {
         let clock = DisplayClock::system();
         let rows = rows.into_iter().map(|r| self.cells(r, &clock)).collect();
         let more: &[&str] = if self.wide { T::WIDE_HEADER } else { &[] };
@@ -347,7 +350,10 @@ impl Output {
     pub fn format_details<T: Tabular>(&self, object: &T) -> String {
         let clock = DisplayClock::system();
         let names = T::HEADER.iter().chain(T::WIDE_HEADER);
-        let cells = object.row(&clock).into_iter().chain(object.wide_cells(&clock));
+        let cells = object
+            .row(&clock)
+            .into_iter()
+            .chain(object.wide_cells(&clock));
         let line = |(name, TableCell(text, _)): (&&str, TableCell)| {
             let name = self.paint.dim(&format!("{:<14}", name.to_lowercase()));
             format!("{name} {}\n", printable(&text))

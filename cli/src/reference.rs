@@ -20,7 +20,8 @@ fn render_reference() -> String {
 
 fn render_command(text: &mut String, command: &Command, path: &str) {
     let top = path == "meridian";
-    let mut line = |words: String| writeln!(text, "{words}").expect("writing to a String cannot fail");
+    let mut line =
+        |words: String| writeln!(text, "{words}").expect("writing to a String cannot fail");
     line(format!("### {path}"));
     let about = command.get_long_about().or(command.get_about());
     line(about.map(ToString::to_string).unwrap_or_default());

@@ -10,9 +10,9 @@ use clap::parser::ValueSource;
 use serde::{Deserialize, Serialize};
 
 use crate::args::GlobalArgs;
+use crate::credentials::Token;
 use crate::error::{CliError, Violation};
 use crate::output::OutputMode;
-use crate::credentials::Token;
 
 /// The clap ids of `--context` and of the settings that a context can store.
 pub const SETTINGS: [&str; 9] = [
@@ -196,17 +196,27 @@ impl ContextsFile {
     ///
     /// # Errors
     /// Returns [`CliError::NotFound`] if the context does not exist.
-    fn effective_context(&self, global: &GlobalArgs) -> Result<Option<(String, &ContextSettings)>, CliError> {
+    fn effective_context(
+        &self,
+        global: &GlobalArgs,
+    ) -> Result<Option<(String, &ContextSettings)>, CliError> {
         let name = global.context.clone().or_else(|| self.current.clone());
         let Some(name) = name.filter(|name| !name.is_empty()) else {
             return Ok(None);
         };
         let saved = self.get(&name)?;
-        let own: Vec<_> = saved.endpoints.iter().map(|url| strip_scheme(url)).collect();
+        let own: Vec<_> = saved
+            .endpoints
+            .iter()
+            .map(|url| strip_scheme(url))
+            .collect();
         let explicit = global.origins.source_of("context") == SettingSource::CommandLine;
         let applies = explicit
             || global.origins.source_of("endpoints") == SettingSource::Default
-            || global.endpoints.iter().all(|url| own.contains(&strip_scheme(url)));
+            || global
+                .endpoints
+                .iter()
+                .all(|url| own.contains(&strip_scheme(url)));
         Ok(applies.then_some((name, saved)))
     }
 }
@@ -263,7 +273,10 @@ fn apply_context(global: &mut GlobalArgs, saved: ContextSettings, folder: &Path)
     origins.apply_context_value("server_name", &mut trust.server_name, name);
     origins.apply_context_value("output", &mut global.output, saved.output);
     let credential_ids = ["cert", "key", "token", "token_file"];
-    if credential_ids.iter().all(|id| origins.source_of(id) == SettingSource::Default) {
+    if credential_ids
+        .iter()
+        .all(|id| origins.source_of(id) == SettingSource::Default)
+    {
         origins.apply_context_value("cert", &mut trust.cert, at(saved.cert));
         origins.apply_context_value("key", &mut trust.key, at(saved.key));
         origins.apply_context_value("token", &mut trust.token, saved.token.map(Some));
@@ -379,7 +392,9 @@ token = "mkey.lab.x"
         assert!(token.trust.token.is_some() && token.trust.cert.is_none());
         let mut both = resolve_with(&["--token", "mkey.site.x"]);
         both.trust.token_file = Some("t".into());
-        both.origins.0.insert("token_file", SettingSource::CommandLine);
+        both.origins
+            .0
+            .insert("token_file", SettingSource::CommandLine);
         let error = resolve_credential(&mut both).unwrap_err().to_string();
         assert!(error.contains("give one of them"), "{error}");
     }
@@ -389,7 +404,8 @@ token = "mkey.lab.x"
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config.toml");
         std::fs::write(&path, "[contexts.a]\ntokn = \"mkey.a.secret\"\n").unwrap();
-        let Err(CliError::Invalid { violations, .. }) = ContextsFile::load_from(path.clone()) else {
+        let Err(CliError::Invalid { violations, .. }) = ContextsFile::load_from(path.clone())
+        else {
             panic!("expected the file to be rejected");
         };
         let error = violations[0].to_string();

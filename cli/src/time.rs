@@ -244,7 +244,10 @@ mod tests {
         assert_eq!(format_relative(0, 446_400_000 + 59_000), "5d4h ago");
         let zones = jiff::tz::TimeZoneDatabase::bundled();
         let zone = zones.get("America/Sao_Paulo").unwrap();
-        assert_eq!(format_local(1_767_225_600_000, &zone), "2025-12-31T21:00:00-03:00");
+        assert_eq!(
+            format_local(1_767_225_600_000, &zone),
+            "2025-12-31T21:00:00-03:00"
+        );
         assert_eq!(format_local(0, &zone), "-");
         assert_eq!(
             rfc3339(1_767_225_600_007).as_deref(),

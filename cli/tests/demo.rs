@@ -126,7 +126,10 @@ async fn the_logs_are_kept_when_a_node_does_not_start() {
     let output = run(demo).await;
     assert_eq!(output.status.code(), Some(1));
     let printed = err(&output);
-    assert!(printed.contains("exited unexpectedly (exit status: 1)"), "{printed}");
+    assert!(
+        printed.contains("exited unexpectedly (exit status: 1)"),
+        "{printed}"
+    );
     let kept_dir = std::fs::read_dir(temp_dir.path())
         .unwrap()
         .next()

@@ -97,7 +97,11 @@ fn read_pages() -> Vec<(String, String)> {
     }
     paths.sort();
     let read = |path: PathBuf| {
-        let name = path.strip_prefix(project_root()).unwrap().display().to_string();
+        let name = path
+            .strip_prefix(project_root())
+            .unwrap()
+            .display()
+            .to_string();
         (name, std::fs::read_to_string(path).unwrap())
     };
     paths.into_iter().map(read).collect()
@@ -165,7 +169,11 @@ impl PageHarness {
                 .unwrap_or_else(|| panic!("{member}{after}"));
             let id: usize = id.parse().unwrap();
             if id > nodes.len() {
-                assert_eq!(id, nodes.len() + 1, "joining members must have consecutive ids");
+                assert_eq!(
+                    id,
+                    nodes.len() + 1,
+                    "joining members must have consecutive ids"
+                );
                 nodes.push(node(id, region));
             }
         }
@@ -197,7 +205,10 @@ impl PageHarness {
         std::fs::copy(test_config_path(), harness.dir.path().join("world.yaml")).unwrap();
         let holidays = "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:1\r\nDTSTART;VALUE=DATE:20261225\r\nSUMMARY:Natal\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n";
         std::fs::write(harness.dir.path().join("holidays.ics"), holidays).unwrap();
-        if !extract_commands(text).iter().any(|c| c == "meridian certs init") {
+        if !extract_commands(text)
+            .iter()
+            .any(|c| c == "meridian certs init")
+        {
             let certs = harness.dir.path().join("certs").display().to_string();
             for make in [
                 &["init"][..],
@@ -300,14 +311,19 @@ async fn every_command_of_the_documentation_works() {
         let text = untested_sections(&name, &text);
         let mut here = extract_commands(&text);
         here.retain(|command| {
-            let elsewhere = COMMANDS_TESTED_ELSEWHERE.iter().position(|(b, _)| command.starts_with(b));
+            let elsewhere = COMMANDS_TESTED_ELSEWHERE
+                .iter()
+                .position(|(b, _)| command.starts_with(b));
             elsewhere.inspect(|at| used[*at] = true).is_none()
         });
         if !here.is_empty() {
             runs.push((number, name, text, here));
         }
     }
-    let unused = COMMANDS_TESTED_ELSEWHERE.iter().zip(used).find(|(_, used)| !used);
+    let unused = COMMANDS_TESTED_ELSEWHERE
+        .iter()
+        .zip(used)
+        .find(|(_, used)| !used);
     assert!(unused.is_none(), "no page has {unused:?}");
     assert!(runs.len() > 20, "{} pages have commands", runs.len());
     let play = async |(number, name, text, here): (usize, String, String, Vec<String>)| {

@@ -45,7 +45,9 @@ impl DrillTestCluster {
         assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
         // Another node may lead if the nodes started slowly.
         if cluster.leader_id().await != 1 {
-            let moved = cluster.run_cli(&["cluster", "leader", "--move-to", "1"]).await;
+            let moved = cluster
+                .run_cli(&["cluster", "leader", "--move-to", "1"])
+                .await;
             assert_eq!(moved.status.code(), Some(0), "{}", err(&moved));
         }
         assert_eq!(cluster.leader_id().await, 1);
@@ -127,7 +129,9 @@ async fn rejects_unsafe_drills() {
         .assert_rejected(&["region", "mars", stop, start], nowhere)
         .await;
     let lost = "of 3 voters 1 would remain, too few for a failover";
-    cluster.assert_rejected(&["region", "us", stop, start], lost).await;
+    cluster
+        .assert_rejected(&["region", "us", stop, start], lost)
+        .await;
     cluster.assert_rejected(&["region", "us"], lost).await;
 
     // A drill must not move pinned leadership.
@@ -143,9 +147,14 @@ async fn rejects_unsafe_drills() {
         .await;
     cluster.assert_rejected(&["region", "eu"], elsewhere).await;
     // A drill that does not transfer leadership is allowed.
-    let (stop, start) = (cluster.signal_command("STOP"), cluster.signal_command("CONT"));
+    let (stop, start) = (
+        cluster.signal_command("STOP"),
+        cluster.signal_command("CONT"),
+    );
     let power = ["--down-for=1s", "--stop", &stop, "--start", &start];
-    let report = cluster.run_drill(&[&["node", "3"], &power[..]].concat()).await;
+    let report = cluster
+        .run_drill(&[&["node", "3"], &power[..]].concat())
+        .await;
     assert_eq!(
         (&report["failed"], &report["left"]),
         (&Value::Null, &json!([])),
@@ -163,7 +172,9 @@ async fn rejects_unsafe_drills() {
 
     // A rejected drain request is reported immediately, not after the drill.
     let actor = format!("--actor={}", "x".repeat(200));
-    let rejected = cluster.run_cli(&["drill", "node", "3", "--yes", &actor]).await;
+    let rejected = cluster
+        .run_cli(&["drill", "node", "3", "--yes", &actor])
+        .await;
     assert_eq!(rejected.status.code(), Some(4), "{}", out(&rejected));
     assert!(err(&rejected).contains("actor"), "{}", err(&rejected));
 
@@ -195,11 +206,16 @@ async fn rejects_unsafe_drills() {
 #[tokio::test(flavor = "multi_thread")]
 async fn drill_reports_latency_and_rolls_back() {
     let cluster = DrillTestCluster::start().await;
-    let (stop, start) = (cluster.signal_command("STOP"), cluster.signal_command("CONT"));
+    let (stop, start) = (
+        cluster.signal_command("STOP"),
+        cluster.signal_command("CONT"),
+    );
     let power = ["--down-for", "4s", "--stop", &stop, "--start", &start];
 
     // The leader is frozen for longer than an election takes.
-    let report = cluster.run_drill(&[&["node", "1"], &power[..]].concat()).await;
+    let report = cluster
+        .run_drill(&[&["node", "1"], &power[..]].concat())
+        .await;
     let (own, others) = partition_step(&report, "node 1 is stopped");
     assert_eq!((own.len(), others.len()), (1, 2), "{report}");
     assert!(own[0]["longest_ms"].as_u64() > Some(3_000), "{report}");
@@ -274,7 +290,10 @@ async fn drill_reports_latency_and_rolls_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_drill_rolls_back() {
     let cluster = DrillTestCluster::start().await;
-    let (stop, start) = (cluster.signal_command("STOP"), cluster.signal_command("CONT"));
+    let (stop, start) = (
+        cluster.signal_command("STOP"),
+        cluster.signal_command("CONT"),
+    );
     let stop = format!("{stop}; echo it is down >&2");
     let drill = [
         "drill",
@@ -292,7 +311,8 @@ async fn interrupted_drill_rolls_back() {
     let interrupted = tokio::task::spawn_blocking(move || {
         let mut child = drill.spawn().unwrap();
         let mut stderr_lines = BufReader::new(child.stderr.take().unwrap()).lines();
-        stderr_lines.find(|line| line.as_ref().unwrap() == "it is down")
+        stderr_lines
+            .find(|line| line.as_ref().unwrap() == "it is down")
             .unwrap()
             .unwrap();
         let pid = child.id().to_string();

@@ -490,6 +490,10 @@ async fn reports_errors_with_exit_codes() {
             "{args:?}\n{}",
             err(&output)
         );
-        assert!(err(&output).contains(expected), "{args:?}\n{}", err(&output));
+        assert!(
+            err(&output).contains(expected),
+            "{args:?}\n{}",
+            err(&output)
+        );
     }
 }

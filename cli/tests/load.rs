@@ -87,7 +87,10 @@ fn read_report(path: &str) -> Value {
 async fn runs_a_scenario_and_writes_all_report_formats() {
     let cluster = LoadTestCluster::start().await;
     let scenario = cluster.write_scenario("short.toml", SHORT);
-    let (page, json) = (cluster.temp_path("report.html"), cluster.temp_path("report.json"));
+    let (page, json) = (
+        cluster.temp_path("report.html"),
+        cluster.temp_path("report.json"),
+    );
     let output = cluster
         .run_load(&["--scenario", &scenario, "--html", &page, "--json", &json])
         .await;
@@ -248,7 +251,11 @@ async fn validates_arguments_before_connecting() {
             "{args:?}: {}",
             err(&rejected)
         );
-        assert!(err(&rejected).contains(expected), "{args:?}: {}", err(&rejected));
+        assert!(
+            err(&rejected).contains(expected),
+            "{args:?}: {}",
+            err(&rejected)
+        );
     }
     let printed = load(&["--scenario", "outage", "--seed", "9", "--print"]).await;
     assert_eq!(printed.status.code(), Some(0), "{}", err(&printed));

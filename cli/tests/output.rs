@@ -43,7 +43,7 @@ async fn output_matches_golden_files() {
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         let output = run(program).await;
         let (out, err, status) = (out(&output), err(&output), output.status);
-        golden::hold(&path, &format!("{command_line}\n{out}{err}{status}\n"));
+        golden::assert_golden(&path, &format!("{command_line}\n{out}{err}{status}\n"));
         checked += 1;
     }
     assert!(

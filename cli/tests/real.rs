@@ -184,7 +184,9 @@ async fn applies_config_and_explains_a_chat() {
 
     // Complete backups can be taken of the current state and of an earlier index.
     let backup_dir = dir.path().join("backups").display().to_string();
-    let now = parse_json(&out(&cli(&["backup", "create", &backup_dir, "-o", "json"]).await));
+    let now = parse_json(&out(
+        &cli(&["backup", "create", &backup_dir, "-o", "json"]).await
+    ));
     let file = now["file"].as_str().unwrap();
     assert_eq!(
         std::fs::metadata(file).unwrap().len(),

@@ -40,7 +40,10 @@ async fn back_up_and_kill(dir: &Path, old: &Path) -> (String, String) {
     let chat = out(&run_cli(&node, &start).await).trim().to_owned();
     let backup_dir = dir.join("backups").display().to_string();
     let backup = run_cli(&node, &["backup", "create", &backup_dir, "-o", "json"]).await;
-    let backup = parse_json(&out(&backup))["file"].as_str().unwrap().to_owned();
+    let backup = parse_json(&out(&backup))["file"]
+        .as_str()
+        .unwrap()
+        .to_owned();
     (chat, backup)
 }
 
@@ -75,7 +78,10 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
         let rejected = meridian(&[recover, more].concat()).await;
         assert_eq!(rejected.status.code(), Some(code), "{}", err(&rejected));
         let printed = err(&rejected);
-        assert!(printed.starts_with("error: ") && printed.contains(why), "{printed}");
+        assert!(
+            printed.starts_with("error: ") && printed.contains(why),
+            "{printed}"
+        );
         assert!(!new.exists(), "nothing is made");
     };
 
@@ -199,7 +205,11 @@ async fn verifies_backups_and_data_directories() {
             out(&printed),
             err(&printed)
         );
-        assert!(out(&printed).contains("written by node 1"), "{}", out(&printed));
+        assert!(
+            out(&printed).contains("written by node 1"),
+            "{}",
+            out(&printed)
+        );
         let mut copies = temporary.path().read_dir().unwrap();
         assert!(copies.next().is_none(), "a copy of {what} is left");
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use meridian_proto::livechat::v1::BackupHead;
-use meridian_stand_in::store::{BUCKET, KEY_ID, SECRET, MockS3, set_s3_env};
+use meridian_stand_in::store::{BUCKET, KEY_ID, MockS3, SECRET, set_s3_env};
 use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
 use support::real::{RealNode, node_binary};
@@ -163,7 +163,10 @@ async fn restores_a_cluster_from_s3() {
         "{}",
         err(&missing)
     );
-    assert_eq!((count_files(dir.path()), count_files(temporary.path())), (1, 0));
+    assert_eq!(
+        (count_files(dir.path()), count_files(temporary.path())),
+        (1, 0)
+    );
 }
 
 /// Returns data that needs more than two upload parts.
@@ -212,7 +215,11 @@ async fn multipart_backup_is_written_once() {
     assert_eq!(store.lock_state().objects[KEY], multipart_data());
     let again = create_backup(&store, &node).await;
     assert_eq!(again.status.code(), Some(0), "{}", err(&again));
-    assert!(out(&again).contains("already exists and is identical"), "{}", out(&again));
+    assert!(
+        out(&again).contains("already exists and is identical"),
+        "{}",
+        out(&again)
+    );
     {
         let holds = store.lock_state();
         assert_eq!((holds.uploads_started, holds.uploads.len()), (1, 0));
@@ -234,9 +241,18 @@ async fn incomplete_backup_leaves_nothing() {
     let lost = tonic::Status::unavailable("the node is gone");
     type Change = Box<dyn FnOnce(&mut Script)>;
     let changes: [(&str, Change); 4] = [
-        ("is incomplete or corrupt", Box::new(|s| s.backup.crc32c ^= 1)),
-        ("is incomplete or corrupt", Box::new(|s| s.backup.bytes += 1)),
-        ("is incomplete or corrupt", Box::new(|s| s.backup.bytes -= 1)),
+        (
+            "is incomplete or corrupt",
+            Box::new(|s| s.backup.crc32c ^= 1),
+        ),
+        (
+            "is incomplete or corrupt",
+            Box::new(|s| s.backup.bytes += 1),
+        ),
+        (
+            "is incomplete or corrupt",
+            Box::new(|s| s.backup.bytes -= 1),
+        ),
         ("the node is gone", Box::new(|s| s.backup_end = Some(lost))),
     ];
     for (expected, change) in changes {
@@ -267,7 +283,11 @@ async fn incomplete_backup_leaves_nothing() {
     assert_eq!(status.code(), Some(130));
     let holds = store.lock_state();
     assert_eq!(
-        (holds.uploads_started, holds.uploads.len(), holds.objects.len()),
+        (
+            holds.uploads_started,
+            holds.uploads.len(),
+            holds.objects.len()
+        ),
         (5, 0, 0)
     );
 }
@@ -321,7 +341,11 @@ async fn store_errors_name_the_fix() {
             assert!(why.contains(expected) && !why.contains(SECRET), "{why}");
         }
     }
-    assert_eq!(node.script().requests, 0, "no request should reach the node");
+    assert_eq!(
+        node.script().requests,
+        0,
+        "no request should reach the node"
+    );
 
     // The store disappears during the upload. The error mentions the parts that may remain.
     let mut cli = command(&["backup", "create", &there, "--endpoint", &node.url()]);

@@ -46,13 +46,16 @@ impl Certs {
         for id in 1..=nodes {
             certs.run_certs(&["node", &id.to_string()]).await;
         }
-        certs.run_certs(&["client", "ana", "--role", "operator"]).await;
+        certs
+            .run_certs(&["client", "ana", "--role", "operator"])
+            .await;
         certs
     }
 
     /// Issues a node certificate and waits until it has expired.
     async fn issue_expired(&self, id: u64) {
-        let authority = CertificateAuthority::load(&self.path("ca.pem"), &self.path("ca.key")).unwrap();
+        let authority =
+            CertificateAuthority::load(&self.path("ca.pem"), &self.path("ca.key")).unwrap();
         let issued = authority.issue_node(("meridian", id), &[], 0).unwrap();
         let (cert, _) = issued.write_files(self.0.path(), "expired", false).unwrap();
         let until = Pem::read(&cert).unwrap().certificate_infos().unwrap()[0].not_after;
@@ -214,7 +217,9 @@ impl TlsTestNode {
 #[tokio::test(flavor = "multi_thread")]
 async fn routes_chats_during_certificate_rotation() {
     let certs = Certs::new(3).await;
-    let nodes: Vec<TlsTestNode> = (1..=3).map(|id| TlsTestNode::with_mutual_tls(id, &certs)).collect();
+    let nodes: Vec<TlsTestNode> = (1..=3)
+        .map(|id| TlsTestNode::with_mutual_tls(id, &certs))
+        .collect();
     let urls: Vec<String> = nodes.iter().map(TlsTestNode::url).collect();
     let urls = urls.join(",");
     let mut init = vec!["cluster".to_owned(), "init".to_owned()];
@@ -227,7 +232,9 @@ async fn routes_chats_during_certificate_rotation() {
     let init: Vec<&str> = init.iter().map(String::as_str).collect();
     let formed = certs.run_cli(&nodes[0].url(), &init).await;
     assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
-    let applied = certs.run_cli(&urls, &["apply", "-f", &test_config_path()]).await;
+    let applied = certs
+        .run_cli(&urls, &["apply", "-f", &test_config_path()])
+        .await;
     assert_eq!(applied.status.code(), Some(0), "{}", err(&applied));
 
     let [ca, cert, key] = ["ca.pem", "ana.pem", "ana.key"].map(|f| certs.path(f));
@@ -284,7 +291,9 @@ async fn routes_chats_during_certificate_rotation() {
     let both = certs.path("both.pem");
     std::fs::write(&both, read(&certs) + &read(&new)).unwrap();
     let trust = certs.client_config(&both, Some("ana"));
-    let visitors = nodes.iter().map(|node| ChatStarter::new(node.url(), &trust));
+    let visitors = nodes
+        .iter()
+        .map(|node| ChatStarter::new(node.url(), &trust));
     let mut visitors: Vec<ChatStarter> = visitors.collect();
     let (ca, taken) = (certs.path("ca.pem"), ["new certificates are in use"]);
     // A node may reload before the signal, so search its log from before the change.
@@ -304,7 +313,12 @@ async fn routes_chats_during_certificate_rotation() {
         let (from, to) = pair(&key);
         node.reload(
             (&from, &to),
-            &["WARN", "new certificates are invalid", &key, "is not the key"],
+            &[
+                "WARN",
+                "new certificates are invalid",
+                &key,
+                "is not the key",
+            ],
         )
         .await;
         let (from, to) = pair(&cert);
@@ -385,7 +399,9 @@ async fn start_chats(uri: String, trust: Arc<ClientConfig>, count: watch::Sender
             visitor_id: format!("{uri}-{call}"),
             ..Default::default()
         };
-        let reply = VisitorServiceClient::new(channel).start_chat(start_request).await;
+        let reply = VisitorServiceClient::new(channel)
+            .start_chat(start_request)
+            .await;
         reply.unwrap_or_else(|status| panic!("call {call} to {uri}: {status:?}"));
         count.send_replace(call + 1);
     }
@@ -545,7 +561,8 @@ async fn certificate_errors_name_the_fix() {
         .unwrap()
         .root_store()
         .unwrap();
-    let config = config::server_config(file.with_key(&key).unwrap(), roots, false, &["h2"]).unwrap();
+    let config =
+        config::server_config(file.with_key(&key).unwrap(), roots, false, &["h2"]).unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let late = format!("https://{}", listener.local_addr().unwrap());
     let serving = tokio::spawn(async move {
@@ -553,7 +570,10 @@ async fn certificate_errors_name_the_fix() {
         TlsAcceptor::from(config).accept(stream).await.map(drop)
     });
     let reply = status(&["--ca", &ca], &late).await;
-    assert!(reply.contains("its certificate has expired on 20"), "{reply}");
+    assert!(
+        reply.contains("its certificate has expired on 20"),
+        "{reply}"
+    );
     assert!(serving.await.unwrap().is_err());
 
     // A node does not start with an expired certificate or one issued to another identity.
@@ -803,12 +823,18 @@ async fn browsers_see_a_public_certificate_and_the_cluster_its_own() {
     node.wait_for_log(0, &["node started"]).await;
 
     let (trusted, cluster) = (public.path("ca.pem"), certs.path("ca.pem"));
-    assert_eq!(fetch_openapi(host, &node, &trusted).await.as_deref(), Ok("200"));
+    assert_eq!(
+        fetch_openapi(host, &node, &trusted).await.as_deref(),
+        Ok("200")
+    );
     let rejected = fetch_openapi(host, &node, &cluster).await.unwrap_err();
     assert!(rejected.contains("certificate"), "{rejected}");
     // Other host names get the cluster certificate.
     let own = "node-1.meridian.meridian";
-    assert_eq!(fetch_openapi(own, &node, &cluster).await.as_deref(), Ok("200"));
+    assert_eq!(
+        fetch_openapi(own, &node, &cluster).await.as_deref(),
+        Ok("200")
+    );
 
     // The public certificate also covers localhost, but clients that trust the cluster CA do not
     // receive it.
@@ -828,6 +854,10 @@ async fn browsers_see_a_public_certificate_and_the_cluster_its_own() {
     let before = node.log.borrow().len();
     renew().await;
     node.send_sighup();
-    node.wait_for_log(before, &["new certificates are in use"]).await;
-    assert_eq!(fetch_openapi(host, &node, &trusted).await.as_deref(), Ok("200"));
+    node.wait_for_log(before, &["new certificates are in use"])
+        .await;
+    assert_eq!(
+        fetch_openapi(host, &node, &trusted).await.as_deref(),
+        Ok("200")
+    );
 }

@@ -329,7 +329,10 @@ async fn watch_resumes_on_the_next_node() {
     let output = meridian(&["chats", "watch", "c", "-o", "json", "--endpoint", &both]).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
     let text = out(&output);
-    let phases: Vec<_> = text.lines().map(|l| parse_json(l)["phase"].clone()).collect();
+    let phases: Vec<_> = text
+        .lines()
+        .map(|l| parse_json(l)["phase"].clone())
+        .collect();
     // An update from the second replica is skipped if it is older than the last one printed.
     assert_eq!(phases, ["waiting", "active", "closed"]);
 }
@@ -417,7 +420,10 @@ async fn a_watch_survives_the_restart_of_its_only_node_and_repeats_nothing() {
     let output = output.await.unwrap();
     assert_eq!(output.status.code(), Some(0));
     let text = out(&output);
-    let phases: Vec<_> = text.lines().map(|l| parse_json(l)["phase"].clone()).collect();
+    let phases: Vec<_> = text
+        .lines()
+        .map(|l| parse_json(l)["phase"].clone())
+        .collect();
     assert_eq!(phases, ["waiting", "closed"]);
 }
 

@@ -94,10 +94,16 @@ mod tests {
         let mut file = record(1).encode_length_delimited_to_vec();
         file.extend(record(2).encode_length_delimited_to_vec());
         let mut rest = &file[..file.len() - 1];
-        assert_eq!(ApplyTraceRecord::decode_next(&mut rest), Ok(Some(record(1))));
+        assert_eq!(
+            ApplyTraceRecord::decode_next(&mut rest),
+            Ok(Some(record(1)))
+        );
         assert_eq!(ApplyTraceRecord::decode_next(&mut rest), Ok(None));
         let read = file.len() - 1 - rest.len();
-        assert_eq!(ApplyTraceRecord::decode_next(&mut &file[read..]), Ok(Some(record(2))));
+        assert_eq!(
+            ApplyTraceRecord::decode_next(&mut &file[read..]),
+            Ok(Some(record(2)))
+        );
         assert!(ApplyTraceRecord::decode_next(&mut &[2, 0xff, 0xff][..]).is_err());
     }
 }

@@ -11,11 +11,11 @@ use tokio::sync::OwnedMutexGuard;
 
 use crate::convert::{command, entity, history};
 use crate::driver::Driver;
-use crate::replica::{self, encode_records};
-use crate::replay::{ReplayPoint, state_at};
 use crate::raft::ReplayError;
 pub use crate::raft::backup::ensure_empty;
-use crate::raft::backup::{self, SeedNode, ReplayedState, StateRecord, OfflineStore, RestoreError};
+use crate::raft::backup::{self, OfflineStore, ReplayedState, RestoreError, SeedNode, StateRecord};
+use crate::replay::{ReplayPoint, state_at};
+use crate::replica::{self, encode_records};
 use crate::storage::Storage;
 use crate::storage::snapshot::{SnapshotFile, TempFile};
 
@@ -256,7 +256,9 @@ pub fn salvage(
         last_applied: remains.last_log_id(),
         hash: replica::hash_records(&records),
         state: records,
-        history_filter: Box::new(move |key, value| (!known.contains_key(key)).then(|| value.to_vec())),
+        history_filter: Box::new(move |key, value| {
+            (!known.contains_key(key)).then(|| value.to_vec())
+        }),
         history: added.into_iter().collect(),
     };
     let identity = remains.identity();

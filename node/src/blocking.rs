@@ -11,7 +11,9 @@ fn is_single_threaded() -> bool {
 }
 
 /// Runs `work` on the blocking pool, or as an ordinary task on a current-thread runtime.
-pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+pub fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> JoinHandle<T> {
     if is_single_threaded() {
         tokio::spawn(async move { work() })
     } else {

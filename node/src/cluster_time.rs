@@ -98,7 +98,9 @@ impl ClusterTime {
         let elapsed = millis(passed);
         let unadjusted = last.time_at(at, log);
         // Positive if the clocks are ahead of the cluster time.
-        let offset = clocks.map_or(0, |clocks| -clocks.offset_of(&ClockReading::exact(unadjusted)));
+        let offset = clocks.map_or(0, |clocks| {
+            -clocks.offset_of(&ClockReading::exact(unadjusted))
+        });
         let mut now = unadjusted + offset.clamp(-elapsed / 10, elapsed / 10);
         let persists = if offset < STEP_MS {
             last.behind_since = None;
@@ -178,7 +180,11 @@ mod tests {
     fn continues_from_the_log_without_clocks() {
         let node = TimeFixture::new(HOUR);
         assert_eq!(node.time_at(None, 5_000, None), HOUR + 5_000);
-        assert_eq!(node.time_at(Some(1), 6_000, None), HOUR + 6_000, "it leads now");
+        assert_eq!(
+            node.time_at(Some(1), 6_000, None),
+            HOUR + 6_000,
+            "it leads now"
+        );
         assert_eq!(node.time_at(Some(1), 90_000, None), HOUR + 90_000);
         assert_eq!(node.time_at(Some(3), 95_000, None), HOUR + 95_000, "again");
     }
@@ -209,7 +215,10 @@ mod tests {
         let node = TimeFixture::new(HOUR);
         let week = 168 * HOUR;
         assert_eq!(node.time_at(Some(9), 2_000, Some(week)), week);
-        assert_eq!(node.time_at(Some(9), 3_000, Some(week + 1_000)), week + 1_000);
+        assert_eq!(
+            node.time_at(Some(9), 3_000, Some(week + 1_000)),
+            week + 1_000
+        );
     }
 
     #[test]

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::{Finding, Severity};
-use meridian_routing::command::{Command, NewChat, CloseTarget};
+use meridian_routing::command::{CloseTarget, Command, NewChat};
 use meridian_routing::ids::{Millis, NodeId, QueueId};
 use meridian_routing::invariants;
 use meridian_routing::model::{Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
 
+use crate::raft::{PingFailure, RaftGroup, Timing};
 use crate::replay::ReplayCheck;
-use crate::raft::{RaftGroup, Timing, PingFailure};
 use crate::timers::days_left;
 use crate::{language, metrics};
 
@@ -317,7 +317,12 @@ fn check_unserved_queues(state: &State, found: &mut Vec<Finding>) {
         .flat_map(|a| &a.config.queues)
         .map(|s| &s.queue)
         .collect();
-    let reached = |queue: &Queue| state.reachable_queue_ids(queue).iter().any(|id| served.contains(id));
+    let reached = |queue: &Queue| {
+        state
+            .reachable_queue_ids(queue)
+            .iter()
+            .any(|id| served.contains(id))
+    };
     let unserved = state.queues().values().filter(|q| !reached(q));
     add_findings(
         found,
@@ -407,10 +412,8 @@ fn check_horizons(state: &State, found: &mut Vec<Finding>) {
             fix: match schedule.source.is_empty() {
                 true => "it was given as spans: apply it again with those of the coming months"
                     .to_owned(),
-                false => {
-                    "the leader should extend schedules every hour: see its log for the error"
-                        .to_owned()
-                }
+                false => "the leader should extend schedules every hour: see its log for the error"
+                    .to_owned(),
             },
         });
     }
@@ -432,7 +435,8 @@ fn check_session_nodes(state: &State, facts: &NodeFacts, found: &mut Vec<Finding
     );
 }
 
-/// Reports voters that do not answer this node. A follower that has moved still follows its leader, so nothing else shows it.
+/// Reports voters that do not answer this node. A follower that has moved still follows its leader,
+/// so nothing else shows it.
 fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>) {
     let unreached = || facts.unreached.iter().filter(|(id, _)| facts.is_voter(id));
     let voters = facts.members.keys().filter(|id| facts.is_voter(id)).count();
@@ -457,10 +461,7 @@ fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>) {
         );
     }
     for (id, PingFailure { address, error }) in unreached() {
-        let region = facts
-            .members
-            .get(id)
-            .map_or("REGION", |(region, _)| region);
+        let region = facts.members.get(id).map_or("REGION", |(region, _)| region);
         add_findings(
             found,
             (severity, "node"),
@@ -503,9 +504,8 @@ fn check_round_trips(facts: &NodeFacts, found: &mut Vec<Finding>) {
     };
     if measured > timing.round_trip_max() {
         let timeout_ms = timing.round_trip_max().as_millis();
-        let why = format!(
-            "heartbeats time out after {timeout_ms} ms, which causes needless elections"
-        );
+        let why =
+            format!("heartbeats time out after {timeout_ms} ms, which causes needless elections");
         report(Severity::Warning, why);
     }
     // An unmeasured pair may be the farthest apart.
@@ -521,7 +521,8 @@ fn check_round_trips(facts: &NodeFacts, found: &mut Vec<Finding>) {
         .iter()
         .enumerate()
         .flat_map(|(i, a)| voters[..i].iter().map(move |b| (a, b)));
-    if timing.worst_round_trip() > measured * 2 + ROUND_TRIP_SLACK && pairs.all(|(a, b)| known(a, b))
+    if timing.worst_round_trip() > measured * 2 + ROUND_TRIP_SLACK
+        && pairs.all(|(a, b)| known(a, b))
     {
         let bound = timing.failover_bound().as_millis();
         let why = format!("a failover may take {bound} ms, longer than necessary");

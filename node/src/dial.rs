@@ -10,7 +10,7 @@ use tonic::codegen::http;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::env::Network;
-use crate::raft::{Connector, RaftNode, NodeId};
+use crate::raft::{Connector, NodeId, RaftNode};
 use crate::tls::Tls;
 
 /// Timeout for connecting to another node's client port.

@@ -26,19 +26,20 @@ use crate::blocking::block_in_place;
 use crate::cluster_time::clocks::ClockReading;
 use crate::cluster_time::{ClusterTime, LogTime};
 use crate::convert::command::{self, RequestKey};
-use crate::subscriptions::Subscriptions;
 use crate::env::Environment;
 use crate::ingress::CallSource;
-use crate::ingress::write_queue::{QueueFull, FairWriteQueue};
-use crate::membership;
+use crate::ingress::write_queue::{FairWriteQueue, QueueFull};
 use crate::language;
 use crate::leadership::LeadershipTracker;
-use crate::replica::{ReplicaProgress, SharedState};
+use crate::membership;
 use crate::metrics;
 use crate::raft::{
-    RaftGroup, MemberError, RaftNode, NodeId as Peer, PeerHandler, ProposeError, ReadError, RaftRole, Timing,
+    MemberError, NodeId as Peer, PeerHandler, ProposeError, RaftGroup, RaftNode, RaftRole,
+    ReadError, Timing,
 };
+use crate::replica::{ReplicaProgress, SharedState};
 use crate::sessions::{self, Sessions};
+use crate::subscriptions::Subscriptions;
 use crate::telemetry;
 
 /// Timeout for getting a write permit, and again for the write itself, including leader changes.
@@ -163,7 +164,11 @@ impl Driver {
             progress,
             subscriptions,
             group: OnceLock::new(),
-            writes: FairWriteQueue::new(timing.write_latency_target(), IN_FLIGHT_BOUNDS, WAITING_MAX),
+            writes: FairWriteQueue::new(
+                timing.write_latency_target(),
+                IN_FLIGHT_BOUNDS,
+                WAITING_MAX,
+            ),
             stop: watch::channel(false).0,
             ready: watch::channel(false).0,
             time: ClusterTime::default(),
@@ -325,7 +330,9 @@ impl Driver {
                 "it has applied {} of the {} entries that node {leader} has committed",
                 status.applied, status.committed
             ),
-            Some(leader) => format!("the leader, node {leader}, has not yet confirmed that this node is back"),
+            Some(leader) => {
+                format!("the leader, node {leader}, has not yet confirmed that this node is back")
+            }
         })
     }
     /// Marks this node ready to accept agents.
@@ -389,9 +396,9 @@ impl Driver {
         let written = written.instrument(span).await;
         let result = match &written {
             Ok(_) => "done",
-            Err(WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_)) => {
-                "rejected"
-            }
+            Err(
+                WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_),
+            ) => "rejected",
             Err(WriteError::Busy) => "busy",
             Err(WriteError::Internal(_)) => "fault",
             Err(_) => "unavailable",
@@ -431,7 +438,9 @@ impl Driver {
         // The entry carries this span's context, so that every replica's work joins the trace.
         let traceparent = telemetry::traceparent(&Span::current());
         let bytes = command::encode(0, request, actor, &traceparent, command);
-        let done = self.send_to_leader(LeaderRequest::Command(bytes), until).await?;
+        let done = self
+            .send_to_leader(LeaderRequest::Command(bytes), until)
+            .await?;
         // A commit proves contact with a majority. Other responses do not: the leader may be
         // isolated too.
         self.set_isolated_since(None);
@@ -476,7 +485,11 @@ impl Driver {
 
     /// Stamps a command with this leader's time and commits it. Its trace continues through `span`,
     /// if that is traced.
-    async fn propose(&self, bytes: &[u8], span: Span) -> Result<peer::ForwardedResponse, AttemptError> {
+    async fn propose(
+        &self,
+        bytes: &[u8],
+        span: Span,
+    ) -> Result<peer::ForwardedResponse, AttemptError> {
         let through = |trace| telemetry::propagate_context(&span, trace);
         let stamped = command::stamp(bytes, self.next_stamp()?, through);
         let stamped = stamped.map_err(|e| AttemptError::Internal(e.to_string()))?;
@@ -491,7 +504,11 @@ impl Driver {
 
     /// Handles a request for the leader, from this node or a peer. A follower returns a leader hint
     /// and never forwards again.
-    async fn handle_forwarded(&self, from: Peer, request: LeaderRequest) -> Result<peer::ForwardedResponse, AttemptError> {
+    async fn handle_forwarded(
+        &self,
+        from: Peer,
+        request: LeaderRequest,
+    ) -> Result<peer::ForwardedResponse, AttemptError> {
         let group = self.group().map_err(retryable)?;
         match request {
             LeaderRequest::Command(bytes) => {
@@ -531,7 +548,11 @@ impl Driver {
                     .await?
             }
             LeaderRequest::Promote(id) => group.promote(id).await?,
-            LeaderRequest::CheckQuorumWithout(spare) => group.check_quorum_without(&spare.nodes.into_iter().collect()).await?,
+            LeaderRequest::CheckQuorumWithout(spare) => {
+                group
+                    .check_quorum_without(&spare.nodes.into_iter().collect())
+                    .await?
+            }
             LeaderRequest::PendingReason(id) => {
                 let status = group.status();
                 if status.role != RaftRole::Leader {
@@ -560,7 +581,9 @@ impl Driver {
     /// # Errors
     /// [`WriteError::ChangeRejected`] with the reason, or as for a write.
     pub async fn change_cluster(&self, change: LeaderRequest) -> Result<(), WriteError> {
-        self.send_to_leader(change, self.request_deadline()).await.map(drop)
+        self.send_to_leader(change, self.request_deadline())
+            .await
+            .map(drop)
     }
 
     /// Fetches the leader's placement statistics. Returns `None` if its version is too old to
@@ -583,7 +606,9 @@ impl Driver {
     /// # Errors
     /// As for a write.
     pub async fn fetch_promotion_blocker(&self, id: Peer) -> Result<String, WriteError> {
-        let response = self.send_to_leader(LeaderRequest::PendingReason(id), self.request_deadline()).await?;
+        let response = self
+            .send_to_leader(LeaderRequest::PendingReason(id), self.request_deadline())
+            .await?;
         Ok(response.pending_reason)
     }
 
@@ -608,8 +633,9 @@ impl Driver {
                     .forward_command(&to, bytes)
                     .await
                     .map_err(|status| AttemptError::from_status(&status))?;
-                peer::ForwardedResponse::decode(&reply[..])
-                    .map_err(|e| AttemptError::Internal(format!("a forwarded reply does not decode: {e}")))
+                peer::ForwardedResponse::decode(&reply[..]).map_err(|e| {
+                    AttemptError::Internal(format!("a forwarded reply does not decode: {e}"))
+                })
             }
         })
         .await
@@ -660,9 +686,9 @@ impl Driver {
             .members
             .get(&id)
             .map(|m| m.node.clone());
-        known
-            .map(|node| (id, node))
-            .ok_or_else(|| AttemptError::Retryable(format!("the leader, node {id}, is not a known member")))
+        known.map(|node| (id, node)).ok_or_else(|| {
+            AttemptError::Retryable(format!("the leader, node {id}, is not a known member"))
+        })
     }
 
     /// Waits until this replica has applied every write acknowledged before the call.
@@ -674,7 +700,9 @@ impl Driver {
             return Ok(());
         }
         let attempt = |leader| self.read_index(leader);
-        let index = self.retry_unless_isolated(self.request_deadline(), attempt).await?;
+        let index = self
+            .retry_unless_isolated(self.request_deadline(), attempt)
+            .await?;
         self.wait_applied(index).await
     }
 
@@ -682,14 +710,18 @@ impl Driver {
     /// can try another.
     fn request_deadline(&self) -> Instant {
         let isolated = self.isolated_since().is_some();
-        Instant::now() + if isolated { ISOLATED_TIMEOUT } else { WRITE_TIMEOUT }
+        Instant::now()
+            + if isolated {
+                ISOLATED_TIMEOUT
+            } else {
+                WRITE_TIMEOUT
+            }
     }
 
     fn no_leader_error(&self, why: String) -> WriteError {
         WriteError::NoLeader(match self.isolated_since() {
-            Some(_) => {
-                "no leader with a majority answers this node: use a node in another region".to_owned()
-            }
+            Some(_) => "no leader with a majority answers this node: use a node in another region"
+                .to_owned(),
             None => why,
         })
     }
@@ -752,8 +784,12 @@ impl Driver {
                     Ok(Err(AttemptError::Retryable(text))) => why = text,
                     Ok(Err(AttemptError::Busy)) => return Err(WriteError::Busy),
                     Ok(Err(AttemptError::NotYet(text))) => return Err(WriteError::NotYet(text)),
-                    Ok(Err(AttemptError::Rejected(text))) => return Err(WriteError::ChangeRejected(text)),
-                    Ok(Err(AttemptError::Internal(text))) => return Err(WriteError::Internal(text)),
+                    Ok(Err(AttemptError::Rejected(text))) => {
+                        return Err(WriteError::ChangeRejected(text));
+                    }
+                    Ok(Err(AttemptError::Internal(text))) => {
+                        return Err(WriteError::Internal(text));
+                    }
                     Err(_) => {
                         let why = format!("the request to the leader, node {leader}, timed out");
                         return Err(self.no_leader_error(why));
@@ -899,7 +935,11 @@ impl PeerHandler for ForwardHandler {
             Status::invalid_argument("the forwarded request is empty or from a newer version")
         })?;
         self.0.check_member(from)?;
-        let response = self.0.handle_forwarded(from, request).await.map_err(to_peer_status)?;
+        let response = self
+            .0
+            .handle_forwarded(from, request)
+            .await
+            .map_err(to_peer_status)?;
         Ok(response.encode_to_vec())
     }
 
@@ -909,7 +949,10 @@ impl PeerHandler for ForwardHandler {
             .0
             .group()
             .map_err(|e| Status::unavailable(e.to_string()))?;
-        group.read_index().await.map_err(|e| to_peer_status(e.into()))
+        group
+            .read_index()
+            .await
+            .map_err(|e| to_peer_status(e.into()))
     }
 }
 
@@ -929,7 +972,9 @@ fn to_peer_status(error: AttemptError) -> Status {
             status
         }
         AttemptError::Retryable(text) => Status::unavailable(text),
-        AttemptError::Busy => Status::resource_exhausted("the leader has too many writes in flight"),
+        AttemptError::Busy => {
+            Status::resource_exhausted("the leader has too many writes in flight")
+        }
         AttemptError::NotYet(text) => mark_status(Status::failed_precondition(text), NOT_YET),
         AttemptError::Rejected(text) => mark_status(Status::failed_precondition(text), REJECTED),
         AttemptError::Internal(text) => mark_status(Status::internal(text), FAULT),

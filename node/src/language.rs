@@ -143,7 +143,13 @@ mod tests {
             Command::StartChat(new) => new.resolved.len(),
             _ => 0,
         };
-        assert_eq!(resolved(attach_resolved_tags(&state, chat_in_language("es"))), 0);
-        assert_eq!(resolved(attach_resolved_tags(&state, chat_in_language("nb"))), 1);
+        assert_eq!(
+            resolved(attach_resolved_tags(&state, chat_in_language("es"))),
+            0
+        );
+        assert_eq!(
+            resolved(attach_resolved_tags(&state, chat_in_language("nb"))),
+            1
+        );
     }
 }

@@ -56,7 +56,8 @@ pub struct LogFilter {
 pub fn init_filter() -> reload::Layer<BoxedFilter, Registry> {
     let requested = std::env::var(FILTER_VARIABLE).ok();
     // Ignore an invalid value.
-    let requested = requested.filter(|asked| !asked.is_empty() && EnvFilter::try_new(asked).is_ok());
+    let requested =
+        requested.filter(|asked| !asked.is_empty() && EnvFilter::try_new(asked).is_ok());
     let initial = build_filter(requested.as_deref());
     let (filter, handle) = reload::Layer::new(initial);
     *FILTER_STATE.lock() = Some(FilterState {
@@ -109,7 +110,8 @@ pub fn extend_filter(add: &str, duration: Duration) -> Result<LogFilter, LogErro
         tokio::time::sleep_until(until).await;
         let mut logged = FILTER_STATE.lock();
         // A later change has its own expiry.
-        let ours = |logged: &&mut FilterState| logged.added.as_ref().is_some_and(|(_, at)| *at == until);
+        let ours =
+            |logged: &&mut FilterState| logged.added.as_ref().is_some_and(|(_, at)| *at == until);
         if let Some(logged) = logged.as_mut().filter(ours) {
             logged.reset();
         }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use clap::Parser as _;
-use meridian_node::otlp;
 use meridian_node::env::Environment;
 use meridian_node::node::Node;
 use meridian_node::offline::OfflineCommand;
+use meridian_node::otlp;
 use meridian_node::settings::NodeSettings;
 use meridian_node::telemetry::Telemetry;
 use rustix::process::{Resource, Rlimit};
@@ -41,7 +41,7 @@ fn main() -> ExitCode {
                 true => said,
                 false => format!("{said}: {cause}"),
             });
-            eprintln!("error: {said}");
+            eprintln!("error: {message}");
             ExitCode::FAILURE
         }
     }

@@ -20,20 +20,20 @@ use crate::driver::Driver;
 use crate::ingress::PerAddressLimit;
 use crate::ingress::connection_limiter::ClientConnection;
 use crate::ingress::serve::serve_http;
-use crate::tls::Tls;
 use crate::settings::NodeSettings;
 use crate::telemetry::{self, Telemetry};
+use crate::tls::Tls;
 
 mod calls;
-mod system;
-mod recorder;
 mod raft;
+mod recorder;
 mod routing;
+mod system;
 
 pub use calls::{CallMetricsLayer, CallMetricsService};
 pub use recorder::{
-    observe_answers, observe_apply, observe_leader_transfer, observe_rejection, observe_sync, observe_write,
-    slow_syncs,
+    observe_answers, observe_apply, observe_leader_transfer, observe_rejection, observe_sync,
+    observe_write, slow_syncs,
 };
 
 /// Registers the instruments for Prometheus, an OTLP collector, or both. The returned future serves

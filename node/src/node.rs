@@ -24,31 +24,33 @@ use tower::util::{MapRequestLayer, MapResponseLayer};
 
 use crate::access::AccessLayer;
 use crate::access::oidc::OidcProvider;
-use crate::otlp;
-use crate::subscriptions::Subscriptions;
+use crate::apply_observer::{ApplyTraceWriter, InvariantObserver};
 use crate::dial::PeerDialer;
-use crate::driver::{WriteError, Driver, ForwardHandler, WriteOrigin};
-use crate::env::{Environment, ApplyObserver};
+use crate::driver::{Driver, ForwardHandler, WriteError, WriteOrigin};
+use crate::env::{ApplyObserver, Environment};
 use crate::ingress::PerAddressLimit;
 use crate::ingress::calls::CallLimitLayer;
 use crate::ingress::connection_limiter::{self, ClientConnection};
 use crate::ingress::proxies::TrustedProxies;
 use crate::ingress::serve::serve_http;
-use crate::membership::{self, JoinClient};
 use crate::leadership::{self, LeadershipTracker};
-use crate::replica::RoutingStateMachine;
+use crate::membership::{self, JoinClient};
 use crate::metrics::{self, METRICS_CONNECTIONS_MAX};
-use crate::raft::{self, RaftGroup, GroupConfig, NodeId, RaftRole, StartError, Timing, TimingError};
-use crate::tls::{ListenerKind, Tls};
+use crate::otlp;
+use crate::raft::{
+    self, GroupConfig, NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError,
+};
+use crate::replica::RoutingStateMachine;
 use crate::services::{
     self, ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, admin, agent, supervisor, visitor,
 };
 use crate::sessions;
 use crate::settings::{LeadershipMode, NodeSettings};
+use crate::subscriptions::Subscriptions;
 use crate::tasks::Tasks;
 use crate::timers;
+use crate::tls::{ListenerKind, Tls};
 use crate::web::{self, WebLayer};
-use crate::apply_observer::{InvariantObserver, ApplyTraceWriter};
 
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
 const EXTRA_RESPONSES: usize = 10_000;
@@ -122,9 +124,13 @@ pub struct Node {
 }
 
 /// Returns the observer that the settings or the environment select, if any.
-fn select_apply_observer(settings: &NodeSettings, env: &Environment) -> Result<Option<Arc<dyn ApplyObserver>>, NodeError> {
+fn select_apply_observer(
+    settings: &NodeSettings,
+    env: &Environment,
+) -> Result<Option<Arc<dyn ApplyObserver>>, NodeError> {
     if let Some(path) = &settings.apply_trace {
-        let writer = ApplyTraceWriter::new(path).map_err(|why| NodeError::ApplyTrace(path.clone(), why))?;
+        let writer =
+            ApplyTraceWriter::new(path).map_err(|why| NodeError::ApplyTrace(path.clone(), why))?;
         return Ok(Some(Arc::new(writer)));
     }
     let checks = settings.check_invariants;
@@ -137,7 +143,10 @@ impl Node {
     ///
     /// # Errors
     /// [`NodeError`]; nothing is left running.
-    pub fn start(settings: &NodeSettings, env: Environment) -> BoxFuture<'_, Result<Self, NodeError>> {
+    pub fn start(
+        settings: &NodeSettings,
+        env: Environment,
+    ) -> BoxFuture<'_, Result<Self, NodeError>> {
         // A future is compiled in the crate that polls it. Boxing compiles the node once, not in
         // every program.
         Self::assemble(settings, env).boxed()
@@ -152,7 +161,9 @@ impl Node {
             ("--peer-listen", Some(settings.peer_listen)),
             ("--metrics-listen", settings.metrics_listen),
         ];
-        let mut listeners = listeners.into_iter().filter_map(|(flag, at)| Some((flag, at?)));
+        let mut listeners = listeners
+            .into_iter()
+            .filter_map(|(flag, at)| Some((flag, at?)));
         let exposed = listeners.find(|(_, address)| !network.is_private(&address.ip().to_string()));
         if let Some((flag, address)) = exposed.filter(|_| tls.is_none()) {
             let id = settings.node_id;
@@ -171,7 +182,12 @@ impl Node {
             Some(address) => {
                 let (readers, address) = listen("--metrics-listen", address).await?;
                 let listener = (ListenerKind::Metrics, tls.clone());
-                let connections = connection_limiter::accept_clients(readers, METRICS_CONNECTIONS_MAX, TrustedProxies::new(&[]), listener);
+                let connections = connection_limiter::accept_clients(
+                    readers,
+                    METRICS_CONNECTIONS_MAX,
+                    TrustedProxies::new(&[]),
+                    listener,
+                );
                 Some((connections, address))
             }
             None => None,
@@ -199,8 +215,13 @@ impl Node {
         let web = WebLayer::new(&settings.web, (!require_auth).then(|| network.clone()));
         let oidc = OidcProvider::open(&settings.access.sign_on, network.clone(), require_auth);
         let oidc = oidc.map_err(NodeError::Oidc)?;
-        let dial = Arc::new(PeerDialer::new(settings.peer_address_overrides(), network, tls.clone()));
-        let join_client = JoinClient::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
+        let dial = Arc::new(PeerDialer::new(
+            settings.peer_address_overrides(),
+            network,
+            tls.clone(),
+        ));
+        let join_client =
+            JoinClient::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
         let mut config = GroupConfig::new(
             settings.data.clone(),
             storage,
@@ -233,8 +254,14 @@ impl Node {
         let access = AccessLayer::new(driver.clone(), &settings.access, oidc, require_auth);
         let listener = (ListenerKind::Clients, tls.clone());
         let proxies = TrustedProxies::new(&settings.trusted_proxies);
-        let connections = connection_limiter::accept_clients(clients, settings.connections_max, proxies, listener);
-        let response_limit = PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
+        let connections = connection_limiter::accept_clients(
+            clients,
+            settings.connections_max,
+            proxies,
+            listener,
+        );
+        let response_limit =
+            PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
         let places_max = settings.access.anonymous_waiting_max;
         tasks.spawn(serve_clients(
             driver.clone(),
@@ -246,11 +273,15 @@ impl Node {
             (web, CallLimitLayer::new(settings.calls_max), access),
         ));
         let (readers, metrics_listen) = scrapes.unzip();
-        let exporters = metrics::start_exporters(&driver, settings, (readers, tls.clone()), collector)
-            .map_err(NodeError::Metrics)?;
+        let exporters =
+            metrics::start_exporters(&driver, settings, (readers, tls.clone()), collector)
+                .map_err(NodeError::Metrics)?;
         let metrics_task = tokio::spawn(exporters);
         tasks.spawn(timers::run_ticks(driver.clone()));
-        tasks.spawn(timers::detect_lost_nodes(driver.clone(), timing.node_lost_after()));
+        tasks.spawn(timers::detect_lost_nodes(
+            driver.clone(),
+            timing.node_lost_after(),
+        ));
         tasks.spawn(timers::run_schedule_refresh(driver.clone()));
         tasks.spawn(timers::raise_feature_level(driver.clone()));
         tasks.spawn(leadership::run_placement(driver.clone()));
@@ -335,7 +366,9 @@ impl Node {
             self.driver.wait_idle().await;
         };
         if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
-            tracing::warn!("shutdown interrupted sessions or writes in flight; other nodes will recover them");
+            tracing::warn!(
+                "shutdown interrupted sessions or writes in flight; other nodes will recover them"
+            );
         }
         self.group.shutdown().await;
         // Abort the servers: a client that does not read could keep one running.
@@ -373,7 +406,12 @@ async fn announce_start(driver: Arc<Driver>) {
     let mut last_error = String::new();
     loop {
         let (id, actor) = (id.clone().into(), format!("node:{node}"));
-        let told = driver.write(id, actor, WriteOrigin::default(), Command::NodeLost { node });
+        let told = driver.write(
+            id,
+            actor,
+            WriteOrigin::default(),
+            Command::NodeLost { node },
+        );
         tokio::select! {
             told = told => match told {
                 Ok(_) => return driver.set_ready(),
@@ -511,5 +549,8 @@ async fn serve_clients(
         .layer(access)
         .service(services.prepare());
     let stopped = async move { driver.stopped().await };
-    tokio::join!(serve_http(stack, connections, response_limit, stopped), healthy);
+    tokio::join!(
+        serve_http(stack, connections, response_limit, stopped),
+        healthy
+    );
 }

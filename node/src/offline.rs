@@ -12,11 +12,11 @@ use meridian_routing::limits;
 use meridian_tls::address::parse_address;
 use tempfile::TempDir;
 
-use crate::blocking::spawn_blocking;
 use crate::backup::{self, RestoreAudit, VerifiedBackup, last_applied_index};
+use crate::blocking::spawn_blocking;
 use crate::env::Environment;
 use crate::raft::RaftNode;
-use crate::raft::backup::{SeedNode, RestoreError};
+use crate::raft::backup::{RestoreError, SeedNode};
 use crate::storage::Storage;
 
 /// Maximum length of an operator's name, as elsewhere in the audit log.
@@ -172,7 +172,8 @@ impl OfflineCommand {
     pub async fn execute(self, env: Environment) -> Result<String, OfflineError> {
         let (local, _temp_dir) = self.prepare_local_copy().await?;
         let now = env.clock.now();
-        let work = spawn_blocking(move || self.run_blocking(&*env.storage, env.new_id(), now, local));
+        let work =
+            spawn_blocking(move || self.run_blocking(&*env.storage, env.new_id(), now, local));
         // Dropping `_temp_dir` afterwards removes the copy.
         work.await.map_err(OfflineError::TaskFailed)?
     }
@@ -282,10 +283,15 @@ impl NewClusterArgs {
             |name: &str| !name.is_empty() && name.bytes().all(|b| (32..127).contains(&b));
         let actor = &self.actor;
         if !(1..=ACTOR_BYTES_MAX).contains(&actor.len()) || actor.contains(char::is_control) {
-            return reject("actor", "must be 1 to 119 bytes, without control characters");
+            return reject(
+                "actor",
+                "must be 1 to 119 bytes, without control characters",
+            );
         }
         match self.cluster.as_deref() {
-            Some(name) if !printable(name) => reject("cluster", "must be printable ASCII and not empty"),
+            Some(name) if !printable(name) => {
+                reject("cluster", "must be printable ASCII and not empty")
+            }
             _ => Ok(()),
         }
     }
@@ -347,7 +353,10 @@ mod tests {
     async fn temporary_copy_is_private() {
         let left = tempfile::tempdir().unwrap();
         let file = left.path().to_owned();
-        let (here, room) = OfflineCommand::Verify { file }.prepare_local_copy().await.unwrap();
+        let (here, room) = OfflineCommand::Verify { file }
+            .prepare_local_copy()
+            .await
+            .unwrap();
         let room = room.unwrap();
         assert_eq!(here.parent(), Some(room.path()));
         let mode = room.path().metadata().unwrap().permissions().mode();

@@ -23,7 +23,8 @@ use crate::settings::NodeSettings;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 const INVALID_URL: &str = "is not a valid URL; use https://HOST:PORT";
-const TLS_REQUIRED: &str = "is on another machine and is not encrypted; use https://, or a collector on this machine";
+const TLS_REQUIRED: &str =
+    "is on another machine and is not encrypted; use https://, or a collector on this machine";
 
 /// Opens a channel to the collector, or returns `None` if none is configured.
 ///
@@ -32,7 +33,10 @@ const TLS_REQUIRED: &str = "is on another machine and is not encrypted; use http
 ///
 /// # Errors
 /// The address or the certificates are invalid.
-pub fn open_channel(settings: &NodeSettings, network: &dyn Network) -> Result<Option<Channel>, String> {
+pub fn open_channel(
+    settings: &NodeSettings,
+    network: &dyn Network,
+) -> Result<Option<Channel>, String> {
     let address = settings.otlp.as_str();
     if address.is_empty() {
         return Ok(None);

@@ -14,10 +14,10 @@ use meridian_routing::state::{Chat, State};
 use meridian_routing::version::ConfigVersion;
 
 use crate::convert::{command, entity, history};
-use crate::driver::{WriteError, Driver};
-use crate::replica::{hash_records, encode_records};
+use crate::driver::{Driver, WriteError};
 use crate::raft::ReplayError;
 use crate::raft::replay::ReplayLog;
+use crate::replica::{encode_records, hash_records};
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -99,7 +99,8 @@ impl Driver {
         let read = self.group()?.with_history(|get| {
             let mut origins = Vec::new();
             for number in 1.. {
-                let found = get(&history::cluster_origin_key(number)).map_err(WriteError::internal)?;
+                let found =
+                    get(&history::cluster_origin_key(number)).map_err(WriteError::internal)?;
                 let Some(bytes) = found else { break };
                 let origin = history::decode_cluster_origin(&bytes);
                 origins.push(origin.map_err(WriteError::internal)?);
@@ -113,7 +114,11 @@ impl Driver {
     ///
     /// # Errors
     /// [`WriteError::Internal`] if reading or decoding fails, or a record is missing.
-    pub async fn read_audit_records(&self, from: u64, max: u64) -> Result<Vec<AuditEntry>, WriteError> {
+    pub async fn read_audit_records(
+        &self,
+        from: u64,
+        max: u64,
+    ) -> Result<Vec<AuditEntry>, WriteError> {
         let end = self.state().meta().audit.records;
         self.wait_history().await?;
         let numbers = from.max(1)..=end.min(from.saturating_add(max).saturating_sub(1));
@@ -196,7 +201,11 @@ impl Driver {
                         }
                         true
                     });
-                    match replayed.as_ref().ok().and_then(|(s, _)| s.chats().get(&chat)) {
+                    match replayed
+                        .as_ref()
+                        .ok()
+                        .and_then(|(s, _)| s.chats().get(&chat))
+                    {
                         Some(replayed_chat) => {
                             then.copy_candidates(replayed_chat, *index);
                             true
@@ -220,7 +229,8 @@ impl Driver {
         let Ok(group) = self.group() else {
             return Ok(None);
         };
-        let check = group.with_replay_log(move |past| replay_and_compare(past, &live, REPLAY_CHECK_TIMEOUT));
+        let check = group
+            .with_replay_log(move |past| replay_and_compare(past, &live, REPLAY_CHECK_TIMEOUT));
         match check.await {
             Ok(check) => Ok(Some(check)),
             Err(ReplayError::NotRetained(_) | ReplayError::NoState) => Ok(None),
@@ -230,7 +240,11 @@ impl Driver {
 }
 
 /// Replays for up to `time_limit`, but always at least one command.
-fn replay_and_compare(store: &ReplayLog, live: &State, time_limit: Duration) -> Result<ReplayCheck, ReplayError> {
+fn replay_and_compare(
+    store: &ReplayLog,
+    live: &State,
+    time_limit: Duration,
+) -> Result<ReplayCheck, ReplayError> {
     let index = live.meta().index;
     let object_count = live.chats().len() + live.agents().len() + live.queues().len();
     // Number of final commands to check the invariants for.
@@ -267,7 +281,11 @@ fn replay_and_compare(store: &ReplayLog, live: &State, time_limit: Duration) -> 
 }
 
 /// Returns the state at a point from [`Driver::to_stamp_time`]. A future point means `newest`.
-pub(crate) fn state_at(store: &ReplayLog, moment: ReplayPoint, newest: u64) -> Result<State, ReplayError> {
+pub(crate) fn state_at(
+    store: &ReplayLog,
+    moment: ReplayPoint,
+    newest: u64,
+) -> Result<State, ReplayError> {
     match moment {
         ReplayPoint::Index(index) => {
             let index = index.min(newest);

@@ -15,9 +15,9 @@ use tokio::time::Instant;
 
 use crate::cluster_time::LogTime;
 use crate::convert::{command, entity, history};
-use crate::subscriptions::Subscriptions;
 use crate::env::{ApplyEvent, ApplyObserver};
 use crate::raft::{ApplyOutput, StateMachine, WriteSet};
+use crate::subscriptions::Subscriptions;
 
 /// The state that services read. Only the state machine writes it.
 pub type SharedState = Arc<RwLock<State>>;
@@ -154,7 +154,8 @@ impl RoutingStateMachine {
             checkpoint: self.checkpoint,
         };
         let drain = state.meta().drains.get(&self.node);
-        self.subscriptions.set_drain_deadline(drain.map(|drain| drain.until));
+        self.subscriptions
+            .set_drain_deadline(drain.map(|drain| drain.until));
         drop(state);
         self.progress
             .send_if_modified(|p| std::mem::replace(p, now) != now);
@@ -164,7 +165,12 @@ impl RoutingStateMachine {
 /// Encodes the state as key-value records. Lazy, because all records together need as much memory
 /// as the state.
 pub fn encode_records(state: &State) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    let part = move |key| Some((entity::encode_key(&key), entity::encode(&state.entity(&key)?)));
+    let part = move |key| {
+        Some((
+            entity::encode_key(&key),
+            entity::encode(&state.entity(&key)?),
+        ))
+    };
     state.keys().into_iter().filter_map(part)
 }
 
@@ -188,7 +194,8 @@ fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
     hash ^ (hash >> 33)
 }
 
-/// Checks that a program which supports feature levels up to `supported` can apply commands at `level`.
+/// Checks that a program which supports feature levels up to `supported` can apply commands at
+/// `level`.
 ///
 /// # Errors
 /// The level is newer.
@@ -318,6 +325,7 @@ impl StateMachine for RoutingStateMachine {
 
     fn publish_effects(&mut self) {
         self.publish_progress();
-        self.subscriptions.notify_effects(&std::mem::take(&mut self.pending));
+        self.subscriptions
+            .notify_effects(&std::mem::take(&mut self.pending));
     }
 }

@@ -144,7 +144,10 @@ pub fn isolation_detection_bound(isolated_after: Duration) -> Duration {
 /// After `isolated_after` without one, writes are rejected. After `leave_after`, agent streams end
 /// too, because the other nodes then declare these sessions lost. Agents are accepted again once a
 /// leader responds.
-pub async fn monitor_isolation(driver: Arc<Driver>, (isolated_after, leave_after): (Duration, Duration)) {
+pub async fn monitor_isolation(
+    driver: Arc<Driver>,
+    (isolated_after, leave_after): (Duration, Duration),
+) {
     let interval = probe_interval(isolated_after);
     let (mut last_contact, mut freshness) = (Instant::now(), Freshness::default());
     // Time without a response, as of the last probe.

@@ -39,7 +39,10 @@ impl Default for Subscriptions {
 /// Signals that a subscribed object may have changed. A signal sent before the wait is not lost.
 pub type ChangeSignal = Arc<Notify>;
 
-fn register<K: std::hash::Hash + Eq>(map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>, key: K) -> ChangeSignal {
+fn register<K: std::hash::Hash + Eq>(
+    map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>,
+    key: K,
+) -> ChangeSignal {
     let wake = Arc::new(Notify::new());
     let mut map = map.lock();
     let list = map.entry(key).or_default();
@@ -89,7 +92,9 @@ impl Subscriptions {
         if self.drained.send_if_modified(update) {
             match until {
                 Some(_) => {
-                    tracing::info!("this node is drained: moving agents and visitors to other nodes")
+                    tracing::info!(
+                        "this node is drained: moving agents and visitors to other nodes"
+                    )
                 }
                 None => tracing::info!("this node accepts agents and visitors again"),
             }
@@ -101,7 +106,10 @@ impl Subscriptions {
     }
     /// Returns the numbers of chats and of agents that have subscribers.
     pub fn counts(&self) -> (usize, usize) {
-        (count_subscribed(&self.chats), count_subscribed(&self.agents))
+        (
+            count_subscribed(&self.chats),
+            count_subscribed(&self.agents),
+        )
     }
 
     /// Wakes the subscribers that the effects concern.

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use meridian_tls::config::{check_node_certificate, client_config, server_config, add_public_certificate};
+use meridian_tls::config::{
+    add_public_certificate, check_node_certificate, client_config, server_config,
+};
 use meridian_tls::dial::{Dialler, HandshakeError, describe_handshake_error};
 use meridian_tls::files::Pem;
 use meridian_tls::identity::node_name;
@@ -111,7 +113,8 @@ impl Tls {
         };
         let (cluster, node_id) = (settings.cluster.clone(), settings.node_id);
         let require_client_certs = settings.require_client_certs;
-        let in_use = TlsConfigs::load_if_changed(&files, (&cluster, node_id), require_client_certs, None)?;
+        let in_use =
+            TlsConfigs::load_if_changed(&files, (&cluster, node_id), require_client_certs, None)?;
         Ok(in_use.map(|in_use| {
             Arc::new(Self {
                 files,
@@ -140,7 +143,11 @@ impl Tls {
 
     /// Performs the server handshake. Returns `None` on failure, and logs failures other than
     /// timeouts.
-    pub async fn accept(self: Arc<Self>, door: ListenerKind, connection: IncomingConnection) -> Option<IncomingConnection> {
+    pub async fn accept(
+        self: Arc<Self>,
+        door: ListenerKind,
+        connection: IncomingConnection,
+    ) -> Option<IncomingConnection> {
         let (address, in_use) = (connection.address(), self.configs());
         let config = match door {
             ListenerKind::Peers => &in_use.peers,
@@ -262,7 +269,10 @@ impl Tls {
                 Err(error) => {
                     let why = error.to_string();
                     if on_sighup || last_error.as_ref() != Some(&why) {
-                        tracing::warn!(why, "new certificates are invalid; the previous ones stay in use");
+                        tracing::warn!(
+                            why,
+                            "new certificates are invalid; the previous ones stay in use"
+                        );
                     }
                     last_error = Some(why);
                 }
@@ -273,7 +283,12 @@ impl Tls {
     /// Reloads the certificates. Returns true if they changed.
     fn reload(&self) -> Result<bool, TlsError> {
         let (owner, former) = ((self.cluster.as_str(), self.node_id), self.configs());
-        let new = TlsConfigs::load_if_changed(&self.files, owner, self.require_client_certs, Some(&former.files))?;
+        let new = TlsConfigs::load_if_changed(
+            &self.files,
+            owner,
+            self.require_client_certs,
+            Some(&former.files),
+        )?;
         let Some(new) = new else { return Ok(false) };
         *self.configs.write() = Arc::new(new);
         Ok(true)
@@ -295,8 +310,9 @@ impl TlsConfigs {
         let (ca, (cert, key)) = (&files.ca, &files.own);
         let (roots, own) = (ca.root_store()?, cert.with_key(key)?);
         check_node_certificate(cert, &own, &roots, owner)?;
-        let listens =
-            |require_cert, protocols: &[&str]| server_config(own.clone(), roots.clone(), require_cert, protocols);
+        let listens = |require_cert, protocols: &[&str]| {
+            server_config(own.clone(), roots.clone(), require_cert, protocols)
+        };
         let mut clients = listens(require_client_certs, &["h2", "http/1.1"])?;
         let mut public = None;
         if let Some((cert, key)) = &files.public {

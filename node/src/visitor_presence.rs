@@ -39,7 +39,12 @@ impl VisitorPresence {
             None => {
                 let (count, seen) = watch::channel(1);
                 open.insert(chat.clone(), count);
-                tokio::spawn(sync_presence(self.clone(), driver.clone(), chat.clone(), seen));
+                tokio::spawn(sync_presence(
+                    self.clone(),
+                    driver.clone(),
+                    chat.clone(),
+                    seen,
+                ));
             }
         }
         PresenceGuard {
@@ -117,7 +122,10 @@ async fn sync_presence(
                 chat: chat.clone(),
                 node,
             },
-            RecordedPresence::Over | RecordedPresence::Here | RecordedPresence::Elsewhere | RecordedPresence::Away => {
+            RecordedPresence::Over
+            | RecordedPresence::Here
+            | RecordedPresence::Elsewhere
+            | RecordedPresence::Away => {
                 let over = matches!(now, RecordedPresence::Over);
                 if (over || !present) && pages.remove_if_done(&chat, over) {
                     return;

@@ -276,7 +276,9 @@ async fn each_method_allows_only_its_roles() {
             "{counts:?}"
         );
     }
-    let health = fixture.call_status("/grpc.health.v1.Health/Check", None).await;
+    let health = fixture
+        .call_status("/grpc.health.v1.Health/Check", None)
+        .await;
     assert_eq!(health, Code::Ok);
     for (who, may) in [
         (None, false),
@@ -304,7 +306,11 @@ async fn chat_token_is_valid_only_for_its_chat() {
         let token = async {
             for n in 0.. {
                 let request = with_token(chat_request(&format!("{id}{n}")), Some("visitor"));
-                let started = visitor.start_chat(request).await.expect("a chat").into_inner();
+                let started = visitor
+                    .start_chat(request)
+                    .await
+                    .expect("a chat")
+                    .into_inner();
                 if !started.token.is_empty() {
                     return (started.chat.expect("present").chat_id, started.token);
                 }
@@ -324,20 +330,32 @@ async fn chat_token_is_valid_only_for_its_chat() {
     let watch = |chat_id: &str| WatchChatRequest {
         chat_id: chat_id.into(),
     };
-    let watched = visitor.watch_chat(with_token(watch(&own), Some(&token))).await;
+    let watched = visitor
+        .watch_chat(with_token(watch(&own), Some(&token)))
+        .await;
     let mut watched = watched.expect("it is theirs").into_inner();
-    let first = watched.message().await.expect("a message").expect("the chat");
+    let first = watched
+        .message()
+        .await
+        .expect("a message")
+        .expect("the chat");
     assert_eq!(first.chat_id, own);
     // The error must not reveal which chats exist.
     for chat in [other.as_str(), "nothing"] {
-        let answer = visitor.watch_chat(with_token(watch(chat), Some(&token))).await;
+        let answer = visitor
+            .watch_chat(with_token(watch(chat), Some(&token)))
+            .await;
         let status = answer.map(drop).expect_err("rejected");
         assert_eq!(status.code(), Code::PermissionDenied);
         assert_eq!(status.message(), "this is not your chat");
-        let answer = visitor.leave_chat(with_token(leave(chat), Some(&token))).await;
+        let answer = visitor
+            .leave_chat(with_token(leave(chat), Some(&token)))
+            .await;
         assert_eq!(error_code(answer), Code::PermissionDenied);
     }
-    let more = visitor.start_chat(with_token(chat_request("c"), Some(&token))).await;
+    let more = visitor
+        .start_chat(with_token(chat_request("c"), Some(&token)))
+        .await;
     assert_eq!(
         error_code(more),
         Code::PermissionDenied,
@@ -393,7 +411,9 @@ async fn chat_token_is_valid_only_for_its_chat() {
         .revoke_tokens(with_token(revoke, Some("operator")))
         .await
         .expect("revoked");
-    let answer = visitor.watch_chat(with_token(watch(&own), Some(&again))).await;
+    let answer = visitor
+        .watch_chat(with_token(watch(&own), Some(&again)))
+        .await;
     assert_eq!(error_code(answer.map(drop)), Code::Unauthenticated);
     fixture.node.stop().await;
 }
@@ -475,7 +495,11 @@ async fn anonymous_visitors_can_only_start_chats() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn anonymous_rate_limit_does_not_affect_api_keys() {
-    let fixture = AuthFixture::new(&["--allow-anonymous-visitors", "--anonymous-chats-per-minute=2"]).await;
+    let fixture = AuthFixture::new(&[
+        "--allow-anonymous-visitors",
+        "--anonymous-chats-per-minute=2",
+    ])
+    .await;
     let mut visitor = fixture.visitor();
     for request in ["a", "b"] {
         let started = visitor.start_chat(chat_request(request)).await;
@@ -488,7 +512,9 @@ async fn anonymous_rate_limit_does_not_affect_api_keys() {
         status.message().contains("--anonymous-chats-per-minute"),
         "{status}"
     );
-    let known = visitor.start_chat(with_token(chat_request("d"), Some("visitor"))).await;
+    let known = visitor
+        .start_chat(with_token(chat_request("d"), Some("visitor")))
+        .await;
     known.expect("an API key has its own rate limit");
     fixture.node.stop().await;
 }
@@ -504,10 +530,17 @@ fn through_proxy<T>(message: T, by: &str) -> Request<T> {
 #[tokio::test(flavor = "multi_thread")]
 async fn trusted_proxy_identifies_anonymous_visitors() {
     let pace = "--anonymous-chats-per-minute=1";
-    let fixture = AuthFixture::new(&["--allow-anonymous-visitors", pace, "--trusted-proxies=127.0.0.1"]).await;
+    let fixture = AuthFixture::new(&[
+        "--allow-anonymous-visitors",
+        pace,
+        "--trusted-proxies=127.0.0.1",
+    ])
+    .await;
     let mut visitor = fixture.visitor();
     for (request, by) in [("a", "192.0.2.1"), ("b", "192.0.2.2, 127.0.0.1")] {
-        let started = visitor.start_chat(through_proxy(chat_request(request), by)).await;
+        let started = visitor
+            .start_chat(through_proxy(chat_request(request), by))
+            .await;
         started.expect("a chat");
     }
     let pretends = through_proxy(chat_request("c"), "192.0.2.3, 192.0.2.1");
@@ -544,7 +577,9 @@ async fn audit_log_records_the_authenticated_actor() {
         secret_sha256: vec![1],
         ..create
     };
-    let status = access.create_api_key(with_token(wrong, Some("operator"))).await;
+    let status = access
+        .create_api_key(with_token(wrong, Some("operator")))
+        .await;
     assert!(
         status
             .expect_err("rejected")
@@ -565,7 +600,9 @@ async fn audit_log_records_the_authenticated_actor() {
         .delete_api_key(with_token(delete, Some("operator")))
         .await
         .expect("deleted");
-    let gone = visitor.start_chat(with_token(chat_request("b"), Some("site"))).await;
+    let gone = visitor
+        .start_chat(with_token(chat_request("b"), Some("site")))
+        .await;
     assert_eq!(error_code(gone), Code::Unauthenticated);
 
     let mut from = 1;
@@ -575,7 +612,9 @@ async fn audit_log_records_the_authenticated_actor() {
             from_number: from,
             page_size: 2,
         };
-        let page = access.list_audit_records(with_token(request, Some("auditor"))).await;
+        let page = access
+            .list_audit_records(with_token(request, Some("auditor")))
+            .await;
         let page = page.expect("records").into_inner();
         let Some(last) = page.records.last() else {
             break;

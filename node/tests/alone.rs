@@ -5,7 +5,7 @@ mod cluster;
 
 use std::time::{Duration, Instant};
 
-use cluster::world::{support_agent, always_open, apply_config};
+use cluster::world::{always_open, apply_config, support_agent};
 use cluster::{Process, retry_on_nodes, start_cluster, wait_until};
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;

@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use cluster::world::{support_agent, always_open, apply_config};
-use cluster::{Process, spawn_node, retry_on_nodes, start_cluster, wait_until};
+use cluster::world::{always_open, apply_config, support_agent};
+use cluster::{Process, retry_on_nodes, spawn_node, start_cluster, wait_until};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::backup_request::AsOf;
 use meridian_proto::livechat::v1::backup_response::Part;
@@ -27,7 +27,9 @@ async fn start_chat(nodes: &[Process], request_id: &str) -> Chat {
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
     let started = retry_on_nodes(&channels, 0, async |channel| {
-        VisitorServiceClient::new(channel).start_chat(request.clone()).await
+        VisitorServiceClient::new(channel)
+            .start_chat(request.clone())
+            .await
     });
     let chat = started.await.expect("the chat starts").into_inner().chat;
     let request = GetChatRequest {
@@ -48,9 +50,15 @@ async fn leave_chat(nodes: &[Process], chat_id: &str) {
         request_id: format!("leave {chat_id}"),
         chat_id: chat_id.to_owned(),
     };
-    let left = retry_on_nodes(std::slice::from_ref(&nodes[0].channel), 0, async |channel| {
-        VisitorServiceClient::new(channel).leave_chat(request.clone()).await
-    });
+    let left = retry_on_nodes(
+        std::slice::from_ref(&nodes[0].channel),
+        0,
+        async |channel| {
+            VisitorServiceClient::new(channel)
+                .leave_chat(request.clone())
+                .await
+        },
+    );
     left.await.expect("the visitor leaves");
 }
 
@@ -128,7 +136,11 @@ fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketAddr)
     // A second run must not overwrite the data.
     let again = run_offline(&[how, first.as_flattened()].concat());
     assert!(!again.status.success());
-    assert!(output_text(&again).contains("is not empty"), "{}", output_text(&again));
+    assert!(
+        output_text(&again).contains("is not empty"),
+        "{}",
+        output_text(&again)
+    );
     (spawn_node(dir, id, ports[0], ports[1], &[]), ports[1])
 }
 
@@ -171,7 +183,11 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     let path = |file: &PathBuf| file.display().to_string();
     let whole = run_offline(&["verify", &path(&now)]);
     let hash = format!("{:016x}", of_now.state_hash);
-    assert!(output_text(&whole).contains(&hash), "{}", output_text(&whole));
+    assert!(
+        output_text(&whole).contains(&hash),
+        "{}",
+        output_text(&whole)
+    );
     let mut bytes = std::fs::read(&now).expect("read");
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -179,7 +195,11 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     std::fs::write(&bad, bytes).expect("written");
     let rejected = run_offline(&["verify", &path(&bad)]);
     assert!(!rejected.status.success());
-    assert!(output_text(&rejected).contains("bad.backup"), "{}", output_text(&rejected));
+    assert!(
+        output_text(&rejected).contains("bad.backup"),
+        "{}",
+        output_text(&rejected)
+    );
 
     let (one, _) = restore_and_start(dir, 11, &["restore", "--from", &path(&now)]);
     assert_eq!(phase(&one, &early.chat_id).await, Some(ChatPhase::Closed));
@@ -288,7 +308,11 @@ async fn recovers_from_one_node_after_losing_the_majority() {
     let rest = ["--peer-address", "127.0.0.1:1"];
     let unsure = run_offline(&[&recover[..], &first, &rest].concat());
     assert!(!unsure.status.success());
-    assert!(output_text(&unsure).contains("--accept-loss"), "{}", output_text(&unsure));
+    assert!(
+        output_text(&unsure).contains("--accept-loss"),
+        "{}",
+        output_text(&unsure)
+    );
     assert!(!dir.join("21").exists());
 
     let (one, _) = restore_and_start(dir, 21, &[&recover[..], &["--accept-loss"]].concat());

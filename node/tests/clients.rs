@@ -5,7 +5,7 @@ mod cluster;
 
 use std::path::{Path, PathBuf};
 
-use cluster::world::{support_agent, always_open, apply_config};
+use cluster::world::{always_open, apply_config, support_agent};
 use cluster::{Process, start_cluster};
 use meridian_proto::livechat::v1::Queue;
 use tokio::process::Command;
@@ -63,7 +63,10 @@ async fn documented_examples_work() {
          PYTHONPATH=. {python} {examples}/visitor.py {address}"
     );
     let output = shell(dir.path(), &script).await;
-    assert!(output.starts_with("CHAT_PHASE_WAITING place 1\n"), "{output}");
+    assert!(
+        output.starts_with("CHAT_PHASE_WAITING place 1\n"),
+        "{output}"
+    );
     assert!(
         output.ends_with("somebody will write to ana@example.com\n"),
         "{output}"

@@ -97,7 +97,11 @@ async fn start_next_chat(
         ..Default::default()
     };
     let mut visitor = VisitorServiceClient::new(nodes[*number % nodes.len()].clone());
-    let started = visitor.start_chat(request).await.expect("a chat").into_inner();
+    let started = visitor
+        .start_chat(request)
+        .await
+        .expect("a chat")
+        .into_inner();
     (visitor, started.chat.expect("present").chat_id)
 }
 
@@ -265,7 +269,11 @@ async fn check_metrics_documented(prometheus: &Prometheus, nodes: &[std::net::So
     }
 }
 
-async fn scrape_catalog(metrics: &mut MetricCatalog, prometheus: &Prometheus, nodes: &[std::net::SocketAddr]) {
+async fn scrape_catalog(
+    metrics: &mut MetricCatalog,
+    prometheus: &Prometheus,
+    nodes: &[std::net::SocketAddr],
+) {
     for node in nodes {
         let page = prometheus::http_get(*node, "/metrics").await;
         for line in page.lines() {

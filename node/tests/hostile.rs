@@ -50,7 +50,10 @@ async fn connect_from(last: u8, node: &Process, connections: usize) -> Vec<Chann
     let endpoint = Endpoint::from_shared(format!("http://{}", node.listen)).expect("an address");
     let endpoint = endpoint.local_address(Some(IpAddr::from([127, 0, 0, last])));
     let connected = join_all((0..connections).map(|_| endpoint.connect())).await;
-    connected.into_iter().map(|c| c.expect("connected")).collect()
+    connected
+        .into_iter()
+        .map(|c| c.expect("connected"))
+        .collect()
 }
 
 async fn tcp_from(last: u8, to: SocketAddr) -> TcpStream {
@@ -80,7 +83,9 @@ async fn leave_unknown_chat(channel: &Channel, request_id: String) -> Status {
         request_id,
         chat_id: "nothing".into(),
     };
-    let left = VisitorServiceClient::new(channel.clone()).leave_chat(request).await;
+    let left = VisitorServiceClient::new(channel.clone())
+        .leave_chat(request)
+        .await;
     left.expect_err("there is no such chat")
 }
 
@@ -145,12 +150,22 @@ async fn write_flood_does_not_starve_other_clients() {
         .into_iter()
         .flat_map(|t| t.expect("no panic"))
         .collect();
-    let rejected = statuses.iter().filter(|status| is_overloaded(status)).count();
-    let decided = statuses.iter().filter(|s| s.code() == Code::NotFound).count();
+    let rejected = statuses
+        .iter()
+        .filter(|status| is_overloaded(status))
+        .count();
+    let decided = statuses
+        .iter()
+        .filter(|s| s.code() == Code::NotFound)
+        .count();
     let else_ = statuses
         .iter()
         .find(|s| !is_overloaded(s) && s.code() != Code::NotFound);
-    assert_eq!(rejected + decided, statuses.len(), "unexpected status: {else_:?}");
+    assert_eq!(
+        rejected + decided,
+        statuses.len(),
+        "unexpected status: {else_:?}"
+    );
     assert!(rejected > 0 && decided > 0, "{rejected} and {decided}");
     let grown = nodes[0].memory_kib().saturating_sub(before);
     println!(
@@ -302,11 +317,16 @@ async fn partial_requests_time_out_with_bounded_memory() {
     for _ in 0..20 {
         let client = connect_h2(2, to).await;
         // 2,000 partial requests of 100 KiB would use 200 MB if all were buffered.
-        halves.extend((0..100).map(|_| tokio::spawn(send_partial_request(client.clone(), 110_000, 10_000))));
+        halves.extend(
+            (0..100).map(|_| tokio::spawn(send_partial_request(client.clone(), 110_000, 10_000))),
+        );
         clients.push(client);
     }
     // One truncated request, and one complete request whose stream never ends.
-    let slow = tokio::join!(send_partial_request(one.clone(), 100, 50), send_partial_request(one, 100, 0));
+    let slow = tokio::join!(
+        send_partial_request(one.clone(), 100, 50),
+        send_partial_request(one, 100, 0)
+    );
     let late = Code::DeadlineExceeded as i32;
     assert_eq!(slow, (late, late));
     let codes = join_all(halves).await;
@@ -397,7 +417,9 @@ async fn one_address_gets_half_of_the_connections_and_of_the_calls() {
     assert_eq!(open, 20, "half of forty");
 
     let channels = connect_from(3, &nodes[0], 1).await;
-    let chat = start_chat(&channels[0], "first".into()).await.expect("a chat");
+    let chat = start_chat(&channels[0], "first".into())
+        .await
+        .expect("a chat");
     let mut streams = Vec::new();
     let rejected = loop {
         match watch_chat(&channels[0], &chat.chat_id).await {
@@ -408,7 +430,10 @@ async fn one_address_gets_half_of_the_connections_and_of_the_calls() {
     };
     assert_eq!(streams.len(), 10, "half of twenty");
     assert!(is_overloaded(&rejected), "{rejected}");
-    assert!(rejected.message().contains("from your address"), "{rejected}");
+    assert!(
+        rejected.message().contains("from your address"),
+        "{rejected}"
+    );
     let others = connect_from(4, &nodes[0], 1).await;
     start_chat(&others[0], "other".into())
         .await
@@ -490,7 +515,10 @@ async fn check_dead_client(nodes: &[Process]) {
         streams.push(stream);
         assert!(streams.len() < 50, "the limit was never reached");
     }
-    assert!(!accepts_connection(&nodes[0]).await, "all connections are taken");
+    assert!(
+        !accepts_connection(&nodes[0]).await,
+        "all connections are taken"
+    );
     assert!(
         watch_chat(&nodes[0].channel, &chat).await.is_err(),
         "all call slots are taken"
@@ -505,7 +533,10 @@ async fn check_dead_client(nodes: &[Process]) {
         watch_chat(&nodes[0].channel, &chat).await.is_ok()
     })
     .await;
-    wait_until("the connection is released", async || accepts_connection(&nodes[0]).await).await;
+    wait_until("the connection is released", async || {
+        accepts_connection(&nodes[0]).await
+    })
+    .await;
     let took = vanished.elapsed();
     println!("detected a dead client after {took:?}");
     assert!(took < DETECTION_TIME_MAX, "{took:?}");
@@ -558,7 +589,10 @@ async fn check_dead_peer(node: &Process, snapshots: &Path) {
     wait_until("the snapshot transfer starts", async || unfinished() == 1).await;
 
     let vanished = link.blackhole();
-    wait_until("the partial snapshot is deleted", async || unfinished() == 0).await;
+    wait_until("the partial snapshot is deleted", async || {
+        unfinished() == 0
+    })
+    .await;
     let took = vanished.elapsed();
     println!("detected a dead peer after {took:?}");
     assert!(took < DETECTION_TIME_MAX, "{took:?}");

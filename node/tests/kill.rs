@@ -91,7 +91,8 @@ impl AckedActions {
     }
 }
 
-/// Starts chats one after the other; every third visitor leaves at once, every fourth rates the chat.
+/// Starts chats one after the other; every third visitor leaves at once, every fourth rates the
+/// chat.
 async fn run_visitor(
     number: u64,
     nodes: Vec<Channel>,
@@ -116,7 +117,9 @@ async fn run_visitor(
         };
         let from = ((number + n) % 3) as usize;
         let chat = retry_on_nodes(&nodes, from, async |channel| {
-            VisitorServiceClient::new(channel).start_chat(request.clone()).await
+            VisitorServiceClient::new(channel)
+                .start_chat(request.clone())
+                .await
         })
         .await;
         let chat = chat.expect("the chat starts").into_inner();
@@ -152,7 +155,9 @@ async fn rate(nodes: &[Channel], from: usize, id: &str, acked: &AckedActions) {
         comment: "thanks".into(),
     };
     let rated = retry_on_nodes(nodes, from, async |channel| {
-        VisitorServiceClient::new(channel).rate_chat(rate.clone()).await
+        VisitorServiceClient::new(channel)
+            .rate_chat(rate.clone())
+            .await
     })
     .await;
     if rated.is_ok() {
@@ -161,7 +166,12 @@ async fn rate(nodes: &[Channel], from: usize, id: &str, acked: &AckedActions) {
 }
 
 /// Accepts every offer and ends every chat immediately, on any available node.
-async fn run_agent(number: u64, nodes: Vec<Channel>, stop: Arc<AtomicBool>, acked: Arc<AckedActions>) {
+async fn run_agent(
+    number: u64,
+    nodes: Vec<Channel>,
+    stop: Arc<AtomicBool>,
+    acked: Arc<AckedActions>,
+) {
     let mut epoch = 0;
     for (turn, channel) in nodes.iter().cycle().skip(number as usize % 3).enumerate() {
         if stop.load(Ordering::Relaxed) {
@@ -319,7 +329,12 @@ async fn kill_twenty_times() {
     );
     let (mut visitors, mut agents) = (JoinSet::new(), JoinSet::new());
     for number in 0..AGENTS {
-        agents.spawn_local(run_agent(number, channels.clone(), stop.clone(), acked.clone()));
+        agents.spawn_local(run_agent(
+            number,
+            channels.clone(),
+            stop.clone(),
+            acked.clone(),
+        ));
     }
     for number in 0..VISITORS {
         visitors.spawn_local(run_visitor(
@@ -439,7 +454,9 @@ async fn assert_nothing_lost(node: &Process, acked: &AckedActions) {
             let recorded = events.iter().any(|e| match action.what {
                 // Leaving ends an active chat, abandons a waiting one, or follows the end.
                 "left" => ["abandoned", "ended"].contains(&e.kind.as_str()),
-                what => e.kind == what && e.agent_id == action.agent && e.log_index <= action.by_index,
+                what => {
+                    e.kind == what && e.agent_id == action.agent && e.log_index <= action.by_index
+                }
             });
             assert!(
                 recorded,

@@ -19,9 +19,15 @@ async fn pin(nodes: &[Process], id: &str, region: Option<&str>) -> Result<Leader
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
     let pinned = retry_on_nodes(&channels, 0, async |channel| {
-        AdminServiceClient::new(channel).pin_leader(request.clone()).await
+        AdminServiceClient::new(channel)
+            .pin_leader(request.clone())
+            .await
     });
-    Ok(pinned.await?.into_inner().leadership.expect("the leadership"))
+    Ok(pinned
+        .await?
+        .into_inner()
+        .leadership
+        .expect("the leadership"))
 }
 
 async fn leader_id(node: &Process) -> Option<u64> {
@@ -98,7 +104,9 @@ async fn time_ahead(nodes: &[Process], first: usize, id: &str) -> i64 {
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
     let started = retry_on_nodes(&channels, first, async |channel| {
-        VisitorServiceClient::new(channel).start_chat(request.clone()).await
+        VisitorServiceClient::new(channel)
+            .start_chat(request.clone())
+            .await
     });
     let chat = started.await.expect("a chat").into_inner().chat;
     let arrived = chat.expect("the chat").arrived_ms;
@@ -114,7 +122,8 @@ async fn clock_findings(node: &Process) -> Vec<String> {
     };
     let findings = examined.into_inner().findings.into_iter();
     let matching = findings.filter(|f| f.problem.contains("clock"));
-    matching.map(|f| format!("{} {}: {}", f.kind, f.id, f.problem))
+    matching
+        .map(|f| format!("{} {}: {}", f.kind, f.id, f.problem))
         .collect()
 }
 
@@ -155,7 +164,9 @@ async fn cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
     let corrected = retry_on_nodes(&channels, 0, async |channel| {
-        AdminServiceClient::new(channel).set_time(request.clone()).await
+        AdminServiceClient::new(channel)
+            .set_time(request.clone())
+            .await
     });
     let corrected = corrected.await.expect("corrected").into_inner();
     let back = corrected.before_ms - corrected.now_ms;

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use cluster::desktop::{Desktop, start_chat};
 use cluster::world::{anna_state, apply_anna_config};
-use cluster::{Process, spawn_node, retry_on_nodes, start_cluster, start_cluster_with_each, wait_until};
+use cluster::{
+    Process, retry_on_nodes, spawn_node, start_cluster, start_cluster_with_each, wait_until,
+};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
@@ -31,7 +33,9 @@ async fn invite(channels: &[Channel], node_id: u64, replaces_node_id: u64) {
         undo: false,
     };
     let invited = retry_on_nodes(channels, 0, async |channel| {
-        AdminServiceClient::new(channel).invite_node(request.clone()).await
+        AdminServiceClient::new(channel)
+            .invite_node(request.clone())
+            .await
     });
     invited.await.expect("it is invited");
 }
@@ -48,7 +52,9 @@ fn drain_request(node_id: u64) -> DrainNodesRequest {
 
 async fn send_drain(channels: &[Channel], request: DrainNodesRequest) -> Result<Member, Status> {
     let answer = retry_on_nodes(channels, 0, async |channel| {
-        AdminServiceClient::new(channel).drain_nodes(request.clone()).await
+        AdminServiceClient::new(channel)
+            .drain_nodes(request.clone())
+            .await
     });
     let mut members = answer.await?.into_inner().members;
     assert_eq!(members.len(), 1);
@@ -125,7 +131,9 @@ async fn chats_survive_node_replacement_and_drain() {
     });
     let offer = offer.await.expect("an offer");
     let second = offer.chat.expect("of a chat").chat_id;
-    let marked = send_drain(&channels, drain_request(1)).await.expect("a majority is left");
+    let marked = send_drain(&channels, drain_request(1))
+        .await
+        .expect("a majority is left");
     assert_eq!(marked.drain.expect("it is").by, "operator:ann");
     wait_until("the node knows", async || {
         let status = nodes[0].status().await;
@@ -133,7 +141,10 @@ async fn chats_survive_node_replacement_and_drain() {
     })
     .await;
     let message = expect_session_error(&nodes[0], desktop.epoch).await;
-    assert!(message.contains("this node is drained; use another node"), "{message}");
+    assert!(
+        message.contains("this node is drained; use another node"),
+        "{message}"
+    );
     // The session is due to move within two seconds, but the agent may answer the offer first.
     let goes = timeout(Duration::from_secs(3), desktop.next_event(|_| None::<()>));
     assert!(goes.await.is_err(), "an offer is open");
@@ -144,7 +155,10 @@ async fn chats_survive_node_replacement_and_drain() {
         }))
         .await;
     assert_eq!(desktop.reply().await.code, 0);
-    let gone = desktop.next_event(|_| None::<()>).await.expect_err("they go");
+    let gone = desktop
+        .next_event(|_| None::<()>)
+        .await
+        .expect_err("they go");
     assert_eq!(gone.code(), Code::Unavailable, "{gone:?}");
     assert!(gone.message().contains("is drained"), "{gone:?}");
 
@@ -156,17 +170,16 @@ async fn chats_survive_node_replacement_and_drain() {
     both.sort();
     assert_eq!(chats, both);
     assert_eq!(anna_state(&nodes[1]).await.presence(), Presence::Available);
-    wait_until(
-        "the node has no agents and is not the leader",
-        async || {
-            let response = send_drain(&channels, drain_dry_run(1)).await;
-            response.is_ok_and(|node| node.agents == 0 && !node.leader)
-        },
-    )
+    wait_until("the node has no agents and is not the leader", async || {
+        let response = send_drain(&channels, drain_dry_run(1)).await;
+        response.is_ok_and(|node| node.agents == 0 && !node.leader)
+    })
     .await;
 
     // Draining a second node would leave no majority.
-    let too_many = send_drain(&channels, drain_request(2)).await.expect_err("rejected");
+    let too_many = send_drain(&channels, drain_request(2))
+        .await
+        .expect_err("rejected");
     assert_eq!(too_many.code(), Code::FailedPrecondition, "{too_many:?}");
     let retry = too_many.get_details_retry_info();
     assert!(retry.is_none(), "time does not help: {too_many:?}");
@@ -198,11 +211,16 @@ async fn chats_survive_node_replacement_and_drain() {
     .await;
     let remove = retry_on_nodes(&channels, 0, async |channel| {
         let request = RemoveMemberRequest { node_id: 2 };
-        AdminServiceClient::new(channel).remove_member(request).await
+        AdminServiceClient::new(channel)
+            .remove_member(request)
+            .await
     });
     let rejected = remove.await.map(drop).expect_err("rejected");
     assert_eq!(rejected.code(), Code::FailedPrecondition, "{rejected:?}");
-    assert!(rejected.message().contains("a majority needs"), "{rejected:?}");
+    assert!(
+        rejected.message().contains("a majority needs"),
+        "{rejected:?}"
+    );
     nodes[..2].iter_mut().for_each(Process::assert_alive);
 }
 
@@ -226,10 +244,9 @@ async fn invited_node_keeps_its_id_until_removed() {
 
     // Another machine with the same invitation cannot displace it.
     let second = spawn_node(other_dir.path(), 4, ports[2], ports[3], &joining);
-    wait_until(
-        "the second node logs why it cannot join",
-        async || second.log_tail().contains("is already running at"),
-    )
+    wait_until("the second node logs why it cannot join", async || {
+        second.log_tail().contains("is already running at")
+    })
     .await;
     drop(second);
     let status = nodes[0].status().await.expect("it answers");
@@ -257,7 +274,9 @@ async fn invited_node_keeps_its_id_until_removed() {
 
     let removed = retry_on_nodes(&channels, 0, async |channel| {
         let request = RemoveMemberRequest { node_id: 4 };
-        AdminServiceClient::new(channel).remove_member(request).await
+        AdminServiceClient::new(channel)
+            .remove_member(request)
+            .await
     });
     removed.await.expect("it is removed");
     wait_until("the removed node is not ready", async || {
@@ -287,7 +306,8 @@ async fn the_feature_level_rises_once_every_node_supports_it() {
     let now = meridian_routing::feature_level::SUPPORTED;
     let next = now + 1;
     let version = |id| if id == 3 { now } else { next };
-    let mut nodes = start_cluster_with_each(dir.path(), |id| vec![feature_level_argument(version(id))]).await;
+    let mut nodes =
+        start_cluster_with_each(dir.path(), |id| vec![feature_level_argument(version(id))]).await;
     // Wait longer than the leader's check interval. There is no event to wait for.
     sleep(Duration::from_secs(4)).await;
     for node in &nodes {

@@ -13,10 +13,18 @@ use tonic_types::StatusExt as _;
 /// The message logged on each filter change, if the new filter allows it.
 const CHANGED: &str = "log filter changed by an operator";
 
-async fn set_filter(admin: &mut AdminServiceClient<Channel>, filter: &str, for_ms: u32) -> LogFilter {
+async fn set_filter(
+    admin: &mut AdminServiceClient<Channel>,
+    filter: &str,
+    for_ms: u32,
+) -> LogFilter {
     let filter = filter.to_owned();
     let set = admin.set_log_filter(SetLogFilterRequest { filter, for_ms });
-    set.await.expect("set").into_inner().log_filter.expect("present")
+    set.await
+        .expect("set")
+        .into_inner()
+        .log_filter
+        .expect("present")
 }
 
 #[tokio::test]
@@ -27,7 +35,9 @@ async fn log_filter_changes_at_runtime_and_reverts() {
     let admin = AdminServiceClient::new(node.channel.clone());
     let now = async || {
         let result = admin.clone().get_log_filter(GetLogFilterRequest {}).await;
-        result.ok().and_then(|response| response.into_inner().log_filter)
+        result
+            .ok()
+            .and_then(|response| response.into_inner().log_filter)
     };
     wait_until("the node answers", async || now().await.is_some()).await;
     let usual = now().await.expect("a filter");

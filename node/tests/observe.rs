@@ -43,7 +43,11 @@ impl SingleNodeFixture {
             listen: "127.0.0.1:0".parse().expect("an address"),
             peer_listen: "127.0.0.1:0".parse().expect("an address"),
             metrics_listen: Some("127.0.0.1:0".parse().expect("an address")),
-            ..<NodeSettings as clap::Parser>::parse_from(["meridian-node", "--node-id=1", "--data=."])
+            ..<NodeSettings as clap::Parser>::parse_from([
+                "meridian-node",
+                "--node-id=1",
+                "--data=.",
+            ])
         };
         let node = Node::start(&settings, Environment::real())
             .await
@@ -197,7 +201,12 @@ async fn exports_the_metrics_that_dashboards_use() {
         .expect("a message")
         .expect("the chat");
 
-    assert!(fixture.http_get("/readyz").await.starts_with("HTTP/1.1 200"));
+    assert!(
+        fixture
+            .http_get("/readyz")
+            .await
+            .starts_with("HTTP/1.1 200")
+    );
     let page = fixture.http_get("/metrics").await;
     // Every series has labels that identify the node.
     let node_labels = r#"meridian_cluster="test",meridian_node="1",meridian_region="eu"}"#;
@@ -359,7 +368,10 @@ async fn retried_apply_returns_the_original_index() {
     let fixture = SingleNodeFixture::start().await;
     fixture.initialize().await;
     let mut admin = fixture.admin();
-    let first = admin.apply(apply_request("one", minimal_config())).await.expect("applied");
+    let first = admin
+        .apply(apply_request("one", minimal_config()))
+        .await
+        .expect("applied");
     let first = first.into_inner();
     assert!(!first.already_applied && first.log_index > 0 && !first.changes.is_empty());
     let mut changed = minimal_config();
@@ -368,7 +380,10 @@ async fn retried_apply_returns_the_original_index() {
     let second = second.expect("applied").into_inner();
     assert_eq!(second.changes[0].fields, ["offer_timeout: 20s -> 30s"]);
     // A retry of the first request must not undo the second.
-    let again = admin.apply(apply_request("one", minimal_config())).await.expect("answered");
+    let again = admin
+        .apply(apply_request("one", minimal_config()))
+        .await
+        .expect("answered");
     let again = again.into_inner();
     assert!(again.already_applied && again.changes.is_empty());
     assert_eq!(again.log_index, first.log_index);
@@ -402,7 +417,9 @@ async fn retried_apply_returns_the_original_index() {
     assert_eq!(whole.regions, pages[0].regions);
     assert_eq!(whole.schedules, pages[1].schedules);
 
-    let rejected = admin.apply(apply_request("one", Configuration::default())).await;
+    let rejected = admin
+        .apply(apply_request("one", Configuration::default()))
+        .await;
     assert_eq!(reason(&rejected.expect_err("another request")), "CONFLICT");
     let prune = ApplyRequest {
         request_id: "three".into(),
@@ -419,7 +436,10 @@ async fn errors_name_the_unknown_or_invalid_field() {
     let fixture = SingleNodeFixture::start().await;
     fixture.initialize().await;
     let (mut admin, mut supervisor) = (fixture.admin(), fixture.supervisor());
-    admin.apply(apply_request("a", minimal_config())).await.expect("applied");
+    admin
+        .apply(apply_request("a", minimal_config()))
+        .await
+        .expect("applied");
 
     let unknown = [
         admin.promote(PromoteRequest { node_id: 9 }).await.map(drop),
@@ -522,7 +542,10 @@ async fn watch_reports_removals() {
     let fixture = SingleNodeFixture::start().await;
     fixture.initialize().await;
     let mut admin = fixture.admin();
-    admin.apply(apply_request("a", minimal_config())).await.expect("applied");
+    admin
+        .apply(apply_request("a", minimal_config()))
+        .await
+        .expect("applied");
     let mut watch = fixture
         .supervisor()
         .watch_queues(WatchQueuesRequest::default())

@@ -5,7 +5,7 @@
 mod cluster;
 
 use cluster::desktop::{Desktop, start_chat};
-use cluster::world::{support_agent, always_open, apply_config};
+use cluster::world::{always_open, apply_config, support_agent};
 use cluster::{Process, retry_on_nodes, start_cluster, wait_until};
 use futures::StreamExt as _;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
@@ -67,7 +67,9 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
     let mut anna = Desktop::open_on_any(&nodes, 0).await;
     anna.set_available().await;
     assert_eq!(anna.accept_next().await, early);
-    let now = explain_at(&nodes[0], &early, None).await.expect("a timeline");
+    let now = explain_at(&nodes[0], &early, None)
+        .await
+        .expect("a timeline");
     let offered = now.events.iter().find(|e| e.kind == "offered");
     let offered = offered.expect("it was offered").clone();
     assert!(offered.candidates.len() < AGENTS, "a sample is recorded");
@@ -87,7 +89,8 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
         let mut admin = AdminServiceClient::new(node.channel.clone());
         let examined = admin.diagnose(DiagnoseRequest {}).await;
         let findings = examined.expect("diagnostics").into_inner().findings;
-        let is_problem = |f: &&Finding| f.severity() == Severity::Critical || f.problem.contains("commands");
+        let is_problem =
+            |f: &&Finding| f.severity() == Severity::Critical || f.problem.contains("commands");
         assert_eq!(findings.iter().find(is_problem), None);
     }
 
@@ -99,7 +102,13 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
         let chat = response.chat.as_ref().expect("the chat");
         assert_eq!(chat.phase(), ChatPhase::Waiting, "as it was then");
         assert_eq!(response.candidates.len(), AGENTS);
-        let rejected = |rule: &str| response.candidates.iter().filter(|c| c.rule == rule).count();
+        let rejected = |rule: &str| {
+            response
+                .candidates
+                .iter()
+                .filter(|c| c.rule == rule)
+                .count()
+        };
         assert_eq!((rejected("presence"), rejected("language")), (20, 20));
         assert!(response.wait_reasons.is_some() && response.events.len() == 1);
         explanations.push(response);
@@ -108,7 +117,9 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
 
     // The replayed offer lists every agent as a candidate.
     let index = Some(AsOf::AtIndex(offered.log_index));
-    let response = explain_at(&nodes[2], &early, index).await.expect("retained");
+    let response = explain_at(&nodes[2], &early, index)
+        .await
+        .expect("retained");
     assert_eq!(
         response.chat.as_ref().expect("the chat").phase(),
         ChatPhase::Offered
@@ -131,10 +142,14 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
     // Replay works after a restart, and returns an error if retention is off.
     nodes[2].kill();
     nodes[2].restart();
-    let again = explain_at(&nodes[2], &early, index).await.expect("retained");
+    let again = explain_at(&nodes[2], &early, index)
+        .await
+        .expect("retained");
     assert_eq!(again, response);
     nodes[2].kill();
-    nodes[2].arguments.extend(["--replay-retention-mib".into(), "0".into()]);
+    nodes[2]
+        .arguments
+        .extend(["--replay-retention-mib".into(), "0".into()]);
     nodes[2].restart();
     let gone = explain_at(&nodes[2], &early, index).await;
     let gone = gone.expect_err("nothing is kept");

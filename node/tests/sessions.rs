@@ -7,7 +7,10 @@ mod cluster;
 use std::time::Duration;
 
 use cluster::desktop::{Desktop, start_chat};
-use cluster::world::{support_agent, always_open, anna_state, apply_anna_config, agent_state, leader_index, waiting_chats, apply_config};
+use cluster::world::{
+    agent_state, always_open, anna_state, apply_anna_config, apply_config, leader_index,
+    support_agent, waiting_chats,
+};
 use cluster::{start_cluster, wait_until};
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::server_message::Event;
@@ -52,12 +55,14 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
         Ok(epoch) => assert_eq!(epoch, here.epoch),
         Err(ended) => assert_eq!(ended.code(), Code::Unavailable, "{ended}"),
     }
-    assert_eq!(anna_state(other).await.presence, i32::from(Presence::Available));
+    assert_eq!(
+        anna_state(other).await.presence,
+        i32::from(Presence::Available)
+    );
 }
 
 #[tokio::test]
-async fn region_loss_keeps_resumed_chats_and_requeues_the_rest()
- {
+async fn region_loss_keeps_resumed_chats_and_requeues_the_rest() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     let queue = Queue {
@@ -133,14 +138,14 @@ async fn region_loss_keeps_resumed_chats_and_requeues_the_rest()
     })
     .await;
     let mut bela_is = again.into_inner().expect("a session");
-    assert!(
-        bela_is.chats.is_empty(),
-        "the chat has been reassigned"
-    );
+    assert!(bela_is.chats.is_empty(), "the chat has been reassigned");
     bela_is.send_action(end_chat_action(&chats[2])).await;
     assert_ne!(bela_is.reply().await.code, 0, "bela must not end the chat");
     assert_eq!(waiting_chats(&nodes[here]).await, [3, 4, 5].map(place));
-    let (anna_now, carl_now) = (anna_state(&nodes[here]).await, agent_state(&nodes[here], "carl").await);
+    let (anna_now, carl_now) = (
+        anna_state(&nodes[here]).await,
+        agent_state(&nodes[here], "carl").await,
+    );
     assert_eq!((anna_now.load, carl_now.load), (2, 1));
     for (desktop, chat) in [(&mut anna_is, &chats[0]), (&mut carl, &chats[2])] {
         desktop.send_action(end_chat_action(chat)).await;
@@ -181,14 +186,20 @@ async fn isolated_node_disconnects_agents_until_it_rejoins() {
     for other in [(alone + 1) % 3, (alone + 2) % 3] {
         nodes[other].kill();
     }
-    let response = desktop.next_event(|_| None::<()>).await.expect_err("redirected");
+    let response = desktop
+        .next_event(|_| None::<()>)
+        .await
+        .expect_err("redirected");
     assert_eq!(response.code(), Code::Unavailable, "{response}");
     let details = response.get_error_details();
     assert_eq!(
         details.error_info().map(|i| i.reason.as_str()),
         Some("STREAM_ENDED")
     );
-    assert!(details.retry_info().is_some(), "the error has a retry delay");
+    assert!(
+        details.retry_info().is_some(),
+        "the error has a retry delay"
+    );
     let rejected = Desktop::open(&nodes[alone], desktop.epoch).await;
     assert!(rejected.is_err(), "an isolated node rejects sessions");
     let response = async {
@@ -231,14 +242,21 @@ async fn graceful_shutdown_moves_agents_and_leadership() {
     let chat = desktop.start_and_accept_chat(&nodes[stops]).await;
 
     nodes[stops].signal("TERM");
-    let response = desktop.next_event(|_| None::<()>).await.expect_err("redirected");
+    let response = desktop
+        .next_event(|_| None::<()>)
+        .await
+        .expect_err("redirected");
     assert_eq!(response.code(), Code::Unavailable, "{response}");
     let other = (stops + 1) % 3;
     let mut here = Desktop::open_on_any(&nodes[other..=other], desktop.epoch).await;
     assert_eq!(here.chats.len(), 1, "the chat stays with its agent");
-    here.send_action(Action::EndChat(EndChat { chat_id: chat })).await;
+    here.send_action(Action::EndChat(EndChat { chat_id: chat }))
+        .await;
     assert_eq!(here.reply().await.code, 0);
-    assert!(nodes[stops].exit().await.success(), "the node exits cleanly");
+    assert!(
+        nodes[stops].exit().await.success(),
+        "the node exits cleanly"
+    );
     let now = nodes[other].status().await.expect("a status").leader_id;
     assert_ne!(now, nodes[stops].id, "another leads");
 }

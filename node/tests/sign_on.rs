@@ -7,8 +7,8 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use axum::Router;
 use axum::routing::get;
-use cluster::world::{support_agent, always_open};
-use cluster::{Process, spawn_node, retry_on_nodes, wait_until};
+use cluster::world::{always_open, support_agent};
+use cluster::{Process, retry_on_nodes, spawn_node, wait_until};
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, get_current_timestamp};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
@@ -87,7 +87,10 @@ async fn try_open_session(node: &Process, token: &str) -> Code {
 
 #[tokio::test]
 async fn oidc_token_is_the_only_credential_needed() {
-    let (first, second) = (ProviderSigningKey::new("first"), ProviderSigningKey::new("second"));
+    let (first, second) = (
+        ProviderSigningKey::new("first"),
+        ProviderSigningKey::new("second"),
+    );
     let (publish, published) = watch::channel(first.jwks());
     let url = start_provider(published).await;
     let dir = tempfile::tempdir().expect("a directory");
@@ -122,7 +125,9 @@ async fn oidc_token_is_the_only_credential_needed() {
         };
         let members = vec![member];
         let request = with_token(InitializeClusterRequest { members }, &operator);
-        AdminServiceClient::new(way).initialize_cluster(request).await
+        AdminServiceClient::new(way)
+            .initialize_cluster(request)
+            .await
     });
     formed.await.expect("a cluster");
     let anna = support_agent("anna", "r1", "en", 1);
@@ -138,7 +143,10 @@ async fn oidc_token_is_the_only_credential_needed() {
     applied.await.expect("a configuration");
 
     let anna = first.sign(&claims_for("anna", "helpers"));
-    wait_until("Anna works", async || try_open_session(&node, &anna).await == Code::Ok).await;
+    wait_until("Anna works", async || {
+        try_open_session(&node, &anna).await == Code::Ok
+    })
+    .await;
     let token_with = |claim: &str, value: Value| {
         let mut claims = claims_for("anna", "helpers");
         claims[claim] = value;

@@ -2,7 +2,7 @@
 
 #[allow(dead_code)] // Each test binary uses only some of the helpers.
 mod cluster;
-mod otlp;
+mod collector;
 #[allow(dead_code)]
 mod curl;
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 use cluster::desktop::{Desktop, start_chat};
 use cluster::world::{apply_anna_config, leader_index};
 use cluster::{retry_on_nodes, wait_until};
-use otlp::{Collector, hex, otlp, spans, nodes_reporting};
+use collector::{Collector, hex, nodes_reporting, otlp, spans};
 use curl::curl;
 use meridian_node::env::Environment;
 use meridian_node::node::Node;
@@ -111,7 +111,8 @@ async fn exports_metrics_and_one_trace_per_chat() {
         .metrics
         .wait_for(|exports| nodes_reporting(exports, "meridian.apply.duration") == [1, 2, 3]);
     let all = timeout(TIMEOUT, all).await;
-    all.expect("metrics from all three nodes").expect("the collector");
+    all.expect("metrics from all three nodes")
+        .expect("the collector");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,7 +120,9 @@ async fn exports_over_mutual_tls() {
     let dir = tempfile::tempdir().expect("a directory");
     let (authority, own) = CertificateAuthority::new("meridian", 1).expect("a CA");
     own.write_files(dir.path(), "ca", false).expect("written");
-    let own = authority.issue_node(("meridian", 1), &[], 1).expect("its own");
+    let own = authority
+        .issue_node(("meridian", 1), &[], 1)
+        .expect("its own");
     own.write_files(dir.path(), "node", false).expect("written");
     let files = ["ca.pem", "node.pem", "node.key"].map(|file| dir.path().join(file));
     let [ca, cert, key] = files
@@ -208,14 +211,19 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     wait_until("everything is logged", async || {
         let filter = EVERYTHING.into();
         let request = SetLogFilterRequest { filter, for_ms: 0 };
-        let set = admin.clone().set_log_filter(with_token(request, &site)).await;
+        let set = admin
+            .clone()
+            .set_log_filter(with_token(request, &site))
+            .await;
         set.is_ok()
     })
     .await;
     let issued = retry_on_nodes(&channels, 0, async |channel| {
         let chat_id = chat_id.clone();
         let request = with_token(IssueTokenRequest { chat_id }, &site);
-        VisitorServiceClient::new(channel).issue_token(request).await
+        VisitorServiceClient::new(channel)
+            .issue_token(request)
+            .await
     });
     let token = issued.await.expect("a token").into_inner().token;
     let leave = LeaveChatRequest {

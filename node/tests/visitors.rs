@@ -34,7 +34,9 @@ fn chat_request(request_id: &str, lease_ms: u32) -> StartChatRequest {
 async fn start_chat(node: &Process, request_id: &str, lease_ms: u32) -> String {
     let request = chat_request(request_id, lease_ms);
     let started = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
-        VisitorServiceClient::new(channel).start_chat(request.clone()).await
+        VisitorServiceClient::new(channel)
+            .start_chat(request.clone())
+            .await
     });
     let chat = started.await.expect("the chat starts").into_inner().chat;
     chat.expect("the chat").chat_id
@@ -127,8 +129,7 @@ async fn live_chat_expires_one_lease_after_its_last_watcher() {
 }
 
 #[tokio::test]
-async fn live_chat_survives_killed_and_frozen_nodes()
- {
+async fn live_chat_survives_killed_and_frozen_nodes() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     apply_anna_config(&nodes).await;
@@ -237,15 +238,23 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
         let request = SetEmergencyCloseRequest {
             request_id: format!("close {open}"),
             actor: "ops".into(),
-            target: Some(set_emergency_close_request::Target::QueueId("support".into())),
+            target: Some(set_emergency_close_request::Target::QueueId(
+                "support".into(),
+            )),
             open,
             reason: "a flood".into(),
             ..Default::default()
         };
         let done = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
-            AdminServiceClient::new(channel).set_emergency_close(request.clone()).await
+            AdminServiceClient::new(channel)
+                .set_emergency_close(request.clone())
+                .await
         });
-        done.await.expect("done").into_inner().emergency_closes.len()
+        done.await
+            .expect("done")
+            .into_inner()
+            .emergency_closes
+            .len()
     };
     assert_eq!(closed(false).await, 1);
     assert_eq!(chance().await, Availability::Closed);

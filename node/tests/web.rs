@@ -141,7 +141,10 @@ impl CurlSession {
             .spawn()
             .expect("curl is installed");
         let events = BufReader::new(curl.stdout.take().expect("what it prints"));
-        Self { events, _curl: curl }
+        Self {
+            events,
+            _curl: curl,
+        }
     }
 
     /// Returns the next event of a kind, skipping others.

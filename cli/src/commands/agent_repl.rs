@@ -12,9 +12,7 @@ use crate::time::parse_duration;
 /// One line of input.
 #[derive(Debug, Parser)]
 #[command(multicall = true, disable_version_flag = true)]
-#[command(
-    help_template = "{subcommands}\n\nThe chat id is optional if only one chat applies.\n"
-)]
+#[command(help_template = "{subcommands}\n\nThe chat id is optional if only one chat applies.\n")]
 struct ReplLine {
     #[command(subcommand)]
     word: ReplCommand,
@@ -255,7 +253,10 @@ fn resolve_chat(chat: Option<String>, candidates: &[String], how: &str) -> Resul
         (Some(chat), _) => Ok(chat),
         (None, [only]) => Ok(only.clone()),
         (None, []) => Err(format!("no chat is {how}")),
-        (None, several) => Err(format!("several chats are {how}; name one: {}", several.join(", "))),
+        (None, several) => Err(format!(
+            "several chats are {how}; name one: {}",
+            several.join(", ")
+        )),
     }
 }
 
@@ -291,7 +292,10 @@ mod tests {
             panic!("an accept");
         };
         assert_eq!((accept.chat_id.as_str(), accept.assignment), ("o1", 4));
-        assert_eq!(output_for("end"), "several chats are active; name one: a1, a2");
+        assert_eq!(
+            output_for("end"),
+            "several chats are active; name one: a1, a2"
+        );
         assert_eq!(output_for("done"), "no chat is in wrap-up");
         assert_eq!(output_for("decline o2"), "chat o2 is not on offer");
         assert!(matches!(action_for("end a2"), Action::EndChat(e) if e.chat_id == "a2"));
@@ -301,7 +305,9 @@ mod tests {
 
     #[test]
     fn parses_assist_escalate_and_transfer() {
-        let Action::RequestAssist(ask) = action_for("ask join a1 --skill law:7 --note 'a \"hard\" case'") else {
+        let Action::RequestAssist(ask) =
+            action_for("ask join a1 --skill law:7 --note 'a \"hard\" case'")
+        else {
             panic!("an ask");
         };
         assert_eq!(ask.purpose(), api::Purpose::Join);
@@ -318,7 +324,8 @@ mod tests {
             (escalate.channel.as_str(), escalate.due_in_ms),
             ("e-mail", 7_200_000)
         );
-        let Action::TransferChat(transfer) = action_for("transfer a2 --region ap --take-back") else {
+        let Action::TransferChat(transfer) = action_for("transfer a2 --region ap --take-back")
+        else {
             panic!("a transfer");
         };
         assert!(transfer.take_back);

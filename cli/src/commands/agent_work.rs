@@ -16,10 +16,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Streaming};
 
 use super::agent_repl::{self, ReplChats, ReplInput};
-use super::{Context, watch, new_request_id, stop_signal};
+use super::{Context, new_request_id, stop_signal, watch};
 use crate::client::NodeResponse;
-use crate::error::{CliError, ServerError};
 use crate::completers;
+use crate::error::{CliError, ServerError};
 use crate::output::{DisplayClock, pluralize};
 use crate::time::parse_duration;
 use crate::view::{AgentStateView, ChatView, OfferView};
@@ -164,7 +164,10 @@ impl AgentConsole {
                         overtime: self.overtime,
                     }));
                 }
-                let chats = welcome.chats.iter().filter_map(|c| self.advance_chat(c, now));
+                let chats = welcome
+                    .chats
+                    .iter()
+                    .filter_map(|c| self.advance_chat(c, now));
                 actions.extend(chats.collect::<Vec<_>>());
                 actions
             }
@@ -299,16 +302,18 @@ async fn open_session(
         resume_epoch,
         grace_ms,
     };
-    let open = context.cluster.open_stream(hello, async |channel, request| {
-        let (send, receive) = mpsc::channel(64);
-        // The channel is new, so this cannot block.
-        let _ = send
-            .send(wrap_action(Action::Hello(request.into_inner())))
-            .await;
-        let mut client = AgentServiceClient::new(channel);
-        let stream = client.work(ReceiverStream::new(receive)).await?;
-        Ok(Response::new((send, stream.into_inner())))
-    });
+    let open = context
+        .cluster
+        .open_stream(hello, async |channel, request| {
+            let (send, receive) = mpsc::channel(64);
+            // The channel is new, so this cannot block.
+            let _ = send
+                .send(wrap_action(Action::Hello(request.into_inner())))
+                .await;
+            let mut client = AgentServiceClient::new(channel);
+            let stream = client.work(ReceiverStream::new(receive)).await?;
+            Ok(Response::new((send, stream.into_inner())))
+        });
     open.await
 }
 
@@ -443,16 +448,24 @@ fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(),
                 format!("signed on, session {session_epoch}, {count}{chats}")
             }
             SessionEventView::Offer(offer) => offer.event_line(&clock),
-            SessionEventView::OfferWithdrawn { chat_id, .. } => format!("offer of {chat_id} withdrawn"),
+            SessionEventView::OfferWithdrawn { chat_id, .. } => {
+                format!("offer of {chat_id} withdrawn")
+            }
             // An automatically accepted chat had no offer, so print its details here.
-            SessionEventView::Chat(chat) if chat.is_active() => format!("{}, {}", chat.summary(), chat.describe_for_agent()),
+            SessionEventView::Chat(chat) if chat.is_active() => {
+                format!("{}, {}", chat.summary(), chat.describe_for_agent())
+            }
             SessionEventView::Chat(chat) => chat.summary(),
             SessionEventView::Agent(agent) if agent.is_not_responding() => {
                 format!("{}; type `available` to take chats again", agent.summary())
             }
             SessionEventView::Agent(agent) => agent.summary(),
-            SessionEventView::Refused { code, message, .. } => format!("rejected ({code}): {message}"),
-            SessionEventView::Fenced { session_epoch } => format!("session {session_epoch} took over"),
+            SessionEventView::Refused { code, message, .. } => {
+                format!("rejected ({code}): {message}")
+            }
+            SessionEventView::Fenced { session_epoch } => {
+                format!("session {session_epoch} took over")
+            }
             SessionEventView::SignedOff => "signed off".to_owned(),
         };
         format!(
@@ -514,7 +527,10 @@ mod tests {
         assert!(desk.end_due_chats(now).is_empty());
         let later = desk.next_end().unwrap();
         assert_eq!(later, now + Duration::from_secs(5));
-        assert!(matches!(desk.end_due_chats(later)[..], [Action::EndChat(_)]));
+        assert!(matches!(
+            desk.end_due_chats(later)[..],
+            [Action::EndChat(_)]
+        ));
         let actions = desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::WrapUp)), later);
         assert!(matches!(actions[..], [Action::FinishWrapUp(_)]));
     }

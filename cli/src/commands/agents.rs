@@ -4,11 +4,11 @@ use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use tonic::Streaming;
 
-use super::{Context, what_if, watch, pagination};
+use super::{Context, pagination, watch, what_if};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::{NodeResponse, supervisor_client};
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::output::Tabular as _;
 use crate::view::{AgentStateView, presence_word};
 
@@ -106,7 +106,9 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
         Some(AgentsSubcommand::List(list)) => list,
         Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
         Some(AgentsSubcommand::WhatIf(args)) => return what_if::show_what_if(context, args).await,
-        Some(AgentsSubcommand::Fairness(args)) => return what_if::show_fairness(context, args).await,
+        Some(AgentsSubcommand::Fairness(args)) => {
+            return what_if::show_fairness(context, args).await;
+        }
         None => command.list,
     };
     let region_id = list.region.unwrap_or_default();
@@ -114,7 +116,12 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
     if list.watch.watch {
         let wanted = list.presence.map(|p| presence_word(p.to_proto()));
         let keep = |agent: &AgentStateView| wanted.as_ref().is_none_or(|w| agent.presence() == w);
-        return watch::stream_table(context, async || watch_agents(context, &region_id).await, keep).await;
+        return watch::stream_table(
+            context,
+            async || watch_agents(context, &region_id).await,
+            keep,
+        )
+        .await;
     }
     let request = api::ListAgentsRequest {
         consistency: list.read.consistency(),
@@ -181,8 +188,10 @@ pub(super) async fn watch_agents(
     let request = api::WatchAgentsRequest {
         region_id: region_id.to_owned(),
     };
-    let open = context.cluster.open_stream(request, async |channel, request| {
-        supervisor_client(channel).watch_agents(request).await
-    });
+    let open = context
+        .cluster
+        .open_stream(request, async |channel, request| {
+            supervisor_client(channel).watch_agents(request).await
+        });
     open.await
 }

@@ -10,9 +10,9 @@ use tonic::Code;
 use super::{Context, config, confirm, new_request_id};
 use crate::args::ActorArgs;
 use crate::client::MESSAGE_BYTES_MAX;
+use crate::config_file::ConfigFile;
 use crate::error::CliError;
 use crate::view::ChangesView;
-use crate::config_file::ConfigFile;
 
 /// Apply a configuration file
 #[derive(Debug, Args)]
@@ -118,7 +118,9 @@ async fn send_apply(
             .apply(request)
             .await
     });
-    let answer = call.await.map_err(|failure| file.locate_violations(failure))?;
+    let answer = call
+        .await
+        .map_err(|failure| file.locate_violations(failure))?;
     Ok(ChangesView::new(dry_run, answer.value))
 }
 

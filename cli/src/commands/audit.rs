@@ -91,7 +91,10 @@ impl Tabular for AuditRow {
     }
 
     fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
-        vec![TableCell::from(self.log_index), TableCell::from(&self.digest)]
+        vec![
+            TableCell::from(self.log_index),
+            TableCell::from(&self.digest),
+        ]
     }
 }
 
@@ -111,33 +114,42 @@ pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), CliErr
         AuditCommand::List(list) if list.watch.watch => {
             watch::poll_list(context, async || fetch_rows(context, list.from).await).await
         }
-        AuditCommand::List(list) => context.output.print_list(&fetch_rows(context, list.from).await?),
+        AuditCommand::List(list) => context
+            .output
+            .print_list(&fetch_rows(context, list.from).await?),
         AuditCommand::Verify(verify) => {
             let (records, last) = fetch_records(context, 1).await?;
-            let end = verify_chain(&records, verify.checkpoint.as_ref()).map_err(CliError::Failed)?;
+            let end =
+                verify_chain(&records, verify.checkpoint.as_ref()).map_err(CliError::Failed)?;
             if end != last {
                 return Err(CliError::Failed(
-                    "records are missing: the last digest does not match the cluster state".to_owned(),
+                    "records are missing: the last digest does not match the cluster state"
+                        .to_owned(),
                 ));
             }
             let verified = AuditVerification {
                 records: records.len() as u64,
                 last_digest: hex(&end),
             };
-            context.output.print_document(&verified, || match records.len() {
-                0 => "There are no records yet.\n".to_owned(),
-                count => format!(
-                    "{}, none changed. Store this outside the cluster: {count}:{}\n",
-                    pluralize(count, "record"),
-                    verified.last_digest
-                ),
-            })
+            context
+                .output
+                .print_document(&verified, || match records.len() {
+                    0 => "There are no records yet.\n".to_owned(),
+                    count => format!(
+                        "{}, none changed. Store this outside the cluster: {count}:{}\n",
+                        pluralize(count, "record"),
+                        verified.last_digest
+                    ),
+                })
         }
     }
 }
 
 /// Fetches the last `count` records, with free-text reasons removed.
-pub(super) async fn fetch_latest_redacted(context: &Context, count: u64) -> Result<Vec<AuditRow>, CliError> {
+pub(super) async fn fetch_latest_redacted(
+    context: &Context,
+    count: u64,
+) -> Result<Vec<AuditRow>, CliError> {
     // The page is empty, but the response has the number of the last record.
     let request = api::ListAuditRecordsRequest {
         from_number: u64::MAX,
@@ -205,7 +217,10 @@ async fn fetch_records(
 }
 
 /// Verifies the hash chain from the first record, and returns the last digest.
-fn verify_chain(records: &[api::AuditRecord], known: Option<&(u64, String)>) -> Result<Vec<u8>, String> {
+fn verify_chain(
+    records: &[api::AuditRecord],
+    known: Option<&(u64, String)>,
+) -> Result<Vec<u8>, String> {
     let mut before = Digest::default();
     for (record, number) in records.iter().zip(1..) {
         let entry = AuditEntry {
@@ -288,7 +303,10 @@ mod tests {
         assert!(error.starts_with("record 2, or one before"), "{error}");
         let mut short = whole.clone();
         short.remove(1);
-        assert_eq!(verify_chain(&short, None).unwrap_err(), "record 2 is missing");
+        assert_eq!(
+            verify_chain(&short, None).unwrap_err(),
+            "record 2 is missing"
+        );
         // A saved digest detects a chain that was recomputed entirely.
         let other = parse_checkpoint("2:00000000").unwrap();
         assert!(

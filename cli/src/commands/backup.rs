@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
-use meridian_places::{BackupStore, BackupStoreError, BackupDigest, BackupWriter, backup_name};
+use meridian_places::{BackupDigest, BackupStore, BackupStoreError, BackupWriter, backup_name};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::backup_request::AsOf;
@@ -122,7 +122,9 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<(), CliErr
     match command {
         BackupCommand::Create(create) => {
             let written = create_backup(context, &create).await?;
-            context.output.print_document(&written, || format_backup(&written))
+            context
+                .output
+                .print_document(&written, || format_backup(&written))
         }
         BackupCommand::List(list) => {
             let store = BackupStore::new(&list.place)?;
@@ -155,16 +157,21 @@ fn format_backup(written: &BackupOutput) -> String {
     )
 }
 
-async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<BackupOutput, CliError> {
+async fn create_backup(
+    context: &Context,
+    create: &CreateBackupArgs,
+) -> Result<BackupOutput, CliError> {
     let store = BackupStore::new(&create.place)?;
     // Check the store first, so that the node does not build a backup that cannot be saved.
     store.prepare().await?;
     let request = api::BackupRequest {
         as_of: (create.at.map(AsOf::AtMs)).or(create.at_index.map(AsOf::AtIndex)),
     };
-    let call = context.cluster.open_stream(request, async |channel, request| {
-        AdminServiceClient::new(channel).backup(request).await
-    });
+    let call = context
+        .cluster
+        .open_stream(request, async |channel, request| {
+            AdminServiceClient::new(channel).backup(request).await
+        });
     let answer = call.await?;
     let (mut stream, endpoint) = (answer.value, answer.endpoint);
     let server =
@@ -195,9 +202,9 @@ async fn create_backup(context: &Context, create: &CreateBackupArgs) -> Result<B
             Err(failure) => {
                 // Return the original error. A failed cleanup is only a note.
                 if let Err(left) = writer.abort().await {
-                    context
-                        .output
-                        .print_note(&format!("a partial upload may be left in the store: {left}"));
+                    context.output.print_note(&format!(
+                        "a partial upload may be left in the store: {left}"
+                    ));
                 }
                 return Err(failure);
             }

@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use meridian_tls::TlsError;
-use meridian_tls::ca::{CA_DAYS, CertificateAuthority, CLIENT_DAYS, IssuedCertificate, NODE_DAYS};
+use meridian_tls::ca::{CA_DAYS, CLIENT_DAYS, CertificateAuthority, IssuedCertificate, NODE_DAYS};
 use meridian_tls::files::Pem;
 use meridian_tls::x509::CertificateInfo;
 use serde::Serialize;
 
 use crate::args::RoleArg;
 use crate::error::CliError;
-use crate::output::{DisplayClock, TableCell, Output, Tabular, Tone};
+use crate::output::{DisplayClock, Output, TableCell, Tabular, Tone};
 use crate::time::rfc3339;
 
 const AFTER_HELP: &str = "\
@@ -182,15 +182,15 @@ pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
         CertsCommand::Init(InitCaArgs { place, days }) => {
             let (_, issued) = CertificateAuthority::new(&place.cluster, days)?;
             place.write_certificate(output, &issued, "ca", |_, key| {
-                format!(
-                    "Next: meridian certs node 1 --address HOST. Never store {key} on a node."
-                )
+                format!("Next: meridian certs node 1 --address HOST. Never store {key} on a node.")
             })
         }
         CertsCommand::Node(node) => {
             let (place, id) = (&node.place, node.node_id);
             let subject = (place.cluster.as_str(), id);
-            let issued = place.load_ca()?.issue_node(subject, &node.addresses, node.days)?;
+            let issued = place
+                .load_ca()?
+                .issue_node(subject, &node.addresses, node.days)?;
             let ca = place.dir.join("ca.pem");
             place.write_certificate(output, &issued, &format!("node-{id}"), |cert, key| {
                 format!(

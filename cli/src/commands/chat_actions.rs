@@ -8,8 +8,8 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use super::chats::{self, StartChatArgs};
 use super::{Context, new_request_id};
 use crate::args::ActorArgs;
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::output::DisplayClock;
 use crate::view::{AvailabilityView, parse_timestamp_ms};
 
@@ -135,7 +135,10 @@ pub struct EstimateWaitArgs {
 }
 
 /// Shows the estimated wait for a new chat.
-pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> Result<(), CliError> {
+pub(super) async fn estimate_wait(
+    context: &Context,
+    args: EstimateWaitArgs,
+) -> Result<(), CliError> {
     let request = api::EstimateWaitRequest {
         chat: Some(args.chat.to_request()),
         zone: args.zone,
@@ -157,13 +160,16 @@ pub(super) async fn estimate_wait(context: &Context, args: EstimateWaitArgs) -> 
             .print_note(&format!("ignored {field} '{value}': {reason}"));
     }
     let outlook = AvailabilityView::from(outlook);
-    context
-        .output
-        .print_document(&outlook, || outlook.describe_availability(&DisplayClock::system()))
+    context.output.print_document(&outlook, || {
+        outlook.describe_availability(&DisplayClock::system())
+    })
 }
 
 /// Leaves a message.
-pub(super) async fn leave_message(context: &Context, message: LeaveMessageArgs) -> Result<(), CliError> {
+pub(super) async fn leave_message(
+    context: &Context,
+    message: LeaveMessageArgs,
+) -> Result<(), CliError> {
     let request = api::LeaveMessageRequest {
         request_id: new_request_id(),
         chat_id: message.chat_id,
@@ -219,7 +225,10 @@ pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(
 }
 
 /// Closes a chat that continued on another channel.
-pub(super) async fn close_tracked(context: &Context, args: CloseTrackedArgs) -> Result<(), CliError> {
+pub(super) async fn close_tracked(
+    context: &Context,
+    args: CloseTrackedArgs,
+) -> Result<(), CliError> {
     let request = api::CloseTrackedRequest {
         request_id: new_request_id(),
         supervisor_id: args.actor.name,

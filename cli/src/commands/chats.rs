@@ -5,11 +5,11 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::explain_chat_request::AsOf;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 
-use super::{Context, chat_actions, watch, pagination, new_request_id};
+use super::{Context, chat_actions, new_request_id, pagination, watch};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::supervisor_client;
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::output::{DisplayClock, Tabular as _};
 use crate::view::{ChatView, ExplanationView, parse_timestamp_ms};
 
@@ -213,7 +213,9 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::List(list) if list.watch.watch => {
             watch::poll_list(context, async || fetch_chats(context, &list).await).await
         }
-        ChatsCommand::List(list) => context.output.print_list(&fetch_chats(context, &list).await?),
+        ChatsCommand::List(list) => context
+            .output
+            .print_list(&fetch_chats(context, &list).await?),
         ChatsCommand::Show(show) if show.watch.watch => watch_chat(context, show.one.chat_id).await,
         ChatsCommand::Show(show) => show_chat(context, show.one).await,
         ChatsCommand::Explain(args) => explain_chat(context, args).await,
@@ -258,9 +260,9 @@ pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(
         return context.output.print_text(&chat.chat_id);
     }
     let view = ChatView::from(chat);
-    context
-        .output
-        .print_document(&view, || view.render_details(&DisplayClock::system(), context.output.paint))
+    context.output.print_document(&view, || {
+        view.render_details(&DisplayClock::system(), context.output.paint)
+    })
 }
 
 /// Fetches and prints a chat after a visitor's request, whose own response has only visitor fields.

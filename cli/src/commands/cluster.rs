@@ -10,12 +10,14 @@ use tonic::transport::Channel;
 use super::nodes::{self, DrainArgs, InviteArgs};
 use super::restore::{self, RecoverArgs, RestoreArgs};
 use super::set_time::{self, SetTimeArgs};
-use super::{Context, confirm, watch, ready, new_request_id};
+use super::{Context, confirm, new_request_id, ready, watch};
 use crate::args::{ActorArgs, WatchArgs};
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::time::parse_millis;
-use crate::view::{EndpointStatusResult, LeadershipView, LogFilterView, ClusterMemberView, ClusterStatusView};
+use crate::view::{
+    ClusterMemberView, ClusterStatusView, EndpointStatusResult, LeadershipView, LogFilterView,
+};
 
 /// Subcommands of `meridian cluster`.
 #[derive(Debug, Subcommand)]
@@ -234,7 +236,9 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
         ClusterCommand::Drain(command) => nodes::drain_nodes(context, command).await,
         ClusterCommand::Leader(command) => run_leader(context, command).await,
         ClusterCommand::Snapshot => trigger_snapshot(context).await,
-        ClusterCommand::Recover(command) => restore::recover_cluster(&context.output, command).await,
+        ClusterCommand::Recover(command) => {
+            restore::recover_cluster(&context.output, command).await
+        }
         ClusterCommand::Restore(command) => restore::restore_backup(&context.output, command).await,
         ClusterCommand::SetTime(command) => set_time::run(context, command).await,
         ClusterCommand::LogLevel(command) => run_log_level(context, command).await,
@@ -287,7 +291,10 @@ pub(super) fn failure_reason(failure: &CliError) -> String {
 pub(super) async fn collect_status(context: &Context) -> Result<ClusterStatusView, CliError> {
     let answers = fetch_all_statuses(&context.cluster).await.into_iter();
     let to_result = |(endpoint, answer): (_, Result<crate::client::NodeResponse<_>, _>)| {
-        (endpoint, answer.map(|a| a.value).map_err(|f| failure_reason(&f)))
+        (
+            endpoint,
+            answer.map(|a| a.value).map_err(|f| failure_reason(&f)),
+        )
     };
     let answers: Vec<EndpointStatusResult> = answers.map(to_result).collect();
     let silent = |(endpoint, answer): &EndpointStatusResult| {
@@ -316,7 +323,9 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
         Ok::<Vec<_>, CliError>(members.map(ClusterMemberView::from).collect())
     };
     let changed = match verb {
-        MembersSubcommand::List(WatchArgs { watch: true }) => return watch::poll_list(context, list).await,
+        MembersSubcommand::List(WatchArgs { watch: true }) => {
+            return watch::poll_list(context, list).await;
+        }
         MembersSubcommand::List(_) => return context.output.print_list(&list().await?),
         MembersSubcommand::AddLearner { member } => {
             let request = api::AddLearnerRequest {
@@ -404,7 +413,10 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
             let now = fetch_leadership(&context.cluster).await?;
             Ok::<_, CliError>(LeadershipView::from(now))
         };
-        return watch::poll_document(context, fetch, |now: &LeadershipView| now.render_leadership(output)).await;
+        return watch::poll_document(context, fetch, |now: &LeadershipView| {
+            now.render_leadership(output)
+        })
+        .await;
     }
     let shown = if command.pin.is_some() || command.unpin {
         let request = api::PinLeaderRequest {
@@ -477,7 +489,8 @@ async fn run_log_level(context: &Context, command: LogLevelCommand) -> Result<()
         false => command.filter,
     };
     let for_ms = u32::try_from(command.lasts).unwrap_or(u32::MAX);
-    let (logged, unreachable) = get_or_set_log_filters(context, filter.map(|filter| (filter, for_ms))).await?;
+    let (logged, unreachable) =
+        get_or_set_log_filters(context, filter.map(|filter| (filter, for_ms))).await?;
     context.output.print_list(&logged)?;
     match unreachable.first() {
         None => Ok(()),

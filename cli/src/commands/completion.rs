@@ -4,8 +4,8 @@ use clap::Args;
 use clap_complete::Shell;
 use clap_complete::env::Shells;
 
-use crate::error::CliError;
 use crate::completers::COMPLETE_ENV_VAR;
+use crate::error::CliError;
 use crate::output::Output;
 
 /// Name of the binary that the shell completes and calls for candidates.
@@ -35,7 +35,9 @@ pub fn run(output: &Output, command: &CompletionCommand) -> Result<(), CliError>
     let shell = command.shell.to_string();
     let shells = Shells::builtins();
     let Some(shell) = shells.completer(&shell) else {
-        return Err(CliError::Failed(format!("completion is not supported for {shell}")));
+        return Err(CliError::Failed(format!(
+            "completion is not supported for {shell}"
+        )));
     };
     let mut script = Vec::new();
     shell.write_registration(COMPLETE_ENV_VAR, NAME, NAME, NAME, &mut script)?;

@@ -7,13 +7,13 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
 use super::confirm::confirm;
-use super::{Context, watch, pagination, new_request_id};
+use super::{Context, new_request_id, pagination, watch};
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::client::MESSAGE_BYTES_MAX;
-use crate::error::CliError;
 use crate::completers;
-use crate::view::{ChangesView, ConfigVersionView};
 use crate::config_file::{ConfigObjectKind, ConfigYaml};
+use crate::error::CliError;
+use crate::view::{ChangesView, ConfigVersionView};
 
 /// Subcommands of `meridian config`.
 #[derive(Debug, Subcommand)]
@@ -203,7 +203,10 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
-pub async fn fetch_config(context: &Context, read: ConsistencyArgs) -> Result<api::Configuration, CliError> {
+pub async fn fetch_config(
+    context: &Context,
+    read: ConsistencyArgs,
+) -> Result<api::Configuration, CliError> {
     Ok(fetch_version(context, read, None).await?.0)
 }
 
@@ -211,7 +214,9 @@ pub async fn fetch_config(context: &Context, read: ConsistencyArgs) -> Result<ap
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
-pub(super) async fn fetch_latest_config(context: &Context) -> Result<(api::Configuration, u64), CliError> {
+pub(super) async fn fetch_latest_config(
+    context: &Context,
+) -> Result<(api::Configuration, u64), CliError> {
     fetch_version(context, ConsistencyArgs { fresh: true }, None).await
 }
 

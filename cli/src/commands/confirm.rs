@@ -22,7 +22,10 @@ pub fn confirm(question: &str, yes: bool) -> Result<(), CliError> {
 ///
 /// # Errors
 /// Returns [`CliError::Failed`] if the name does not match.
-pub fn confirm_by_name(question: &str, is_named: impl FnOnce(&str) -> bool) -> Result<(), CliError> {
+pub fn confirm_by_name(
+    question: &str,
+    is_named: impl FnOnce(&str) -> bool,
+) -> Result<(), CliError> {
     let name = read_answer(question)?;
     abort_unless(!name.is_empty() && is_named(&name))
 }

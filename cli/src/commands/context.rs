@@ -7,10 +7,12 @@ use serde::Serialize;
 
 use super::confirm::confirm;
 use crate::args::{Cli, GlobalArgs};
-use crate::error::CliError;
 use crate::completers;
-use crate::output::{DisplayClock, TableCell, Output, Tabular, Tone};
-use crate::settings::{ContextsFile, SettingSource, SETTINGS, ContextSettings, resolve_credential, resolve_settings};
+use crate::error::CliError;
+use crate::output::{DisplayClock, Output, TableCell, Tabular, Tone};
+use crate::settings::{
+    ContextSettings, ContextsFile, SETTINGS, SettingSource, resolve_credential, resolve_settings,
+};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -66,9 +68,10 @@ fn parse_context_name(name: &str) -> Result<String, String> {
     let fits = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     match name.starts_with(char::is_alphanumeric) && name.chars().all(fits) {
         true => Ok(name.to_owned()),
-        false => {
-            Err("start with a letter or digit, and use only letters, digits, '-', '_' and '.'".to_owned())
-        }
+        false => Err(
+            "start with a letter or digit, and use only letters, digits, '-', '_' and '.'"
+                .to_owned(),
+        ),
     }
 }
 
@@ -205,7 +208,12 @@ fn report_switch(output: &Output, global: &GlobalArgs, name: &str) {
     }
 }
 
-fn add_context(output: &Output, global: &GlobalArgs, mut contexts: ContextsFile, add: AddContextArgs) -> Result<(), CliError> {
+fn add_context(
+    output: &Output,
+    global: &GlobalArgs,
+    mut contexts: ContextsFile,
+    add: AddContextArgs,
+) -> Result<(), CliError> {
     let name = add.name;
     if contexts.contexts.contains_key(&name) && !add.replace {
         return Err(CliError::Usage(format!(
@@ -254,7 +262,11 @@ fn add_context(output: &Output, global: &GlobalArgs, mut contexts: ContextsFile,
 }
 
 /// Prints the effective settings and their sources.
-fn show_settings(output: &Output, mut global: GlobalArgs, contexts: &ContextsFile) -> Result<(), CliError> {
+fn show_settings(
+    output: &Output,
+    mut global: GlobalArgs,
+    contexts: &ContextsFile,
+) -> Result<(), CliError> {
     let requested = global.context.clone().or_else(|| contexts.current.clone());
     resolve_settings(&mut global)?;
     let ignored = requested.filter(|name| !name.is_empty() && global.context.is_none());
@@ -307,7 +319,9 @@ fn describe_source(global: &GlobalArgs, id: &str) -> String {
     let variable = option.and_then(|arg| arg.get_env());
     match (global.origins.source_of(id), &global.context) {
         (SettingSource::CommandLine, _) => format!("--{long}"),
-        (SettingSource::Environment, _) => variable.unwrap_or_default().to_string_lossy().into_owned(),
+        (SettingSource::Environment, _) => {
+            variable.unwrap_or_default().to_string_lossy().into_owned()
+        }
         (SettingSource::Default, Some(_)) if id == "context" => "`meridian context use`".to_owned(),
         (SettingSource::Context, Some(context)) => format!("context {context}"),
         (SettingSource::Default | SettingSource::Context, _) => "default".to_owned(),

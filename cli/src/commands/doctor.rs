@@ -83,7 +83,10 @@ struct NodeDiagnosis {
 /// # Errors
 /// Fails if there is a warning or a critical finding, or if no node responds.
 pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
-    let DoctorReport { findings: found, node_count: asked } = diagnose_cluster(context).await?;
+    let DoctorReport {
+        findings: found,
+        node_count: asked,
+    } = diagnose_cluster(context).await?;
     context.output.print_list(&found)?;
     let bad = found.iter().filter(|f| f.severity > Severity::Notice);
     match bad.count() {
@@ -147,7 +150,10 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     found.sort_by_cached_key(sort_key);
     found.dedup();
     let node_count = nodes.len();
-    Ok(DoctorReport { findings: found, node_count })
+    Ok(DoctorReport {
+        findings: found,
+        node_count,
+    })
 }
 
 fn unreachable_finding(endpoint: &str, why: &CliError) -> DoctorFinding {
@@ -159,7 +165,10 @@ fn unreachable_finding(endpoint: &str, why: &CliError) -> DoctorFinding {
     }
 }
 
-async fn diagnose_node(endpoint: String, cluster: &ClusterClient) -> Result<NodeDiagnosis, CliError> {
+async fn diagnose_node(
+    endpoint: String,
+    cluster: &ClusterClient,
+) -> Result<NodeDiagnosis, CliError> {
     let status = super::cluster::fetch_status(cluster).await?.value;
     let (began, before) = (Instant::now(), now_ms());
     let long = cluster.with_min_timeout(DIAGNOSTICS_TIMEOUT);
@@ -189,7 +198,8 @@ fn joined_nodes(nodes: &[NodeDiagnosis]) -> Vec<&NodeDiagnosis> {
     joined.collect()
 }
 
-/// Reports nodes that no leader has reached yet, while others form a cluster. They know neither members nor a leader.
+/// Reports nodes that no leader has reached yet, while others form a cluster. They know neither
+/// members nor a leader.
 fn check_unjoined_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     let formed = nodes.iter().find(|n| !n.status.cluster_uuid.is_empty());
     let Some(formed) = formed else { return };
@@ -247,27 +257,33 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     check_unjoined_nodes(nodes, found);
     check_removed_nodes(nodes, found);
     let nodes = joined_nodes(nodes);
-    let mut differ = |what: &str, severity, value_of: &dyn Fn(&NodeDiagnosis) -> String, fix: &str| {
-        let mut by: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        for node in &nodes {
-            by.entry(value_of(node)).or_default().push(&node.endpoint);
-        }
-        if by.len() > 1 {
-            let groups = by
-                .iter()
-                .map(|(value, endpoints)| format!("{} say {value}", endpoints.join(", ")));
-            found.push(DoctorFinding {
-                severity,
-                about: "cluster".to_owned(),
-                problem: format!(
-                    "nodes differ in {what}: {}",
-                    groups.collect::<Vec<_>>().join("; ")
-                ),
-                fix: fix.to_owned(),
-            });
-        }
+    let mut differ =
+        |what: &str, severity, value_of: &dyn Fn(&NodeDiagnosis) -> String, fix: &str| {
+            let mut by: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+            for node in &nodes {
+                by.entry(value_of(node)).or_default().push(&node.endpoint);
+            }
+            if by.len() > 1 {
+                let groups = by
+                    .iter()
+                    .map(|(value, endpoints)| format!("{} say {value}", endpoints.join(", ")));
+                found.push(DoctorFinding {
+                    severity,
+                    about: "cluster".to_owned(),
+                    problem: format!(
+                        "nodes differ in {what}: {}",
+                        groups.collect::<Vec<_>>().join("; ")
+                    ),
+                    fix: fix.to_owned(),
+                });
+            }
+        };
+    let name = |n: &NodeDiagnosis| {
+        format!(
+            "'{}' founded {}",
+            n.status.cluster_id, n.status.cluster_uuid
+        )
     };
-    let name = |n: &NodeDiagnosis| format!("'{}' founded {}", n.status.cluster_id, n.status.cluster_uuid);
     differ(
         "cluster identity",
         Severity::Critical,
@@ -298,7 +314,9 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             severity: Severity::Critical,
             about: "cluster".to_owned(),
             problem: "there is no leader, so no write can commit".to_owned(),
-            fix: "start the voters that are down; if they are permanently lost, see docs/recovery.md".to_owned(),
+            fix:
+                "start the voters that are down; if they are permanently lost, see docs/recovery.md"
+                    .to_owned(),
         });
     }
     let last = nodes
@@ -438,7 +456,10 @@ fn add_node_findings(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
 }
 
 /// Fetches the current status of the `reachable` endpoints.
-async fn fetch_statuses(context: &Context, reachable: &BTreeSet<String>) -> Vec<api::ClusterStatusResponse> {
+async fn fetch_statuses(
+    context: &Context,
+    reachable: &BTreeSet<String>,
+) -> Vec<api::ClusterStatusResponse> {
     let mut tasks = tokio::task::JoinSet::new();
     let clients = context.cluster.per_endpoint().into_iter();
     for (_, cluster) in clients.filter(|(endpoint, _)| reachable.contains(endpoint)) {
@@ -484,9 +505,8 @@ async fn check_state_hashes(
     Some(DoctorFinding {
         severity: Severity::Notice,
         about: "state".to_owned(),
-        problem:
-            "the nodes were never seen at the same log index, so not all states were compared"
-                .to_owned(),
+        problem: "the nodes were never seen at the same log index, so not all states were compared"
+            .to_owned(),
         fix: "retry under lower load".to_owned(),
     })
 }

@@ -13,10 +13,10 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 
-use super::{Context, cluster, confirm, nodes, new_request_id};
+use super::{Context, cluster, confirm, new_request_id, nodes};
 use crate::args::ActorArgs;
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::time::parse_duration;
 use steps::Drill;
 

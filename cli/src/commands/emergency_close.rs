@@ -6,10 +6,10 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::set_emergency_close_request::Target;
 use serde::Serialize;
 
-use super::{Context, watch, new_request_id};
+use super::{Context, new_request_id, watch};
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular};
 use crate::time::{parse_millis, rfc3339};
 
@@ -145,7 +145,9 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
             if watch.watch {
                 return watch::poll_list(context, async || fetch_closes(context, read).await).await;
             }
-            return context.output.print_list(&fetch_closes(context, read).await?);
+            return context
+                .output
+                .print_list(&fetch_closes(context, read).await?);
         }
         EmergencyCloseCommand::Close(close) => {
             let now = DisplayClock::system().now_ms;
@@ -181,20 +183,30 @@ fn to_rows(closed: Vec<api::EmergencyClose>) -> Vec<EmergencyCloseRow> {
     closed.into_iter().map(EmergencyCloseRow::from).collect()
 }
 
-async fn fetch_closes(context: &Context, read: ConsistencyArgs) -> Result<Vec<EmergencyCloseRow>, CliError> {
+async fn fetch_closes(
+    context: &Context,
+    read: ConsistencyArgs,
+) -> Result<Vec<EmergencyCloseRow>, CliError> {
     let request = api::ListEmergencyClosesRequest {
         consistency: read.consistency(),
     };
     let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel).list_emergency_closes(request).await
+        AdminServiceClient::new(channel)
+            .list_emergency_closes(request)
+            .await
     });
     Ok(to_rows(call.await?.value.emergency_closes))
 }
 
 /// Closes or reopens, and returns the emergency closes that are then active.
-async fn send_close_request(context: &Context, request: api::SetEmergencyCloseRequest) -> Result<Vec<EmergencyCloseRow>, CliError> {
+async fn send_close_request(
+    context: &Context,
+    request: api::SetEmergencyCloseRequest,
+) -> Result<Vec<EmergencyCloseRow>, CliError> {
     let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel).set_emergency_close(request).await
+        AdminServiceClient::new(channel)
+            .set_emergency_close(request)
+            .await
     });
     Ok(to_rows(call.await?.value.emergency_closes))
 }

@@ -13,7 +13,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use meridian_calendar::ical::{self, IcalImport, Mark};
 use meridian_calendar::osm::{self, OsmContext, OsmError};
-use meridian_calendar::{HORIZON_DAYS_MAX, WorkingHours, WeeklyPlan};
+use meridian_calendar::{HORIZON_DAYS_MAX, WeeklyPlan, WorkingHours};
 
 use crate::error::{CliError, Violation};
 use crate::output::{Output, printable};

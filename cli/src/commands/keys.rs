@@ -7,10 +7,10 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use super::confirm::confirm;
-use super::{Context, watch, new_request_id};
+use super::{Context, new_request_id, watch};
 use crate::args::{ActorArgs, RoleArg, WatchArgs};
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular, Tone};
 use crate::time::{parse_millis, rfc3339};
 
@@ -160,7 +160,9 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
                 actor: delete.actor.name,
             };
             let answer = context.cluster.call(request, async |channel, request| {
-                AccessServiceClient::new(channel).delete_api_key(request).await
+                AccessServiceClient::new(channel)
+                    .delete_api_key(request)
+                    .await
             });
             answer.await?;
             context
@@ -175,7 +177,9 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
                 actor: revoke.actor.name,
             };
             let answer = context.cluster.call(request, async |channel, request| {
-                AccessServiceClient::new(channel).revoke_tokens(request).await
+                AccessServiceClient::new(channel)
+                    .revoke_tokens(request)
+                    .await
             });
             answer.await?;
             context.output.print_note("Revoked all visitor tokens.");
@@ -187,7 +191,9 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
 async fn fetch_keys(context: &Context) -> Result<Vec<ApiKeyRow>, CliError> {
     let request = api::ListApiKeysRequest {};
     let answer = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel).list_api_keys(request).await
+        AccessServiceClient::new(channel)
+            .list_api_keys(request)
+            .await
     });
     let keys = answer.await?.value.api_keys.into_iter();
     Ok(keys.map(ApiKeyRow::from).collect())
@@ -218,7 +224,9 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliE
         actor: create.actor.name,
     };
     let answer = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel).create_api_key(request).await
+        AccessServiceClient::new(channel)
+            .create_api_key(request)
+            .await
     });
     answer.await?;
     let key = NewKeyOutput {
@@ -228,8 +236,8 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliE
     context
         .output
         .print_document(&key, || format!("{}\n", key.token))?;
-    context
-        .output
-        .print_note("Save this key now. The cluster does not store it, so it cannot be shown again.");
+    context.output.print_note(
+        "Save this key now. The cluster does not store it, so it cannot be shown again.",
+    );
     Ok(())
 }

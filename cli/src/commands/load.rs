@@ -6,18 +6,18 @@ use clap::Args;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
 use meridian_load::measure::LoadProgress;
-use meridian_load::page::{render_page, describe_operation};
+use meridian_load::page::{describe_operation, render_page};
 use meridian_load::plan::{LoadPlan, LoadShare};
 use meridian_load::report::LoadReport;
-use meridian_load::run::{LoadRunOptions, ChannelPool, run as play};
+use meridian_load::run::{ChannelPool, LoadRunOptions, run as play};
 use meridian_load::scenario::Scenario;
-use meridian_load::time_scale::TimeScale;
 use meridian_load::threshold::Percentile;
+use meridian_load::time_scale::TimeScale;
 use meridian_load::{LoadError, scenario};
 
 use super::{Context, stop_signal};
 use crate::error::CliError;
-use crate::output::{TableCell, Output, Painter, Tone, render_table};
+use crate::output::{Output, Painter, TableCell, Tone, render_table};
 
 /// Arguments of `meridian load`.
 #[derive(Clone, Debug, Args)]
@@ -102,7 +102,11 @@ impl LoadCommand {
         Ok(scenario)
     }
 
-    async fn execute_scenario(&self, context: &Context, scenario: Scenario) -> Result<LoadReport, CliError> {
+    async fn execute_scenario(
+        &self,
+        context: &Context,
+        scenario: Scenario,
+    ) -> Result<LoadReport, CliError> {
         let plan = LoadPlan::new(scenario)?;
         let (load, seats) = plan.offered_load();
         context.output.print_note(&format!(
@@ -248,7 +252,10 @@ fn render_summary(report: &LoadReport, paint: Painter) -> String {
     let rows = report.acts.iter().map(|(act, took)| {
         let name = format!("{}: {}", act.name(), describe_operation(*act));
         let mut row = vec![TableCell::from(name), TableCell::from(took.all.0.len())];
-        row.extend(Percentile::ALL.map(|(rank, _)| TableCell::from(format!("{:.1}", took.all.at_ms(rank)))));
+        row.extend(
+            Percentile::ALL
+                .map(|(rank, _)| TableCell::from(format!("{:.1}", took.all.at_ms(rank)))),
+        );
         row
     });
     text.push_str(&format!(
@@ -264,7 +271,11 @@ fn render_summary(report: &LoadReport, paint: Painter) -> String {
                 ("did not hold", Tone::Bad)
             };
             let held = TableCell(word.to_owned(), tone);
-            vec![TableCell::from(&verdict.threshold), TableCell::from(measured), held]
+            vec![
+                TableCell::from(&verdict.threshold),
+                TableCell::from(measured),
+                held,
+            ]
         });
         let header = ["threshold", "measured", ""];
         text.push_str(&format!(

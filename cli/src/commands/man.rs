@@ -30,6 +30,8 @@ pub fn run(output: &Output, command: &ManCommand) -> Result<(), CliError> {
         clap_mangen::generate_to(Cli::command(), &command.folder)
     };
     write().map_err(|error| CliError::Failed(format!("cannot write to {folder}: {error}")))?;
-    output.print_note(&format!("wrote the manual pages to {folder}; start with meridian.1"));
+    output.print_note(&format!(
+        "wrote the manual pages to {folder}; start with meridian.1"
+    ));
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! One module per command. Commands take their arguments and a [`Context`], and use no global
 //! state.
 
-mod what_if;
 pub mod agent_work;
 pub mod agents;
 pub mod apply;
@@ -10,13 +9,13 @@ pub mod backup;
 pub mod certs;
 mod chat_actions;
 pub mod chats;
-pub mod emergency_close;
 pub mod cluster;
 pub mod completion;
 pub mod config;
 pub mod context;
 pub mod doctor;
 pub mod drill;
+pub mod emergency_close;
 pub mod hours;
 pub mod keys;
 pub mod load;
@@ -26,15 +25,16 @@ pub mod sun;
 pub mod support;
 pub mod top;
 pub mod wait;
+mod what_if;
 
-mod confirm;
 mod agent_repl;
-mod watch;
+mod confirm;
 mod nodes;
 mod pagination;
 mod ready;
 mod restore;
 mod set_time;
+mod watch;
 
 use tokio::signal::unix::{SignalKind, signal};
 

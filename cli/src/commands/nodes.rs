@@ -165,7 +165,9 @@ pub(super) async fn wait_drained(
             )));
         }
         if last_progress.as_ref() != Some(&left) {
-            context.output.print_note(&format!("node {ids}: {left} remaining"));
+            context
+                .output
+                .print_note(&format!("node {ids}: {left} remaining"));
             last_progress = Some(left);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -189,9 +191,11 @@ pub(super) async fn send_drain_request(
     context: &Context,
     request: &api::DrainNodesRequest,
 ) -> Result<Vec<api::Member>, CliError> {
-    let call = context.cluster.call(request.clone(), async |channel, request| {
-        AdminServiceClient::new(channel).drain_nodes(request).await
-    });
+    let call = context
+        .cluster
+        .call(request.clone(), async |channel, request| {
+            AdminServiceClient::new(channel).drain_nodes(request).await
+        });
     Ok(call.await?.value.members)
 }
 

@@ -4,11 +4,11 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use tonic::Streaming;
 
-use super::{Context, watch, pagination};
+use super::{Context, pagination, watch};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::{NodeResponse, supervisor_client};
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::output::Tabular as _;
 use crate::view::QueueStateView;
 
@@ -99,7 +99,10 @@ pub(super) async fn fetch_queue(
 }
 
 /// Fetches all queues.
-pub(super) async fn fetch_queues(context: &Context, read: ConsistencyArgs) -> Result<Vec<api::QueueState>, CliError> {
+pub(super) async fn fetch_queues(
+    context: &Context,
+    read: ConsistencyArgs,
+) -> Result<Vec<api::QueueState>, CliError> {
     let queues = pagination::fetch_all_pages(async |page_token| {
         let request = api::ListQueuesRequest {
             consistency: read.consistency(),
@@ -120,8 +123,10 @@ pub(super) async fn watch_queues(
     context: &Context,
 ) -> Result<NodeResponse<Streaming<api::QueueState>>, CliError> {
     let request = api::WatchQueuesRequest::default();
-    let open = context.cluster.open_stream(request, async |channel, request| {
-        supervisor_client(channel).watch_queues(request).await
-    });
+    let open = context
+        .cluster
+        .open_stream(request, async |channel, request| {
+            supervisor_client(channel).watch_queues(request).await
+        });
     open.await
 }

@@ -112,7 +112,9 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
         confirm::confirm_by_name(&question, is_named)?;
     }
     let loss = accept_loss.then_some("--accept-loss");
-    first.create_node(output, &program, "recover", &from, loss).await
+    first
+        .create_node(output, &program, "recover", &from, loss)
+        .await
 }
 
 /// Restores from a backup.
@@ -122,7 +124,9 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
 pub async fn restore_backup(output: &Output, command: RestoreArgs) -> Result<(), CliError> {
     let RestoreArgs { from, first } = command;
     let program = first.binary_path()?;
-    first.create_node(output, &program, "restore", &from, None).await
+    first
+        .create_node(output, &program, "restore", &from, None)
+        .await
 }
 
 impl FirstNodeArgs {
@@ -205,8 +209,6 @@ fn exit_error(status: ExitStatus, stderr: &str) -> CliError {
     match status.code() {
         Some(code) if code == i32::from(exit::USAGE) => CliError::Usage(message.to_owned()),
         Some(_) if !message.is_empty() => CliError::Failed(message.to_owned()),
-        _ => CliError::Failed(format!(
-            "meridian-node ended with {status}: {message}"
-        )),
+        _ => CliError::Failed(format!("meridian-node ended with {status}: {message}")),
     }
 }

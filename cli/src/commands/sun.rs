@@ -15,9 +15,9 @@ use meridian_proto::livechat::v1 as api;
 
 use super::{Context, config, hours};
 use crate::args::ConsistencyArgs;
+use crate::config_file::ConfigFile;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::config_file::ConfigFile;
 
 /// Maximum number of days to check. Schedules are resolved further, to find the shift after the
 /// last gap.

@@ -17,12 +17,12 @@ use tonic::codegen::Service as _;
 use tonic::transport::Uri;
 
 use super::{Context, agents, audit, cluster, config, context as contexts, doctor, queues};
-use crate::args::{GlobalArgs, ConsistencyArgs};
+use crate::args::{ConsistencyArgs, GlobalArgs};
+use crate::config_file::ConfigYaml;
+use crate::credentials::CredentialArgs;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::credentials::CredentialArgs;
 use crate::view::{AgentStateView, LeadershipView, QueueStateView};
-use crate::config_file::ConfigYaml;
 use scrub::Scrubber;
 
 /// Number of recent audit records and configuration versions to include.
@@ -164,13 +164,20 @@ impl BundleParts {
     }
 }
 
-async fn collect_parts(context: &Context, global: &GlobalArgs, command: &SupportCommand, parts: &mut BundleParts) {
+async fn collect_parts(
+    context: &Context,
+    global: &GlobalArgs,
+    command: &SupportCommand,
+    parts: &mut BundleParts,
+) {
     let cluster = &context.cluster;
     let read = ConsistencyArgs::default();
     parts
         .collect_part("program.json", async { Ok(describe_cli(global)) })
         .await;
-    parts.collect_part("status.json", cluster::collect_status(context)).await;
+    parts
+        .collect_part("status.json", cluster::collect_status(context))
+        .await;
     let findings = async {
         let mut found = doctor::diagnose_cluster(context).await?.findings;
         for finding in &mut found {
@@ -185,25 +192,38 @@ async fn collect_parts(context: &Context, global: &GlobalArgs, command: &Support
     };
     parts.collect_part("doctor.json", findings).await;
     let configuration = async { Ok(ConfigYaml::from(config::fetch_config(context, read).await?)) };
-    parts.collect_part("configuration.json", configuration).await;
+    parts
+        .collect_part("configuration.json", configuration)
+        .await;
     let history = config::fetch_history(context, HISTORY_LIMIT, read);
-    parts.collect_part("configuration-history.json", history).await;
+    parts
+        .collect_part("configuration-history.json", history)
+        .await;
     let queues = async {
         let queues = queues::fetch_queues(context, read).await?.into_iter();
         Ok(queues.map(QueueStateView::from).collect::<Vec<_>>())
     };
     parts.collect_part("queues.json", queues).await;
     let agents = async {
-        let agents = agents::fetch_agents(context, Default::default()).await?.into_iter();
+        let agents = agents::fetch_agents(context, Default::default())
+            .await?
+            .into_iter();
         Ok(agents.map(AgentStateView::from).collect::<Vec<_>>())
     };
     parts.collect_part("agents.json", agents).await;
-    let leadership = async { Ok(LeadershipView::from(cluster::fetch_leadership(cluster).await?)) };
+    let leadership = async {
+        Ok(LeadershipView::from(
+            cluster::fetch_leadership(cluster).await?,
+        ))
+    };
     parts.collect_part("leadership.json", leadership).await;
     let logged = async { Ok(cluster::get_or_set_log_filters(context, None).await?.0) };
     parts.collect_part("logs.json", logged).await;
     parts
-        .collect_part("audit.json", audit::fetch_latest_redacted(context, HISTORY_LIMIT.into()))
+        .collect_part(
+            "audit.json",
+            audit::fetch_latest_redacted(context, HISTORY_LIMIT.into()),
+        )
         .await;
     for (number, page) in command.metrics.iter().enumerate() {
         let name = format!("metrics-{}.txt", number + 1);
@@ -221,14 +241,16 @@ async fn collect_parts(context: &Context, global: &GlobalArgs, command: &Support
 /// Returns the CLI's version and settings. Paths appear only as "given", since they may contain
 /// personal names.
 fn describe_cli(global: &GlobalArgs) -> Value {
-    let settings = contexts::effective_settings(global).into_iter().map(|setting| {
-        let public = ["endpoints", "server_name", "output"].contains(&setting.setting);
-        let value = match setting.value {
-            Some(_) if !public => Some("given".to_owned()),
-            value => value,
-        };
-        (setting.setting.to_owned(), value.into())
-    });
+    let settings = contexts::effective_settings(global)
+        .into_iter()
+        .map(|setting| {
+            let public = ["endpoints", "server_name", "output"].contains(&setting.setting);
+            let value = match setting.value {
+                Some(_) if !public => Some("given".to_owned()),
+                value => value,
+            };
+            (setting.setting.to_owned(), value.into())
+        });
     json!({
         "version": env!("CARGO_PKG_VERSION"),
         "os": std::env::consts::OS,
@@ -271,7 +293,10 @@ async fn http_get(
         "/" => "/metrics",
         path => path,
     };
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", host_and_port(page));
+    let request = format!(
+        "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n",
+        host_and_port(page)
+    );
     stream.write_all(request.as_bytes()).await?;
     let mut answer = Vec::new();
     match stream.read_to_end(&mut answer).await {
@@ -282,7 +307,12 @@ async fn http_get(
 }
 
 /// Writes the archive atomically, readable only by its owner. Never overwrites a file.
-fn write_archive(file: &Path, folder: &str, at: i64, files: &[(String, String)]) -> std::io::Result<()> {
+fn write_archive(
+    file: &Path,
+    folder: &str,
+    at: i64,
+    files: &[(String, String)],
+) -> std::io::Result<()> {
     let file = std::path::absolute(file)?;
     let place = file.parent().unwrap_or(Path::new("/"));
     let written = tempfile::NamedTempFile::new_in(place)?;
@@ -310,7 +340,10 @@ mod tests {
             assert_eq!(host_and_port(&parse_metrics_url(good).unwrap()), "h:9101");
         }
         for wrong in ["h:9101", "ftp://h:9101", "https://h/metrics", ""] {
-            assert!(parse_metrics_url(wrong).unwrap_err().contains("9101"), "{wrong}");
+            assert!(
+                parse_metrics_url(wrong).unwrap_err().contains("9101"),
+                "{wrong}"
+            );
         }
     }
 }

@@ -1,17 +1,17 @@
 //! `meridian top`: a live dashboard of the cluster.
 
+mod coordinates;
 mod daylight;
 mod draw;
-mod poller;
-mod tables;
-mod ui_state;
 mod map;
 mod model;
 mod nodes;
-mod coordinates;
+mod poller;
 mod screen;
+mod tables;
 #[cfg(test)]
 mod tests;
+mod ui_state;
 
 use std::time::Duration;
 
@@ -23,9 +23,9 @@ use ratatui::text::Span;
 use tokio::sync::mpsc;
 
 use self::draw::Theme;
-use self::ui_state::UiState;
-use self::model::{ModelUpdate, DashboardModel};
+use self::model::{DashboardModel, ModelUpdate};
 use self::screen::Screen;
+use self::ui_state::UiState;
 use super::{Context, stop_signal};
 use crate::error::CliError;
 use crate::output::{DisplayClock, Format};
@@ -51,7 +51,8 @@ pub async fn run(context: &Context, command: &TopCommand) -> Result<(), CliError
     let output = &context.output;
     if output.format != Format::Table {
         return Err(CliError::Usage(
-            "--output: top has no JSON or YAML output; use `cluster status`, `queues` or `agents`".to_owned(),
+            "--output: top has no JSON or YAML output; use `cluster status`, `queues` or `agents`"
+                .to_owned(),
         ));
     }
     let theme = Theme {

@@ -8,10 +8,10 @@ use clap::{Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 
 use super::agents::{self, PresenceArg};
-use super::{Context, chats, cluster, watch, queues};
+use super::{Context, chats, cluster, queues, watch};
 use crate::args::ConsistencyArgs;
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::time::format_millis;
 use crate::view::{closed_word, phase_word, presence_word};
 
@@ -139,7 +139,10 @@ pub enum QueueCondition {
 pub async fn run(context: &Context, command: WaitCommand) -> Result<(), CliError> {
     let limit = context.cluster.timeout();
     let context = Context {
-        cluster: context.cluster.with_max_timeout(REQUEST_TIMEOUT).without_notes(),
+        cluster: context
+            .cluster
+            .with_max_timeout(REQUEST_TIMEOUT)
+            .without_notes(),
         ..context.clone()
     };
     let seen = RefCell::new("no node responded".to_owned());
@@ -240,13 +243,17 @@ async fn check_condition(
                     QueueCondition::Open => open,
                 })
             };
-            watch::for_each_message(context, async || queues::watch_queues(context).await, take).await?;
+            watch::for_each_message(context, async || queues::watch_queues(context).await, take)
+                .await?;
         }
     }
     Ok(true)
 }
 
-async fn check_cluster(context: &Context, state: ClusterCondition) -> Result<(bool, String), CliError> {
+async fn check_cluster(
+    context: &Context,
+    state: ClusterCondition,
+) -> Result<(bool, String), CliError> {
     if state == ClusterCondition::Healthy {
         let status = cluster::collect_status(context).await?;
         let words = match status.is_healthy() {
@@ -299,8 +306,14 @@ mod tests {
         assert!(!ChatCondition::Ended.is_met(&chat).unwrap());
         chat.phase = api::ChatPhase::Closed.into();
         chat.closed = api::CloseReason::Abandoned.into();
-        let error = ChatCondition::Accepted.is_met(&chat).unwrap_err().to_string();
-        assert_eq!(error, "chat c was closed before an agent accepted it (abandoned)");
+        let error = ChatCondition::Accepted
+            .is_met(&chat)
+            .unwrap_err()
+            .to_string();
+        assert_eq!(
+            error,
+            "chat c was closed before an agent accepted it (abandoned)"
+        );
         assert!(ChatCondition::Ended.is_met(&chat).unwrap());
         chat.answered_ms = 5;
         assert!(ChatCondition::Accepted.is_met(&chat).unwrap());

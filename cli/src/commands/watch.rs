@@ -125,7 +125,10 @@ enum StreamItem<M> {
     Ended(String),
 }
 
-async fn read_stream_item<M>(stream: &mut Streaming<M>, endpoint: &str) -> Result<StreamItem<M>, CliError> {
+async fn read_stream_item<M>(
+    stream: &mut Streaming<M>,
+    endpoint: &str,
+) -> Result<StreamItem<M>, CliError> {
     match stream.message().await {
         Ok(Some(message)) => Ok(StreamItem::Message(message)),
         Ok(None) => Ok(StreamItem::Ended("the node closed it".to_owned())),

@@ -7,8 +7,8 @@ use serde::Serialize;
 use super::{Context, agents};
 use crate::args::ConsistencyArgs;
 use crate::client::supervisor_client;
-use crate::error::CliError;
 use crate::completers;
+use crate::error::CliError;
 use crate::time::format_millis;
 use crate::view::ChatView;
 
@@ -75,7 +75,9 @@ pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<
         ineligible: response.ineligible.into_iter().map(refusal).collect(),
         log_index: response.log_index,
     };
-    context.output.print_document(&report, || report.render(&agent))
+    context
+        .output
+        .print_document(&report, || report.render(&agent))
 }
 
 impl WhatIfReport {

@@ -2,7 +2,7 @@
 
 use jiff::ToSpan as _;
 use jiff::civil::{Date, DateTime, Time, Weekday};
-use meridian_calendar::{CalendarError, ClosedPeriod, WorkingHours, WeeklyPlan, WeeklyShift};
+use meridian_calendar::{CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours};
 use meridian_proto::livechat::v1 as api;
 
 use crate::error::CliError;
@@ -45,8 +45,9 @@ pub fn parse_schedule(schedule: &api::Schedule) -> Result<ParsedSchedule, CliErr
     }
     for exception in &schedule.exceptions {
         let hours = exception.hours.iter();
-        let hours: Result<Vec<_>, CliError> =
-            hours.map(|h| Ok((parse_time(&h.from)?, parse_time(&h.to)?))).collect();
+        let hours: Result<Vec<_>, CliError> = hours
+            .map(|h| Ok((parse_time(&h.from)?, parse_time(&h.to)?)))
+            .collect();
         plan.exceptions.insert(parse_date(&exception.date)?, hours?);
     }
     let mut closures = Vec::new();

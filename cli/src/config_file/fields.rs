@@ -9,7 +9,7 @@ use meridian_proto::FILE_DESCRIPTOR_SET;
 use prost_reflect::{DescriptorPool, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
 use super::objects;
-use super::reader::{Problem, FieldReader};
+use super::reader::{FieldReader, Problem};
 use super::references::References;
 use super::tree::{self, YamlNode, YamlValue};
 use crate::time::format_millis;
@@ -165,7 +165,9 @@ fn add_unknown_field(node: &mut YamlNode) {
     match &mut node.value {
         YamlValue::List(list) => list.iter_mut().for_each(add_unknown_field),
         YamlValue::Map(fields) => {
-            fields.iter_mut().for_each(|(_, node)| add_unknown_field(node));
+            fields
+                .iter_mut()
+                .for_each(|(_, node)| add_unknown_field(node));
             let value = YamlValue::Null;
             fields.push((UNKNOWN.to_owned(), YamlNode { at, value }));
         }

@@ -9,7 +9,7 @@ use meridian_proto::livechat::v1::{
 };
 
 use super::calendar::{self, DAYS};
-use super::reader::{YamlField, YamlObject, FieldReader, DuplicateTracker};
+use super::reader::{DuplicateTracker, FieldReader, YamlField, YamlObject};
 use super::references::References;
 
 /// Maximum shifts per week, counting each day of an entry.
@@ -258,7 +258,11 @@ fn read_hours(reader: &mut FieldReader, object: &YamlObject<'_>) -> (Hours, Opti
     (Hours { from, to }, minutes)
 }
 
-fn read_time_of_day(reader: &mut FieldReader, field: &YamlField<'_>, max: u32) -> (String, Option<u32>) {
+fn read_time_of_day(
+    reader: &mut FieldReader,
+    field: &YamlField<'_>,
+    max: u32,
+) -> (String, Option<u32>) {
     let Some(text) = reader.read_text(field, "a local time such as 09:00") else {
         return (String::new(), None);
     };
@@ -282,7 +286,12 @@ fn read_time_of_day(reader: &mut FieldReader, field: &YamlField<'_>, max: u32) -
     (text, minutes)
 }
 
-fn reject_overlap(reader: &mut FieldReader, fields: &[YamlField<'_>], mut spans: Vec<ShiftMinutes>, circular: bool) {
+fn reject_overlap(
+    reader: &mut FieldReader,
+    fields: &[YamlField<'_>],
+    mut spans: Vec<ShiftMinutes>,
+    circular: bool,
+) {
     spans.sort_by_key(|s| s.from);
     if circular && spans.len() > 1 {
         // The week wraps around.
@@ -321,7 +330,11 @@ fn reject_overlap(reader: &mut FieldReader, fields: &[YamlField<'_>], mut spans:
     }
 }
 
-fn read_date(reader: &mut FieldReader, seen: &mut DuplicateTracker, field: &YamlField<'_>) -> String {
+fn read_date(
+    reader: &mut FieldReader,
+    seen: &mut DuplicateTracker,
+    field: &YamlField<'_>,
+) -> String {
     let Some(text) = reader.read_text(field, "a date such as 2026-12-25") else {
         return String::new();
     };

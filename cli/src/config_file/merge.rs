@@ -8,7 +8,8 @@ use super::ConfigYaml;
 use super::tree::{self, FilePosition, YamlNode, YamlValue};
 use crate::error::CliError;
 
-/// Fields that plan a schedule's hours by the week. `spans` replaces them, and each of them replaces `spans`.
+/// Fields that plan a schedule's hours by the week. `spans` replaces them, and each of them
+/// replaces `spans`.
 const WEEKLY_FIELDS: [&str; 5] = ["week", "holidays", "exceptions", "breaks", "closures"];
 
 /// Copies omitted fields from the object with the same id in `current`. A list in the file replaces
@@ -16,7 +17,10 @@ const WEEKLY_FIELDS: [&str; 5] = ["week", "holidays", "exceptions", "breaks", "c
 ///
 /// # Errors
 /// Fails if the configuration cannot be serialised.
-pub(super) fn fill_omitted_fields(file: &mut YamlNode, current: &Configuration) -> Result<(), CliError> {
+pub(super) fn fill_omitted_fields(
+    file: &mut YamlNode,
+    current: &Configuration,
+) -> Result<(), CliError> {
     let YamlValue::Map(sections) = &mut file.value else {
         return Ok(());
     };
@@ -82,7 +86,9 @@ fn add_missing(object: &mut YamlNode, current: Vec<(String, YamlNode)>) {
     };
     let sets = |name: &str| {
         let node = given.iter().find(|(field, _)| field == name);
-        node.is_some_and(|(_, node)| matches!(&node.value, YamlValue::List(list) if !list.is_empty()))
+        node.is_some_and(
+            |(_, node)| matches!(&node.value, YamlValue::List(list) if !list.is_empty()),
+        )
     };
     let (spans, planned) = (sets("spans"), WEEKLY_FIELDS.into_iter().any(sets));
     for (name, mut node) in current {
@@ -102,7 +108,9 @@ fn set_position(node: &mut YamlNode, at: FilePosition) {
     node.at = at;
     match &mut node.value {
         YamlValue::List(list) => list.iter_mut().for_each(|node| set_position(node, at)),
-        YamlValue::Map(fields) => fields.iter_mut().for_each(|(_, node)| set_position(node, at)),
+        YamlValue::Map(fields) => fields
+            .iter_mut()
+            .for_each(|(_, node)| set_position(node, at)),
         _ => {}
     }
 }
@@ -116,7 +124,9 @@ mod tests {
     const POLICY: &str = include_str!("../../../deploy/examples/policy.yaml");
 
     fn current_config() -> Configuration {
-        ConfigFile::parse("policy.yaml", POLICY).unwrap().configuration
+        ConfigFile::parse("policy.yaml", POLICY)
+            .unwrap()
+            .configuration
     }
 
     fn apply_changes(text: &str) -> Configuration {
@@ -155,7 +165,8 @@ mod tests {
         found.order = 0;
         assert_eq!(found, expected);
 
-        let queues = apply_changes("queues: [{id: sales, decline_reasons: [lunch], auto_accept: false}]");
+        let queues =
+            apply_changes("queues: [{id: sales, decline_reasons: [lunch], auto_accept: false}]");
         assert_eq!(queues.queues[0].decline_reasons, ["lunch"]);
         assert_eq!(queues.queues[0].steps, current_config().queues[0].steps);
     }
@@ -165,7 +176,10 @@ mod tests {
         let spans = "[{from: 2027-01-01T08:00:00Z, to: 2027-01-01T12:00:00Z}]";
         let day = &apply_changes(&format!("schedules: [{{id: day, spans: {spans}}}]")).schedules[0];
         assert_eq!((day.spans.len(), day.week.len()), (1, 0));
-        assert_eq!(day.last_offer_ms, current_config().schedules[0].last_offer_ms);
+        assert_eq!(
+            day.last_offer_ms,
+            current_config().schedules[0].last_offer_ms
+        );
         let week = "[{days: [mon], from: '08:00', to: '09:00'}]";
         let rota = format!("schedules: [{{id: rota, zone: Etc/UTC, week: {week}}}]");
         let rota = &apply_changes(&rota).schedules[0];
@@ -174,7 +188,8 @@ mod tests {
 
     #[test]
     fn a_new_object_still_needs_its_fields() {
-        let refused = ConfigFile::parse_partial("new.yaml", "agents: [{id: new}]", &current_config());
+        let refused =
+            ConfigFile::parse_partial("new.yaml", "agents: [{id: new}]", &current_config());
         let Err(CliError::Invalid { violations, .. }) = refused else {
             panic!("{refused:?}");
         };

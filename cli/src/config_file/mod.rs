@@ -17,9 +17,9 @@ use meridian_proto::livechat::v1::Configuration;
 
 use crate::error::{CliError, Violation};
 use crate::output::pluralize;
-use reader::{Problem, FieldReader};
+use reader::{FieldReader, Problem};
 use references::References;
-pub use references::{DanglingReference, ConfigObjectKind};
+pub use references::{ConfigObjectKind, DanglingReference};
 pub use show::ConfigYaml;
 
 /// A parsed configuration file, validated as far as possible without the cluster.
@@ -46,14 +46,22 @@ impl ConfigFile {
     ///
     /// # Errors
     /// See [`ConfigFile::parse`].
-    pub fn parse_partial(name: &str, text: &str, current: &Configuration) -> Result<Self, CliError> {
+    pub fn parse_partial(
+        name: &str,
+        text: &str,
+        current: &Configuration,
+    ) -> Result<Self, CliError> {
         let mut tree = parse_yaml(name, text)?;
         merge::fill_omitted_fields(&mut tree, current)?;
         Self::from_tree(name, tree, Some(current))
     }
 
     /// Checks the file; `known` is the cluster's configuration, if ids may refer to it.
-    fn from_tree(name: &str, tree: tree::YamlNode, known: Option<&Configuration>) -> Result<Self, CliError> {
+    fn from_tree(
+        name: &str,
+        tree: tree::YamlNode,
+        known: Option<&Configuration>,
+    ) -> Result<Self, CliError> {
         let mut reader = FieldReader::default();
         let mut references = References::default();
         let configuration = objects::read_configuration(&mut reader, &mut references, &tree);

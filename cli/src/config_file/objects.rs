@@ -9,7 +9,7 @@ use meridian_proto::livechat::v1::{
 pub use queue::{REACHES, STRATEGIES};
 
 use super::hours;
-use super::reader::{YamlField, FieldReader, DuplicateTracker};
+use super::reader::{DuplicateTracker, FieldReader, YamlField};
 use super::references::{ConfigObjectKind, References};
 use super::tree::YamlNode;
 
@@ -24,7 +24,11 @@ pub const LEVELS: [(&str, LanguageLevel); 4] = [
 ];
 
 /// Reads the whole file.
-pub fn read_configuration(reader: &mut FieldReader, refs: &mut References, root: &YamlNode) -> Configuration {
+pub fn read_configuration(
+    reader: &mut FieldReader,
+    refs: &mut References,
+    root: &YamlNode,
+) -> Configuration {
     let whole = YamlField {
         path: String::new(),
         node: Some(root),
@@ -36,7 +40,13 @@ pub fn read_configuration(reader: &mut FieldReader, refs: &mut References, root:
     };
     Configuration {
         workspace: read_workspace(reader, &file.field("workspace")),
-        regions: read_objects(reader, refs, ConfigObjectKind::Region, &file.field("regions"), read_region),
+        regions: read_objects(
+            reader,
+            refs,
+            ConfigObjectKind::Region,
+            &file.field("regions"),
+            read_region,
+        ),
         schedules: read_objects(
             reader,
             refs,
@@ -138,7 +148,12 @@ pub const ORDERS: [(&str, ChatOrder); 2] = [
 ];
 
 /// Reads one of `choices`. Returns `default` if the field is omitted.
-fn read_choice<T: Copy>(reader: &mut FieldReader, field: &YamlField<'_>, choices: &[(&str, T)], default: T) -> T {
+fn read_choice<T: Copy>(
+    reader: &mut FieldReader,
+    field: &YamlField<'_>,
+    choices: &[(&str, T)],
+    default: T,
+) -> T {
     if field.node.is_none() {
         return default;
     }
@@ -182,7 +197,11 @@ fn read_loads(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<Load> {
     loads
 }
 
-fn read_unique_language(reader: &mut FieldReader, seen: &mut DuplicateTracker, field: &YamlField<'_>) -> String {
+fn read_unique_language(
+    reader: &mut FieldReader,
+    seen: &mut DuplicateTracker,
+    field: &YamlField<'_>,
+) -> String {
     let tag = reader.read_language(field).unwrap_or_default();
     if !tag.is_empty() {
         // Tags are case-insensitive.
@@ -191,7 +210,12 @@ fn read_unique_language(reader: &mut FieldReader, seen: &mut DuplicateTracker, f
     tag
 }
 
-fn read_languages(reader: &mut FieldReader, field: &YamlField<'_>, min: usize, max: usize) -> Vec<String> {
+fn read_languages(
+    reader: &mut FieldReader,
+    field: &YamlField<'_>,
+    min: usize,
+    max: usize,
+) -> Vec<String> {
     let mut seen = DuplicateTracker::default();
     let list = reader.read_list(field, min, max);
     list.iter()
@@ -233,7 +257,12 @@ fn read_optional_reference(
     id
 }
 
-fn read_reference(reader: &mut FieldReader, refs: &mut References, kind: ConfigObjectKind, field: &YamlField<'_>) -> String {
+fn read_reference(
+    reader: &mut FieldReader,
+    refs: &mut References,
+    kind: ConfigObjectKind,
+    field: &YamlField<'_>,
+) -> String {
     let Some(id) = reader.read_id(field) else {
         return String::new();
     };
@@ -249,7 +278,12 @@ fn read_region(
     let object = reader.read_object(field, &["id", "zone", "schedule", "neighbours"])?;
     let id = reader.read_id(&object.field("id")).unwrap_or_default();
     let zone = hours::read_zone(reader, &object.field("zone"));
-    let schedule = read_reference(reader, refs, ConfigObjectKind::Schedule, &object.field("schedule"));
+    let schedule = read_reference(
+        reader,
+        refs,
+        ConfigObjectKind::Schedule,
+        &object.field("schedule"),
+    );
     let near = object.field("neighbours");
     let neighbours = read_references(reader, refs, ConfigObjectKind::Region, &near, (0, 63));
     let region = Region {

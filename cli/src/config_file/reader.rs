@@ -76,7 +76,8 @@ impl FieldReader {
     }
 
     fn report_wrong_type(&mut self, field: &YamlField<'_>, node: &YamlNode, wanted: &str) {
-        let quote = matches!(node.value, YamlValue::Number(_) | YamlValue::Bool(_)) && wanted == "text";
+        let quote =
+            matches!(node.value, YamlValue::Number(_) | YamlValue::Bool(_)) && wanted == "text";
         let hint = if quote { "; put it in quotes" } else { "" };
         self.report_problem(
             field,
@@ -85,7 +86,11 @@ impl FieldReader {
     }
 
     /// Reads an object. Rejects fields that are not in `known`.
-    pub fn read_object<'a>(&mut self, field: &YamlField<'a>, known: &[&str]) -> Option<YamlObject<'a>> {
+    pub fn read_object<'a>(
+        &mut self,
+        field: &YamlField<'a>,
+        known: &[&str],
+    ) -> Option<YamlObject<'a>> {
         let node = field.node?;
         let YamlValue::Map(fields) = &node.value else {
             self.report_wrong_type(field, node, "a set of fields");
@@ -110,7 +115,12 @@ impl FieldReader {
     }
 
     /// Reads a list of `min` to `max` elements. An omitted list is empty.
-    pub fn read_list<'a>(&mut self, field: &YamlField<'a>, min: usize, max: usize) -> Vec<YamlField<'a>> {
+    pub fn read_list<'a>(
+        &mut self,
+        field: &YamlField<'a>,
+        min: usize,
+        max: usize,
+    ) -> Vec<YamlField<'a>> {
         let list: &'a [YamlNode] = match field.node {
             None => &[],
             Some(YamlNode {
@@ -198,7 +208,13 @@ impl FieldReader {
     }
 
     /// Reads an integer. The field is required unless there is a `default`.
-    pub fn read_u32(&mut self, field: &YamlField<'_>, min: u32, max: u32, default: Option<u32>) -> u32 {
+    pub fn read_u32(
+        &mut self,
+        field: &YamlField<'_>,
+        min: u32,
+        max: u32,
+        default: Option<u32>,
+    ) -> u32 {
         let Some(node) = field.node else {
             return default.unwrap_or_else(|| {
                 self.report_problem(field, format!("is missing; give {min} to {max}"));
@@ -270,7 +286,12 @@ impl FieldReader {
     }
 
     /// Rejects `word` if it is already in `seen`.
-    pub fn reject_duplicate(&mut self, seen: &mut DuplicateTracker, field: &YamlField<'_>, word: &str) {
+    pub fn reject_duplicate(
+        &mut self,
+        seen: &mut DuplicateTracker,
+        field: &YamlField<'_>,
+        word: &str,
+    ) {
         match seen.0.get(word) {
             Some(line) => {
                 self.report_problem(

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::reader::{YamlField, Problem, FieldReader};
+use super::reader::{FieldReader, Problem, YamlField};
 use super::tree::FilePosition;
 
 /// Kinds of objects with ids.
@@ -79,7 +79,10 @@ impl References {
     /// Records that queue `from` overflows to queue `to`.
     pub fn add_overflow(&mut self, from: &str, to: &str, field: &YamlField<'_>) {
         let overflows = self.overflows.entry(from.to_owned()).or_default();
-        overflows.push((to.to_owned(), new_reference(ConfigObjectKind::Queue, to, field)));
+        overflows.push((
+            to.to_owned(),
+            new_reference(ConfigObjectKind::Queue, to, field),
+        ));
     }
 
     /// Returns the ids that the file references but does not define.

@@ -346,7 +346,10 @@ impl From<api::Region> for RegionYaml {
 }
 
 /// Returns the name of `value`, unless it is the first choice, which is the default.
-fn non_default_choice<T: Copy + Into<i32>>(words: &[(&'static str, T)], value: i32) -> Option<&'static str> {
+fn non_default_choice<T: Copy + Into<i32>>(
+    words: &[(&'static str, T)],
+    value: i32,
+) -> Option<&'static str> {
     let known = words.iter().skip(1).find(|(_, v)| (*v).into() == value);
     known.map(|(word, _)| *word)
 }

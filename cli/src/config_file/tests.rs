@@ -72,7 +72,8 @@ fn parses_a_valid_file() {
 fn shown_config_round_trips() {
     let file = ConfigFile::parse("world.yaml", CONFIG).unwrap();
     let shown = crate::output::encode_yaml(&ConfigYaml::from(file.configuration.clone())).unwrap();
-    let again = ConfigFile::parse("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
+    let again =
+        ConfigFile::parse("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
     assert_eq!(again.configuration, file.configuration, "{shown}");
     assert!(shown.contains("offer_timeout: 20s\n"), "{shown}");
     assert!(
@@ -95,7 +96,8 @@ fn policy_round_trips() {
     assert_eq!(agent.queues, ["sales", "support"]);
     assert_eq!(agent.served.len(), 1, "only what is not usual");
     let shown = crate::output::encode_yaml(&ConfigYaml::from(file.configuration.clone())).unwrap();
-    let again = ConfigFile::parse("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
+    let again =
+        ConfigFile::parse("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
     assert_eq!(again.configuration, file.configuration, "{shown}");
 }
 
@@ -354,7 +356,8 @@ fn partial_file_errors_skip_ids_known_to_the_cluster() {
         ..Default::default()
     };
     let part = "agents: [{id: a, capactiy: 5}]";
-    let Err(CliError::Invalid { violations, .. }) = ConfigFile::parse_partial("part.yaml", part, &known)
+    let Err(CliError::Invalid { violations, .. }) =
+        ConfigFile::parse_partial("part.yaml", part, &known)
     else {
         panic!("the field is unknown");
     };
@@ -466,7 +469,11 @@ fn reports_all_problems_in_file_order() {
         .replace("ageing: 60s", "ageing: soon");
     let errors = error_messages(&text.replace("region: sa-east", "region: moon"));
     assert_eq!(errors.len(), 3, "{errors:?}");
-    assert!(errors[0].contains("ageing") && errors[1].contains("capacity") && errors[2].contains("moon"));
+    assert!(
+        errors[0].contains("ageing")
+            && errors[1].contains("capacity")
+            && errors[2].contains("moon")
+    );
 }
 
 #[test]

@@ -266,7 +266,10 @@ queues:
     #[test]
     fn locates_paths() {
         assert_eq!(position_of("agents[0].id"), Some((2, 9)));
-        assert_eq!(position_of("agents[0].languages[1].language"), Some((5, 20)));
+        assert_eq!(
+            position_of("agents[0].languages[1].language"),
+            Some((5, 20))
+        );
         assert_eq!(position_of("agents[1].capacity"), Some((7, 15)));
         assert_eq!(position_of("agents[b.c].capacity"), Some((7, 15)));
         assert_eq!(position_of("queues[0].offer_timeout_ms"), Some((9, 28)));

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::report::{Percentiles, DemoReport};
+use super::report::{DemoReport, Percentiles};
 
 /// Maximum number of faults printed; the rest are only counted.
 const FAULTS_SHOWN_MAX: usize = 20;
@@ -115,7 +115,11 @@ fn write_audit(out: &mut String, r: &DemoReport) {
         let _ = writeln!(out, "  FAULT: {fault}");
     }
     if r.faults.len() > FAULTS_SHOWN_MAX {
-        let _ = writeln!(out, "  and {} more faults", r.faults.len() - FAULTS_SHOWN_MAX);
+        let _ = writeln!(
+            out,
+            "  and {} more faults",
+            r.faults.len() - FAULTS_SHOWN_MAX
+        );
     }
 }
 
@@ -124,10 +128,7 @@ fn write_hourly_chart(out: &mut String, r: &DemoReport, regions: &[String]) {
     const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let most = r.by_hour.values().flatten().copied().max().unwrap_or(0);
     let most = most.max(1);
-    let _ = writeln!(
-        out,
-        "\nChats answered per hour, by agent region (UTC)"
-    );
+    let _ = writeln!(out, "\nChats answered per hour, by agent region (UTC)");
     let mut rows: Vec<&String> = regions.iter().collect();
     rows.extend(r.by_hour.keys().filter(|k| !regions.contains(k)));
     for region in rows {

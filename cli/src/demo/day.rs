@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use meridian_cluster::LocalCluster;
 use meridian_load::clients::agent::SimulatedAgent;
+use meridian_load::clients::connection::{NodeChannels, RunEnd};
 use meridian_load::clients::recorder::ClientRecorder as _;
 use meridian_load::clients::visitor::SimulatedVisitor;
-use meridian_load::clients::connection::{RunEnd, NodeChannels};
 use meridian_load::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
@@ -15,13 +15,13 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::audit::{self, Facts, Person};
-use super::error::DemoError;
-use super::final_state::{self, FinalState};
-use super::failover;
-use super::history::DemoHistory;
 use super::display::DemoDisplay;
+use super::error::DemoError;
+use super::failover;
+use super::final_state::{self, FinalState};
+use super::history::DemoHistory;
 use super::plan::DemoPlan;
-use super::report::{FAILOVER_TARGET_MS, DemoReport};
+use super::report::{DemoReport, FAILOVER_TARGET_MS};
 use crate::time::now_ms;
 
 /// Time that clients stay after the day ends. Active chats are then ended and waiting visitors
@@ -111,9 +111,13 @@ impl DemoRun<'_> {
 
         // Chats continue past midnight, but no new visitors arrive. Do not wait for deferred chats.
         sleep_until(over).await;
-        while visitors.len() > ledger.deferred_count() && Instant::now() < leave_at + SETTLE_TIMEOUT {
+        while visitors.len() > ledger.deferred_count() && Instant::now() < leave_at + SETTLE_TIMEOUT
+        {
             live.redraw(self.stage, &ledger, self.regions);
-            let mut gone = timeout(REFRESH_INTERVAL, visitors.join_next()).await.ok().flatten();
+            let mut gone = timeout(REFRESH_INTERVAL, visitors.join_next())
+                .await
+                .ok()
+                .flatten();
             while let Some(ended) = gone {
                 record_task_result("visitor", ended, &ledger);
                 gone = visitors.try_join_next();
@@ -143,7 +147,12 @@ impl DemoRun<'_> {
         Instant::now() + Duration::from_millis(ahead)
     }
 
-    fn spawn_agents(&self, nodes: &LocalCluster, evening: &RunEnd, ledger: &Arc<DemoHistory>) -> JoinSet<()> {
+    fn spawn_agents(
+        &self,
+        nodes: &LocalCluster,
+        evening: &RunEnd,
+        ledger: &Arc<DemoHistory>,
+    ) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let (now, habits) = (now_ms(), Arc::new(self.plan.behaviour(self.seed)));
         for (number, agent) in self.plan.organisation.agents.iter().enumerate() {
@@ -167,7 +176,12 @@ impl DemoRun<'_> {
         tasks
     }
 
-    fn spawn_visitors(&self, nodes: &LocalCluster, evening: &RunEnd, ledger: &Arc<DemoHistory>) -> JoinSet<()> {
+    fn spawn_visitors(
+        &self,
+        nodes: &LocalCluster,
+        evening: &RunEnd,
+        ledger: &Arc<DemoHistory>,
+    ) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let habits = Arc::new(self.plan.behaviour(self.seed));
         for (number, arrival) in self.plan.arrivals.iter().cloned().enumerate() {

@@ -4,7 +4,7 @@ use indicatif::ProgressBar;
 use meridian_load::time_scale::TimeScale;
 
 use super::history::{DemoChatCounts, DemoHistory, DemoProgress};
-use crate::output::{TableCell, Output, Tone, render_table};
+use crate::output::{Output, TableCell, Tone, render_table};
 use crate::time::now_ms;
 
 /// Languages shown.
@@ -69,7 +69,11 @@ impl DemoDisplay {
 }
 
 /// Renders one row per region, followed by the busiest languages.
-fn render_progress(progress: &DemoProgress, regions: &[String], paint: crate::output::Painter) -> String {
+fn render_progress(
+    progress: &DemoProgress,
+    regions: &[String],
+    paint: crate::output::Painter,
+) -> String {
     const HEADER: [&str; 6] = [
         "",
         "waiting",
@@ -104,7 +108,7 @@ fn render_progress(progress: &DemoProgress, regions: &[String], paint: crate::ou
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::{Painter, ColorMode};
+    use crate::output::{ColorMode, Painter};
 
     #[test]
     fn the_table_has_regions_and_languages_and_fits_80_columns() {

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use meridian_cluster::{ClusterError, LocalNode, LocalCluster};
+use meridian_cluster::{ClusterError, LocalCluster, LocalNode};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Code;
 
-use super::error::DemoError;
 use super::display::DemoDisplay;
+use super::error::DemoError;
 use super::report::Failover;
 
 /// Time between the leadership transfer and the kill.
@@ -69,14 +69,18 @@ pub async fn kill_and_restart(
     let began = Instant::now();
     live.print_note(&format!("restarting {region}"));
     nodes
-        .wait_until("the killed node to catch up", RECOVERY_TIMEOUT, async |nodes| {
-            let back = nodes[i].status().await?;
-            let other = nodes[survivor].status().await?;
-            let (has, wants) = (back.applied_index, other.applied_index);
-            let caught_up = back.leader_id != 0 && has + LAG_MAX >= wants;
-            let behind = || format!("it is at log index {has} of {wants}");
-            caught_up.then_some(()).ok_or_else(behind)
-        })
+        .wait_until(
+            "the killed node to catch up",
+            RECOVERY_TIMEOUT,
+            async |nodes| {
+                let back = nodes[i].status().await?;
+                let other = nodes[survivor].status().await?;
+                let (has, wants) = (back.applied_index, other.applied_index);
+                let caught_up = back.leader_id != 0 && has + LAG_MAX >= wants;
+                let behind = || format!("it is at log index {has} of {wants}");
+                caught_up.then_some(()).ok_or_else(behind)
+            },
+        )
         .await?;
     failover.back_ms = began.elapsed().as_millis() as u64;
     live.print_note(&format!(
@@ -88,7 +92,12 @@ pub async fn kill_and_restart(
 
 /// Retries a leadership transfer to `victim` until it leads or `at` is near. Returns the last
 /// error.
-async fn make_leader(nodes: &LocalCluster, victim: u64, survivor: usize, at: Instant) -> Option<String> {
+async fn make_leader(
+    nodes: &LocalCluster,
+    victim: u64,
+    survivor: usize,
+    at: Instant,
+) -> Option<String> {
     let mut why = None;
     while Instant::now() + Duration::from_millis(300) < at {
         if nodes.leader().await == Some(victim) {

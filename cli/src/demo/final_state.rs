@@ -46,7 +46,11 @@ pub struct FinalState {
 ///
 /// # Errors
 /// Fails if the cluster does not respond in time.
-pub async fn fetch_final_state(nodes: &LocalCluster, entries: &DemoHistoryEntries, elapsed: Duration) -> Result<FinalState, DemoError> {
+pub async fn fetch_final_state(
+    nodes: &LocalCluster,
+    entries: &DemoHistoryEntries,
+    elapsed: Duration,
+) -> Result<FinalState, DemoError> {
     let mut supervisor =
         SupervisorServiceClient::new(nodes.nodes[0].channel(0)).max_decoding_message_size(64 << 20);
     let listed = list_all_chats(&mut supervisor).await?;
@@ -68,7 +72,9 @@ pub async fn fetch_final_state(nodes: &LocalCluster, entries: &DemoHistoryEntrie
 
 type DemoSupervisorClient = SupervisorServiceClient<Channel>;
 
-async fn list_all_chats(supervisor: &mut DemoSupervisorClient) -> Result<Vec<api::Chat>, DemoError> {
+async fn list_all_chats(
+    supervisor: &mut DemoSupervisorClient,
+) -> Result<Vec<api::Chat>, DemoError> {
     let mut chats = Vec::new();
     let mut token = String::new();
     loop {
@@ -92,7 +98,10 @@ async fn list_all_chats(supervisor: &mut DemoSupervisorClient) -> Result<Vec<api
 
 /// Fetches one chat with its timeline. A local read suffices, because the node has just served a
 /// linearizable read.
-async fn fetch_chat(supervisor: &mut DemoSupervisorClient, id: &str) -> Result<Option<FinalChat>, DemoError> {
+async fn fetch_chat(
+    supervisor: &mut DemoSupervisorClient,
+    id: &str,
+) -> Result<Option<FinalChat>, DemoError> {
     let request = api::ExplainChatRequest {
         consistency: api::Consistency::Local.into(),
         chat_id: id.to_owned(),

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_load::clients::recorder::{ClientOperation, ArrivalTime, OperationAck, ChatHold, HoldId, ClientRecorder};
+use meridian_load::clients::recorder::{
+    ArrivalTime, ChatHold, ClientOperation, ClientRecorder, HoldId, OperationAck,
+};
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::Arrival;
 use parking_lot::Mutex;
@@ -124,7 +126,10 @@ impl ClientRecorder for DemoHistory {
     }
     fn on_rejected(&self, _visitor: &Arrival, _came: ArrivalTime, why: &Status) {
         let mut entries = self.entries.lock();
-        *entries.rejected.entry(why.message().to_owned()).or_default() += 1;
+        *entries
+            .rejected
+            .entry(why.message().to_owned())
+            .or_default() += 1;
     }
     fn on_timeout(&self, visitor: &Arrival, _came: ArrivalTime) {
         self.entries.lock().unknown.push(DemoChatRequest {

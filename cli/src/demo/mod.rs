@@ -7,11 +7,11 @@
 mod audit;
 mod chart;
 mod day;
-mod error;
-mod final_state;
-mod failover;
-mod history;
 mod display;
+mod error;
+mod failover;
+mod final_state;
+mod history;
 mod options;
 mod plan;
 mod report;
@@ -29,9 +29,9 @@ use crate::output::{DisplayClock, Format, Output, pluralize};
 use crate::time::now_ms;
 use crate::view::ExplanationView;
 use day::DemoRun;
+use display::DemoDisplay;
 use error::DemoError;
 use final_state::FinalState;
-use display::DemoDisplay;
 pub use options::DemoCommand;
 use options::DemoSetup;
 use report::DemoReport;
@@ -121,7 +121,11 @@ async fn run_demo(
     for line in setup.summary_lines(command) {
         output.print_note(&line);
     }
-    let seats: Vec<NodePlacement> = setup.regions.iter().map(|r| NodePlacement::new(r, r)).collect();
+    let seats: Vec<NodePlacement> = setup
+        .regions
+        .iter()
+        .map(|r| NodePlacement::new(r, r))
+        .collect();
     let arguments = ["--cluster".to_owned(), "demo".to_owned()];
     let laid_out = LocalCluster::prepare(
         setup.binary.clone(),
@@ -173,11 +177,13 @@ fn print_report(
     regions: &[String],
 ) -> Result<(), CliError> {
     output.print_document(report, || chart::render_report(report, regions))?;
-    let sample = pick_sample_chat(evidence).filter(|_| output.format == Format::Table && !output.quiet);
+    let sample =
+        pick_sample_chat(evidence).filter(|_| output.format == Format::Table && !output.quiet);
     let Some(sample) = sample else {
         return Ok(());
     };
-    let timeline = ExplanationView::new(sample, false).render_timeline(&DisplayClock::system(), output.paint);
+    let timeline =
+        ExplanationView::new(sample, false).render_timeline(&DisplayClock::system(), output.paint);
     output.print_text(&format!(
         "\nRouting of one chat, from `meridian chats explain`\n{timeline}"
     ))

@@ -183,7 +183,8 @@ mod tests {
         let refused = "'eu-us=951' is not ONE-OTHER=MS with at most 950 ms, such as eu-us=80";
         assert_eq!(parse_round_trip("eu-us=951"), Err(refused.to_owned()));
         let regions = ["ap", "eu", "us"].map(str::to_owned);
-        let with = |text: &str| build_geography(&[parse_round_trip(text).expect("parsed")], &regions);
+        let with =
+            |text: &str| build_geography(&[parse_round_trip(text).expect("parsed")], &regions);
         assert_eq!(
             with("eu-mars=80"),
             Err("there is no region 'mars'; name two of ap, eu, us".to_owned())

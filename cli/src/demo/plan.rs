@@ -9,8 +9,8 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use meridian_load::configure;
 use meridian_load::clients::ClientBehavior;
+use meridian_load::configure;
 use meridian_load::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::{Arrival, Arrivals, LogNormal, Parameters, TALK};
@@ -164,7 +164,8 @@ mod tests {
             began: 1_000,
             length_ms: 24_000,
         };
-        let hours = [999, 1_000, 1_999, 2_000, 24_999, 25_000].map(|real| simulated_hour(&stage, real));
+        let hours =
+            [999, 1_000, 1_999, 2_000, 24_999, 25_000].map(|real| simulated_hour(&stage, real));
         assert_eq!(hours, [None, Some(0), Some(0), Some(1), Some(23), None]);
     }
 

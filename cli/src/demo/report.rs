@@ -84,7 +84,8 @@ pub struct DemoReport {
     pub felt_wait_ms: Percentiles,
     /// Waiting time of abandoned chats.
     pub abandoned_wait_ms: Percentiles,
-    /// Share of answered chats whose agent speaks a language the visitor listed, as working language or better.
+    /// Share of answered chats whose agent speaks a language the visitor listed, as working
+    /// language or better.
     pub language_match_share: f64,
     /// Share of answered chats whose agent speaks the visitor's first language at working level or
     /// better.

@@ -3,8 +3,10 @@
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::{WaitView, closed_word, non_empty, phase_word, purpose_word, or_dash, watch_word};
-use crate::output::{DisplayClock, TableCell, Painter, Tabular, Tone, pluralize, printable, render_table};
+use super::{WaitView, closed_word, non_empty, or_dash, phase_word, purpose_word, watch_word};
+use crate::output::{
+    DisplayClock, Painter, TableCell, Tabular, Tone, pluralize, printable, render_table,
+};
 use crate::time::rfc3339;
 
 /// A chat.
@@ -238,7 +240,13 @@ impl ChatView {
 
     /// Renders the chat with one field per line.
     pub fn render_details(&self, clock: &DisplayClock, paint: Painter) -> String {
-        let at = |ms: i64| format!("{}  ({})", clock.format_local(ms), clock.format_relative(ms));
+        let at = |ms: i64| {
+            format!(
+                "{}  ({})",
+                clock.format_local(ms),
+                clock.format_relative(ms)
+            )
+        };
         let mut lines = vec![
             ("chat", self.chat_id.clone()),
             ("queue", self.queue_id.clone()),
@@ -297,7 +305,11 @@ impl ChatView {
 
     /// Formats one line for a stream of changes.
     pub fn event_line(&self, clock: &DisplayClock) -> String {
-        let mut text = format!("{}  {}", clock.format_local(clock.now_ms), self.phase_label());
+        let mut text = format!(
+            "{}  {}",
+            clock.format_local(clock.now_ms),
+            self.phase_label()
+        );
         if let Some(position) = self.position {
             text.push_str(&format!(", position {position}"));
         }
@@ -555,13 +567,23 @@ impl ExplanationView {
             text.push_str(&format!("{line}  {index}\n"));
             if !event.candidates.is_empty() {
                 let rejected = rejected_by_rule(&event.candidates);
-                text.push_str(&indent(&render_candidates(&event.candidates, &rejected, paint)));
+                text.push_str(&indent(&render_candidates(
+                    &event.candidates,
+                    &rejected,
+                    paint,
+                )));
             }
         }
         if let Some(waits) = &self.wait_reasons {
             text.push_str(&format!("\n{}\n", paint.bold("Reason for waiting")));
             text.push_str(&format!("    {}\n", printable(&waits.summary)));
-            let at = |at: i64| format!("{}  ({})", clock.format_local(at), clock.format_relative(at));
+            let at = |at: i64| {
+                format!(
+                    "{}  ({})",
+                    clock.format_local(at),
+                    clock.format_relative(at)
+                )
+            };
             if let Some(next) = &waits.next_step {
                 let (at, words) = (at(next.at_ms), next.describe_step());
                 text.push_str(&format!("    next step {at} {}\n", printable(&words)));
@@ -577,7 +599,11 @@ impl ExplanationView {
             text.push_str(&format!("\n{}\n", paint.bold(&title)));
             let all = self.wait_reasons.as_ref().map(|waits| waits.rules.clone());
             let rejected = all.unwrap_or_else(|| rejected_by_rule(&self.candidates));
-            text.push_str(&indent(&render_candidates(&self.candidates, &rejected, paint)));
+            text.push_str(&indent(&render_candidates(
+                &self.candidates,
+                &rejected,
+                paint,
+            )));
         }
         text
     }

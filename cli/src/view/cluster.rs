@@ -200,7 +200,9 @@ impl Tabular for NodeStatus {
         let text = |t: &Option<String>| TableCell::from(super::or_dash(t.as_deref()));
         let writes = match (self.writes_in_flight, self.writes_waiting) {
             (Some(in_flight), Some(0)) => TableCell::from(in_flight.to_string()),
-            (Some(in_flight), Some(wait)) => TableCell(format!("{in_flight}, {wait} waiting"), Tone::Warn),
+            (Some(in_flight), Some(wait)) => {
+                TableCell(format!("{in_flight}, {wait} waiting"), Tone::Warn)
+            }
             _ => TableCell::from("-"),
         };
         let role = match (self.reachable, self.leader_id) {
@@ -303,7 +305,10 @@ impl ClusterOriginView {
     /// Returns a one-line description.
     fn describe_origin(&self) -> String {
         let (how, loss) = match self.loss_accepted {
-            true => ("recovered", ", discarding entries that only other nodes had"),
+            true => (
+                "recovered",
+                ", discarding entries that only other nodes had",
+            ),
             false => ("restored", ""),
         };
         format!(
@@ -352,7 +357,12 @@ impl ClusterStatusView {
         // Only the leader knows what an invited node is waiting for.
         let leads = |(_, s): &&(&str, &api::ClusterStatusResponse)| s.node_id == newest.leader_id;
         let leader = responses.iter().find(leads).map_or(&newest, |(_, s)| *s);
-        let invited = leader.invited.iter().cloned().map(InvitationView::from).collect();
+        let invited = leader
+            .invited
+            .iter()
+            .cloned()
+            .map(InvitationView::from)
+            .collect();
         let mut problems = Vec::new();
         for (endpoint, answer) in &answers {
             if let Err(why) = answer {
@@ -372,10 +382,18 @@ impl ClusterStatusView {
             healthy: problems.is_empty(),
             problems,
             nodes: answers.into_iter().map(node).collect(),
-            members: newest.members.into_iter().map(ClusterMemberView::from).collect(),
+            members: newest
+                .members
+                .into_iter()
+                .map(ClusterMemberView::from)
+                .collect(),
             invited,
             cluster_uuid: newest.cluster_uuid,
-            origins: newest.origins.into_iter().map(ClusterOriginView::from).collect(),
+            origins: newest
+                .origins
+                .into_iter()
+                .map(ClusterOriginView::from)
+                .collect(),
         })
     }
 
@@ -408,7 +426,12 @@ impl ClusterStatusView {
             text.push_str(&format!("\n{}\n", invited.describe_invitation()));
         }
         // Newest first.
-        let foundings: Vec<_> = self.origins.iter().rev().map(ClusterOriginView::describe_origin).collect();
+        let foundings: Vec<_> = self
+            .origins
+            .iter()
+            .rev()
+            .map(ClusterOriginView::describe_origin)
+            .collect();
         if !foundings.is_empty() {
             text.push_str(&format!("\n{}\n", foundings.join("\n")));
         }
@@ -475,7 +498,11 @@ fn find_lagging_voters(
     let responses: Vec<_> = responses.iter().filter(own).map(|(_, s)| *s).collect();
     // Only the leader knows the other members' log positions.
     let leader = responses.iter().find(|s| s.node_id == newest.leader_id);
-    let committed = responses.iter().map(|s| s.committed_index).max().unwrap_or(0);
+    let committed = responses
+        .iter()
+        .map(|s| s.committed_index)
+        .max()
+        .unwrap_or(0);
     let mut found = Vec::new();
     for voter in newest.members.iter().filter(|m| m.voter) {
         let id = voter.node_id;
@@ -529,7 +556,10 @@ mod tests {
         status.problems().to_vec()
     }
 
-    fn response_mut(answers: &mut [EndpointStatusResult], i: usize) -> &mut api::ClusterStatusResponse {
+    fn response_mut(
+        answers: &mut [EndpointStatusResult],
+        i: usize,
+    ) -> &mut api::ClusterStatusResponse {
         answers[i].1.as_mut().expect("an answer")
     }
 
@@ -568,7 +598,11 @@ mod tests {
         let second = response_mut(&mut answers, 1);
         (second.applied_index, second.invited) = (10, vec![invitation("")]);
         let status = ClusterStatusView::new(answers).expect("they answered");
-        let words: Vec<_> = status.invited.iter().map(InvitationView::describe_invitation).collect();
+        let words: Vec<_> = status
+            .invited
+            .iter()
+            .map(InvitationView::describe_invitation)
+            .collect();
         assert_eq!(
             words,
             ["node 4 is invited to vote in place of node 3 by operator:ann: it lags"]
@@ -578,7 +612,9 @@ mod tests {
     #[test]
     fn agreeing_nodes_are_healthy() {
         assert_eq!(problems_after(|_| {}), Vec::<String>::new());
-        assert!(ClusterStatusView::new(vec![("n1".to_owned(), Err("refused".to_owned()))]).is_none());
+        assert!(
+            ClusterStatusView::new(vec![("n1".to_owned(), Err("refused".to_owned()))]).is_none()
+        );
     }
 
     #[test]
@@ -595,7 +631,8 @@ mod tests {
     fn reports_leader_and_cluster_mismatches() {
         let reported = problems_after(|answers| response_mut(answers, 2).leader_id = 2);
         assert!(reported[0].contains("follows node"), "{reported:?}");
-        let reported = problems_after(|answers| response_mut(answers, 1).not_ready = "it stops".to_owned());
+        let reported =
+            problems_after(|answers| response_mut(answers, 1).not_ready = "it stops".to_owned());
         assert_eq!(reported, ["n2 is not ready: it stops"]);
         let reported = problems_after(|answers| response_mut(answers, 1).leader_id = 0);
         assert_eq!(reported, ["n2 knows no leader; others follow node 1"]);

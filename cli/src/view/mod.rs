@@ -3,17 +3,20 @@
 mod changes;
 mod chat;
 mod cluster;
-mod leadership;
 mod estimated_wait;
+mod leadership;
 mod state;
 mod version;
 
 pub use changes::{ChangeView, ChangesView};
-pub use chat::{ChatView, ExplanationView, ChatEventView, OfferView, CandidateView};
+pub use chat::{CandidateView, ChatEventView, ChatView, ExplanationView, OfferView};
 pub(crate) use cluster::role_cell;
-pub use cluster::{EndpointStatusResult, LogFilterView, ClusterMemberView, NodeStatus, ClusterStatusView, newest_status};
-pub use leadership::LeadershipView;
+pub use cluster::{
+    ClusterMemberView, ClusterStatusView, EndpointStatusResult, LogFilterView, NodeStatus,
+    newest_status,
+};
 pub use estimated_wait::{AvailabilityView, WaitView, parse_timestamp_ms};
+pub use leadership::LeadershipView;
 pub use state::{AgentStateView, QueueStateView};
 pub use version::ConfigVersionView;
 

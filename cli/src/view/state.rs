@@ -3,7 +3,7 @@
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::{WaitView, non_empty, presence_word, or_dash};
+use super::{WaitView, non_empty, or_dash, presence_word};
 use crate::output::{DisplayClock, TableCell, Tabular, Tone};
 use crate::time::{format_rough, rfc3339};
 

@@ -58,7 +58,12 @@ impl ConfigVersionView {
             let id = o.id.as_deref().map(|id| format!(" {id}"));
             format!("{sign} {}{}", o.kind, id.unwrap_or_default())
         };
-        let mut words: Vec<String> = self.changes.iter().take(OBJECTS_SHOWN_MAX).map(name).collect();
+        let mut words: Vec<String> = self
+            .changes
+            .iter()
+            .take(OBJECTS_SHOWN_MAX)
+            .map(name)
+            .collect();
         let more = (self.changed as usize).saturating_sub(words.len());
         if more > 0 {
             words.push(format!("{more} more"));
@@ -110,7 +115,8 @@ mod tests {
             ],
             ..Default::default()
         };
-        let words = |v: &api::ConfigurationVersion| ConfigVersionView::from(v.clone()).summarise_changes();
+        let words =
+            |v: &api::ConfigurationVersion| ConfigVersionView::from(v.clone()).summarise_changes();
         assert_eq!(words(&version), "~ workspace, + queue vip");
         version.changes = vec![change("agent", "ana", api::ChangeKind::Removed); 5];
         version.changed = 900;

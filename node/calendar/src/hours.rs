@@ -7,8 +7,8 @@ use meridian_routing::ids::Millis;
 use meridian_routing::model::Span;
 
 use crate::{
-    CalendarError, MINUTES_A_WEEK, WeeklyPlan, SHIFTS_MAX, WeeklyShift, Window, check_bounds, local_to_millis, merge_spans,
-    spans_on_date, reject_overlap,
+    CalendarError, MINUTES_A_WEEK, SHIFTS_MAX, WeeklyPlan, WeeklyShift, Window, check_bounds,
+    local_to_millis, merge_spans, reject_overlap, spans_on_date,
 };
 
 /// Maximum closures per schedule.
@@ -197,7 +197,8 @@ impl WorkingHours {
                 breaks: Vec::new(),
             });
         }
-        // A break of the night before may reach into a shift, and a shift into breaks of the next day.
+        // A break of the night before may reach into a shift, and a shift into breaks of the next
+        // day.
         let mut breaks = Vec::new();
         for away in -1..=1 {
             let day = date

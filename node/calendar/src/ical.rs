@@ -12,10 +12,10 @@
 
 mod event;
 mod lines;
-mod time;
 mod recur;
 #[cfg(test)]
 mod tests;
+mod time;
 mod zone;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,9 @@ use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 
 use crate::preview::add_days;
-use crate::{CLOSURES_MAX, CalendarError, ClosedPeriod, HORIZON_DAYS_MAX, REASON_BYTES_MAX, check_bounds};
+use crate::{
+    CLOSURES_MAX, CalendarError, ClosedPeriod, HORIZON_DAYS_MAX, REASON_BYTES_MAX, check_bounds,
+};
 use event::IcalEvent;
 use time::IcalTime;
 use zone::Zones;
@@ -156,8 +158,11 @@ pub fn holidays_from(
             None => replaced.get(event.uid.as_str()).unwrap_or(&none),
             Some(_) => &none,
         };
-        let placed = recur::expand_instances(event, skip, window, &mut notes)
-            .and_then(|starts| starts.into_iter().try_for_each(|s| import.add_instance(event, s)));
+        let placed = recur::expand_instances(event, skip, window, &mut notes).and_then(|starts| {
+            starts
+                .into_iter()
+                .try_for_each(|s| import.add_instance(event, s))
+        });
         if let Err(error) = placed {
             let text = format!("event ignored: {error}");
             notes.push(IcalNote {
@@ -200,7 +205,8 @@ fn replaced_instances(events: &[IcalEvent]) -> BTreeMap<&str, BTreeSet<DateTime>
     let series = events.iter().filter(|e| e.recurrence_id.is_none());
     let series: BTreeMap<_, _> = series.map(|e| (e.uid.as_str(), e)).collect();
     for event in events.iter().filter(|e| !e.uid.is_empty()) {
-        if let (Some(instance), Some(series)) = (&event.recurrence_id, series.get(event.uid.as_str()))
+        if let (Some(instance), Some(series)) =
+            (&event.recurrence_id, series.get(event.uid.as_str()))
             && let Ok(local) = instance.in_zone_of(&series.start)
         {
             replaced.entry(&event.uid).or_default().insert(local);
@@ -249,7 +255,8 @@ impl<'a> IcalImporter<'a> {
         Ok(())
     }
 
-    /// Returns true if an event closes the queue. Records the days of the first instance of one that has a mark.
+    /// Returns true if an event closes the queue. Records the days of the first instance of one
+    /// that has a mark.
     fn closes(&mut self, event: &'a IcalEvent, date: Date, last: Date) -> bool {
         let Some(mark) = event.mark else {
             return true;

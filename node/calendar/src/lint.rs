@@ -7,7 +7,8 @@ use meridian_routing::model::Span;
 use crate::hours::subtract_spans;
 use crate::preview::add_days;
 use crate::{
-    CalendarError, HORIZON_DAYS_MAX, WorkingHours, MINUTES_A_DAY, local_to_millis, merge_spans, minute_range, spans_on_date,
+    CalendarError, HORIZON_DAYS_MAX, MINUTES_A_DAY, WorkingHours, local_to_millis, merge_spans,
+    minute_range, spans_on_date,
 };
 
 /// A setting that is valid but probably a mistake.
@@ -177,7 +178,11 @@ impl PlanLinter<'_> {
 
     /// Reports a start or end in a skipped or repeated hour.
     fn check_clock_changes(&self, at: &str, date: Date, (start, end): (Time, Time)) -> LintResult {
-        let last = if end <= start { add_days(date, 1)? } else { date };
+        let last = if end <= start {
+            add_days(date, 1)?
+        } else {
+            date
+        };
         let mut found = Vec::new();
         for (day, time, word) in [(date, start, "starts"), (last, end, "ends")] {
             let local = day.to_datetime(time);
@@ -221,7 +226,11 @@ impl PlanLinter<'_> {
                 1 => format!("{last} has passed"),
                 _ => format!("{count} have passed, the last on {last}"),
             };
-            found.push(LintFinding::new("holidays", problem, "add the upcoming holidays"));
+            found.push(LintFinding::new(
+                "holidays",
+                problem,
+                "add the upcoming holidays",
+            ));
         }
         for (date, hours) in &plan.exceptions {
             let at = format!("exceptions[{date}]");

@@ -28,13 +28,16 @@ use std::collections::BTreeSet;
 use jiff::civil::{Date, Time};
 
 use crate::preview::add_days;
-use crate::{CalendarError, HORIZON_DAYS_MAX, MINUTES_A_DAY, WeeklyPlan, WeeklyShift, check_bounds};
+use crate::{
+    CalendarError, HORIZON_DAYS_MAX, MINUTES_A_DAY, WeeklyPlan, WeeklyShift, check_bounds,
+};
 use rules::{DAYS, Minutes, OsmRule};
 
 pub use lint::lint;
 pub use write::export;
 
-/// Longest text, in bytes: room for an [`export`] with many dates, where OpenStreetMap allows 255 characters.
+/// Longest text, in bytes: room for an [`export`] with many dates, where OpenStreetMap allows 255
+/// characters.
 pub const TEXT_BYTES_MAX: usize = 32_768;
 
 /// The holidays and date window needed to evaluate a text.
@@ -158,7 +161,9 @@ impl OsmEvaluator<'_> {
     fn applies(&self, rule: &OsmRule, cell: RuleDay) -> bool {
         match cell {
             RuleDay::Weekday(day) => rule.days.every_week(day),
-            RuleDay::Date(date) => rule.days.matches_date(date, self.context.holidays.contains(&date)),
+            RuleDay::Date(date) => rule
+                .days
+                .matches_date(date, self.context.holidays.contains(&date)),
         }
     }
 
@@ -168,7 +173,8 @@ impl OsmEvaluator<'_> {
         for n in 0..i64::from(self.context.days) {
             let date = add_days(self.context.from, n)?;
             let holiday = self.context.holidays.contains(&date);
-            let special = |r: &OsmRule| r.days.by_date(holiday) && r.days.matches_date(date, holiday);
+            let special =
+                |r: &OsmRule| r.days.by_date(holiday) && r.days.matches_date(date, holiday);
             if self.rules.iter().any(special) {
                 dates.push(date);
             }
@@ -185,7 +191,10 @@ impl OsmEvaluator<'_> {
             }
             match rule.open {
                 true => hours.extend(&rule.times),
-                false => rule.times.iter().for_each(|t| hours = subtract_range(&hours, *t)),
+                false => rule
+                    .times
+                    .iter()
+                    .for_each(|t| hours = subtract_range(&hours, *t)),
             }
             hours = merge_ranges(hours);
             let odd = |h: &&Minutes| h.0 >= MINUTES_A_DAY || h.1 - h.0 > MINUTES_A_DAY;

@@ -51,7 +51,11 @@ pub struct ClockChange {
 ///
 /// # Errors
 /// See [`WorkingHours::validate`]; `days` must be 1 to [`HORIZON_DAYS_MAX`].
-pub fn preview_days(hours: &WorkingHours, from: Date, days: u32) -> Result<Vec<CalendarDay>, CalendarError> {
+pub fn preview_days(
+    hours: &WorkingHours,
+    from: Date,
+    days: u32,
+) -> Result<Vec<CalendarDay>, CalendarError> {
     let zone = hours.validate()?;
     check_bounds("days", u64::from(days), 1, u64::from(HORIZON_DAYS_MAX))?;
     let closed = hours.closed_spans(&zone)?;
@@ -75,7 +79,10 @@ pub fn preview_days(hours: &WorkingHours, from: Date, days: u32) -> Result<Vec<C
 /// Returns the total open time in milliseconds, counting overlaps once.
 pub fn total_open_ms(days: &[CalendarDay]) -> Millis {
     let spans = days.iter().flat_map(|d| d.open.iter().copied());
-    merge_spans(spans.collect()).iter().map(|s| s.end - s.start).sum()
+    merge_spans(spans.collect())
+        .iter()
+        .map(|s| s.end - s.start)
+        .sum()
 }
 
 fn notes_for(

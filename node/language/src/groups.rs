@@ -1,7 +1,7 @@
 //! Region groups. All regions in a group have the same CLDR distance to any other region. Computing
 //! a distance therefore needs only the group.
 
-use crate::rule::{rule_distance, pattern_matches};
+use crate::rule::{pattern_matches, rule_distance};
 use crate::table::REGIONS;
 
 /// The group for languages whose regions CLDR does not distinguish.
@@ -52,7 +52,8 @@ pub(crate) fn distances(variety: [&str; 3]) -> impl Iterator<Item = (u8, u16)> {
     let [language, script, _] = variety;
     GROUPS.iter().filter_map(move |group| {
         let sample = [language, script, group.sample];
-        pattern_matches(group.pattern, &sample).then(|| (group.number, rule_distance(REGIONS, &variety, &sample)))
+        pattern_matches(group.pattern, &sample)
+            .then(|| (group.number, rule_distance(REGIONS, &variety, &sample)))
     })
 }
 

@@ -70,7 +70,9 @@ pub use error::LanguageError;
 pub use list::visitor_languages;
 pub use table::CLDR_VERSION;
 pub use tag::canonical;
-pub use variety::{Variety, DesiredLanguage, cldr_distance, distance, resolve_spoken, resolve_desired};
+pub use variety::{
+    DesiredLanguage, Variety, cldr_distance, distance, resolve_desired, resolve_spoken,
+};
 
 /// Maximum distance for another form of the same language. It covers one or two of:
 /// - another region (at most 50)

@@ -39,7 +39,8 @@ fn parse_entry(text: &str) -> Option<(String, u16)> {
     (weight > 0).then_some((tag, weight))
 }
 
-/// Removes the macrolanguage before an extended language, as in `zh-yue-HK` (RFC 5646, section 4.5).
+/// Removes the macrolanguage before an extended language, as in `zh-yue-HK` (RFC 5646, section
+/// 4.5).
 fn strip_macrolanguage(tag: &str) -> &str {
     match tag.split_once('-') {
         Some((_, rest)) => {

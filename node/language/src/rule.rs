@@ -39,7 +39,9 @@ pub(crate) fn rule_distance(rules: &[Rule], desired: &[&str], supported: &[&str]
         .iter()
         .find(|rule| {
             pattern_matches(rule.desired, desired) && pattern_matches(rule.supported, supported)
-                || !rule.oneway && pattern_matches(rule.desired, supported) && pattern_matches(rule.supported, desired)
+                || !rule.oneway
+                    && pattern_matches(rule.desired, supported)
+                    && pattern_matches(rule.supported, desired)
         })
         .map_or(u16::MAX, |rule| rule.distance)
 }

@@ -1,7 +1,8 @@
 //! Checks that distances from resolved values equal those from the full CLDR table.
 
 use meridian_language::{
-    LanguageError, REACH, Variety, DesiredLanguage, cldr_distance, distance, resolve_spoken, resolve_desired,
+    DesiredLanguage, LanguageError, REACH, Variety, cldr_distance, distance, resolve_desired,
+    resolve_spoken,
 };
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -29,8 +30,14 @@ fn rule_patterns(subtags: usize) -> BTreeSet<String> {
 
 /// Compares both distances for every visitor and agent. Returns the number of pairs.
 fn assert_agreement(visitors: &BTreeSet<String>, agents: &BTreeSet<String>) -> usize {
-    let agents: Vec<Variety> = agents.iter().filter_map(|tag| resolve_spoken(tag).ok()).collect();
-    let visitors: Vec<DesiredLanguage> = visitors.iter().filter_map(|tag| resolve_desired(tag).ok()).collect();
+    let agents: Vec<Variety> = agents
+        .iter()
+        .filter_map(|tag| resolve_spoken(tag).ok())
+        .collect();
+    let visitors: Vec<DesiredLanguage> = visitors
+        .iter()
+        .filter_map(|tag| resolve_desired(tag).ok())
+        .collect();
     for visitor in &visitors {
         assert_eq!(visitor.near[0], (visitor.variety.key.clone(), 0));
         assert!(visitor.near.is_sorted_by_key(|(_, apart)| *apart));
@@ -56,7 +63,10 @@ fn all_agree(tags: &BTreeSet<String>) -> usize {
 fn for_every_language_that_cldr_names() {
     let languages = rule_patterns(1);
     let abroad = languages.iter().map(|language| format!("{language}-GB"));
-    let agents: BTreeSet<String> = abroad.chain(languages.clone()).chain(rule_patterns(2)).collect();
+    let agents: BTreeSet<String> = abroad
+        .chain(languages.clone())
+        .chain(rule_patterns(2))
+        .collect();
     let visitors = languages.into_iter().chain(rule_patterns(2)).collect();
     let pairs = assert_agreement(&visitors, &agents);
     assert!(pairs > 200_000, "{pairs}");

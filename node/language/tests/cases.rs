@@ -1,11 +1,15 @@
 //! Tests difficult languages and the examples in the documentation.
 
 use meridian_language::{
-    FAR, LanguageError, NEAR, canonical, distance, resolve_spoken, visitor_languages, resolve_desired,
+    FAR, LanguageError, NEAR, canonical, distance, resolve_desired, resolve_spoken,
+    visitor_languages,
 };
 
 fn tag_distance(visitor: &str, agent: &str) -> Option<u16> {
-    distance(&resolve_desired(visitor).unwrap(), &resolve_spoken(agent).unwrap())
+    distance(
+        &resolve_desired(visitor).unwrap(),
+        &resolve_spoken(agent).unwrap(),
+    )
 }
 
 /// Asserts the distance to each spoken language. The list must be ordered closest first.
@@ -20,7 +24,11 @@ fn expect(visitor: &str, agents: &[(&str, u16)]) {
 
 /// Asserts that neither language is a fallback for the other.
 fn assert_unrelated(a: &str, b: &str) {
-    assert_eq!((tag_distance(a, b), tag_distance(b, a)), (None, None), "{a} and {b}");
+    assert_eq!(
+        (tag_distance(a, b), tag_distance(b, a)),
+        (None, None),
+        "{a} and {b}"
+    );
 }
 
 #[test]
@@ -170,8 +178,14 @@ fn one_way_and_second_languages() {
 #[test]
 fn rejects_unmatchable_tags() {
     for tag in ["und", "und-DE", "mul", "zxx", "qaa"] {
-        assert_eq!(resolve_spoken(tag), Err(LanguageError::Unknown(tag.to_owned())));
-        assert_eq!(resolve_desired(tag), Err(LanguageError::Unknown(tag.to_owned())));
+        assert_eq!(
+            resolve_spoken(tag),
+            Err(LanguageError::Unknown(tag.to_owned()))
+        );
+        assert_eq!(
+            resolve_desired(tag),
+            Err(LanguageError::Unknown(tag.to_owned()))
+        );
     }
     for tag in [
         "",
@@ -185,8 +199,14 @@ fn rejects_unmatchable_tags() {
         "en-",
         "français",
     ] {
-        assert_eq!(resolve_spoken(tag), Err(LanguageError::Malformed(tag.to_owned())));
-        assert_eq!(resolve_desired(tag), Err(LanguageError::Malformed(tag.to_owned())));
+        assert_eq!(
+            resolve_spoken(tag),
+            Err(LanguageError::Malformed(tag.to_owned()))
+        );
+        assert_eq!(
+            resolve_desired(tag),
+            Err(LanguageError::Malformed(tag.to_owned()))
+        );
     }
     assert_eq!(
         resolve_spoken("x-private").unwrap_err().to_string(),
@@ -213,9 +233,17 @@ fn resolves_a_spoken_language() {
     let paradigms = [
         "en", "en-US", "en-GB", "es", "es-ES", "es-419", "pt", "pt-BR", "pt-PT",
     ];
-    assert!(paradigms.iter().all(|tag| resolve_spoken(tag).unwrap().paradigm));
+    assert!(
+        paradigms
+            .iter()
+            .all(|tag| resolve_spoken(tag).unwrap().paradigm)
+    );
     let others = ["en-AU", "en-Shaw", "es-MX", "pt-AO", "fr", "zh"];
-    assert!(!others.iter().any(|tag| resolve_spoken(tag).unwrap().paradigm));
+    assert!(
+        !others
+            .iter()
+            .any(|tag| resolve_spoken(tag).unwrap().paradigm)
+    );
 }
 
 #[test]

@@ -6,7 +6,9 @@ use std::time::UNIX_EPOCH;
 
 use tempfile::NamedTempFile;
 
-use crate::{DigestBuilder, EXTENSION, StoredBackup, BackupStoreError, ExistingBackup, parse_log_index};
+use crate::{
+    BackupStoreError, DigestBuilder, EXTENSION, ExistingBackup, StoredBackup, parse_log_index,
+};
 
 /// Bytes read at a time.
 const READ_BYTES: usize = 256 << 10;
@@ -53,7 +55,11 @@ impl DirectoryStore {
         self.create_temp_file().map(drop)
     }
 
-    pub(crate) fn find_existing(&self, name: &str, bytes: u64) -> Result<ExistingBackup, BackupStoreError> {
+    pub(crate) fn find_existing(
+        &self,
+        name: &str,
+        bytes: u64,
+    ) -> Result<ExistingBackup, BackupStoreError> {
         let path = self.path(name);
         let mut file = match std::fs::File::open(&path) {
             Ok(file) => file,

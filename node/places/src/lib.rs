@@ -8,8 +8,8 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 mod directory;
-mod settings;
 mod s3;
+mod settings;
 
 use directory::DirectoryStore;
 use s3::S3Store;
@@ -74,7 +74,9 @@ pub enum BackupStoreError {
     #[error("{0} already exists and differs: move it away, or use another location")]
     Conflict(String),
     /// The received data does not match the announced length or checksum.
-    #[error("the backup is incomplete or corrupt: received {arrived} bytes of {announced}; try again")]
+    #[error(
+        "the backup is incomplete or corrupt: received {arrived} bytes of {announced}; try again"
+    )]
     Incomplete {
         /// Bytes that arrived.
         arrived: u64,
@@ -151,7 +153,9 @@ fn parse_log_index(name: &str) -> Option<u64> {
 
 /// True if `location` is an S3 URL rather than a local path.
 pub fn is_s3_url(location: &Path) -> bool {
-    location.to_str().is_some_and(|text| text.starts_with("s3://"))
+    location
+        .to_str()
+        .is_some_and(|text| text.starts_with("s3://"))
 }
 
 /// A directory or S3 prefix that holds backups.
@@ -214,7 +218,11 @@ impl BackupStore {
     ///
     /// # Errors
     /// [`BackupStoreError::Conflict`] if a different one exists, or any error of the store.
-    pub async fn start_backup(&self, name: &str, expected: BackupDigest) -> Result<Option<BackupWriter<'_>>, BackupStoreError> {
+    pub async fn start_backup(
+        &self,
+        name: &str,
+        expected: BackupDigest,
+    ) -> Result<Option<BackupWriter<'_>>, BackupStoreError> {
         let existing = match &self.0 {
             StoreBackend::Directory(directory) => directory.find_existing(name, expected.bytes)?,
             StoreBackend::Store(store) => store.find_existing(name, expected.bytes).await?,
@@ -228,7 +236,9 @@ impl BackupStore {
         }
         let target = match &self.0 {
             StoreBackend::Directory(directory) => UploadTarget::File(directory.start_upload(name)?),
-            StoreBackend::Store(store) => UploadTarget::Object(store.start_upload(name, expected).await?),
+            StoreBackend::Store(store) => {
+                UploadTarget::Object(store.start_upload(name, expected).await?)
+            }
         };
         Ok(Some(BackupWriter {
             target,
@@ -391,19 +401,35 @@ mod tests {
         let name = backup_name("meridian", 12);
 
         // A backup that does not match its digest leaves no file.
-        let mut short = place.start_backup(&name, digest(b"abc")).await.unwrap().unwrap();
+        let mut short = place
+            .start_backup(&name, digest(b"abc"))
+            .await
+            .unwrap()
+            .unwrap();
         short.write_chunk(b"ab").await.unwrap();
         let refused = short.finish().await.unwrap_err().to_string();
         assert!(refused.contains("2 bytes of 3"), "{refused}");
-        let mut wrong = place.start_backup(&name, digest(b"abc")).await.unwrap().unwrap();
+        let mut wrong = place
+            .start_backup(&name, digest(b"abc"))
+            .await
+            .unwrap()
+            .unwrap();
         wrong.write_chunk(b"abd").await.unwrap();
         assert!(wrong.finish().await.is_err());
-        let mut long = place.start_backup(&name, digest(b"abc")).await.unwrap().unwrap();
+        let mut long = place
+            .start_backup(&name, digest(b"abc"))
+            .await
+            .unwrap()
+            .unwrap();
         assert!(long.write_chunk(b"abcd").await.is_err());
         drop(long);
         assert_eq!(std::fs::read_dir(&backups).unwrap().count(), 0);
 
-        let mut writer = place.start_backup(&name, digest(b"abc")).await.unwrap().unwrap();
+        let mut writer = place
+            .start_backup(&name, digest(b"abc"))
+            .await
+            .unwrap()
+            .unwrap();
         writer.write_chunk(b"a").await.unwrap();
         writer.write_chunk(b"bc").await.unwrap();
         writer.finish().await.unwrap();
@@ -413,10 +439,23 @@ mod tests {
         assert_eq!((kept[0].bytes, &kept[0].name), (3, &name));
 
         // An identical backup is skipped, and a different one is rejected.
-        assert!(place.start_backup(&name, digest(b"abc")).await.unwrap().is_none());
+        assert!(
+            place
+                .start_backup(&name, digest(b"abc"))
+                .await
+                .unwrap()
+                .is_none()
+        );
         for other in [&b"abd"[..], b"abcd"] {
-            let differs = place.start_backup(&name, digest(other)).await.err().unwrap();
-            assert!(matches!(differs, BackupStoreError::Conflict(_)), "{differs}");
+            let differs = place
+                .start_backup(&name, digest(other))
+                .await
+                .err()
+                .unwrap();
+            assert!(
+                matches!(differs, BackupStoreError::Conflict(_)),
+                "{differs}"
+            );
         }
         assert_eq!(std::fs::read(backups.join(&name)).unwrap(), b"abc");
     }
@@ -433,7 +472,10 @@ mod tests {
         writer.write_chunk(b"abc").await.unwrap();
         std::fs::write(dir.path().join("a.backup"), b"other").unwrap();
         let refused = writer.finish().await.unwrap_err();
-        assert!(matches!(refused, BackupStoreError::Conflict(_)), "{refused}");
+        assert!(
+            matches!(refused, BackupStoreError::Conflict(_)),
+            "{refused}"
+        );
         assert_eq!(
             std::fs::read(dir.path().join("a.backup")).unwrap(),
             b"other"

@@ -13,7 +13,10 @@ use object_store::{
 };
 
 use crate::settings::S3Settings;
-use crate::{DigestBuilder, EXTENSION, StoredBackup, BackupStoreError, ExistingBackup, BackupDigest, parse_log_index};
+use crate::{
+    BackupDigest, BackupStoreError, DigestBuilder, EXTENSION, ExistingBackup, StoredBackup,
+    parse_log_index,
+};
 
 /// Part size in bytes; S3 requires at least 5 MiB. Backups up to this size use a single request.
 const PART_BYTES: u64 = 8 << 20;
@@ -134,11 +137,20 @@ impl S3Store {
         Ok(backups.collect())
     }
 
-    pub(crate) async fn find_existing(&self, name: &str, bytes: u64) -> Result<ExistingBackup, BackupStoreError> {
-        self.find_existing_at(&self.path.clone().join(name), bytes).await
+    pub(crate) async fn find_existing(
+        &self,
+        name: &str,
+        bytes: u64,
+    ) -> Result<ExistingBackup, BackupStoreError> {
+        self.find_existing_at(&self.path.clone().join(name), bytes)
+            .await
     }
 
-    async fn find_existing_at(&self, path: &Path, bytes: u64) -> Result<ExistingBackup, BackupStoreError> {
+    async fn find_existing_at(
+        &self,
+        path: &Path,
+        bytes: u64,
+    ) -> Result<ExistingBackup, BackupStoreError> {
         match self.s3.head(path).await {
             Err(Error::NotFound { .. }) => return Ok(ExistingBackup::Absent),
             Err(error) => return Err(self.convert_error(path, &error)),
@@ -187,7 +199,11 @@ impl S3Store {
         }
     }
 
-    pub(crate) async fn start_upload(&self, name: &str, expected: BackupDigest) -> Result<S3Upload<'_>, BackupStoreError> {
+    pub(crate) async fn start_upload(
+        &self,
+        name: &str,
+        expected: BackupDigest,
+    ) -> Result<S3Upload<'_>, BackupStoreError> {
         let path = self.path.clone().join(name);
         let part_bytes = PART_BYTES.max(expected.bytes.div_ceil(PARTS_MAX));
         let upload = match expected.bytes > part_bytes {
@@ -282,7 +298,8 @@ impl S3Upload<'_> {
             Error::AlreadyExists { .. } | Error::Precondition { .. } | Error::NotFound { .. }
         );
         // If the first response was lost, the retry finds the upload already complete.
-        if maybe_retried && matches!(self.find_existing().await?, ExistingBackup::SameLength(digest) if digest == self.expected)
+        if maybe_retried
+            && matches!(self.find_existing().await?, ExistingBackup::SameLength(digest) if digest == self.expected)
         {
             return Ok(());
         }
@@ -290,7 +307,9 @@ impl S3Upload<'_> {
     }
 
     async fn find_existing(&self) -> Result<ExistingBackup, BackupStoreError> {
-        self.store.find_existing_at(&self.path, self.expected.bytes).await
+        self.store
+            .find_existing_at(&self.path, self.expected.bytes)
+            .await
     }
 
     /// Aborts the upload, deleting its parts.

@@ -118,7 +118,9 @@ mod tests {
 
     #[test]
     fn only_an_http_endpoint_allows_http() {
-        let at = |endpoint| parse_settings(&[KEYS.as_slice(), &[("AWS_ENDPOINT_URL", endpoint)]].concat());
+        let at = |endpoint| {
+            parse_settings(&[KEYS.as_slice(), &[("AWS_ENDPOINT_URL", endpoint)]].concat())
+        };
         let own = at("http://127.0.0.1:9000").unwrap();
         assert!(own.allows_http());
         assert_eq!(own.region, DEFAULT_REGION);
@@ -136,7 +138,9 @@ mod tests {
             "http://a b",
         ] {
             let endpoint = [("AWS_ENDPOINT_URL", bad)];
-            let refused = parse_settings(&[KEYS.as_slice(), &endpoint].concat()).err().unwrap();
+            let refused = parse_settings(&[KEYS.as_slice(), &endpoint].concat())
+                .err()
+                .unwrap();
             assert!(refused.starts_with("AWS_ENDPOINT_URL "), "{refused}");
             assert!(!refused.contains("pass@"), "{refused}");
         }

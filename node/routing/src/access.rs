@@ -110,7 +110,11 @@ impl State {
     ///
     /// Without `replace`, an existing key stays: several nodes may propose the first one
     /// concurrently.
-    pub(crate) fn set_token_secret(&mut self, secret: Secret, replace: bool) -> Result<Answer, Reject> {
+    pub(crate) fn set_token_secret(
+        &mut self,
+        secret: Secret,
+        replace: bool,
+    ) -> Result<Answer, Reject> {
         if replace || self.token_secret.is_none() {
             self.token_secret = Some(secret);
             self.work.dirty.push(EntityKey::TokenSecret);

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::available_agents::AvailableAgents;
 use crate::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::ids::*;
-use crate::index::{AgentRow, AgentGroupId, AgentGroupRows, Deadline, ChatGroupId, EligibleGroup, move_deadline};
-use crate::available_agents::AvailableAgents;
+use crate::index::{
+    AgentGroupId, AgentGroupRows, AgentRow, ChatGroupId, Deadline, EligibleGroup, move_deadline,
+};
 use crate::state::State;
 
 impl State {
@@ -17,7 +19,9 @@ impl State {
         let old = self.index.agents.remove(id);
         if let Some(row) = &old {
             let due = &mut self.index.deadlines;
-            move_deadline(due, row.break_reminder, None, || Deadline::Break(id.clone()));
+            move_deadline(due, row.break_reminder, None, || {
+                Deadline::Break(id.clone())
+            });
             move_deadline(due, row.ramp, None, || Deadline::Ramp(id.clone()));
             let agent_group = &mut self.index.agent_groups[row.agent_group];
             agent_group.members.remove(id);
@@ -50,7 +54,8 @@ impl State {
         };
         let schedule = agent.config.schedule.clone();
         let ramp = agent.config.ramp_end(self.meta.now);
-        let agent_group = self.intern_agent_group(AgentGroup::from_agent(&agent.config, self.meta.now));
+        let agent_group =
+            self.intern_agent_group(AgentGroup::from_agent(&agent.config, self.meta.now));
         let due = &mut self.index.deadlines;
         move_deadline(due, None, ramp, || Deadline::Ramp(id.clone()));
         let rows = &mut self.index.agent_groups[agent_group];
@@ -104,7 +109,10 @@ impl State {
         let line_ids: Vec<ChatGroupId> = self.index.chat_group_ids.values().copied().collect();
         for id in line_ids {
             let rows = &self.index.chat_groups[id];
-            let entries = |stage| self.eligibilities(&rows.key, stage, &key).unwrap_or_default();
+            let entries = |stage| {
+                self.eligibilities(&rows.key, stage, &key)
+                    .unwrap_or_default()
+            };
             let fits: Vec<_> = rows.steps.iter().map(entries).collect();
             let rows = &mut self.index.chat_groups[id];
             for (stage, entries) in fits.into_iter().enumerate() {
@@ -112,7 +120,8 @@ impl State {
                     let agent_groups = &self.index.agent_groups;
                     let of = |e: Eligibility, key| (e.fit, key, e.reach);
                     let new = of(entry, &*key);
-                    let before = |r: &EligibleGroup| of(r.entry, &*agent_groups[r.agent_group].key) < new;
+                    let before =
+                        |r: &EligibleGroup| of(r.entry, &*agent_groups[r.agent_group].key) < new;
                     let at = rows.fits[stage].partition_point(before);
                     rows.fits[stage].insert(at, EligibleGroup { entry, agent_group });
                     let held = &rows.steps[stage].tiers[usize::from(entry.fit.tier)].only;
@@ -128,7 +137,11 @@ impl State {
 
     /// Returns true if enough agent groups are empty to justify a reindex.
     pub(crate) fn most_agent_groups_empty(&self) -> bool {
-        let empty = self.index.agent_groups.iter().filter(|b| b.members.is_empty());
+        let empty = self
+            .index
+            .agent_groups
+            .iter()
+            .filter(|b| b.members.is_empty());
         let empty = empty.count();
         empty > 64 && empty * 2 > self.index.agent_groups.len()
     }

@@ -12,7 +12,7 @@ use crate::limits::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
 use crate::offer::check_length;
-use crate::state::{Chat, EntityKey, CachedRequest, State};
+use crate::state::{CachedRequest, Chat, EntityKey, State};
 use crate::version::ConfigVersion;
 
 /// The outcome of a command.
@@ -149,7 +149,11 @@ impl State {
             Command::CloseTracked { chat, outcome } => {
                 self.close_tracked(chat, outcome, &stamped.actor)
             }
-            Command::EmergencyClose { target: what, until, why } => self.set_emergency_close(what, *until, why, &stamped.actor),
+            Command::EmergencyClose {
+                target: what,
+                until,
+                why,
+            } => self.set_emergency_close(what, *until, why, &stamped.actor),
             Command::Supervise { chat, mode: how } => self.supervise(chat, &stamped.actor, *how),
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, &stamped.actor),
             Command::Tick => Ok(Answer::Done),

@@ -77,8 +77,7 @@ impl State {
         let to = self.resolve_target(id, params.to, Some(agent))?;
         if let ResolvedTarget::Queue { place: None } = &to {
             return Err(Reject::Conflict(
-                "the queue is closed now; choose another queue or an agent"
-                    .into(),
+                "the queue is closed now; choose another queue or an agent".into(),
             ));
         }
         if let ResolvedTarget::Agent(other) = &to
@@ -113,7 +112,12 @@ impl State {
     }
 
     /// Creates an assist, routes it and returns its id.
-    pub(crate) fn start_assist(&mut self, params: &AssistParams<'_>, to: ResolvedTarget, by: &AgentId) -> ChatId {
+    pub(crate) fn start_assist(
+        &mut self,
+        params: &AssistParams<'_>,
+        to: ResolvedTarget,
+        by: &AgentId,
+    ) -> ChatId {
         let now = self.meta.now;
         let detail = format!("{}, from {}", params.purpose.description(), params.to);
         let event = self.new_event(EventKind::Asked, Some(by), &detail);
@@ -159,7 +163,11 @@ impl State {
         // The visitor's lease applies only to the parent chat.
         assist.make_asynchronous();
         params.to.apply_to(&mut assist);
-        assist.push_event(self.new_event(EventKind::Arrived, Some(by), params.purpose.description()));
+        assist.push_event(self.new_event(
+            EventKind::Arrived,
+            Some(by),
+            params.purpose.description(),
+        ));
         self.chats.insert(id.clone(), Arc::new(assist));
         self.route_to_target(&id, to, by);
         id
@@ -351,7 +359,11 @@ impl State {
             return;
         }
         self.end_all_assists(chat, "the chat went back to the line");
-        let event = self.new_event(EventKind::ShiftOver, Some(&agent), "no agent took over in time");
+        let event = self.new_event(
+            EventKind::ShiftOver,
+            Some(&agent),
+            "no agent took over in time",
+        );
         let until = self.meta.now + self.exclusion_period(&self.chats[chat]);
         self.reset_to_waiting(chat, event, |c| {
             c.transferred_by = Some((agent.clone(), until))

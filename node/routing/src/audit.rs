@@ -6,12 +6,12 @@
 use sha2::{Digest as _, Sha256};
 
 use crate::access::Digest;
-use crate::emergency_close::CloseTarget;
 use crate::command::{Command, ConfigChange, StampedCommand};
+use crate::emergency_close::CloseTarget;
 use crate::ids::{Millis, NodeId};
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
 use crate::state::State;
-use crate::version::{EditKind, ConfigVersion};
+use crate::version::{ConfigVersion, EditKind};
 
 /// The head of the hash chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -87,8 +87,16 @@ impl State {
 fn describe_command(command: &Command, version: Option<&ConfigVersion>) -> Option<String> {
     Some(match command {
         Command::Configure(_) => describe_version(version?),
-        Command::EmergencyClose { target: what, until: 0, .. } => format!("opened {what} again"),
-        Command::EmergencyClose { target: what, until, why } => {
+        Command::EmergencyClose {
+            target: what,
+            until: 0,
+            ..
+        } => format!("opened {what} again"),
+        Command::EmergencyClose {
+            target: what,
+            until,
+            why,
+        } => {
             let until = match *until >= TIME_MAX {
                 true => "until it is opened again".to_owned(),
                 false => format!("until {until}"),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::eligibility::{Ineligibility, HoldScope};
+use crate::eligibility::{HoldScope, Ineligibility};
 use crate::ids::*;
 use crate::index::{AgentGroupId, EligibleGroup};
 use crate::limits::CANDIDATES_MAX;
@@ -71,16 +71,22 @@ impl State {
             if !all_ready && rejected.len() < CANDIDATES_MAX {
                 let others = agent_group.members.iter().take(MEMBER_SAMPLE);
                 let others = others.filter(|a| self.index.ready_row(a).is_none());
-                rejected
-                    .extend(others.filter_map(|a| self.evaluate_agent(context, *id, rows, a, sun).err()));
+                rejected.extend(
+                    others.filter_map(|a| self.evaluate_agent(context, *id, rows, a, sun).err()),
+                );
             }
         }
         // Sample one member of each reachable but ineligible group.
         let first = |b: AgentGroupId| Some((b, self.index.agent_groups[b].members.first()?));
-        let misfits = self.reachable_agent_groups(context).filter_map(first).take(CANDIDATES_MAX);
+        let misfits = self
+            .reachable_agent_groups(context)
+            .filter_map(first)
+            .take(CANDIDATES_MAX);
         let misfits = misfits.filter(|(b, _)| context.routes_of(*b).next().is_none());
         let misfits = misfits.take(INELIGIBLE_SAMPLE);
-        rejected.extend(misfits.filter_map(|(b, a)| self.evaluate_agent(context, b, &[], a, sun).err()));
+        rejected.extend(
+            misfits.filter_map(|(b, a)| self.evaluate_agent(context, b, &[], a, sun).err()),
+        );
         let mut candidates = self.rank_candidates(context, eligible, all_seen);
         // Present agents are more informative than absent ones.
         rejected.sort_by(|a, b| a.rejection_order().cmp(&b.rejection_order()));
@@ -108,7 +114,8 @@ impl State {
         let several = at.tiers.len() > 1 || at.reach.len() > 1;
         let mut nearest: Vec<GroupRoutes> = Vec::new();
         let fits = &context.rows.fits[context.stage];
-        let some = |row: &&EligibleGroup| !self.index.agent_groups[row.agent_group].members.is_empty();
+        let some =
+            |row: &&EligibleGroup| !self.index.agent_groups[row.agent_group].members.is_empty();
         let mut more = false;
         for row in fits.iter().filter(some) {
             let known = several.then(|| nearest.iter().position(|(b, _)| *b == row.agent_group));
@@ -167,14 +174,24 @@ impl State {
         let mut rejected = Vec::new();
         // The first remaining step at which each agent group is eligible.
         let mut eligible_at = BTreeMap::new();
-        for (stage, fits) in context.rows.fits.iter().enumerate().skip(context.stage).rev() {
+        for (stage, fits) in context
+            .rows
+            .fits
+            .iter()
+            .enumerate()
+            .skip(context.stage)
+            .rev()
+        {
             eligible_at.extend(fits.iter().map(|row| (row.agent_group, stage)));
         }
         let mut routes: BTreeMap<AgentGroupId, Vec<EligibleGroup>> = BTreeMap::new();
         for row in context.fits() {
             routes.entry(row.agent_group).or_default().push(*row);
         }
-        for agent_group in self.reachable_agent_groups(context).collect::<BTreeSet<_>>() {
+        for agent_group in self
+            .reachable_agent_groups(context)
+            .collect::<BTreeSet<_>>()
+        {
             let routes = routes.get(&agent_group).map_or(&[][..], Vec::as_slice);
             let eligible_at = eligible_at.get(&agent_group).copied().unwrap_or(usize::MAX);
             for agent in &self.index.agent_groups[agent_group].members {
@@ -189,9 +206,17 @@ impl State {
         }
         rejected.sort_by_cached_key(|(eligible_at, rejection)| {
             let away = !self.index.at_work(&rejection.agent);
-            (*eligible_at, away, rejection.effort_to_unblock(), rejection.agent.clone())
+            (
+                *eligible_at,
+                away,
+                rejection.effort_to_unblock(),
+                rejection.agent.clone(),
+            )
         });
-        let mut rejected: Vec<_> = rejected.into_iter().map(|(_, rejection)| rejection).collect();
+        let mut rejected: Vec<_> = rejected
+            .into_iter()
+            .map(|(_, rejection)| rejection)
+            .collect();
         let theirs = context.chat.preferred_agent();
         for rejection in &mut rejected {
             rejection.affinity = context
@@ -244,9 +269,12 @@ impl State {
         if routes.is_empty() {
             let key = &self.index.agent_groups[agent_group].key;
             let misfit = self.eligibilities(&rows.key, &rows.steps[stage], key).err();
-            return no(DecisionReason::Ineligible(misfit.unwrap_or(Ineligibility::Queue)));
+            return no(DecisionReason::Ineligible(
+                misfit.unwrap_or(Ineligibility::Queue),
+            ));
         }
-        let mine = |row: &&EligibleGroup| rows.held_for(stage, row).is_none_or(|only| only == agent);
+        let mine =
+            |row: &&EligibleGroup| rows.held_for(stage, row).is_none_or(|only| only == agent);
         let mine = || routes.iter().filter(mine);
         let mut first = None;
         for row in mine().filter(|row| context.conditions.allows(&row.entry)) {
@@ -295,6 +323,7 @@ impl State {
     ) -> Option<Candidate> {
         let agent_group = self.index.agent_group_of(agent)?;
         let routes: Vec<EligibleGroup> = context.routes_of(agent_group).copied().collect();
-        self.evaluate_agent(context, agent_group, &routes, agent, sun).err()
+        self.evaluate_agent(context, agent_group, &routes, agent, sun)
+            .err()
     }
 }

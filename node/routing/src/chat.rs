@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::command::NewChat;
-use crate::effect::{Answer, UnmetPreference, Reject};
+use crate::effect::{Answer, Reject, UnmetPreference};
 use crate::explain::EventKind;
 use crate::ids::*;
 use crate::index::{Deadline, move_deadline};

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::eligibility::{AgentGroup, HoldTarget, ChatGroup, HoldScope, ResolvedStep};
+use crate::eligibility::{AgentGroup, ChatGroup, HoldScope, HoldTarget, ResolvedStep};
 use crate::ids::*;
-use crate::index::{AgentGroupId, Deadline, ChatGroupId, ChatGroupRows, EligibleGroup};
+use crate::index::{AgentGroupId, ChatGroupId, ChatGroupRows, Deadline, EligibleGroup};
 use crate::limits::CHAT_GROUPS_MAX;
 use crate::model::Phase;
 use crate::state::{Chat, State};
@@ -118,7 +118,9 @@ impl State {
                         held.insert((at, stage));
                     }
                     None => {
-                        index.agent_groups[row.agent_group].chat_groups.insert((at, stage));
+                        index.agent_groups[row.agent_group]
+                            .chat_groups
+                            .insert((at, stage));
                     }
                 }
             }
@@ -139,7 +141,12 @@ impl State {
 
     /// Removes a chat from its group. Frees an empty group if there are more than
     /// [`CHAT_GROUPS_MAX`].
-    pub(crate) fn leave_chat_group(&mut self, chat_group: ChatGroupId, stage: usize, key: &(i64, ChatId)) {
+    pub(crate) fn leave_chat_group(
+        &mut self,
+        chat_group: ChatGroupId,
+        stage: usize,
+        key: &(i64, ChatId),
+    ) {
         let index = &mut self.index;
         let rows = &mut index.chat_groups[chat_group];
         rows.waiting[stage].remove(key);
@@ -163,12 +170,16 @@ impl State {
                     }
                 }
                 None => {
-                    index.agent_groups[row.agent_group].chat_groups.remove(&(chat_group, stage));
+                    index.agent_groups[row.agent_group]
+                        .chat_groups
+                        .remove(&(chat_group, stage));
                 }
             }
         }
         index.heavy.remove(&(chat_group, stage));
-        if index.chat_group_ids.len() > CHAT_GROUPS_MAX && rows.waiting.iter().all(BTreeSet::is_empty) {
+        if index.chat_group_ids.len() > CHAT_GROUPS_MAX
+            && rows.waiting.iter().all(BTreeSet::is_empty)
+        {
             self.free_chat_group(chat_group);
         }
     }
@@ -211,11 +222,21 @@ impl State {
                 index.chat_groups.len() - 1
             }
         };
-        for condition in index.chat_groups[id].steps.iter().flat_map(ResolvedStep::conditions) {
-            let watched = index.overflow_dependents.entry(condition.queue.clone()).or_default();
+        for condition in index.chat_groups[id]
+            .steps
+            .iter()
+            .flat_map(ResolvedStep::conditions)
+        {
+            let watched = index
+                .overflow_dependents
+                .entry(condition.queue.clone())
+                .or_default();
             watched.insert(id);
             if condition.waiting_min > 0 {
-                let sizes = index.overflow_thresholds.entry(condition.queue.clone()).or_default();
+                let sizes = index
+                    .overflow_thresholds
+                    .entry(condition.queue.clone())
+                    .or_default();
                 sizes.insert(condition.waiting_min);
             }
         }

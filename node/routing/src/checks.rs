@@ -14,7 +14,7 @@ use crate::ids::*;
 use crate::language::ResolvedLanguage;
 use crate::limits::*;
 use crate::model::*;
-use crate::offer::{check_range, check_length};
+use crate::offer::{check_length, check_range};
 use crate::state::State;
 
 /// The current configuration with pending changes overlaid.
@@ -162,10 +162,9 @@ impl<'a> PendingConfig<'a> {
                         .map(|_| ("regions", id.as_str()))
                 }
                 ConfigChange::RemoveSchedule(id) => {
-                    state
-                        .schedules
-                        .get(id)
-                        .ok_or_else(|| unknown_object("remove_schedules", "schedule", id.as_str()))?;
+                    state.schedules.get(id).ok_or_else(|| {
+                        unknown_object("remove_schedules", "schedule", id.as_str())
+                    })?;
                     view.schedules
                         .insert(id, None)
                         .map(|_| ("schedules", id.as_str()))

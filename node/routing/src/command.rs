@@ -1,15 +1,15 @@
 //! The commands that change the state, and their stateless validation.
 
 use crate::access::{ApiKey, Digest, Secret};
-use crate::checks::{check_id, check_unique, check_resolved};
-pub use crate::emergency_close::CloseTarget;
+use crate::checks::{check_id, check_resolved, check_unique};
 use crate::effect::Reject;
+pub use crate::emergency_close::CloseTarget;
 use crate::ids::*;
 use crate::language::ResolvedLanguage;
 use crate::limits::*;
 use crate::model::*;
 use crate::nodes::Invitation;
-use crate::offer::{check_range, check_length};
+use crate::offer::{check_length, check_range};
 pub use crate::transfer::TransferTo;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
@@ -466,7 +466,9 @@ impl Command {
                 chat_id(chat)?;
                 check_length("outcome", outcome, 0, TEXT_BYTES_MAX)
             }
-            Self::EmergencyClose { target: what, why, .. } => {
+            Self::EmergencyClose {
+                target: what, why, ..
+            } => {
                 match what {
                     CloseTarget::Queue(queue) => id("queue_id", queue.as_str())?,
                     CloseTarget::Region(region) => id("region_id", region.as_str())?,
@@ -479,7 +481,12 @@ impl Command {
                 to.validate("to")?;
                 check_length("note", note, 0, TEXT_BYTES_MAX)
             }
-            Self::Configure(changes) => check_range("changes", count_requested_changes(changes), 0, CHANGES_MAX as u64),
+            Self::Configure(changes) => check_range(
+                "changes",
+                count_requested_changes(changes),
+                0,
+                CHANGES_MAX as u64,
+            ),
             Self::PinLeader {
                 region: Some(region),
             } => id("region_id", region.as_str()),

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::checks::PendingConfig;
-use crate::emergency_close::CloseTarget;
 use crate::command::{ConfigChange, count_requested_changes};
 use crate::effect::{Answer, Effect, Reject};
+use crate::emergency_close::CloseTarget;
 use crate::explain::EventKind;
 use crate::ids::*;
 use crate::model::*;
@@ -24,7 +24,9 @@ impl State {
         for change in changes {
             recorded.extend(self.undo_entry(change));
             match change {
-                ConfigChange::LearnLanguage(resolved) => languages_changed |= self.store_language(resolved),
+                ConfigChange::LearnLanguage(resolved) => {
+                    languages_changed |= self.store_language(resolved)
+                }
                 change => self.apply_change(change),
             }
         }
@@ -167,7 +169,9 @@ impl State {
 
     fn apply_change(&mut self, change: &ConfigChange) {
         let key = match change {
-            ConfigChange::ExtendSchedule(schedule) if !self.is_current_extension(schedule) => return,
+            ConfigChange::ExtendSchedule(schedule) if !self.is_current_extension(schedule) => {
+                return;
+            }
             ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_) => return,
             ConfigChange::PutWorkspace(workspace) => {
                 self.workspace = workspace.clone();

@@ -1,4 +1,5 @@
-//! Deferred chats: their visitor was given the out-of-hours answer. They keep their place by their arrival.
+//! Deferred chats: their visitor was given the out-of-hours answer. They keep their place by their
+//! arrival.
 //!
 //! | why | returns to the line |
 //! |---|---|
@@ -8,7 +9,7 @@
 //! | the visitor's page is gone | when the page returns, or when the visitor leaves a contact |
 
 use crate::effect::Reject;
-use crate::explain::{TimelineEvent, EventKind};
+use crate::explain::{EventKind, TimelineEvent};
 use crate::ids::*;
 use crate::index::ChatGroupRows;
 use crate::limits::*;
@@ -64,13 +65,21 @@ impl State {
 
     /// Returns the id of [`Self::nearest_open_queue`].
     pub(crate) fn nearest_open_queue_id(&self, queue: &QueueId) -> Option<QueueId> {
-        let open = self.queues.get(queue).and_then(|q| self.nearest_open_queue(q));
+        let open = self
+            .queues
+            .get(queue)
+            .and_then(|q| self.nearest_open_queue(q));
         open.map(|q| q.id.clone())
     }
 
     /// Makes a chat wait again. It keeps its arrival time; relaxation and the maximum wait restart.
     /// The caller must release the previous owner and enqueue the chat.
-    pub(crate) fn reset_to_waiting(&mut self, id: &ChatId, event: TimelineEvent, change: impl FnOnce(&mut Chat)) {
+    pub(crate) fn reset_to_waiting(
+        &mut self,
+        id: &ChatId,
+        event: TimelineEvent,
+        change: impl FnOnce(&mut Chat),
+    ) {
         let now = self.meta.now;
         self.edit_chat(id, |c| {
             c.phase = Phase::Waiting;
@@ -116,7 +125,9 @@ impl State {
         let agent_groups = reach
             .iter()
             .filter_map(|r| self.index.queue_agent_groups.get(&r.queue));
-        let agent_groups = agent_groups.flatten().map(|(_, b)| &self.index.agent_groups[*b]);
+        let agent_groups = agent_groups
+            .flatten()
+            .map(|(_, b)| &self.index.agent_groups[*b]);
         let most = agent_groups
             .filter(|b| !b.members.is_empty())
             .map(|b| b.key.load_limit(interrupting))
@@ -124,8 +135,10 @@ impl State {
         match most {
             Some(most) if weight > most => Err(Reject::Invalid {
                 field: "weight".into(),
-                problem: format!("{weight} exceeds the capacity of every agent of the queue and its overflow \
-                     queues"),
+                problem: format!(
+                    "{weight} exceeds the capacity of every agent of the queue and its overflow \
+                     queues"
+                ),
                 fix: format!("give 1 to {most}"),
             }),
             _ => Ok(()),
@@ -155,7 +168,12 @@ impl State {
     }
 
     /// Builds an event for a chat that no agent took, with the candidates considered.
-    pub(crate) fn unserved_event(&self, id: &ChatId, what: EventKind, detail: &str) -> TimelineEvent {
+    pub(crate) fn unserved_event(
+        &self,
+        id: &ChatId,
+        what: EventKind,
+        detail: &str,
+    ) -> TimelineEvent {
         let context = self.match_context(id);
         let candidates = context.map(|s| self.collect_candidates(&s, None, &self.sun_order()));
         TimelineEvent {
@@ -189,7 +207,8 @@ impl State {
             ReturnTime::Busy => self.meta.now + DEFER_BUSY_MS * times,
             ReturnTime::Unknown => self.meta.now + DEFER_UNKNOWN_MS,
         };
-        let event = (!already_deferred).then(|| self.unserved_event(id, EventKind::Deferred, detail));
+        let event =
+            (!already_deferred).then(|| self.unserved_event(id, EventKind::Deferred, detail));
         self.edit_chat(id, |c| {
             c.phase = Phase::Deferred { due, why };
             c.deferrals += 1;
@@ -221,7 +240,8 @@ impl State {
         next
     }
 
-    /// Returns when a deferred or tracked chat is expected to be served or to return to the line, if that is known.
+    /// Returns when a deferred or tracked chat is expected to be served or to return to the line,
+    /// if that is known.
     pub fn expected_return(&self, chat: &Chat) -> Option<Millis> {
         let (due, why) = match chat.phase {
             Phase::Tracked { due, .. } => return Some(due),
@@ -251,7 +271,12 @@ impl State {
     /// Returns the next shift start of an agent who is eligible for a chat group at its last step.
     pub(crate) fn next_shift(&self, rows: &ChatGroupRows) -> ReturnTime {
         let now = self.meta.now;
-        let agent_groups = rows.fits.last().into_iter().flatten().map(|r| r.agent_group);
+        let agent_groups = rows
+            .fits
+            .last()
+            .into_iter()
+            .flatten()
+            .map(|r| r.agent_group);
         let schedules = agent_groups.flat_map(|b| self.index.agent_groups[b].schedules.keys());
         let mut next = ReturnTime::Unknown;
         for schedule in schedules {

@@ -295,7 +295,9 @@ impl State {
             match &rule.only {
                 HoldScope::Agent(agent) => {
                     let agent = self.agents.get(agent);
-                    if agent.is_none_or(|a| AgentGroup::from_agent(&a.config, self.meta.now) != *agent_group) {
+                    if agent.is_none_or(|a| {
+                        AgentGroup::from_agent(&a.config, self.meta.now) != *agent_group
+                    }) {
                         continue;
                     }
                 }
@@ -338,7 +340,9 @@ impl State {
         reach: &ReachableQueue,
         agent_group: &AgentGroup,
     ) -> Result<Fit, Ineligibility> {
-        let served = agent_group.queue_assignment(&reach.queue).ok_or(Ineligibility::Queue)?;
+        let served = agent_group
+            .queue_assignment(&reach.queue)
+            .ok_or(Ineligibility::Queue)?;
         if served.rank > step.rank_max {
             return Err(Ineligibility::Rank);
         }
@@ -346,7 +350,11 @@ impl State {
             return Err(Ineligibility::Region);
         }
         let language = self
-            .language_rank(step, (&chat_group.languages, &chat_group.extra_languages), &agent_group.languages)
+            .language_rank(
+                step,
+                (&chat_group.languages, &chat_group.extra_languages),
+                &agent_group.languages,
+            )
             .ok_or(Ineligibility::Language)?;
         let level = |skill: &SkillId| {
             let has = agent_group.skills.iter().find(|(has, _)| has == skill);
@@ -371,7 +379,10 @@ impl State {
         let lacking = lacking.filter(|s| level(&s.skill) < s.level).count();
         let most = self.queues.get(&chat_group.queue);
         let unskilled = if most.is_some_and(|q| q.strategy == Strategy::MostSkilled) {
-            let short = chat_group.skills.iter().map(|(s, _)| SKILL_LEVEL_MAX - level(s));
+            let short = chat_group
+                .skills
+                .iter()
+                .map(|(s, _)| SKILL_LEVEL_MAX - level(s));
             short.sum::<u32>() as u16
         } else {
             0
@@ -389,7 +400,12 @@ impl State {
     }
 
     /// Returns true if the step allows agents of the region.
-    fn allows_region(&self, step: &RelaxationStep, chat_group: &ChatGroup, region: &RegionId) -> bool {
+    fn allows_region(
+        &self,
+        step: &RelaxationStep,
+        chat_group: &ChatGroup,
+        region: &RegionId,
+    ) -> bool {
         let Some(near) = step.near else {
             return step.regions.is_empty() || step.regions.contains(region);
         };
@@ -460,7 +476,10 @@ impl State {
     fn fallbacks(&self, wanted: &Language, extra_languages: &[ResolvedLanguage]) -> &[Language] {
         let rules = self.workspace.fallbacks.iter();
         let script = |tag: &Language| {
-            let (_, script) = self.resolved_language(extra_languages, tag)?.key.split_once('-')?;
+            let (_, script) = self
+                .resolved_language(extra_languages, tag)?
+                .key
+                .split_once('-')?;
             Some(script)
         };
         let same = |from: &Language| match script(from).zip(script(wanted)) {
@@ -468,7 +487,12 @@ impl State {
             None => true,
         };
         let nearest = rules
-            .filter_map(|rule| Some((self.language_distance(extra_languages, wanted, &rule.0)?, rule)))
+            .filter_map(|rule| {
+                Some((
+                    self.language_distance(extra_languages, wanted, &rule.0)?,
+                    rule,
+                ))
+            })
             .filter(|(distance, rule)| *distance <= LANGUAGE_FORM_MAX && same(&rule.0))
             .min_by_key(|(distance, _)| *distance);
         nearest.map_or(&[], |(_, (_, accept))| accept)
@@ -519,7 +543,10 @@ mod tests {
             Some(POSITION_WEIGHT),
             "wanted enough"
         );
-        assert_eq!(rank(true, &["pt-BR", "es"], &[("es", Native)]), Some(POSITION_WEIGHT));
+        assert_eq!(
+            rank(true, &["pt-BR", "es"], &[("es", Native)]),
+            Some(POSITION_WEIGHT)
+        );
         assert_eq!(
             rank(true, &["ca"], &[("fr", Native), ("es", Working)]),
             Some(FALLBACK + POSITION_WEIGHT),

@@ -60,7 +60,9 @@ impl State {
     /// the order of simultaneous deadlines does not matter.
     fn active_emergency_closes(&self) -> impl Iterator<Item = (&CloseTarget, &EmergencyClose)> {
         let now = self.meta.now;
-        self.emergency_closes.iter().filter(move |(_, c)| c.until > now)
+        self.emergency_closes
+            .iter()
+            .filter(move |(_, c)| c.until > now)
     }
 
     /// Starts an emergency close, or ends it if `until` is 0.
@@ -100,7 +102,9 @@ impl State {
             let due = &mut self.index.deadlines;
             move_deadline(due, None, Some(until), || Deadline::Reopen(target.clone()));
         }
-        self.work.dirty.push(EntityKey::EmergencyClose(target.clone()));
+        self.work
+            .dirty
+            .push(EntityKey::EmergencyClose(target.clone()));
         self.work.configured = true;
         self.on_emergency_close_changed(target);
         Ok(Answer::Done)
@@ -117,7 +121,9 @@ impl State {
         if let Some(close) = self.emergency_closes.remove(target) {
             let (due, before) = (&mut self.index.deadlines, Some(close.until));
             move_deadline(due, before, None, || Deadline::Reopen(target.clone()));
-            self.work.dirty.push(EntityKey::EmergencyClose(target.clone()));
+            self.work
+                .dirty
+                .push(EntityKey::EmergencyClose(target.clone()));
         }
     }
 

@@ -89,7 +89,12 @@ impl State {
     }
 
     /// Estimates the wait of a real or hypothetical chat in the given group and step.
-    fn estimated_wait_at(&self, chat: &Chat, rows: &ChatGroupRows, stage: usize) -> Option<WaitRange> {
+    fn estimated_wait_at(
+        &self,
+        chat: &Chat,
+        rows: &ChatGroupRows,
+        stage: usize,
+    ) -> Option<WaitRange> {
         let waited = self.meta.now - chat.since;
         let mut best: Option<WaitRange> = None;
         for (at, step) in rows.steps.iter().enumerate().skip(stage) {
@@ -139,7 +144,10 @@ impl State {
         let conditions = self.evaluate_conditions(rows, stage);
         let mut slots: BTreeMap<AgentGroupId, u64> = BTreeMap::new();
         let mut free = 0;
-        for row in rows.fits[stage].iter().filter(|r| conditions.allows(&r.entry)) {
+        for row in rows.fits[stage]
+            .iter()
+            .filter(|r| conditions.allows(&r.entry))
+        {
             let agent_group = &index.agent_groups[row.agent_group];
             let at_work = match rows.held_for(stage, row) {
                 Some(agent) => usize::from(index.at_work(agent)),
@@ -168,7 +176,12 @@ impl State {
     ///
     /// Each chat group contributes by its length, since the groups of a queue are served evenly.
     /// Returns `None` if there are too many groups.
-    fn chats_ahead(&self, chat: &Chat, rows: &ChatGroupRows, slots: &BTreeMap<AgentGroupId, u64>) -> Option<u64> {
+    fn chats_ahead(
+        &self,
+        chat: &Chat,
+        rows: &ChatGroupRows,
+        slots: &BTreeMap<AgentGroupId, u64>,
+    ) -> Option<u64> {
         let index = &self.index;
         let key = (self.sort_key(chat), chat.id.clone());
         // Chats of one group that are ahead, in thousandths.
@@ -178,11 +191,19 @@ impl State {
         };
         let own = index.chat_group_ids.get(&rows.key);
         let alike = own.map_or(0, |own| {
-            index.chat_groups[*own].waiting.iter().map(BTreeSet::len).sum()
+            index.chat_groups[*own]
+                .waiting
+                .iter()
+                .map(BTreeSet::len)
+                .sum()
         });
         let mut sum = ahead(&rows.key.queue, alike);
-        let chat_groups = slots.keys().flat_map(|agent_group| &index.agent_groups[*agent_group].chat_groups);
-        let chat_groups: BTreeSet<_> = chat_groups.filter(|(chat_group, _)| Some(chat_group) != own).collect();
+        let chat_groups = slots
+            .keys()
+            .flat_map(|agent_group| &index.agent_groups[*agent_group].chat_groups);
+        let chat_groups: BTreeSet<_> = chat_groups
+            .filter(|(chat_group, _)| Some(chat_group) != own)
+            .collect();
         if chat_groups.len() > ESTIMATE_GROUPS_MAX {
             return None;
         }

@@ -181,7 +181,12 @@ pub enum DecisionRule {
 
 impl State {
     /// Builds an event at the current time, for [`Chat::push_event`].
-    pub(crate) fn new_event(&self, kind: EventKind, agent: Option<&AgentId>, detail: &str) -> TimelineEvent {
+    pub(crate) fn new_event(
+        &self,
+        kind: EventKind,
+        agent: Option<&AgentId>,
+        detail: &str,
+    ) -> TimelineEvent {
         let (index, at) = (self.meta.index, self.meta.now);
         TimelineEvent {
             index,

@@ -1,11 +1,11 @@
 //! Feature levels let nodes of different versions work together during an upgrade.
 //!
-//! All replicas must come to the same state by the same commands. So a change of behaviour waits until every member
-//! supports it: the leader then proposes [`Command::SetFeatureLevel`]. A level never falls, and a node that does not
-//! support the level of its cluster refuses to run.
+//! All replicas must come to the same state by the same commands. So a change of behaviour waits
+//! until every member supports it: the leader then proposes [`Command::SetFeatureLevel`]. A level
+//! never falls, and a node that does not support the level of its cluster refuses to run.
 //!
-//! To add a level, raise [`SUPPORTED`], list below what it changes, and ask for `meta.feature_level` where the outcome
-//! differs. A new command is proposed only at its level.
+//! To add a level, raise [`SUPPORTED`], list below what it changes, and ask for
+//! `meta.feature_level` where the outcome differs. A new command is proposed only at its level.
 //! - 1: everything up to release 0.1.
 //!
 //! [`Command::SetFeatureLevel`]: crate::command::Command::SetFeatureLevel

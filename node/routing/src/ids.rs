@@ -62,7 +62,8 @@ name!(
     SkillId
 );
 name!(
-    /// A canonical BCP-47 tag, such as `pt-BR`. The calendar and language resolution make it canonical.
+    /// A canonical BCP-47 tag, such as `pt-BR`. The calendar and language resolution make it
+    /// canonical.
     Language
 );
 name!(

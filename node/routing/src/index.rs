@@ -9,13 +9,13 @@ mod compare;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
+use crate::eligibility::{AgentGroup, ChatGroup, Eligibility, ResolvedStep};
 use crate::emergency_close::CloseTarget;
-use crate::eligibility::{AgentGroup, Eligibility, ChatGroup, ResolvedStep};
 use crate::ids::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
-use crate::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
 use crate::state::{EntityKey, QueueCounts, State};
 use chats::ChatRow;
 
@@ -360,7 +360,9 @@ impl State {
                 let tiers = |(chat_group, stage): &&(ChatGroupId, usize)| {
                     index.chat_groups[*chat_group].steps[*stage].tiers.len() > 1
                 };
-                self.work.chat_groups.extend(agent_group.chat_groups.iter().filter(tiers));
+                self.work
+                    .chat_groups
+                    .extend(agent_group.chat_groups.iter().filter(tiers));
             }
         }
         let mut left = Vec::new();

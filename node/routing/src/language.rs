@@ -122,7 +122,9 @@ impl State {
         }
         self.languages.insert(tag.clone(), resolved.clone());
         self.work.dirty.push(EntityKey::Language(tag.clone()));
-        let wanted = |chat_group: &crate::eligibility::ChatGroup| chat_group.languages.iter().any(|(l, _)| l == tag);
+        let wanted = |chat_group: &crate::eligibility::ChatGroup| {
+            chat_group.languages.iter().any(|(l, _)| l == tag)
+        };
         self.index.chat_group_ids.keys().any(wanted)
             || self
                 .index

@@ -8,13 +8,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::available_agents::GroupMatch;
 use crate::eligibility::{Fit, HoldScope};
 use crate::ids::*;
 use crate::index::{AgentGroupId, ChatGroupId, ChatGroupRows, EligibleGroup};
 use crate::limits::HEAVY_WAITS_MS;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
-use crate::available_agents::GroupMatch;
 use crate::reason::DecisionReason;
 use crate::relaxation::Conditions;
 use crate::state::{Chat, State};
@@ -64,7 +64,9 @@ impl MatchContext<'_> {
 
     /// Returns the routes of one agent group.
     pub fn routes_of(&self, agent_group: AgentGroupId) -> impl Iterator<Item = &EligibleGroup> {
-        self.fits().iter().filter(move |row| row.agent_group == agent_group)
+        self.fits()
+            .iter()
+            .filter(move |row| row.agent_group == agent_group)
     }
 
     /// Returns the queue through which a row is eligible.
@@ -118,7 +120,9 @@ impl State {
                     MatchResult::NoCapacity => continue,
                 }
                 // Earlier chats found no agent, and offers only reduce free capacity.
-                if let Some((order, chat)) = self.index.head(chat_group, stage, Some(&(order, chat))) {
+                if let Some((order, chat)) =
+                    self.index.head(chat_group, stage, Some(&(order, chat)))
+                {
                     heads.insert((*order, chat.clone(), chat_group, stage));
                 }
             }
@@ -127,7 +131,12 @@ impl State {
 
     /// Returns the chosen agent and, for a multi-agent offer, the next best agents of the same
     /// queue.
-    fn offer_recipients(&self, context: &MatchContext, chosen: AgentRank, sun: &SunOrder) -> Vec<AgentRank> {
+    fn offer_recipients(
+        &self,
+        context: &MatchContext,
+        chosen: AgentRank,
+        sun: &SunOrder,
+    ) -> Vec<AgentRank> {
         let queue = self.queues.get(&context.chat.queue);
         let many = queue.map_or(1, |q| q.offer_to as usize);
         let mut to = vec![chosen];
@@ -146,8 +155,17 @@ impl State {
         self.match_context_at(id, chat_group, stage)
     }
 
-    fn match_context_at(&self, id: &ChatId, chat_group: ChatGroupId, stage: usize) -> Option<MatchContext<'_>> {
-        Some(self.build_match_context(self.chats.get(id)?, &self.index.chat_groups[chat_group], stage))
+    fn match_context_at(
+        &self,
+        id: &ChatId,
+        chat_group: ChatGroupId,
+        stage: usize,
+    ) -> Option<MatchContext<'_>> {
+        Some(self.build_match_context(
+            self.chats.get(id)?,
+            &self.index.chat_groups[chat_group],
+            stage,
+        ))
     }
 
     /// Builds the match context for a chat in the given group and step.
@@ -195,14 +213,21 @@ impl State {
             .any(|row| match rows.held_for(stage, row) {
                 Some(only) => index.at_work(only) && !without.contains(only),
                 None => {
-                    let on_bench = |agent: &&&AgentId| index.agent_group_of(agent) == Some(row.agent_group);
-                    index.agent_groups[row.agent_group].at_work > without.iter().filter(on_bench).count()
+                    let on_bench =
+                        |agent: &&&AgentId| index.agent_group_of(agent) == Some(row.agent_group);
+                    index.agent_groups[row.agent_group].at_work
+                        > without.iter().filter(on_bench).count()
                 }
             })
     }
 
     /// Returns the best agent for a chat, other than those in `taken`.
-    pub(crate) fn find_best_agent(&self, context: &MatchContext, sun: &SunOrder, taken: &[AgentRank]) -> MatchResult {
+    pub(crate) fn find_best_agent(
+        &self,
+        context: &MatchContext,
+        sun: &SunOrder,
+        taken: &[AgentRank],
+    ) -> MatchResult {
         let conditions = &context.conditions;
         if taken.is_empty()
             && let Some(agent) = context.chat.preferred_agent()
@@ -244,7 +269,13 @@ impl State {
     }
 
     /// Returns the best agent of one group by one route.
-    fn find_best_in_group(&self, context: &MatchContext, row: &EligibleGroup, sun: &SunOrder, taken: &[AgentRank]) -> MatchResult {
+    fn find_best_in_group(
+        &self,
+        context: &MatchContext,
+        row: &EligibleGroup,
+        sun: &SunOrder,
+        taken: &[AgentRank],
+    ) -> MatchResult {
         let (chat, strategy) = (context.chat, context.strategy);
         let is_taken = |agent: &AgentId| taken.iter().any(|t| t.agent == *agent);
         if let Some(agent) = context.rows.held_for(context.stage, row) {
@@ -259,7 +290,11 @@ impl State {
         }
         let agent_group = &self.index.agent_groups[row.agent_group];
         let via = context.via(row);
-        let Some(load_max) = agent_group.key.load_limit(chat.interrupting).checked_sub(chat.weight) else {
+        let Some(load_max) = agent_group
+            .key
+            .load_limit(chat.interrupting)
+            .checked_sub(chat.weight)
+        else {
             return MatchResult::NoCapacity;
         };
         let may = |agent: &AgentId| {
@@ -278,10 +313,17 @@ impl State {
     }
 
     /// Returns the value by which a strategy compares agents across groups.
-    fn strategy_key(&self, strategy: Strategy, agent_group: AgentGroupId, load: u32, key: u64) -> u64 {
+    fn strategy_key(
+        &self,
+        strategy: Strategy,
+        agent_group: AgentGroupId,
+        load: u32,
+        key: u64,
+    ) -> u64 {
         match strategy {
             Strategy::LeastOccupied | Strategy::MostSkilled => {
-                u64::from(load) * 1000 / u64::from(self.index.agent_groups[agent_group].key.capacity)
+                u64::from(load) * 1000
+                    / u64::from(self.index.agent_groups[agent_group].key.capacity)
             }
             Strategy::LongestIdle => 0,
             Strategy::RoundRobin | Strategy::Weighted => key,
@@ -350,7 +392,12 @@ impl State {
     ///
     /// The heavier chat must have waited [`HEAVY_WAITS_MS`]. Without this rule, light chats would
     /// take every free unit and starve it.
-    pub(crate) fn reserved_for_heavier(&self, chat: &Chat, agent_group: AgentGroupId, agent: &AgentId) -> bool {
+    pub(crate) fn reserved_for_heavier(
+        &self,
+        chat: &Chat,
+        agent_group: AgentGroupId,
+        agent: &AgentId,
+    ) -> bool {
         if self.index.heavy.is_empty() {
             return false;
         }
@@ -361,7 +408,13 @@ impl State {
             .chain(held)
             .filter(|at| self.index.heavy.contains(at))
             .filter(|(chat_group, _)| self.index.chat_groups[*chat_group].key.weight > chat.weight)
-            .filter_map(|(chat_group, stage)| Some((chat_group, stage, self.index.head(*chat_group, *stage, None)?)))
+            .filter_map(|(chat_group, stage)| {
+                Some((
+                    chat_group,
+                    stage,
+                    self.index.head(*chat_group, *stage, None)?,
+                ))
+            })
             .filter(|(_, _, head)| **head < place)
             .map(|(chat_group, stage, (_, id))| (chat_group, stage, &self.chats[id]))
             .any(|(chat_group, stage, heavy)| {
@@ -372,14 +425,23 @@ impl State {
     }
 
     /// Returns true if the step's dynamic conditions currently allow the agent group.
-    fn allows_agent_group(&self, chat_group: ChatGroupId, stage: usize, agent_group: AgentGroupId) -> bool {
+    fn allows_agent_group(
+        &self,
+        chat_group: ChatGroupId,
+        stage: usize,
+        agent_group: AgentGroupId,
+    ) -> bool {
         let rows = &self.index.chat_groups[chat_group];
         if rows.steps[stage].is_unconditional() {
             return true;
         }
-        let of_bench = rows.fits[stage].iter().filter(|r| r.agent_group == agent_group);
+        let of_bench = rows.fits[stage]
+            .iter()
+            .filter(|r| r.agent_group == agent_group);
         let conditions = self.evaluate_conditions(rows, stage);
-        of_bench.into_iter().any(|row| conditions.allows(&row.entry))
+        of_bench
+            .into_iter()
+            .any(|row| conditions.allows(&row.entry))
     }
 
     /// Describes the step, hold and overflow that led to an offer. Empty if the queue's

@@ -104,7 +104,8 @@ pub struct Span {
     pub end: Millis,
 }
 
-/// Working hours resolved to UTC spans: ordered, not overlapping, not empty, at most `limits::SPANS_MAX`.
+/// Working hours resolved to UTC spans: ordered, not overlapping, not empty, at most
+/// `limits::SPANS_MAX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
     /// Id.
@@ -115,7 +116,8 @@ pub struct Schedule {
     pub horizon: Millis,
     /// Version of the zone data the spans were made with, such as `2026f`.
     pub zone_data: String,
-    /// The source text the spans came from, opaque to the core, so that every node can resolve again.
+    /// The source text the spans came from, opaque to the core, so that every node can resolve
+    /// again.
     pub source: Vec<u8>,
     /// Offers stop this long before the working day ends, so that agents can finish; at most a day.
     pub last_offer_ms: u32,
@@ -222,7 +224,8 @@ pub struct Queue {
     pub overflow: Vec<Overflow>,
     /// The strategy for choosing among agents who fit equally well.
     pub strategy: Strategy,
-    /// A returning visitor is offered to the last agent first for this long after the chat ended; 0 = off.
+    /// A returning visitor is offered to the last agent first for this long after the chat ended; 0
+    /// = off.
     pub sticky_ms: u32,
     /// Time for which a chat is held for its preferred agent, if at work; at most an hour.
     pub hold_agent_ms: u32,
@@ -230,13 +233,14 @@ pub struct Queue {
     pub hold_team_ms: u32,
     /// A break is rejected if it would leave fewer agents at work; 0 = no minimum.
     pub staff_min: u32,
-    /// Languages that the queue promises to serve, at most `limits::AGENT_LANGUAGES_MAX`. Reports use them, routing does
-    /// not.
+    /// Languages that the queue promises to serve, at most `limits::AGENT_LANGUAGES_MAX`. Reports
+    /// use them, routing does not.
     pub languages: Vec<Language>,
 }
 
 impl Default for Queue {
-    /// Always open, nothing relaxed, nothing held; with the bounds that the public API documents as defaults.
+    /// Always open, nothing relaxed, nothing held; with the bounds that the public API documents as
+    /// defaults.
     fn default() -> Self {
         Self {
             id: QueueId::default(),
@@ -358,7 +362,8 @@ impl Default for Agent {
 pub struct QueueAssignment {
     /// The queue.
     pub queue: QueueId,
-    /// 1 = first line; agents of a higher rank come after those of a lower one, or only from a later step on.
+    /// 1 = first line; agents of a higher rank come after those of a lower one, or only from a
+    /// later step on.
     pub rank: u32,
     /// Maximum concurrent chats from this queue; 0 = limited only by capacity.
     pub chats_max: u32,

@@ -23,7 +23,12 @@ pub struct NextStep {
 
 impl State {
     /// Returns the next step of a waiting chat; `None` at the last step.
-    pub(crate) fn next_step(&self, chat: &Chat, rows: &ChatGroupRows, stage: usize) -> Option<NextStep> {
+    pub(crate) fn next_step(
+        &self,
+        chat: &Chat,
+        rows: &ChatGroupRows,
+        stage: usize,
+    ) -> Option<NextStep> {
         let (now, next) = (&rows.steps[stage], rows.steps.get(stage + 1)?);
         // A chat held for one agent is not open to the rest of their group.
         let eligible_at = |stage: usize| -> BTreeSet<AgentGroupId> {
@@ -32,7 +37,11 @@ impl State {
             open.map(|row| row.agent_group).collect()
         };
         let (before, after) = (eligible_at(stage), eligible_at(stage + 1));
-        let new = || after.difference(&before).map(|b| &self.index.agent_groups[*b]);
+        let new = || {
+            after
+                .difference(&before)
+                .map(|b| &self.index.agent_groups[*b])
+        };
         Some(NextStep {
             at: chat.since + next.after,
             agents: new().map(|agent_group| agent_group.members.len()).sum(),
@@ -41,7 +50,12 @@ impl State {
         })
     }
 
-    fn describe_step_changes(&self, queue: &QueueId, now: &ResolvedStep, next: &ResolvedStep) -> Vec<String> {
+    fn describe_step_changes(
+        &self,
+        queue: &QueueId,
+        now: &ResolvedStep,
+        next: &ResolvedStep,
+    ) -> Vec<String> {
         let mut changes = Vec::new();
         let held = |stage: &ResolvedStep| stage.tiers.first().map(|tier| tier.only.clone());
         match (held(now), held(next)) {

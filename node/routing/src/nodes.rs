@@ -38,7 +38,11 @@ pub struct Invitation {
     pub at: Millis,
 }
 
-fn check_node_limit<T>(field: &str, existing: &BTreeMap<NodeId, T>, more: &[NodeId]) -> Result<(), Reject> {
+fn check_node_limit<T>(
+    field: &str,
+    existing: &BTreeMap<NodeId, T>,
+    more: &[NodeId],
+) -> Result<(), Reject> {
     let all: BTreeSet<_> = existing.keys().chain(more).collect();
     if all.len() <= NODES_MAX {
         return Ok(());
@@ -119,7 +123,10 @@ mod tests {
         };
         let outcome = state.apply(&stamped);
         let audit_text = outcome.record.map(|record| record.what);
-        outcome.result.map(|_| audit_text).map_err(|e| e.to_string())
+        outcome
+            .result
+            .map(|_| audit_text)
+            .map_err(|e| e.to_string())
     }
 
     fn drain(nodes: &[NodeId], within_ms: Option<u32>) -> Command {
@@ -181,7 +188,10 @@ mod tests {
         assert!(late.contains("is in the past"), "{late}");
         apply(&mut state, invite(1, 5_000, None)).expect("invited");
         let audit_text = apply(&mut state, invite(2, 5_000, Some(3)));
-        assert_eq!(audit_text, Ok(Some("invited node 4 in place of node 3".into())));
+        assert_eq!(
+            audit_text,
+            Ok(Some("invited node 4 in place of node 3".into()))
+        );
         let kept = &state.meta().invited[&4];
         assert_eq!((kept.secret, kept.at), ([2; 32], 1_000));
         assert_eq!(kept.by, "operator:ann");

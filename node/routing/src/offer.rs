@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::effect::{Answer, Effect, Reject};
-use crate::explain::{TimelineEvent, EventKind};
+use crate::explain::{EventKind, TimelineEvent};
 use crate::ids::*;
 use crate::limits::*;
 use crate::matching::AgentRank;
@@ -118,7 +118,13 @@ impl State {
     }
 
     /// Withdraws an offer from all agents. The chat returns to its place in line.
-    pub(crate) fn withdraw_all(&mut self, chat: &ChatId, what: EventKind, detail: &str, exclude: bool) {
+    pub(crate) fn withdraw_all(
+        &mut self,
+        chat: &ChatId,
+        what: EventKind,
+        detail: &str,
+        exclude: bool,
+    ) {
         for agent in self.chats[chat].holders().to_vec() {
             self.withdraw(chat, &agent, what, detail, exclude);
         }

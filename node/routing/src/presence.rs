@@ -1,5 +1,5 @@
-//! Sessions and presence. A session is a lease on an agent: (agent, node, epoch). A newer epoch fences
-//! every older one, so a forgotten tab can take nothing.
+//! Sessions and presence. A session is a lease on an agent: (agent, node, epoch). A newer epoch
+//! fences every older one, so a forgotten tab can take nothing.
 
 use std::sync::Arc;
 

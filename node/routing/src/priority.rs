@@ -51,7 +51,9 @@ impl State {
             .map(|q| Millis::from(q.answer_target_ms));
         let spread = match self.workspace.order {
             ServingOrder::Arrival => 0,
-            ServingOrder::Deadline => targets.clone().max().unwrap_or(0) - targets.min().unwrap_or(0),
+            ServingOrder::Deadline => {
+                targets.clone().max().unwrap_or(0) - targets.min().unwrap_or(0)
+            }
         };
         head - least + spread
     }

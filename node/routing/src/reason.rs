@@ -5,8 +5,8 @@
 
 use std::fmt;
 
+use crate::eligibility::{FALLBACK, HoldScope, Ineligibility, POSITION_WEIGHT, RELATED};
 use crate::explain::DecisionRule;
-use crate::eligibility::{FALLBACK, Ineligibility, HoldScope, POSITION_WEIGHT, RELATED};
 use crate::ids::*;
 use crate::matching::AgentRank;
 use crate::model::*;
@@ -133,10 +133,14 @@ impl Candidate {
                 Ineligibility::Capacity => DecisionRule::Capacity,
             },
             DecisionReason::Presence(_) => DecisionRule::Presence,
-            DecisionReason::RegionClosed | DecisionReason::ShiftEnding | DecisionReason::OffShift => DecisionRule::Shift,
+            DecisionReason::RegionClosed
+            | DecisionReason::ShiftEnding
+            | DecisionReason::OffShift => DecisionRule::Shift,
             DecisionReason::HeldFor(_) => DecisionRule::Held,
             DecisionReason::EarlierStep | DecisionReason::NoOverflow => DecisionRule::Overflow,
-            DecisionReason::Full { .. } | DecisionReason::CapacityReserved => DecisionRule::Capacity,
+            DecisionReason::Full { .. } | DecisionReason::CapacityReserved => {
+                DecisionRule::Capacity
+            }
             DecisionReason::QueueCap(_) => DecisionRule::QueueCap,
             DecisionReason::Declined(_) => DecisionRule::Declined,
             DecisionReason::Named(_) => DecisionRule::Named,
@@ -146,7 +150,9 @@ impl Candidate {
             DecisionReason::Bot(_) => DecisionRule::Bot,
             DecisionReason::Hop(_) => DecisionRule::Hop,
             DecisionReason::Rank(_) => DecisionRule::Rank,
-            DecisionReason::Language(_) | DecisionReason::OnlyFreeAgent(_) => DecisionRule::LanguageRank,
+            DecisionReason::Language(_) | DecisionReason::OnlyFreeAgent(_) => {
+                DecisionRule::LanguageRank
+            }
             DecisionReason::Region => DecisionRule::PreferredRegion,
             DecisionReason::MissingSkills(_) => DecisionRule::PreferredSkill,
             DecisionReason::SkillGap(_) => DecisionRule::SkillLevel,
@@ -201,7 +207,11 @@ impl Candidate {
 
     /// Builds a candidate that `by` named as the target.
     pub(crate) fn named_by(agent: &AgentId, by: &dyn fmt::Display) -> Self {
-        Self::new(agent, CandidateVerdict::Chosen, DecisionReason::Named(by.to_string()))
+        Self::new(
+            agent,
+            CandidateVerdict::Chosen,
+            DecisionReason::Named(by.to_string()),
+        )
     }
 
     fn new(agent: &AgentId, verdict: CandidateVerdict, reason: DecisionReason) -> Self {
@@ -324,8 +334,12 @@ impl fmt::Display for Candidate {
             DecisionReason::ShiftEnding => f.write_str("is near the end of their shift"),
             DecisionReason::OffShift => f.write_str("is off shift"),
             DecisionReason::HeldFor(only) => write!(f, "the chat is held for {only} for now"),
-            DecisionReason::EarlierStep => f.write_str("an agent eligible at an earlier step is at work"),
-            DecisionReason::NoOverflow => f.write_str("the queue's overflow conditions are not met"),
+            DecisionReason::EarlierStep => {
+                f.write_str("an agent eligible at an earlier step is at work")
+            }
+            DecisionReason::NoOverflow => {
+                f.write_str("the queue's overflow conditions are not met")
+            }
             DecisionReason::Full { load, room, weight } => {
                 write!(f, "{load} of {room} units in use, the chat takes {weight}")
             }
@@ -352,23 +366,36 @@ impl fmt::Display for Candidate {
             DecisionReason::Hop(hops) => f.write_str(&describe_hops(*hops)),
             DecisionReason::Rank(rank) => write!(f, "is of rank {rank} in the queue"),
             DecisionReason::Language(near) => f.write_str(&describe_language_rank(*near)),
-            DecisionReason::OnlyFreeAgent(near) => write!(f, "{}; no other agent was free", describe_language_rank(*near)),
-            DecisionReason::Region => pick("is in a preferred region", "is in a less preferred region"),
+            DecisionReason::OnlyFreeAgent(near) => write!(
+                f,
+                "{}; no other agent was free",
+                describe_language_rank(*near)
+            ),
+            DecisionReason::Region => {
+                pick("is in a preferred region", "is in a less preferred region")
+            }
             DecisionReason::MissingSkills(0) => f.write_str("has every preferred skill"),
             DecisionReason::MissingSkills(n) => write!(f, "lacks {n} of the preferred skills"),
-            DecisionReason::SkillGap(0) => f.write_str("has the wanted skills at the highest level"),
+            DecisionReason::SkillGap(0) => {
+                f.write_str("has the wanted skills at the highest level")
+            }
             DecisionReason::SkillGap(n) => {
                 write!(f, "is {n} short of the highest levels of the wanted skills")
             }
             DecisionReason::Sun(place) => write!(f, "region is no. {place} in sun order"),
-            DecisionReason::Turn => pick("was offered a chat least recently", "was offered a chat more recently"),
+            DecisionReason::Turn => pick(
+                "was offered a chat least recently",
+                "was offered a chat more recently",
+            ),
             DecisionReason::Share => pick(
                 "is farthest behind their share",
                 "is less far behind their share",
             ),
             DecisionReason::Occupancy(part) => write!(f, "{}.{} % occupied", part / 10, part % 10),
             DecisionReason::Idle => pick("idle longest", "idle for less time"),
-            DecisionReason::Id => pick("all else equal, first by id", "all else equal, later by id"),
+            DecisionReason::Id => {
+                pick("all else equal, first by id", "all else equal, later by id")
+            }
         }
     }
 }

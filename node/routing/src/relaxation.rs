@@ -1,7 +1,10 @@
 //! Resolves a queue's relaxation steps, holds and overflow rules into one sequence of steps. Also
 //! evaluates their dynamic conditions.
 
-use crate::eligibility::{Eligibility, OverflowCondition, HoldTarget, ChatGroup, HoldScope, ReachableQueue, ResolvedStep, Tier};
+use crate::eligibility::{
+    ChatGroup, Eligibility, HoldScope, HoldTarget, OverflowCondition, ReachableQueue, ResolvedStep,
+    Tier,
+};
 use crate::ids::*;
 use crate::index::ChatGroupRows;
 use crate::limits::{OVERFLOW_HOPS_MAX, REACH_MAX};
@@ -57,7 +60,10 @@ impl State {
 
     /// Returns the ids of the queue and of all queues it can overflow into.
     pub fn reachable_queue_ids(&self, queue: &Queue) -> Vec<QueueId> {
-        self.reachable_queues(queue).into_iter().map(|r| r.queue).collect()
+        self.reachable_queues(queue)
+            .into_iter()
+            .map(|r| r.queue)
+            .collect()
     }
 
     /// Returns the queue and its overflow queues, nearest first, once per path.
@@ -135,16 +141,25 @@ impl State {
             let level = self.recent_stats(&condition.queue).service_level();
             level.is_some_and(|level| level < below)
         };
-        (condition.waiting_min == 0 || self.index.line_length(&condition.queue) >= condition.waiting_min)
+        (condition.waiting_min == 0
+            || self.index.line_length(&condition.queue) >= condition.waiting_min)
             && (!condition.no_agent || self.index.queue_at_work(&condition.queue) == 0)
             && (condition.service_level_below == 0 || level(condition.service_level_below))
     }
 
     /// Marks for matching the chat groups whose overflow conditions depend on this queue.
     pub(crate) fn recheck_overflow(&mut self, queue: &QueueId) {
-        let chat_groups = self.index.overflow_dependents.get(queue).into_iter().flatten();
+        let chat_groups = self
+            .index
+            .overflow_dependents
+            .get(queue)
+            .into_iter()
+            .flatten();
         for chat_group in chat_groups {
-            let waiting = self.index.chat_groups[*chat_group].waiting.iter().enumerate();
+            let waiting = self.index.chat_groups[*chat_group]
+                .waiting
+                .iter()
+                .enumerate();
             let some = waiting.filter(|(_, set)| !set.is_empty());
             self.work
                 .chat_groups

@@ -96,13 +96,17 @@ impl State {
     /// Returns a queue's recent statistics as of `now`, which may be later than the last command.
     pub fn recent_stats_at(&self, queue: &QueueId, now: Millis) -> MinuteStats {
         let stats = self.stats.get(queue);
-        stats.map_or(MinuteStats::default(), |s| s.window_total(now.max(self.meta.now)))
+        stats.map_or(MinuteStats::default(), |s| {
+            s.window_total(now.max(self.meta.now))
+        })
     }
 
-    /// Returns how long a chat of the queue takes on average, in ms. `None` if none ended in the last [`SERVICE_MINUTES`].
+    /// Returns how long a chat of the queue takes on average, in ms. `None` if none ended in the
+    /// last [`SERVICE_MINUTES`].
     ///
-    /// Short chats end first. So an open chat that has taken longer than the average of the ended ones counts as if it ended
-    /// now. Each counts for at most [`SERVICE_MINUTES`], so that a forgotten chat does not spoil the average.
+    /// Short chats end first. So an open chat that has taken longer than the average of the ended
+    /// ones counts as if it ended now. Each counts for at most [`SERVICE_MINUTES`], so that a
+    /// forgotten chat does not spoil the average.
     pub(crate) fn average_handle_ms(&self, queue: &QueueId) -> Option<u64> {
         let service = self.recent_stats(queue);
         let (mut sum, mut count) = (service.handle_ms, u64::from(service.handled));

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::effect::{Answer, Reject};
 use crate::ids::{Millis, ScheduleId};
 use crate::limits::TIME_MAX;
-use crate::model::{PageState, Phase, DeferralReason};
+use crate::model::{DeferralReason, PageState, Phase};
 use crate::state::{AgentState, Chat, Meta, State};
 
 const MINUTE_MS: Millis = 60_000;
@@ -157,7 +157,8 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Schedules that were open at `from` and are closed at `to`, with the time at which they closed.
+    /// Schedules that were open at `from` and are closed at `to`, with the time at which they
+    /// closed.
     fn ended_between(&self, from: Millis, to: Millis) -> Vec<(ScheduleId, Millis)> {
         let schedules = self.schedules.values();
         let open = schedules.filter(|s| from < to && s.contains(from) && !s.contains(to));

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use crate::access::{ApiKey, Digest, Secret};
 use crate::audit::{AuditChain, AuditEntry};
-use crate::emergency_close::{EmergencyClose, CloseTarget};
 use crate::deferral::ReturnTime;
 use crate::effect::{Answer, Effect, Reject};
+use crate::emergency_close::{CloseTarget, EmergencyClose};
 use crate::explain::TimelineEvent;
 use crate::ids::*;
-use crate::index::{AgentGroupId, Index, ChatGroupId};
+use crate::index::{AgentGroupId, ChatGroupId, Index};
 use crate::language::ResolvedLanguage;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
-use crate::nodes::{NodeDrain, Invitation};
+use crate::nodes::{Invitation, NodeDrain};
 use crate::pin::LeadershipPin;
 use crate::service_level::QueueStats;
 use crate::version::ConfigVersion;
@@ -463,7 +463,9 @@ impl State {
             EntityKey::Visitor(v) => Entity::Visitor(v.clone(), self.visitors.get(v)?.clone()),
             EntityKey::Request(n) => Entity::Request(*n, self.requests.get(n)?.clone()),
             EntityKey::Language(tag) => Entity::Language(self.languages.get(tag)?.clone()),
-            EntityKey::EmergencyClose(what) => Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone()),
+            EntityKey::EmergencyClose(what) => {
+                Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone())
+            }
             EntityKey::Stats(id) => Entity::Stats(id.clone(), self.stats.get(id)?.clone()),
             EntityKey::ApiKey(id) => Entity::ApiKey(self.api_keys.get(id)?.clone()),
             EntityKey::TokenSecret => Entity::TokenSecret(self.token_secret?),
@@ -482,7 +484,12 @@ impl State {
         keys.extend(self.requests.keys().copied().map(EntityKey::Request));
         keys.extend(self.languages.keys().cloned().map(EntityKey::Language));
         keys.extend(self.stats.keys().cloned().map(EntityKey::Stats));
-        keys.extend(self.emergency_closes.keys().cloned().map(EntityKey::EmergencyClose));
+        keys.extend(
+            self.emergency_closes
+                .keys()
+                .cloned()
+                .map(EntityKey::EmergencyClose),
+        );
         keys.extend(self.api_keys.keys().cloned().map(EntityKey::ApiKey));
         keys.extend(self.token_secret.map(|_| EntityKey::TokenSecret));
         keys
@@ -516,7 +523,8 @@ impl State {
     pub fn languages(&self) -> &BTreeMap<Language, ResolvedLanguage> {
         &self.languages
     }
-    /// Chats by id: all that are not closed, and those closed within [`crate::limits::CLOSED_KEPT_MS`].
+    /// Chats by id: all that are not closed, and those closed within
+    /// [`crate::limits::CLOSED_KEPT_MS`].
     pub fn chats(&self) -> &BTreeMap<ChatId, Arc<Chat>> {
         &self.chats
     }
@@ -565,7 +573,8 @@ impl State {
     /// Returns true if the queue is within its opening hours and not under an emergency close.
     pub fn queue_open(&self, queue: &Queue) -> bool {
         let schedule = queue.schedule.as_ref();
-        schedule.is_none_or(|s| self.schedule_open(s)) && self.queue_emergency_close(&queue.id).is_none()
+        schedule.is_none_or(|s| self.schedule_open(s))
+            && self.queue_emergency_close(&queue.id).is_none()
     }
     /// Returns the queue's chat counts by phase.
     pub fn queue_counts(&self, queue: &QueueId) -> QueueCounts {
@@ -644,8 +653,8 @@ impl Chat {
     /// Returns true if the chat can be offered. A chat past the maximum wait stays in line unless
     /// its page is disconnected.
     pub fn in_line(&self) -> bool {
-        let waited =
-            self.deferred() == Some(DeferralReason::MaxWait) && !mutants::is(Mutant::DeferredLeavesLine);
+        let waited = self.deferred() == Some(DeferralReason::MaxWait)
+            && !mutants::is(Mutant::DeferredLeavesLine);
         self.phase == Phase::Waiting || (waited && !self.page_gone())
     }
     /// Returns the reason if the chat is deferred.

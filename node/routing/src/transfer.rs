@@ -5,13 +5,13 @@ use std::fmt;
 use crate::chat::unknown_object;
 use crate::command::Validate;
 use crate::effect::{Answer, Reject};
-use crate::explain::EventKind;
 use crate::eligibility::{AgentGroup, Fit};
+use crate::explain::EventKind;
 use crate::ids::*;
 use crate::limits::*;
 use crate::matching::AgentRank;
 use crate::model::*;
-use crate::offer::{check_range, check_length};
+use crate::offer::{check_length, check_range};
 use crate::reason::Candidate;
 use crate::state::{Chat, State};
 
@@ -56,8 +56,12 @@ impl fmt::Display for TransferTo {
 impl Validate for TransferTo {
     fn validate(&self, at: &str) -> Result<(), Reject> {
         match self {
-            Self::Queue(queue) => check_length(&format!("{at}.queue_id"), queue.as_str(), 1, ID_BYTES_MAX),
-            Self::Agent(other) => check_length(&format!("{at}.agent_id"), other.as_str(), 1, ID_BYTES_MAX),
+            Self::Queue(queue) => {
+                check_length(&format!("{at}.queue_id"), queue.as_str(), 1, ID_BYTES_MAX)
+            }
+            Self::Agent(other) => {
+                check_length(&format!("{at}.agent_id"), other.as_str(), 1, ID_BYTES_MAX)
+            }
             Self::Skills(skills) => {
                 let field = format!("{at}.skills");
                 check_range(&field, skills.len() as u64, 1, CHAT_SKILLS_MAX as u64)?;
@@ -145,7 +149,8 @@ impl State {
             .agents
             .get(other)
             .ok_or_else(|| unknown_object("to.agent_id", "agent", other.as_str()))?;
-        let most = AgentGroup::from_agent(&state.config, self.meta.now).load_limit(chat.interrupting);
+        let most =
+            AgentGroup::from_agent(&state.config, self.meta.now).load_limit(chat.interrupting);
         let room = self.load(other) + chat.weight <= most;
         if Some(other) == from || !room || self.index.ready_row(other).is_none() {
             return Err(Reject::Conflict(format!(
@@ -156,7 +161,12 @@ impl State {
     }
 
     /// Enqueues a chat that is already in the waiting phase, or offers it to the named agent.
-    pub(crate) fn route_to_target(&mut self, id: &ChatId, to: ResolvedTarget, by: &dyn fmt::Display) {
+    pub(crate) fn route_to_target(
+        &mut self,
+        id: &ChatId,
+        to: ResolvedTarget,
+        by: &dyn fmt::Display,
+    ) {
         match to {
             ResolvedTarget::Queue { place } => self.enqueue_or_defer(id, place),
             ResolvedTarget::Agent(agent) => {
@@ -258,7 +268,11 @@ impl State {
                 "chat '{id}' is over; there is nothing to follow"
             )));
         }
-        let there = chat.watchers.iter().find(|w| w.who == supervisor).map(|w| w.mode);
+        let there = chat
+            .watchers
+            .iter()
+            .find(|w| w.who == supervisor)
+            .map(|w| w.mode);
         if there == how {
             return Ok(self.chat_answer(id));
         }
@@ -275,7 +289,11 @@ impl State {
             Some(SupervisionMode::Whisper) => "whispers to the agents",
             Some(SupervisionMode::Barge) => "joins",
         };
-        let event = self.new_event(EventKind::Supervised, None, &format!("{supervisor} {words}"));
+        let event = self.new_event(
+            EventKind::Supervised,
+            None,
+            &format!("{supervisor} {words}"),
+        );
         self.edit_chat(id, |c| {
             match (how, c.watchers.iter_mut().find(|w| w.who == supervisor)) {
                 (None, _) => c.watchers.retain(|w| w.who != supervisor),

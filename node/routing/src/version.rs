@@ -59,7 +59,9 @@ impl State {
             PutQueue(q) => put(self.queue_as_put(&q.id), RemoveQueue(q.id.clone())),
             PutAgent(a) => put(self.agent_as_put(&a.id), RemoveAgent(a.id.clone())),
             RemoveRegion(id) => self.region_as_put(id).map(|undo| (EditKind::Removed, undo)),
-            RemoveSchedule(id) => self.schedule_as_put(id).map(|undo| (EditKind::Removed, undo)),
+            RemoveSchedule(id) => self
+                .schedule_as_put(id)
+                .map(|undo| (EditKind::Removed, undo)),
             RemoveQueue(id) => self.queue_as_put(id).map(|undo| (EditKind::Removed, undo)),
             RemoveAgent(id) => self.agent_as_put(id).map(|undo| (EditKind::Removed, undo)),
             ExtendSchedule(_) | LearnLanguage(_) | IfVersion(_) => None,

@@ -97,7 +97,12 @@ impl State {
         };
         let event = self.new_event(EventKind::MessageLeft, None, &detail);
         if at != 0 {
-            self.withdraw_all(id, EventKind::OfferWithdrawn, DeferralReason::CallBack.description(), false);
+            self.withdraw_all(
+                id,
+                EventKind::OfferWithdrawn,
+                DeferralReason::CallBack.description(),
+                false,
+            );
         }
         self.edit_chat(id, |c| {
             c.make_asynchronous();
@@ -114,7 +119,9 @@ impl State {
         });
         match self.chats[id].deferred() {
             // The visitor can be reached now, or no longer asks for a later time.
-            Some(DeferralReason::PageGone | DeferralReason::CallBack) if at == 0 => self.return_to_line(id),
+            Some(DeferralReason::PageGone | DeferralReason::CallBack) if at == 0 => {
+                self.return_to_line(id)
+            }
             _ => {}
         }
         Ok(self.chat_answer(id))
@@ -173,7 +180,11 @@ impl State {
 
     /// Requeues a tracked chat that was not closed in time.
     pub(crate) fn requeue_overdue(&mut self, id: &ChatId) {
-        let event = self.new_event(EventKind::Overdue, None, "not closed in time on the external channel");
+        let event = self.new_event(
+            EventKind::Overdue,
+            None,
+            "not closed in time on the external channel",
+        );
         self.reset_to_waiting(id, event, |c| c.refusals.clear());
         self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
     }

@@ -211,7 +211,9 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
     if alive || !acts.contains(&words[0]) || output.iter().any(|l| l.starts_with("  refused")) {
         return Ok(());
     }
-    Err(format!("6: a command from an ended session was accepted: {output:?}"))
+    Err(format!(
+        "6: a command from an ended session was accepted: {output:?}"
+    ))
 }
 
 /// Formats every entity, in order.
@@ -309,7 +311,10 @@ const CLOCK_ERROR_MS: Millis = 8 * 3_600_000;
 
 /// Formats every entity except the metadata.
 fn dump_without_meta(state: &State) -> Vec<String> {
-    let keys = state.keys().into_iter().filter(|key| *key != EntityKey::Meta);
+    let keys = state
+        .keys()
+        .into_iter()
+        .filter(|key| *key != EntityKey::Meta);
     keys.map(|key| format!("{:?}", state.entity(&key)))
         .collect()
 }
@@ -392,7 +397,11 @@ fn restarted_replica_records_the_same_candidates() {
         let line = format!("chat c{n} a langs=en");
         one.line(&line);
         two.line(&line);
-        assert_eq!(dump_entities(&one.state), dump_entities(&two.state), "after {line}");
+        assert_eq!(
+            dump_entities(&one.state),
+            dump_entities(&two.state),
+            "after {line}"
+        );
     }
 }
 
@@ -400,7 +409,10 @@ fn restarted_replica_records_the_same_candidates() {
 /// timeout.
 #[test]
 fn offer_keeps_its_timeout_when_the_queue_changes() {
-    let (mut play, mut seen) = (configured_runner(), invariants::TransitionChecker::default());
+    let (mut play, mut seen) = (
+        configured_runner(),
+        invariants::TransitionChecker::default(),
+    );
     for line in [
         "chat c0 a langs=en",
         "wait 1h",

@@ -31,7 +31,11 @@ const SERVICES: &[(&str, Methods)] = &[
     // Team leads take chats too, but only under their own name.
     (
         "livechat.v1.AgentService",
-        &[("Work", AGENTS), ("Subscribe", AGENTS), ("PerformAction", AGENTS)],
+        &[
+            ("Work", AGENTS),
+            ("Subscribe", AGENTS),
+            ("PerformAction", AGENTS),
+        ],
     ),
     (
         "livechat.v1.SupervisorService",
@@ -204,7 +208,9 @@ mod tests {
             let service = service.rsplit('.').next().unwrap_or_default();
             for (method, roles) in *methods {
                 let may = |role: &AccessRole| *role == Operator || roles.contains(role);
-                let marks = AccessRole::ALL.iter().map(|r| if may(r) { "yes" } else { "" });
+                let marks = AccessRole::ALL
+                    .iter()
+                    .map(|r| if may(r) { "yes" } else { "" });
                 let marks: Vec<_> = marks.collect();
                 table += &format!("| {service}.{method} | {} |\n", marks.join(" | "));
             }

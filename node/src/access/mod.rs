@@ -6,8 +6,8 @@
 //! Calls are rejected before any lookup, so an error does not reveal which objects exist.
 
 pub mod methods;
-pub mod settings;
 pub mod oidc;
+pub mod settings;
 pub mod tokens;
 
 use std::future::{Future, ready};
@@ -28,14 +28,16 @@ use tonic::codegen::http::{Request, Response, header};
 use tower::{Layer, Service};
 
 use self::methods::{AccessRule, AccessRules, is_public};
-use self::settings::AccessSettings;
 use self::oidc::{OidcError, OidcProvider};
+use self::settings::AccessSettings;
 use self::tokens::Credential;
 use crate::driver::Driver;
 use crate::ingress::CallSource;
 use crate::metrics;
+use crate::services::{
+    overloaded, permission_denied, starting, starting_with_message, unauthenticated,
+};
 use crate::tls::LogThrottle;
-use crate::services::{permission_denied, unauthenticated, starting_with_message, overloaded, starting};
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
 const GATEWAY_RATE_FACTOR: u32 = 100;
@@ -146,9 +148,11 @@ impl Principal {
     /// PERMISSION_DENIED.
     pub fn check_agent(&self, id: &str) -> Result<(), Status> {
         match &self.scope {
-            Scope::One(name) if self.role != AccessRole::Operator && name != id => Err(permission_denied(
-                format!("you are '{name}', and cannot work as another agent"),
-            )),
+            Scope::One(name) if self.role != AccessRole::Operator && name != id => {
+                Err(permission_denied(format!(
+                    "you are '{name}', and cannot work as another agent"
+                )))
+            }
             _ => Ok(()),
         }
     }
@@ -208,11 +212,7 @@ impl Principal {
             AccessRole::Visitor => Scope::Any,
             _ => Scope::One(name.clone()),
         };
-        Some(Self {
-            role,
-            name,
-            scope,
-        })
+        Some(Self { role, name, scope })
     }
 }
 
@@ -328,15 +328,17 @@ impl AccessControl {
                 return principal.map_err(|why| self.reject_oidc_token(&why));
             }
             let credential = tokens::verify_token(token, &self.driver.state(), self.driver.now());
-            return credential.and_then(Principal::from_credential).ok_or_else(|| {
-                if !*self.driver.readiness().borrow() {
-                    // This replica may not have the newest keys yet.
-                    return starting();
-                }
-                metrics::observe_rejection("call", "unknown");
-                self.log_rejection("invalid, deleted or expired token".to_owned());
-                unauthenticated("the token is not valid or has expired: get a new one")
-            });
+            return credential
+                .and_then(Principal::from_credential)
+                .ok_or_else(|| {
+                    if !*self.driver.readiness().borrow() {
+                        // This replica may not have the newest keys yet.
+                        return starting();
+                    }
+                    metrics::observe_rejection("call", "unknown");
+                    self.log_rejection("invalid, deleted or expired token".to_owned());
+                    unauthenticated("the token is not valid or has expired: get a new one")
+                });
         }
         let identity = request.extensions().get::<Arc<Identity>>();
         match identity.and_then(|identity| Principal::from_certificate(identity)) {

@@ -120,10 +120,20 @@ mod tests {
         let (ours, others) = (state_after(vec![sign(1)]), state_after(vec![sign(2)]));
         let chat = ChatId::from("c1");
         let token = issue_chat_token(&chat, &ours).expect("a token");
-        assert_eq!(verify_token(&token, &ours, 1_000), Some(Credential::Chat(chat.clone())));
-        assert_eq!(verify_token(&token, &others, 1_000), None, "different secret");
+        assert_eq!(
+            verify_token(&token, &ours, 1_000),
+            Some(Credential::Chat(chat.clone()))
+        );
+        assert_eq!(
+            verify_token(&token, &others, 1_000),
+            None,
+            "different secret"
+        );
         assert_eq!(verify_token(&token, &State::default(), 1_000), None);
-        assert_eq!(verify_token(&token.replace("c1.", "c2."), &ours, 1_000), None);
+        assert_eq!(
+            verify_token(&token.replace("c1.", "c2."), &ours, 1_000),
+            None
+        );
         for forged in [
             "mchat.",
             "mchat.c1",
@@ -149,7 +159,10 @@ mod tests {
             node: 4,
             invitation,
         }]);
-        assert_eq!(verify_token("mjoin.4.s3cret", &state, 4_999), Some(Credential::Node(4)));
+        assert_eq!(
+            verify_token("mjoin.4.s3cret", &state, 4_999),
+            Some(Credential::Node(4))
+        );
         assert_eq!(verify_token("mjoin.4.s3cret", &state, 5_000), None);
         for other in [
             "mjoin.4.other",

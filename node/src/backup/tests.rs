@@ -6,7 +6,7 @@ use meridian_routing::command::Command;
 use meridian_routing::feature_level;
 
 use super::*;
-use crate::replay::tests::{start_chat, write_log, put_queue};
+use crate::replay::tests::{put_queue, start_chat, write_log};
 use crate::storage::{Db, RocksStorage};
 
 /// Returns commands that add every kind of history record.
@@ -17,7 +17,10 @@ fn commands() -> Vec<Command> {
 
 /// Creates a data directory with only a log. Returns the state and the new history records after
 /// each command.
-async fn write_log_only_node(data: &Path, commands: Vec<Command>) -> Vec<(State, Vec<StateRecord>)> {
+async fn write_log_only_node(
+    data: &Path,
+    commands: Vec<Command>,
+) -> Vec<(State, Vec<StateRecord>)> {
     let db = Db::open(&RocksStorage, data).expect("a database");
     let identity = log::Identity {
         cluster_id: "test".to_owned(),
@@ -50,8 +53,9 @@ async fn point_in_time_backup_has_matching_history() {
     let kinds: BTreeSet<u8> = now.keys().map(|key| key[0]).collect();
     assert_eq!(kinds, BTreeSet::from(*b"acvw"), "something of every kind");
     for (n, (then, _)) in lived.iter().enumerate() {
-        let shown =
-            |(key, value): (&Vec<u8>, &Vec<u8>)| Some((key.clone(), history_value_at(then, key, value)?));
+        let shown = |(key, value): (&Vec<u8>, &Vec<u8>)| {
+            Some((key.clone(), history_value_at(then, key, value)?))
+        };
         let shown: BTreeMap<_, _> = now.iter().filter_map(shown).collect();
         assert_eq!(shown, history_of(&lived[..=n]), "after command {}", n + 1);
     }
@@ -79,7 +83,11 @@ async fn salvage_rejects_data_of_a_newer_version() {
     let dir = tempfile::tempdir().expect("a directory");
     let [data, whole] = ["1", "whole"].map(|name| dir.path().join(name));
     let level = feature_level::SUPPORTED + 1;
-    write_log_only_node(&data, vec![Command::SetFeatureLevel { level }, put_queue("q")]).await;
+    write_log_only_node(
+        &data,
+        vec![Command::SetFeatureLevel { level }, put_queue("q")],
+    )
+    .await;
     let refused = salvage(&RocksStorage, &data, whole.clone()).map(drop);
     let why = refused.expect_err("unsupported feature level").to_string();
     assert!(why.contains("start a newer version"), "{why}");

@@ -96,7 +96,10 @@ fn level_from_api(field: &str, level: i32) -> Result<Level, Reject> {
 ///
 /// # Errors
 /// Both forms are given, or no entry of `languages` is valid.
-pub fn parse_visitor_languages(languages: &[String], accept_language: &str) -> Result<Vec<WantedLanguage>, Reject> {
+pub fn parse_visitor_languages(
+    languages: &[String],
+    accept_language: &str,
+) -> Result<Vec<WantedLanguage>, Reject> {
     if !(accept_language.is_empty() || languages.is_empty()) {
         let problem = "cannot be combined with languages";
         return Err(invalid("accept_language", problem, "give one of the two"));
@@ -131,7 +134,10 @@ fn optional_id<T>(text: &str, id: fn(String) -> T) -> Option<T> {
 ///
 /// # Errors
 /// Reports the first invalid field by its path in the configuration.
-pub fn changes_from_api(config: &api::Configuration, now: Millis) -> Result<Vec<ConfigChange>, Reject> {
+pub fn changes_from_api(
+    config: &api::Configuration,
+    now: Millis,
+) -> Result<Vec<ConfigChange>, Reject> {
     let mut out = Vec::new();
     if let Some(w) = &config.workspace {
         let mut fallbacks = Vec::new();
@@ -159,7 +165,8 @@ pub fn changes_from_api(config: &api::Configuration, now: Millis) -> Result<Vec<
         )?));
     }
     for (i, r) in config.regions.iter().enumerate() {
-        calendar::zone(&r.zone).map_err(|e| schedule::calendar_error(&format!("regions[{i}]"), &e))?;
+        calendar::zone(&r.zone)
+            .map_err(|e| schedule::calendar_error(&format!("regions[{i}]"), &e))?;
         out.push(ConfigChange::PutRegion(Region {
             id: RegionId::from(r.id.clone()),
             zone: r.zone.clone(),

@@ -1,7 +1,7 @@
 //! Converts chats, queue statistics and emergency closes to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::emergency_close::{EmergencyClose, CloseTarget};
+use meridian_routing::emergency_close::{CloseTarget, EmergencyClose};
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::*;
@@ -9,8 +9,11 @@ use meridian_routing::service_level::{MinuteStats, QueueStats};
 use meridian_routing::state::Chat;
 
 use super::CodecError;
-use super::model::{CodecResult, read_skills, read_wanted_languages, write_skills, require_field, write_wanted_languages};
-use super::timeline::{write_event, read_event};
+use super::model::{
+    CodecResult, read_skills, read_wanted_languages, require_field, write_skills,
+    write_wanted_languages,
+};
+use super::timeline::{read_event, write_event};
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
     use log::phase::{Deferred, Held, Phase as Out, Tracked, Waiting};
@@ -80,7 +83,9 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
             why: DeferralReason::MaxWait,
         },
         In::Deferred(d) => {
-            let why = DeferralReason::ALL.into_iter().find(|why| *why as u32 == d.reason);
+            let why = DeferralReason::ALL
+                .into_iter()
+                .find(|why| *why as u32 == d.reason);
             Phase::Deferred {
                 due: d.due,
                 why: require_field(why, "phase.reason")?,
@@ -195,7 +200,11 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         closed: c.closed,
         stars: c.stars,
         comment: c.comment,
-        events: c.events.into_iter().map(read_event).collect::<CodecResult<_>>()?,
+        events: c
+            .events
+            .into_iter()
+            .map(read_event)
+            .collect::<CodecResult<_>>()?,
         index: c.index,
         vip: c.vip,
         channel: match c.channel.as_str() {
@@ -213,7 +222,11 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         assist: assist.transpose()?,
         patience_ms: c.patience_ms,
         assist_count: c.assists_requested,
-        watchers: c.watchers.into_iter().map(watcher).collect::<CodecResult<_>>()?,
+        watchers: c
+            .watchers
+            .into_iter()
+            .map(watcher)
+            .collect::<CodecResult<_>>()?,
         lease_ms: c.lease_ms,
         page: match (c.page_node, c.page_gone) {
             (Some(node), _) => PageState::Connected(node),
@@ -306,7 +319,9 @@ pub(super) fn write_emergency_close(what: &CloseTarget, c: &EmergencyClose) -> l
         by: c.by.clone(),
     }
 }
-pub(super) fn read_emergency_close(c: log::EmergencyClose) -> CodecResult<(CloseTarget, EmergencyClose)> {
+pub(super) fn read_emergency_close(
+    c: log::EmergencyClose,
+) -> CodecResult<(CloseTarget, EmergencyClose)> {
     use log::emergency_close::Target as In;
     let what = match require_field(c.target, "emergency_close.target")? {
         In::Queue(id) => CloseTarget::Queue(QueueId::from(id)),

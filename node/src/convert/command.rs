@@ -4,7 +4,7 @@ use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::stamped_command::Command as Wire;
 use meridian_routing::access::{Digest, Secret};
 use meridian_routing::command::*;
-use meridian_routing::effect::{Answer, UnmetPreference, Reject};
+use meridian_routing::effect::{Answer, Reject, UnmetPreference};
 use meridian_routing::ids::*;
 use meridian_routing::model::Tracking;
 use prost::Message;
@@ -75,7 +75,12 @@ pub fn stamp(
     map_trace: impl FnOnce(String) -> String,
 ) -> Result<Vec<u8>, CodecError> {
     let mut stamped = decode_envelope(bytes)?;
-    read_command(stamped.command.clone().ok_or(CodecError::Missing("command"))?)?;
+    read_command(
+        stamped
+            .command
+            .clone()
+            .ok_or(CodecError::Missing("command"))?,
+    )?;
     stamped.at = at;
     stamped.traceparent = map_trace(stamped.traceparent);
     Ok(stamped.encode_to_vec())
@@ -159,7 +164,11 @@ fn write_command(command: &Command) -> Wire {
                 kind: new.kind.clone(),
                 owner: new.owner.as_ref().map(|a| a.to_string()),
                 lease_ms: new.lease_ms,
-                resolved: new.resolved.iter().map(model::write_resolved_language).collect(),
+                resolved: new
+                    .resolved
+                    .iter()
+                    .map(model::write_resolved_language)
+                    .collect(),
             })
         }
         Command::LeaveChat { chat } => Wire::LeaveChat(log::ChatRef {
@@ -304,7 +313,11 @@ fn write_command(command: &Command) -> Wire {
             chat: chat.to_string(),
             outcome: outcome.clone(),
         }),
-        Command::EmergencyClose { target: what, until, why } => Wire::SetEmergencyClose(log::SetEmergencyClose {
+        Command::EmergencyClose {
+            target: what,
+            until,
+            why,
+        } => Wire::SetEmergencyClose(log::SetEmergencyClose {
             target: Some(match what {
                 CloseTarget::Queue(id) => log::set_emergency_close::Target::Queue(id.to_string()),
                 CloseTarget::Region(id) => log::set_emergency_close::Target::Region(id.to_string()),
@@ -325,7 +338,9 @@ fn write_command(command: &Command) -> Wire {
             secret: secret.0.to_vec(),
             replace: *replace,
         }),
-        Command::Record { what } => Wire::RecordAudit(log::RecordAudit { action: what.clone() }),
+        Command::Record { what } => Wire::RecordAudit(log::RecordAudit {
+            action: what.clone(),
+        }),
         Command::DrainNodes { nodes, within_ms } => Wire::DrainNodes(log::DrainNodes {
             nodes: nodes.clone(),
             within_ms: *within_ms,
@@ -384,7 +399,11 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
             chat: id(n.chat),
             queue: QueueId::from(n.queue),
             languages: model::read_wanted_languages(n.languages, &n.language_weights),
-            resolved: n.resolved.into_iter().map(model::read_resolved_language).collect(),
+            resolved: n
+                .resolved
+                .into_iter()
+                .map(model::read_resolved_language)
+                .collect(),
             region: n.region.map(RegionId::from),
             visitor: n.visitor,
             skills: model::read_skills(n.skills),
@@ -509,9 +528,16 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
             outcome: c.outcome,
         },
         Wire::SetEmergencyClose(s) => Command::EmergencyClose {
-            target: match s.target.ok_or(CodecError::Missing("set_emergency_close.target"))? {
-                log::set_emergency_close::Target::Queue(id) => CloseTarget::Queue(QueueId::from(id)),
-                log::set_emergency_close::Target::Region(id) => CloseTarget::Region(RegionId::from(id)),
+            target: match s
+                .target
+                .ok_or(CodecError::Missing("set_emergency_close.target"))?
+            {
+                log::set_emergency_close::Target::Queue(id) => {
+                    CloseTarget::Queue(QueueId::from(id))
+                }
+                log::set_emergency_close::Target::Region(id) => {
+                    CloseTarget::Region(RegionId::from(id))
+                }
             },
             until: s.until,
             why: s.reason,
@@ -571,7 +597,10 @@ pub(super) fn write_change(change: &ConfigChange) -> log::ConfigChange {
 pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, CodecError> {
     use log::config_change::Change as In;
     Ok(
-        match change.change.ok_or(CodecError::Missing("configure.change"))? {
+        match change
+            .change
+            .ok_or(CodecError::Missing("configure.change"))?
+        {
             In::PutWorkspace(w) => ConfigChange::PutWorkspace(model::read_workspace(w)?),
             In::PutRegion(r) => ConfigChange::PutRegion(model::read_region(r)),
             In::PutSchedule(s) => ConfigChange::PutSchedule(model::read_schedule(s)?),

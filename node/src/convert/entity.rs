@@ -8,7 +8,7 @@ use meridian_routing::audit::AuditChain;
 use meridian_routing::emergency_close::CloseTarget;
 use meridian_routing::ids::*;
 use meridian_routing::pin::LeadershipPin;
-use meridian_routing::state::{Entity, EntityKey, LastAgent, Meta, CachedRequest, Totals};
+use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta, Totals};
 use prost::Message as _;
 
 use super::{CodecError, access, chat, command, model, nodes};
@@ -78,7 +78,9 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::Agent(a) => Out::Agent(model::write_agent_state(a)),
         Entity::Chat(c) => Out::Chat(Box::new(chat::write_chat(c))),
         Entity::Stats(queue, stats) => Out::Stats(chat::write_stats(queue, stats)),
-        Entity::EmergencyClose(what, c) => Out::EmergencyClose(chat::write_emergency_close(what, c)),
+        Entity::EmergencyClose(what, c) => {
+            Out::EmergencyClose(chat::write_emergency_close(what, c))
+        }
         Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
         Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),

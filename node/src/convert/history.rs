@@ -5,11 +5,11 @@ use meridian_routing::apply::Outcome;
 use meridian_routing::audit::AuditEntry;
 use meridian_routing::ids::ChatId;
 use meridian_routing::state::Chat;
-use meridian_routing::version::{UndoEntry, EditKind, ConfigVersion};
+use meridian_routing::version::{ConfigVersion, EditKind, UndoEntry};
 use prost::Message as _;
 
 use super::access::read_exact_digest;
-use super::command::{write_change, read_change};
+use super::command::{read_change, write_change};
 use super::model::require_field;
 use super::{CodecError, chat};
 
@@ -37,7 +37,10 @@ pub fn chat_key(chat: &ChatId) -> Vec<u8> {
 
 /// Encodes a closed chat as a key and a value.
 pub fn encode_chat(closed: &Chat) -> (Vec<u8>, Vec<u8>) {
-    (chat_key(&closed.id), chat::write_chat(closed).encode_to_vec())
+    (
+        chat_key(&closed.id),
+        chat::write_chat(closed).encode_to_vec(),
+    )
 }
 
 /// Decodes a closed chat.

@@ -5,7 +5,7 @@ use meridian_routing::ids::*;
 use meridian_routing::language::ResolvedLanguage;
 use meridian_routing::limits::{self, LANGUAGE_WEIGHT_MAX};
 use meridian_routing::model::*;
-use meridian_routing::state::{AgentState, AgentCounters};
+use meridian_routing::state::{AgentCounters, AgentState};
 
 use super::CodecError;
 
@@ -101,10 +101,13 @@ pub(super) fn read_wanted_languages(tags: Vec<String>, weights: &[u32]) -> Vec<W
 }
 
 pub(super) fn write_resolved_language(r: &ResolvedLanguage) -> log::ResolvedLanguage {
-    let near = r.near.iter().map(|(key, distance)| log::resolved_language::KeyDistance {
-        key: key.clone(),
-        distance: *distance,
-    });
+    let near = r
+        .near
+        .iter()
+        .map(|(key, distance)| log::resolved_language::KeyDistance {
+            key: key.clone(),
+            distance: *distance,
+        });
     let regions = r.regions.iter();
     let regions = regions.map(|(group, distance)| log::resolved_language::GroupDistance {
         group: *group,
@@ -350,7 +353,11 @@ pub(super) fn read_queue(q: log::Queue) -> CodecResult<Queue> {
     Ok(Queue {
         id: QueueId::from(q.id),
         schedule: q.schedule.map(ScheduleId::from),
-        steps: q.steps.into_iter().map(read_step).collect::<CodecResult<_>>()?,
+        steps: q
+            .steps
+            .into_iter()
+            .map(read_step)
+            .collect::<CodecResult<_>>()?,
         offer_timeout_ms: q.offer_timeout_ms,
         offer_to: nonzero_or(q.offer_to, 1),
         auto_accept: q.auto_accept,
@@ -444,7 +451,11 @@ pub(super) fn read_agent(a: log::Agent) -> CodecResult<Agent> {
         region: RegionId::from(a.region),
         team: a.team,
         schedule: a.schedule.map(ScheduleId::from),
-        languages: a.languages.into_iter().map(language).collect::<CodecResult<_>>()?,
+        languages: a
+            .languages
+            .into_iter()
+            .map(language)
+            .collect::<CodecResult<_>>()?,
         skills: read_skills(a.skills),
         queues: a.queues.into_iter().map(queue).collect(),
         capacity: a.capacity,

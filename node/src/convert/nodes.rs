@@ -1,7 +1,7 @@
 //! Converts node drains and invitations to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::nodes::{NodeDrain, Invitation};
+use meridian_routing::nodes::{Invitation, NodeDrain};
 
 use super::access::read_exact_digest;
 use super::model::CodecResult;

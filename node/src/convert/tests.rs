@@ -72,7 +72,9 @@ fn assert_configuration_round_trips(state: &State) {
     use meridian_routing::command::ConfigChange;
     let mut shown = super::api::configuration_to_api(state);
     shown.schedules.clear();
-    for change in super::api::changes_from_api(&shown, 0).expect("an exported configuration is valid") {
+    for change in
+        super::api::changes_from_api(&shown, 0).expect("an exported configuration is valid")
+    {
         match change {
             ConfigChange::PutWorkspace(w) => assert_eq!(&w, state.workspace()),
             ConfigChange::PutRegion(r) => assert_eq!(Some(&r), state.regions().get(&r.id)),
@@ -118,7 +120,8 @@ fn golden_scripts_round_trip_through_storage() {
 fn parses_visitor_languages_leniently() {
     let wanted = |languages: &[&str], accept: &str| {
         let languages: Vec<_> = languages.iter().map(|l| (*l).to_owned()).collect();
-        let wanted = super::api::parse_visitor_languages(&languages, accept).map_err(|e| e.to_string())?;
+        let wanted =
+            super::api::parse_visitor_languages(&languages, accept).map_err(|e| e.to_string())?;
         Ok::<_, String>(
             wanted
                 .iter()
@@ -156,7 +159,9 @@ fn keys_are_distinct_and_numbers_keep_their_order() {
     ];
     let bytes: std::collections::BTreeSet<_> = keys.iter().map(entity::encode_key).collect();
     assert_eq!(bytes.len(), keys.len());
-    assert!(entity::encode_key(&EntityKey::Request(255)) < entity::encode_key(&EntityKey::Request(256)));
+    assert!(
+        entity::encode_key(&EntityKey::Request(255)) < entity::encode_key(&EntityKey::Request(256))
+    );
 }
 
 #[test]
@@ -200,13 +205,15 @@ fn rejects_out_of_range_spans_by_field() {
         (0, last + 1, "s.spans[0].to"),
         (0, i64::MAX, "s.spans[0].to"),
     ] {
-        let rejection = super::api::resolve_schedule("s", &schedule_with_span(from, to), 0).expect_err("rejected");
+        let rejection = super::api::resolve_schedule("s", &schedule_with_span(from, to), 0)
+            .expect_err("rejected");
         assert!(
             rejection.to_string().starts_with(&format!("{field}: ")),
             "{rejection}"
         );
     }
-    let widest = super::api::resolve_schedule("s", &schedule_with_span(0, last), 0).expect("the widest there is");
+    let widest = super::api::resolve_schedule("s", &schedule_with_span(0, last), 0)
+        .expect("the widest there is");
     assert_eq!((widest.spans[0].start, widest.spans[0].end), (0, last));
     let mut zoned = schedule_with_span(0, 5);
     zoned.zone = "Europe/Atlantis".into();
@@ -259,14 +266,16 @@ fn hour_24_is_valid_only_as_an_end() {
         ..Default::default()
     };
     let now = 1_767_225_600_000; // 2026-01-01, a Thursday
-    let resolved = super::api::resolve_schedule("s", &hours("16:00", "24:00"), now).expect("resolved");
+    let resolved =
+        super::api::resolve_schedule("s", &hours("16:00", "24:00"), now).expect("resolved");
     let day = resolved
         .spans
         .iter()
         .find(|s| s.start > now)
         .expect("a day");
     assert_eq!((day.end - now) % 86_400_000, 0);
-    let rejection = super::api::resolve_schedule("s", &hours("24:00", "08:00"), now).expect_err("rejected");
+    let rejection =
+        super::api::resolve_schedule("s", &hours("24:00", "08:00"), now).expect_err("rejected");
     assert!(
         rejection.to_string().starts_with("s.week[0].from: "),
         "{rejection}"
@@ -308,12 +317,17 @@ fn resolves_and_validates_breaks_and_closures() {
         spans[..5],
         [(16, 24), (25, 32), (64, 72), (73, 76), (352, 360)]
     );
-    assert_eq!(super::api::schedule_to_api(&resolved), given, "as it was put");
+    assert_eq!(
+        super::api::schedule_to_api(&resolved),
+        given,
+        "as it was put"
+    );
 
     let rejection = |change: &dyn Fn(&mut Schedule)| {
         let mut wrong = given.clone();
         change(&mut wrong);
-        let rejection = super::api::resolve_schedule("schedules[0]", &wrong, now).expect_err("rejected");
+        let rejection =
+            super::api::resolve_schedule("schedules[0]", &wrong, now).expect_err("rejected");
         rejection.to_string()
     };
     let outside = rejection(&|s| s.breaks.push(weekly(&["thu"], "15:45", "16:15")));

@@ -1,12 +1,12 @@
 //! Converts timeline events and their candidates to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::explain::{TimelineEvent, EventKind};
-use meridian_routing::eligibility::{Ineligibility, HoldScope};
+use meridian_routing::eligibility::{HoldScope, Ineligibility};
+use meridian_routing::explain::{EventKind, TimelineEvent};
 use meridian_routing::ids::*;
-use meridian_routing::reason::{Affinity, Candidate, DecisionReason, CandidateVerdict};
+use meridian_routing::reason::{Affinity, Candidate, CandidateVerdict, DecisionReason};
 
-use super::model::{CodecResult, write_presence, read_presence, require_field};
+use super::model::{CodecResult, read_presence, require_field, write_presence};
 
 pub(super) fn write_event(e: &TimelineEvent) -> log::Event {
     log::Event {
@@ -47,11 +47,18 @@ fn write_candidate(c: &Candidate) -> log::Candidate {
     }
 }
 fn read_candidate(c: log::Candidate) -> CodecResult<Candidate> {
-    let standings = [CandidateVerdict::Chosen, CandidateVerdict::Eligible, CandidateVerdict::Refused];
+    let standings = [
+        CandidateVerdict::Chosen,
+        CandidateVerdict::Eligible,
+        CandidateVerdict::Refused,
+    ];
     let standing = standings.into_iter().find(|s| *s as u32 == c.outcome);
     let theirs = match c.affinity {
         0 => None,
-        n => Some(require_field(read_affinity(n.into()), "candidate.affinity")?),
+        n => Some(require_field(
+            read_affinity(n.into()),
+            "candidate.affinity",
+        )?),
     };
     let reason = read_reason(c.reason, &c.values, c.name);
     Ok(Candidate {
@@ -116,7 +123,11 @@ fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionRea
     let first = figure(0);
     let short = || u32::try_from(first?).ok();
     Some(match number {
-        1 => DecisionReason::Ineligible(Ineligibility::ALL.into_iter().find(|m| Some(*m as u64) == first)?),
+        1 => DecisionReason::Ineligible(
+            Ineligibility::ALL
+                .into_iter()
+                .find(|m| Some(*m as u64) == first)?,
+        ),
         2 => DecisionReason::Presence(read_presence(i32::try_from(first?).ok()?).ok()?),
         3 => DecisionReason::RegionClosed,
         4 => DecisionReason::ShiftEnding,
@@ -176,7 +187,10 @@ mod tests {
         for original in read {
             let (number, figures, name) = write_reason(&original);
             numbers.insert(number);
-            assert_eq!(read_reason(number, &figures, name.to_owned()), Some(original));
+            assert_eq!(
+                read_reason(number, &figures, name.to_owned()),
+                Some(original)
+            );
         }
         // The compiler checks that encoding is exhaustive. This checks decoding.
         assert_eq!(numbers, (1..=29).collect());

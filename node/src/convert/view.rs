@@ -4,17 +4,17 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_routing::access::ApiKey;
 use meridian_routing::audit::AuditEntry;
-use meridian_routing::emergency_close::{EmergencyClose, CloseTarget};
 use meridian_routing::effect::UnmetPreference;
-use meridian_routing::explain::{TimelineEvent, DecisionRule, EventKind};
+use meridian_routing::emergency_close::{CloseTarget, EmergencyClose};
+use meridian_routing::estimated_wait::WaitRange;
+use meridian_routing::explain::{DecisionRule, EventKind, TimelineEvent};
 use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
-use meridian_routing::nodes::{NodeDrain, Invitation};
+use meridian_routing::nodes::{Invitation, NodeDrain};
 use meridian_routing::reason::Candidate;
 use meridian_routing::state::{AgentState, Chat, State};
-use meridian_routing::version::{UndoEntry, EditKind, ConfigVersion};
-use meridian_routing::estimated_wait::WaitRange;
+use meridian_routing::version::{ConfigVersion, EditKind, UndoEntry};
 
 /// Converts a presence to the API enum.
 pub fn presence_to_api(presence: Presence) -> api::Presence {
@@ -140,7 +140,10 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         phase: phase_to_api(&c.phase).into(),
         arrived_ms: c.arrived,
         position,
-        expected_wait: state.estimated_wait(c).filter(|_| position > 0).map(wait_to_api),
+        expected_wait: state
+            .estimated_wait(c)
+            .filter(|_| position > 0)
+            .map(wait_to_api),
         due_ms: state.expected_return(c).unwrap_or(0),
         queue_closed: closed_queue.is_some(),
         opens_ms: closed_queue
@@ -187,7 +190,10 @@ fn assist_to_api(assist: &Chat) -> api::Companion {
         Phase::Active { agent } => agent.to_string(),
         _ => String::new(),
     };
-    let what_for = assist.assist.as_ref().map(|(_, p)| purpose_to_api(*p) as i32);
+    let what_for = assist
+        .assist
+        .as_ref()
+        .map(|(_, p)| purpose_to_api(*p) as i32);
     api::Companion {
         assist_chat_id: assist.id.to_string(),
         agent_id: assistant,
@@ -341,7 +347,11 @@ pub fn drain_to_api(drain: &NodeDrain) -> api::Drain {
 }
 
 /// Converts a node's invitation, with the reason that it is still pending.
-pub fn invitation_to_api(node_id: NodeId, terms: &Invitation, waits_for: String) -> api::Invitation {
+pub fn invitation_to_api(
+    node_id: NodeId,
+    terms: &Invitation,
+    waits_for: String,
+) -> api::Invitation {
     api::Invitation {
         node_id,
         replaces_node_id: terms.replaces.unwrap_or(0),

@@ -318,7 +318,12 @@ fn reports_replay_problems() {
             "node 1",
             "differs from a replay of the commands since log index 7",
         ),
-        (replay_result(None, None), Severity::Notice, "node 1", "timed out"),
+        (
+            replay_result(None, None),
+            Severity::Notice,
+            "node 1",
+            "timed out",
+        ),
         (
             replay_result(Some(true), Some("6: numbered anew")),
             Severity::Critical,

@@ -48,7 +48,10 @@ pub(super) fn check_clocks(times: &TimeFacts, found: &mut Vec<Finding>) {
                 found,
                 (Severity::Warning, "node"),
                 vec![id.to_string()],
-                &format!("its clock is {} the clocks of a majority", format_offset(off)),
+                &format!(
+                    "its clock is {} the clocks of a majority",
+                    format_offset(off)
+                ),
                 "correct it and enable NTP (`timedatectl`); the cluster's time is not affected",
             );
         }

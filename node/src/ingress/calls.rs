@@ -154,17 +154,20 @@ fn too_many_calls(full: LimitExceeded) -> Status {
 
 fn reject_over_budget() -> Status {
     metrics::observe_rejection("message", "node");
-    overloaded(
-        "too many partly received requests; retry, or use another node",
-    )
+    overloaded("too many partly received requests; retry, or use another node")
 }
 
 /// Returns the memory that the headers use until the request is complete, or 0 if they are small.
 fn header_bytes(head: &HeaderMap) -> usize {
     let fields = head.iter();
-    let bytes = fields.map(|(name, value)| name.as_str().len() + value.len() + HEADER_OVERHEAD_BYTES);
+    let bytes =
+        fields.map(|(name, value)| name.as_str().len() + value.len() + HEADER_OVERHEAD_BYTES);
     let bytes = bytes.sum();
-    if bytes > SMALL_HEADERS_BYTES { bytes } else { 0 }
+    if bytes > SMALL_HEADERS_BYTES {
+        bytes
+    } else {
+        0
+    }
 }
 
 /// Bytes of partly received requests, in total and by address.
@@ -261,7 +264,12 @@ impl LimitedBody {
             ));
         }
         // A complete unary message stays buffered until the body ends.
-        let buffered = self.messages.held + if self.unary { self.messages.complete } else { 0 };
+        let buffered = self.messages.held
+            + if self.unary {
+                self.messages.complete
+            } else {
+                0
+            };
         // The headers are released after a stream's first message.
         if !self.unary && self.messages.completed > 0 {
             self.head = 0;
@@ -310,7 +318,10 @@ impl http_body::Body for LimitedBody {
                 self.set_usage(0);
             }
             Poll::Pending => {
-                let unread = self.last_frame_at.take().map_or(Duration::ZERO, |at| at.elapsed());
+                let unread = self
+                    .last_frame_at
+                    .take()
+                    .map_or(Duration::ZERO, |at| at.elapsed());
                 if let Some(due) = &mut self.due {
                     let deadline = due.deadline() + unread;
                     due.as_mut().reset(deadline);
@@ -403,7 +414,13 @@ mod tests {
 
     #[test]
     fn finds_message_boundaries_in_any_chunking() {
-        let all = [framed_message(0), framed_message(3), framed_message(700), framed_message(1)].concat();
+        let all = [
+            framed_message(0),
+            framed_message(3),
+            framed_message(700),
+            framed_message(1),
+        ]
+        .concat();
         for pieces in 1..all.len() {
             let mut messages = MessageFraming::default();
             for piece in all.chunks(pieces) {
@@ -432,7 +449,11 @@ mod tests {
         }
     }
 
-    fn limited_body(first: Vec<u8>, one: bool, unfinished: &Arc<Mutex<ReceiveBudget>>) -> LimitedBody {
+    fn limited_body(
+        first: Vec<u8>,
+        one: bool,
+        unfinished: &Arc<Mutex<ReceiveBudget>>,
+    ) -> LimitedBody {
         let body = Body::new(EndlessBody(vec![first.into()]));
         LimitedBody::new(body, one, None, unfinished.clone())
     }
@@ -502,7 +523,11 @@ mod tests {
         assert_eq!(code(&mut whole).await, None);
         assert_eq!(unfinished.lock().all, 105);
         assert_eq!(code(&mut whole).await, Some(tonic::Code::DeadlineExceeded));
-        let mut two = limited_body([framed_message(1), framed_message(1)].concat(), true, &unfinished);
+        let mut two = limited_body(
+            [framed_message(1), framed_message(1)].concat(),
+            true,
+            &unfinished,
+        );
         assert_eq!(code(&mut two).await, Some(tonic::Code::InvalidArgument));
     }
 
@@ -521,7 +546,10 @@ mod tests {
         let mut begun = limited_body(framed_message(100)[..50].to_vec(), false, &unfinished);
         assert_eq!(code(&mut begun).await, None);
         tokio::time::sleep(RECEIVE_TIMEOUT * 2).await;
-        assert!(next_frame(&mut begun).now_or_never().is_none(), "it has its time");
+        assert!(
+            next_frame(&mut begun).now_or_never().is_none(),
+            "it has its time"
+        );
         assert_eq!(code(&mut begun).await, Some(tonic::Code::DeadlineExceeded));
     }
 
@@ -530,7 +558,11 @@ mod tests {
         let other = Some(IpAddr::from([10, 0, 0, 1]));
         let unfinished = Arc::new(Mutex::new(ReceiveBudget::default()));
         assert!(unfinished.lock().update_usage(other, 0, PARTIAL_BYTES_MAX));
-        let mut little = limited_body(framed_message(9_999)[..SMALL_MESSAGE_BYTES].to_vec(), true, &unfinished);
+        let mut little = limited_body(
+            framed_message(9_999)[..SMALL_MESSAGE_BYTES].to_vec(),
+            true,
+            &unfinished,
+        );
         assert_eq!(code(&mut little).await, None);
         let much = || limited_body(framed_message(99_999)[..50_000].to_vec(), true, &unfinished);
         let refused = code(&mut much()).await;

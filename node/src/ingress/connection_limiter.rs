@@ -19,8 +19,8 @@ use tokio::time::{Sleep, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::proxies::TrustedProxies;
-use super::{Caller, LimitExceeded, Permit, PerAddressLimit, CallSource};
-use crate::env::{IncomingConnection, Connections, client_prefix};
+use super::{CallSource, Caller, LimitExceeded, PerAddressLimit, Permit};
+use crate::env::{Connections, IncomingConnection, client_prefix};
 use crate::metrics;
 use crate::tls::{ListenerKind, Tls};
 
@@ -80,9 +80,11 @@ pub fn accept_peers(
 ) -> BoxStream<'static, io::Result<IncomingConnection>> {
     let connections = skip_accept_errors(connections);
     match tls {
-        Some(tls) => limit_handshakes(connections, move |c| tls.clone().accept(ListenerKind::Peers, c))
-            .map(Ok)
-            .boxed(),
+        Some(tls) => limit_handshakes(connections, move |c| {
+            tls.clone().accept(ListenerKind::Peers, c)
+        })
+        .map(Ok)
+        .boxed(),
         None => connections.map(Ok).boxed(),
     }
 }
@@ -108,7 +110,9 @@ fn limit_handshakes<F: Future<Output = Option<IncomingConnection>> + Send + 'sta
 }
 
 /// Yields accepted connections. Logs accept errors and backs off.
-fn skip_accept_errors(connections: Connections) -> impl Stream<Item = IncomingConnection> + Send + 'static {
+fn skip_accept_errors(
+    connections: Connections,
+) -> impl Stream<Item = IncomingConnection> + Send + 'static {
     connections.filter_map(|connection| async move {
         match connection {
             Ok(connection) => Some(connection),
@@ -141,7 +145,12 @@ fn acquire_permit(limit: &PerAddressLimit, address: Option<IpAddr>) -> Option<Pe
     limit.try_acquire(address).map_err(record_rejection).ok()
 }
 
-fn admit_client(connection: IncomingConnection, number: u64, limit: &PerAddressLimit, proxies: &TrustedProxies) -> Option<ClientConnection> {
+fn admit_client(
+    connection: IncomingConnection,
+    number: u64,
+    limit: &PerAddressLimit,
+    proxies: &TrustedProxies,
+) -> Option<ClientConnection> {
     let exact = connection.address();
     let address = exact.map(client_prefix);
     let permit = acquire_permit(limit, address)?;
@@ -151,7 +160,9 @@ fn admit_client(connection: IncomingConnection, number: u64, limit: &PerAddressL
             address,
             connection: number,
         },
-        proxies: exact.filter(|a| proxies.contains(*a)).map(|_| proxies.clone()),
+        proxies: exact
+            .filter(|a| proxies.contains(*a))
+            .map(|_| proxies.clone()),
         preface: Some((0, Box::pin(sleep(PREFACE_TIMEOUT)))),
         _permit: permit,
     })
@@ -240,7 +251,10 @@ mod tests {
         let connect = |last: u8| {
             let (own, other) = duplex(1);
             let address = IpAddr::from([10, 0, 0, last]);
-            (own, IncomingConnection::new(other).with_address(Some(address)))
+            (
+                own,
+                IncomingConnection::new(other).with_address(Some(address)),
+            )
         };
         let half = PEER_HANDSHAKES_MAX / 2;
         let silent = (0..half + 1).map(|_| connect(1));

@@ -8,13 +8,13 @@
 //! ([`proxies`]). One address gets at most half of each limit. Clients behind other proxies share
 //! an address, so writes are also queued per connection.
 
+pub mod adaptive_limit;
 pub mod calls;
 pub mod connection_limiter;
-pub mod adaptive_limit;
 pub mod proxies;
 pub mod serve;
-pub mod write_queue;
 mod unread;
+pub mod write_queue;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -141,12 +141,21 @@ mod tests {
     fn one_address_gets_at_most_half() {
         let address = |last| Some(IpAddr::from([10, 0, 0, last]));
         let limit = PerAddressLimit::new(4);
-        let mut permits = vec![limit.try_acquire(address(1)).ok(), limit.try_acquire(address(1)).ok()];
+        let mut permits = vec![
+            limit.try_acquire(address(1)).ok(),
+            limit.try_acquire(address(1)).ok(),
+        ];
         assert!(permits.iter().all(Option::is_some));
-        assert_eq!(limit.try_acquire(address(1)).err(), Some(LimitExceeded::Address(2)));
+        assert_eq!(
+            limit.try_acquire(address(1)).err(),
+            Some(LimitExceeded::Address(2))
+        );
         permits.push(limit.try_acquire(address(2)).ok());
         permits.push(limit.try_acquire(address(3)).ok());
-        assert_eq!(limit.try_acquire(address(4)).err(), Some(LimitExceeded::All(4)));
+        assert_eq!(
+            limit.try_acquire(address(4)).err(),
+            Some(LimitExceeded::All(4))
+        );
         assert_eq!(limit.in_use(), 4);
         permits.clear();
         assert_eq!(limit.in_use(), 0);

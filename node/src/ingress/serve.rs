@@ -24,7 +24,7 @@ use tonic::codegen::{Bytes, StdError};
 use tower::Service;
 
 use super::connection_limiter::{ClientConnection, limit_label};
-use super::{Caller, Permit, PerAddressLimit, unread};
+use super::{Caller, PerAddressLimit, Permit, unread};
 use crate::metrics;
 
 /// Maximum concurrent streams per HTTP/2 connection. A gateway may multiplex many agents and

@@ -203,7 +203,11 @@ impl FairWriteQueue {
     ///
     /// # Errors
     /// [`QueueFull`].
-    pub async fn acquire(&self, source: CallSource, visitor: bool) -> Result<WritePermit, QueueFull> {
+    pub async fn acquire(
+        &self,
+        source: CallSource,
+        visitor: bool,
+    ) -> Result<WritePermit, QueueFull> {
         let receiver = {
             let mut waiting = self.0.waiting.lock();
             let has_capacity = *self.0.in_flight.borrow() < waiting.limit.in_flight_max();
@@ -265,7 +269,11 @@ impl FairWriteQueue {
                 let mut waiting = self.0.waiting.lock();
                 let in_flight = *self.0.in_flight.borrow() - ended;
                 let has_capacity = in_flight < waiting.limit.in_flight_max();
-                let next = if has_capacity { waiting.pop_next() } else { None };
+                let next = if has_capacity {
+                    waiting.pop_next()
+                } else {
+                    None
+                };
                 let Some(waiter) = next else {
                     self.0.in_flight.send_modify(|count| *count -= ended);
                     return;
@@ -450,13 +458,18 @@ mod tests {
 
     /// Simulates three seconds with `arrivals(ms)` new writes and one completion per millisecond.
     /// Returns the times of rejections in ms, and the time and delay of each grant.
-    async fn simulate_load(arrivals: impl Fn(usize) -> u64) -> (Vec<usize>, Vec<(usize, Duration)>) {
+    async fn simulate_load(
+        arrivals: impl Fn(usize) -> u64,
+    ) -> (Vec<usize>, Vec<(usize, Duration)>) {
         let turns = FairWriteQueue::new(WRITE_TIME, (1, 1_000), 10_000);
         let (mut line, mut in_flight) = (Vec::new(), VecDeque::new());
         let (mut done, mut refused) = (Vec::new(), Vec::new());
         for ms in 0..3_000 {
             for connection in 0..arrivals(ms) {
-                line.push((Instant::now(), start_acquire(&turns, from(1, connection), true)));
+                line.push((
+                    Instant::now(),
+                    start_acquire(&turns, from(1, connection), true),
+                ));
             }
             line.retain_mut(|(came, waits)| {
                 match waits.as_mut().now_or_never() {

@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::driver::Driver;
 use crate::metrics;
-use crate::raft::{RaftGroup, RaftMember, NodeId, RaftRole, RaftStatus};
-use policy::{TransferCooldown, PlacementView, Hysteresis, Voter};
+use crate::raft::{NodeId, RaftGroup, RaftMember, RaftRole, RaftStatus};
+use policy::{Hysteresis, PlacementView, TransferCooldown, Voter};
 use writes::WriteCounts;
 
 /// Interval between placement checks. Round trips are measured at the same interval.
@@ -104,11 +104,17 @@ impl LeadershipTracker {
 }
 
 /// The voters as this leader sees them.
-fn placement_view(group: &RaftGroup, status: &RaftStatus, writes: BTreeMap<NodeId, u64>) -> PlacementView {
+fn placement_view(
+    group: &RaftGroup,
+    status: &RaftStatus,
+    writes: BTreeMap<NodeId, u64>,
+) -> PlacementView {
     let (fit, silence_max) = (group.transfer_candidates(), group.timing().silence_max());
     let voters = status.members.iter().filter(|(_, member)| member.voter);
     let voter = |(id, member): (&NodeId, &RaftMember)| {
-        let heard = member.last_ack.is_some_and(|at| at.elapsed() <= silence_max);
+        let heard = member
+            .last_ack
+            .is_some_and(|at| at.elapsed() <= silence_max);
         let voter = Voter {
             region: member.node.region.clone(),
             responsive: heard || *id == status.node_id,
@@ -153,7 +159,12 @@ pub async fn run_placement(driver: Arc<Driver>) {
 }
 
 /// Transfers leadership if another voter should lead.
-async fn check_placement(driver: &Driver, group: &RaftGroup, hysteresis: &mut Hysteresis, cooldown: TransferCooldown) {
+async fn check_placement(
+    driver: &Driver,
+    group: &RaftGroup,
+    hysteresis: &mut Hysteresis,
+    cooldown: TransferCooldown,
+) {
     let status = group.status();
     // Skip a node that is starting or stopping. Shutdown transfers leadership itself.
     if status.role != RaftRole::Leader || status.joint || !*driver.readiness().borrow() {
@@ -212,10 +223,7 @@ async fn check_placement(driver: &Driver, group: &RaftGroup, hysteresis: &mut Hy
     let region = |id: &NodeId| status.members.get(id).map_or("", |m| &m.node.region);
     let to_region = region(&better.to);
     let writes: u64 = view.writes.values().sum();
-    let there = view
-        .writes
-        .iter()
-        .filter(|(id, _)| region(id) == to_region);
+    let there = view.writes.iter().filter(|(id, _)| region(id) == to_region);
     let there: u64 = there.map(|(_, count)| count).sum();
     tracing::info!(
         to = better.to,

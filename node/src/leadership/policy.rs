@@ -97,7 +97,9 @@ impl PlacementView {
     fn majority_round_trip(&self, voter: NodeId) -> Option<u64> {
         let counts = |id: &NodeId, v: &Voter| v.responsive || *id == voter;
         let responsive = self.voters.iter().filter(|(id, v)| counts(id, v));
-        let round_trips: Option<Vec<u64>> = responsive.map(|(id, _)| self.round_trip(voter, *id)).collect();
+        let round_trips: Option<Vec<u64>> = responsive
+            .map(|(id, _)| self.round_trip(voter, *id))
+            .collect();
         let mut round_trips = round_trips?;
         round_trips.sort_unstable();
         round_trips.get(self.voters.len() / 2).copied()
@@ -119,7 +121,12 @@ impl PlacementView {
     /// incomplete data causes no transfer.
     fn all_reported(&self) -> bool {
         let mut responsive = self.voters.iter().filter(|(_, v)| v.responsive);
-        let reported = |id: &NodeId| self.round_trips.range((*id, 0)..=(*id, u64::MAX)).next().is_some();
+        let reported = |id: &NodeId| {
+            self.round_trips
+                .range((*id, 0)..=(*id, u64::MAX))
+                .next()
+                .is_some()
+        };
         responsive.all(|(id, _)| reported(id))
     }
 
@@ -170,7 +177,12 @@ pub(super) struct Hysteresis {
 
 impl Hysteresis {
     /// Records one check. Returns a transfer once the result is stable and the cooldown has passed.
-    pub(super) fn record_check(&mut self, view: &PlacementView, tenure: Duration, cooldown: TransferCooldown) -> Option<TransferPlan> {
+    pub(super) fn record_check(
+        &mut self,
+        view: &PlacementView,
+        tenure: Duration,
+        cooldown: TransferCooldown,
+    ) -> Option<TransferPlan> {
         let better = view.find_better_leader();
         let region = better.and_then(|b| Some(view.voters.get(&b.to)?.region.clone()));
         let Some(region) = region else {

@@ -48,7 +48,10 @@ fn latency_is_the_round_trip_to_leader_plus_majority() {
     // 0.6 of 80 ms and 0.1 of 220 ms, then its neighbour and the nearer of the others.
     assert_eq!(scene.expected_latency(1), Some((48 + 22 + 80) * MS));
     // 0.3 of 80 ms, 0.6 of 1 ms, 0.1 of 150 ms.
-    assert_eq!(scene.expected_latency(3), Some(24 * MS + 600 + 15 * MS + 80 * MS));
+    assert_eq!(
+        scene.expected_latency(3),
+        Some(24 * MS + 600 + 15 * MS + 80 * MS)
+    );
     // 0.3 of 220 ms and 0.6 of 150 ms; both others of us.
     assert_eq!(scene.expected_latency(5), Some((66 + 90 + 150) * MS));
     let mut lost = scene;
@@ -72,30 +75,61 @@ fn picks_the_best_voter_near_the_writes() {
     let evenly = with_writes(five_voters(), &[(3, 50), (4, 50)]);
     assert_eq!(evenly.find_better_leader().map(|b| b.to), Some(3));
     // Leadership never moves within a region.
-    assert_eq!(with_writes(five_voters(), &[(2, 1_000)]).find_better_leader(), None);
+    assert_eq!(
+        with_writes(five_voters(), &[(2, 1_000)]).find_better_leader(),
+        None
+    );
 }
 
 #[test]
 fn little_gain_few_writes_and_near_nodes_move_nothing() {
     // Half here, half there: nothing to gain; a little more there: still not enough.
-    assert_eq!(with_writes(five_voters(), &[(1, 50), (3, 50)]).find_better_leader(), None);
-    assert_eq!(with_writes(five_voters(), &[(1, 40), (3, 60)]).find_better_leader(), None);
-    assert!(with_writes(five_voters(), &[(1, 25), (3, 75)]).find_better_leader().is_some());
-    assert_eq!(with_writes(five_voters(), &[(3, WRITES_MIN - 1)]).find_better_leader(), None);
-    assert!(with_writes(five_voters(), &[(3, WRITES_MIN)]).find_better_leader().is_some());
+    assert_eq!(
+        with_writes(five_voters(), &[(1, 50), (3, 50)]).find_better_leader(),
+        None
+    );
+    assert_eq!(
+        with_writes(five_voters(), &[(1, 40), (3, 60)]).find_better_leader(),
+        None
+    );
+    assert!(
+        with_writes(five_voters(), &[(1, 25), (3, 75)])
+            .find_better_leader()
+            .is_some()
+    );
+    assert_eq!(
+        with_writes(five_voters(), &[(3, WRITES_MIN - 1)]).find_better_leader(),
+        None
+    );
+    assert!(
+        with_writes(five_voters(), &[(3, WRITES_MIN)])
+            .find_better_leader()
+            .is_some()
+    );
     // Everything within some milliseconds, regions by name alone.
     let near = topology(&["a", "b", "c"]);
-    assert_eq!(with_writes(near.clone(), &[(2, 1_000)]).find_better_leader(), None);
+    assert_eq!(
+        with_writes(near.clone(), &[(2, 1_000)]).find_better_leader(),
+        None
+    );
     let mut eight = near;
     eight.round_trips.values_mut().for_each(|us| *us = 8 * MS);
-    assert_eq!(with_writes(eight, &[(2, 1_000)]).find_better_leader(), None, "50 %, but 8 ms");
+    assert_eq!(
+        with_writes(eight, &[(2, 1_000)]).find_better_leader(),
+        None,
+        "50 %, but 8 ms"
+    );
 }
 
 #[test]
 fn picks_only_eligible_voters() {
     let mut scene = with_writes(five_voters(), &[(4, 100)]);
     scene.voters.get_mut(&4).unwrap().eligible = false;
-    assert_eq!(scene.find_better_leader().map(|b| b.to), Some(3), "its neighbour");
+    assert_eq!(
+        scene.find_better_leader().map(|b| b.to),
+        Some(3),
+        "its neighbour"
+    );
     scene.voters.get_mut(&3).unwrap().eligible = false;
     assert_eq!(scene.find_better_leader(), None, "ap is no better than eu");
 }
@@ -106,7 +140,10 @@ fn missing_round_trips_prevent_a_transfer() {
     scene.round_trips.retain(|(from, _), _| *from != 5);
     assert_eq!(scene.find_better_leader(), None, "an older version");
     scene.voters.get_mut(&5).unwrap().responsive = false;
-    assert!(scene.find_better_leader().is_some(), "it is gone, and counts no more");
+    assert!(
+        scene.find_better_leader().is_some(),
+        "it is gone, and counts no more"
+    );
     // A learner with writes but no measured round trips.
     scene.writes.insert(9, 100);
     assert_eq!(scene.find_better_leader(), None);
@@ -122,13 +159,25 @@ fn transfer_needs_stable_checks_and_the_cooldown() {
     for _ in 1..STABLE_CHECKS {
         assert_eq!(steady.record_check(&there, LONG, COOLDOWN), None);
     }
-    assert_eq!(steady.record_check(&here, LONG, COOLDOWN), None, "it was a burst");
+    assert_eq!(
+        steady.record_check(&here, LONG, COOLDOWN),
+        None,
+        "it was a burst"
+    );
     for _ in 1..STABLE_CHECKS {
         assert_eq!(steady.record_check(&there, LONG, COOLDOWN), None);
     }
     let early = COOLDOWN.sun - Duration::from_secs(1);
-    assert_eq!(steady.record_check(&there, early, COOLDOWN), None, "the cool-down");
-    assert!(steady.record_check(&there, COOLDOWN.sun, COOLDOWN).is_some());
+    assert_eq!(
+        steady.record_check(&there, early, COOLDOWN),
+        None,
+        "the cool-down"
+    );
+    assert!(
+        steady
+            .record_check(&there, COOLDOWN.sun, COOLDOWN)
+            .is_some()
+    );
 
     // Alternating regions cause no transfer. Alternating voters of one region do.
     let mut steady = Hysteresis::default();
@@ -140,7 +189,9 @@ fn transfer_needs_stable_checks_and_the_cooldown() {
     let neighbour = with_writes(five_voters(), &[(3, 100)]);
     let mut steady = Hysteresis::default();
     let looks = (0..STABLE_CHECKS).map(|n| if n % 2 == 0 { &there } else { &neighbour });
-    let moves: Vec<_> = looks.map(|s| steady.record_check(s, LONG, COOLDOWN)).collect();
+    let moves: Vec<_> = looks
+        .map(|s| steady.record_check(s, LONG, COOLDOWN))
+        .collect();
     assert!(moves[..moves.len() - 1].iter().all(Option::is_none));
     assert_eq!(moves.last().unwrap().map(|b| b.to), Some(3));
 }

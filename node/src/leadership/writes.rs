@@ -52,7 +52,9 @@ impl WriteCounts {
         }
         for _ in 0..steps {
             self.at += STEP;
-            self.counts.values_mut().for_each(|n| *n -= *n / DECAY_DIVISOR);
+            self.counts
+                .values_mut()
+                .for_each(|n| *n -= *n / DECAY_DIVISOR);
             // Smaller counts would never decay.
             self.counts.retain(|_, n| *n >= DECAY_DIVISOR);
         }

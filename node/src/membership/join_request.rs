@@ -15,8 +15,8 @@ use super::settings::JoinToken;
 use crate::dial::PeerDialer;
 use crate::driver::Driver;
 use crate::raft;
-use crate::tls::LogThrottle;
 use crate::settings::NodeSettings;
+use crate::tls::LogThrottle;
 
 /// Timeout for one join request.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,7 +60,8 @@ impl JoinClient {
         };
         let connect = |address: &String| {
             let channel = dial.connect_as_client(address);
-            channel.map(|channel| (address.clone(), channel))
+            channel
+                .map(|channel| (address.clone(), channel))
                 .map_err(|why| format!("--join: {address} {why}"))
         };
         Ok(Some(Self {
@@ -98,7 +99,10 @@ impl JoinClient {
             if status.borrow().is_confirmed_member() {
                 break;
             }
-            let attempt = timeout(JOIN_TIMEOUT, self.send_join_request(channel, driver.wall_clock()));
+            let attempt = timeout(
+                JOIN_TIMEOUT,
+                self.send_join_request(channel, driver.wall_clock()),
+            );
             match attempt
                 .await
                 .unwrap_or_else(|_| Err("the request timed out".to_owned()))

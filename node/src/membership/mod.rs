@@ -18,9 +18,9 @@ use meridian_routing::nodes::Invitation;
 use tokio::time::sleep;
 
 pub use self::join_request::JoinClient;
-use self::policy::{MembershipView, MemberView};
+use self::policy::{MemberView, MembershipView};
 use crate::driver::Driver;
-use crate::raft::{RaftGroup, RaftMember, NodeId, RaftRole, RaftStatus};
+use crate::raft::{NodeId, RaftGroup, RaftMember, RaftRole, RaftStatus};
 
 /// Interval at which the leader checks invitations and joining nodes poll their status.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -98,7 +98,11 @@ fn invitation_end_reason(
 
 /// Returns the reason why each invited node is not promoted yet. Empty unless this node is the
 /// leader.
-pub fn promotion_blockers(driver: &Driver, group: &RaftGroup, status: &RaftStatus) -> BTreeMap<NodeId, String> {
+pub fn promotion_blockers(
+    driver: &Driver,
+    group: &RaftGroup,
+    status: &RaftStatus,
+) -> BTreeMap<NodeId, String> {
     match status.role {
         RaftRole::Leader => membership_view(driver, group, status).plan_promotion().1,
         _ => BTreeMap::new(),
@@ -132,8 +136,9 @@ fn membership_view(driver: &Driver, group: &RaftGroup, status: &RaftStatus) -> M
             ));
         }
         // Any voter may become leader, so all voters must reach it.
-        let unconnected =
-            |other: &NodeId| !round_trips.contains_key(&(*other, id)) || !round_trips.contains_key(&(id, *other));
+        let unconnected = |other: &NodeId| {
+            !round_trips.contains_key(&(*other, id)) || !round_trips.contains_key(&(id, *other))
+        };
         let (other, _) = voters.iter().find(|(other, _)| unconnected(other))?;
         Some(format!(
             "it and node {other} have not reached each other yet: check that each can connect to \

@@ -86,16 +86,21 @@ impl MembershipView {
         for (id, _) in &eligible {
             if !after.contains(id) {
                 let (now, then) = (after.len(), after.len() + 1);
-                blockers.insert(*id, format!(
-                    "{then} voters survive no more losses than {now}: invite one more node, or \
+                blockers.insert(
+                    *id,
+                    format!(
+                        "{then} voters survive no more losses than {now}: invite one more node, or \
                      replace a voter (--replaces)"
-                ));
+                    ),
+                );
             }
         }
         if after == before {
             return (None, blockers);
         }
-        if let (None, Some((region, count))) = (self.critical_region(&before), self.critical_region(&after)) {
+        if let (None, Some((region, count))) =
+            (self.critical_region(&before), self.critical_region(&after))
+        {
             let why = format!(
                 "region '{region}' would have {count} of {} voters, so losing it would stop the \
                  cluster: invite a node in another region",
@@ -148,7 +153,10 @@ mod tests {
 
     fn promotion(ids: &[NodeId], instead_of: Option<NodeId>) -> Option<Promotion> {
         let ids = ids.iter().copied().collect();
-        Some(Promotion { ids, replaces: instead_of })
+        Some(Promotion {
+            ids,
+            replaces: instead_of,
+        })
     }
 
     /// Returns the next promotion, and asserts which node is blocked and why.
@@ -166,11 +174,17 @@ mod tests {
     fn promotes_in_pairs_or_as_a_replacement() {
         assert_eq!(check_plan(&view_with(&[]), None), None);
         let one = view_with(&[(4, "eu", None)]);
-        assert_eq!(check_plan(&one, Some((4, "4 voters survive no more"))), None);
+        assert_eq!(
+            check_plan(&one, Some((4, "4 voters survive no more"))),
+            None
+        );
         let two = view_with(&[(4, "eu", None), (5, "us", None)]);
         assert_eq!(check_plan(&two, None), promotion(&[4, 5], None));
         let three = view_with(&[(4, "eu", None), (5, "us", None), (6, "ap", None)]);
-        assert_eq!(check_plan(&three, Some((6, "6 voters"))), promotion(&[4, 5], None));
+        assert_eq!(
+            check_plan(&three, Some((6, "6 voters"))),
+            promotion(&[4, 5], None)
+        );
         let other = view_with(&[(4, "ap", Some(3))]);
         assert_eq!(check_plan(&other, None), promotion(&[4], Some(3)));
         // The node to replace is already gone.
@@ -187,7 +201,10 @@ mod tests {
     fn reports_why_a_node_is_not_promoted() {
         let mut two = view_with(&[(4, "eu", None), (5, "us", Some(2))]);
         two.members.get_mut(&4).expect("it").blocker = Some("it lags".to_owned());
-        assert_eq!(check_plan(&two, Some((4, "it lags"))), promotion(&[5], Some(2)));
+        assert_eq!(
+            check_plan(&two, Some((4, "it lags"))),
+            promotion(&[5], Some(2))
+        );
         let mut absent = view_with(&[]);
         absent.invited.insert(4, None);
         assert_eq!(check_plan(&absent, Some((4, "--join"))), None);
@@ -196,7 +213,10 @@ mod tests {
     #[test]
     fn never_creates_a_critical_region() {
         let heavy = view_with(&[(4, "eu", Some(2))]);
-        assert_eq!(check_plan(&heavy, Some((4, "'eu' would have 2 of 3"))), None);
+        assert_eq!(
+            check_plan(&heavy, Some((4, "'eu' would have 2 of 3"))),
+            None
+        );
         // If all voters are in one region anyway, three are better than one.
         let mut alone = view_with(&[(4, "eu", None), (5, "eu", None)]);
         alone.members.retain(|id, _| [1, 4, 5].contains(id));

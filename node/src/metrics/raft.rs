@@ -9,7 +9,7 @@ use opentelemetry::metrics::Meter;
 
 use super::{MetricInfo, register_gauge};
 use crate::driver::Driver;
-use crate::raft::{RaftMember, NodeId, RaftRole, RaftStatus};
+use crate::raft::{NodeId, RaftMember, RaftRole, RaftStatus};
 
 /// A member that has not responded to the leader for this long counts as down.
 const RESPONSIVE_WITHIN: Duration = Duration::from_secs(5);
@@ -136,7 +136,9 @@ fn voters(status: &RaftStatus) -> impl Iterator<Item = (&NodeId, &RaftMember)> {
 }
 
 fn is_responsive(status: &RaftStatus, id: NodeId, member: &RaftMember) -> bool {
-    let heard = member.last_ack.is_some_and(|at| at.elapsed() < RESPONSIVE_WITHIN);
+    let heard = member
+        .last_ack
+        .is_some_and(|at| at.elapsed() < RESPONSIVE_WITHIN);
     heard || id == status.node_id
 }
 
@@ -203,7 +205,10 @@ fn register_members(meter: &Meter, driver: &Arc<Driver>) {
     );
     register_gauge(meter, driver, about, |d, emit| {
         if let Ok(raft) = d.group() {
-            emit(raft.timing().round_trip_max().as_secs_f64(), &[group_label()]);
+            emit(
+                raft.timing().round_trip_max().as_secs_f64(),
+                &[group_label()],
+            );
         }
     });
 }

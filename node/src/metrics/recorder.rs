@@ -110,7 +110,9 @@ pub(super) fn install_instruments(meter: &Meter) {
         instruments.rejected.add(0, &rejection_labels(what, why));
     }
     for reason in ["sun", "pin", "clock", "operator"] {
-        instruments.transfers.add(0, &[KeyValue::new("reason", reason)]);
+        instruments
+            .transfers
+            .add(0, &[KeyValue::new("reason", reason)]);
     }
     *INSTRUMENTS.write() = Some(instruments);
 }
@@ -236,7 +238,9 @@ fn first_answers<'a>(
 ) -> impl Iterator<Item = FirstAnswer<'a>> {
     let (index, now) = (stamped.index, state.meta().now);
     changed.iter().filter_map(move |key| {
-        let EntityKey::Chat(id) = key else { return None };
+        let EntityKey::Chat(id) = key else {
+            return None;
+        };
         let chat = state.chats().get(id)?;
         // Accepting an assist request does not answer a visitor.
         if chat.answered != now || chat.index != index || chat.assist.is_some() {

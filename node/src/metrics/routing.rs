@@ -49,7 +49,10 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 ("deferred", c.deferred),
                 ("tracked", c.tracked),
             ] {
-                emit(count.into(), &[queue_label(id), KeyValue::new("phase", phase)]);
+                emit(
+                    count.into(),
+                    &[queue_label(id), KeyValue::new("phase", phase)],
+                );
             }
         }
     });
@@ -65,7 +68,10 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 ("at_work", state.agents_at_work(id)),
                 ("ready", state.agents_ready(id)),
             ] {
-                emit(count.into(), &[queue_label(id), KeyValue::new("state", who)]);
+                emit(
+                    count.into(),
+                    &[queue_label(id), KeyValue::new("state", who)],
+                );
             }
         }
     });

@@ -86,7 +86,11 @@ fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
             |disk| disk.f_bavail * disk.f_frsize,
         ),
         (
-            ("meridian.storage.disk_size", "By", "Size of the disk of the data directory."),
+            (
+                "meridian.storage.disk_size",
+                "By",
+                "Size of the disk of the data directory.",
+            ),
             |disk| disk.f_blocks * disk.f_frsize,
         ),
     ];
@@ -102,11 +106,7 @@ fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
 
 /// Registers process metrics under their OpenTelemetry names.
 fn register_process(meter: &Meter, driver: &Arc<Driver>) {
-    let about = (
-        "process.cpu.time",
-        "s",
-        "CPU time used by this process.",
-    );
+    let about = ("process.cpu.time", "s", "CPU time used by this process.");
     register_counter(meter, driver, about, |_, emit| {
         let spent = clock_gettime(ClockId::ProcessCPUTime);
         let spent = Duration::new(spent.tv_sec as u64, spent.tv_nsec as u32);

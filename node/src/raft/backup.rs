@@ -10,10 +10,10 @@ use openraft::EntryPayload;
 use super::convert;
 use super::log_store::LogStore;
 use super::snapshots::{self, SnapshotDir};
-use super::types::{LogId, Membership, RaftNode, NodeId, StoredMembership, Vote};
+use super::types::{LogId, Membership, NodeId, RaftNode, StoredMembership, Vote};
 use crate::storage::keys::MetaKey;
 use crate::storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
-use crate::storage::{Batch, Db, RESTORE_MARKER, Storage, StorageError, ReadView};
+use crate::storage::{Batch, Db, RESTORE_MARKER, ReadView, Storage, StorageError};
 
 /// Every cluster currently has this one Raft group.
 const GROUP: u32 = 1;
@@ -224,7 +224,12 @@ pub fn restore_backup(
     // Its first term must come after that of the last entry.
     let vote = Vote::new(last_applied.map_or(0, |id| id.term), seed.node_id);
     let mut batch = Batch::default();
-    db.put_meta(&mut batch, GROUP, MetaKey::Vote, &convert::encode_vote(&vote));
+    db.put_meta(
+        &mut batch,
+        GROUP,
+        MetaKey::Vote,
+        &convert::encode_vote(&vote),
+    );
     db.write(batch)?;
     snapshots::switch_generation(&db, &file, GROUP, 1)?;
     let identity = pb::Identity {
@@ -296,7 +301,9 @@ impl OfflineStore {
         let stored = self.applied.membership.as_ref();
         let members = stored.and_then(|s| s.membership.as_ref());
         let mut nodes = members.into_iter().flat_map(|m| m.nodes.values());
-        nodes.next().map_or(String::new(), |n| n.cluster_uuid.clone())
+        nodes
+            .next()
+            .map_or(String::new(), |n| n.cluster_uuid.clone())
     }
 
     /// Returns the state records on disk.

@@ -73,10 +73,11 @@ struct CampaignCandidate {
 /// IDs, as for competing pre-votes. Terms are ignored: a candidate with a stale term loses, and the
 /// next one campaigns.
 fn campaign_rank(own: &CampaignCandidate, others: &[CampaignCandidate]) -> u32 {
-    let priority = |candidate: &CampaignCandidate| (Reverse(candidate.last_log), Reverse(candidate.id));
-    let before = others
-        .iter()
-        .filter(|candidate| candidate.last_contact.is_some() && priority(candidate) < priority(own));
+    let priority =
+        |candidate: &CampaignCandidate| (Reverse(candidate.last_log), Reverse(candidate.id));
+    let before = others.iter().filter(|candidate| {
+        candidate.last_contact.is_some() && priority(candidate) < priority(own)
+    });
     before.count().try_into().unwrap_or(u32::MAX)
 }
 
@@ -110,12 +111,18 @@ pub(super) async fn run_campaigns(
             last_log: status.borrow().last_log,
             last_contact: Some(heard),
         };
-        let heard_by_any = others.iter().filter_map(|candidate| candidate.last_contact).max();
+        let heard_by_any = others
+            .iter()
+            .filter_map(|candidate| candidate.last_contact)
+            .max();
         // A campaign at the exact end of the lease is still rejected.
         let lease = timing.election_max() + Duration::from_millis(1);
         let lease_end = heard_by_any.map_or(heard, |at| at.max(heard)) + lease;
         let term = status.borrow().term;
-        sleep_until(lease_end.max(Instant::now()) + timing.campaign_slot() * campaign_rank(&own, &others)).await;
+        sleep_until(
+            lease_end.max(Instant::now()) + timing.campaign_slot() * campaign_rank(&own, &others),
+        )
+        .await;
         // Yield to a live leader or to another node's campaign.
         if leader_contact.last_contact() != Some(heard) || status.borrow().term != term {
             sleep_until(Instant::now() + timing.heartbeat()).await;
@@ -131,7 +138,11 @@ pub(super) async fn run_campaigns(
 }
 
 /// Returns the state of the other voters that respond in time.
-async fn poll_candidates(peers: &Peers, status: &RaftStatus, timing: &Timing) -> Vec<CampaignCandidate> {
+async fn poll_candidates(
+    peers: &Peers,
+    status: &RaftStatus,
+    timing: &Timing,
+) -> Vec<CampaignCandidate> {
     let voters = status.members.iter().filter(|(id, member)| {
         // The leader is silent: an answer would come too late.
         member.voter && **id != status.node_id && Some(**id) != status.leader
@@ -156,14 +167,26 @@ mod tests {
 
     fn candidate(id: NodeId, last_log: u64) -> CampaignCandidate {
         let last_contact = Some(Instant::now());
-        CampaignCandidate { id, last_log, last_contact }
+        CampaignCandidate {
+            id,
+            last_log,
+            last_contact,
+        }
     }
 
     #[test]
     fn ranks_are_unique_and_longest_log_is_first() {
-        let candidates = [candidate(1, 10), candidate(2, 12), candidate(3, 10), candidate(4, 12)];
+        let candidates = [
+            candidate(1, 10),
+            candidate(2, 12),
+            candidate(3, 10),
+            candidate(4, 12),
+        ];
         let turns = candidates.map(|own| {
-            let others: Vec<CampaignCandidate> = candidates.into_iter().filter(|other| *other != own).collect();
+            let others: Vec<CampaignCandidate> = candidates
+                .into_iter()
+                .filter(|other| *other != own)
+                .collect();
             campaign_rank(&own, &others)
         });
         assert_eq!(turns, [3, 1, 2, 0]);

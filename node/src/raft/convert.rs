@@ -9,7 +9,7 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 
 use super::types::{
-    Entry, LogId, Membership, RaftNode, Proposal, SnapshotMeta, StoredMembership, Vote,
+    Entry, LogId, Membership, Proposal, RaftNode, SnapshotMeta, StoredMembership, Vote,
 };
 
 /// A message is incomplete or inconsistent.

@@ -6,7 +6,7 @@ use openraft::errors::{
     ClientWriteError, Fatal, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
 };
 
-use super::types::{Config, RaftNode, NodeId};
+use super::types::{Config, NodeId, RaftNode};
 use crate::storage::StorageError;
 
 /// An error while starting a group.

@@ -16,7 +16,7 @@ use tonic::Status;
 
 use super::peers::{Lane, Peers};
 use super::response_stream::ResponseStream;
-use super::types::{RaftNode, NodeId};
+use super::types::{NodeId, RaftNode};
 use super::wire;
 
 type ForwardResult = Result<Vec<u8>, Status>;
@@ -47,10 +47,17 @@ impl Forwarder {
     ///
     /// # Errors
     /// The peer's error status, or a transport error.
-    pub(super) async fn forward_command(&self, id: NodeId, node: &RaftNode, command: Vec<u8>) -> ForwardResult {
+    pub(super) async fn forward_command(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        command: Vec<u8>,
+    ) -> ForwardResult {
         let (answer, response) = oneshot::channel();
         // If the task has ended, the response sender is dropped and the wait below fails.
-        let _ = self.sender_for(id, node).send(ForwardedCommand { command, answer });
+        let _ = self
+            .sender_for(id, node)
+            .send(ForwardedCommand { command, answer });
         response
             .await
             .unwrap_or_else(|_| Err(Status::unavailable("this node stops")))
@@ -125,7 +132,10 @@ impl ForwardStream {
     }
 
     /// Drives the stream. Returns its error, or `None` once all senders are dropped.
-    async fn run_until_closed(&mut self, commands: &mut mpsc::UnboundedReceiver<ForwardedCommand>) -> Option<Status> {
+    async fn run_until_closed(
+        &mut self,
+        commands: &mut mpsc::UnboundedReceiver<ForwardedCommand>,
+    ) -> Option<Status> {
         loop {
             tokio::select! {
                 biased;

@@ -18,21 +18,21 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::backup::ReplayedState;
-use super::forwarder::Forwarder;
+use super::campaign::{self, LeaderContact};
 use super::error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
+use super::forwarder::Forwarder;
 use super::log_store::LogStore;
 use super::machine::StateMachine;
 use super::members;
 use super::network::PeerNetwork;
-use super::replay::{ReplayLog, ReplayError};
 use super::peers::{Connector, Lane, MESSAGE_BYTES_MAX, Peers};
 use super::probe::{PingFailure, probe_members};
+use super::replay::{ReplayError, ReplayLog};
 use super::service::{PeerHandler, PeerService};
 use super::state_machine::{StateMachineStore, StateReader};
 use super::status::{self, RaftRole, RaftStatus};
-use super::campaign::{self, LeaderContact};
 use super::timing::Timing;
-use super::types::{Config, RaftNode, NodeId, Proposal};
+use super::types::{Config, NodeId, Proposal, RaftNode};
 use crate::blocking::spawn_blocking;
 use crate::cluster_time::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
 use crate::env::{Clock, WallClock};
@@ -145,7 +145,10 @@ impl RaftGroup {
     /// # Errors
     /// [`StartError::Storage`] if the directory cannot be trusted, [`StartError::Config`] if the
     /// configuration cannot be used.
-    pub async fn start(config: GroupConfig, machine: impl StateMachine) -> Result<Self, StartError> {
+    pub async fn start(
+        config: GroupConfig,
+        machine: impl StateMachine,
+    ) -> Result<Self, StartError> {
         let raft_config = config
             .timing
             .raft_config(
@@ -203,7 +206,8 @@ impl RaftGroup {
             config.timing.clone(),
         ));
         let membership_lock = Arc::new(tokio::sync::Mutex::new(()));
-        let finisher = members::finish_joint_changes(raft.clone(), status.clone(), membership_lock.clone());
+        let finisher =
+            members::finish_joint_changes(raft.clone(), status.clone(), membership_lock.clone());
         let leader_contact = LeaderContact::default();
         let campaigns = campaign::run_campaigns(
             raft.clone(),
@@ -420,8 +424,7 @@ impl RaftGroup {
             let _guard = guard;
             read(reader.replay_log().ok_or(ReplayError::NotRetained(None))?)
         });
-        task
-            .await
+        task.await
             .unwrap_or_else(|e| Err(ReplayError::Failed(e.to_string())))
     }
 
@@ -450,7 +453,9 @@ impl RaftGroup {
         loop {
             applied.mark_unchanged();
             let (reader, replayed, backup) = (reader.clone(), replayed.clone(), backup.clone());
-            let written = spawn_blocking(move || reader.write_backup(replayed.as_ref().as_ref(), backup)).await;
+            let written =
+                spawn_blocking(move || reader.write_backup(replayed.as_ref().as_ref(), backup))
+                    .await;
             let written = written.map_err(|panicked| failed(std::io::Error::other(panicked)))?;
             if let Some(file) = written? {
                 return Ok(file);
@@ -479,7 +484,9 @@ impl RaftGroup {
     /// After a failure the node must exit, because its state no longer advances.
     pub async fn wait_stopped(&self) -> String {
         let mut status = self.status.clone();
-        let ended = status.wait_for(|status| status.role == RaftRole::Stopped).await;
+        let ended = status
+            .wait_for(|status| status.role == RaftRole::Stopped)
+            .await;
         let failure = ended.ok().and_then(|status| status.failure.clone());
         failure.unwrap_or_else(|| "shut down".to_owned())
     }
@@ -573,7 +580,8 @@ impl RaftGroup {
         &self.timing
     }
 
-    /// Writes a snapshot of at least what is applied now, and returns the index that it covers. Set a deadline.
+    /// Writes a snapshot of at least what is applied now, and returns the index that it covers. Set
+    /// a deadline.
     ///
     /// # Errors
     /// [`SnapshotError`].

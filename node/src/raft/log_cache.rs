@@ -112,7 +112,11 @@ mod tests {
         let mut recent = LogCache::default();
         assert_eq!(indexes(&recent, 0, 9, usize::MAX), None);
         recent.append(entries(5..9, 10));
-        assert_eq!(indexes(&recent, 4, 9, usize::MAX), None, "before the cached range");
+        assert_eq!(
+            indexes(&recent, 4, 9, usize::MAX),
+            None,
+            "before the cached range"
+        );
         assert_eq!(indexes(&recent, 5, 7, usize::MAX), Some(vec![5, 6]));
         assert_eq!(indexes(&recent, 7, u64::MAX, usize::MAX), Some(vec![7, 8]));
         assert_eq!(

@@ -270,7 +270,8 @@ impl LogStore {
             what,
         };
         let message: pb::Entry = self.db.decode_record(key, value, "a log entry")?;
-        let entry = convert::decode_entry(message).map_err(|MalformedMessage(what)| corrupt(what))?;
+        let entry =
+            convert::decode_entry(message).map_err(|MalformedMessage(what)| corrupt(what))?;
         if keys::log_index(key) != Some(entry.log_id.index) {
             return Err(corrupt("it is stored under another index".to_owned()));
         }
@@ -362,8 +363,12 @@ impl RaftLogStorage<Config> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::default();
-        self.db
-            .put_meta(&mut batch, self.group, MetaKey::Vote, &convert::encode_vote(vote));
+        self.db.put_meta(
+            &mut batch,
+            self.group,
+            MetaKey::Vote,
+            &convert::encode_vote(vote),
+        );
         if mutants::is(Mutant::VoteForgotten) {
             return Ok(());
         }
@@ -460,7 +465,8 @@ impl RaftLogStorage<Config> for LogStore {
             log_id.index.min(if own { keep_after } else { u64::MAX }),
         )?;
         let id = convert::encode_log_id(&log_id);
-        self.db.put_meta(&mut batch, self.group, MetaKey::Purged, &id);
+        self.db
+            .put_meta(&mut batch, self.group, MetaKey::Purged, &id);
         Ok(self.db.write(batch)?)
     }
 }

@@ -15,7 +15,7 @@ use super::group::RaftGroup;
 use super::peers::PingError;
 use super::state_machine::StateMachineStore;
 use super::status::{RaftMember, RaftRole, RaftStatus};
-use super::types::{Config, RaftNode, NodeId};
+use super::types::{Config, NodeId, RaftNode};
 
 /// Maximum lag, in entries, for promoting a learner. With more, commits could stall while it
 /// catches up. Entries in flight count as lag, so this must exceed one round trip's worth. For
@@ -44,7 +44,12 @@ impl RaftGroup {
         let own = self.peers.node_id();
         let ping = |(id, node): (NodeId, RaftNode)| async move {
             let place = format!("node {id} at {}", node.address);
-            match timeout(self.timing.election_max(), self.peers.query_state(id, &node)).await {
+            match timeout(
+                self.timing.election_max(),
+                self.peers.query_state(id, &node),
+            )
+            .await
+            {
                 Ok(Ok(reply)) if reply.last_log > 0 => Err(MemberError::Rejected(format!(
                     "{place} belongs to a cluster already"
                 ))),
@@ -54,7 +59,10 @@ impl RaftGroup {
             }
         };
         loop {
-            let others = initial_voters.clone().into_iter().filter(|(id, _)| *id != own);
+            let others = initial_voters
+                .clone()
+                .into_iter()
+                .filter(|(id, _)| *id != own);
             let silent = futures::future::try_join_all(others.map(&ping)).await?;
             let silent: Vec<_> = silent.into_iter().flatten().collect();
             if silent.is_empty() {
@@ -184,7 +192,8 @@ impl RaftGroup {
     /// [`MemberError::TooFewVoters`] or [`MemberError::WouldLoseQuorum`].
     pub async fn check_quorum_without(&self, nodes: &BTreeSet<NodeId>) -> Result<(), MemberError> {
         let status = self.require_leader()?;
-        self.check_majority(&status, &voter_ids(&status), nodes).await
+        self.check_majority(&status, &voter_ids(&status), nodes)
+            .await
     }
 
     /// Checks that a majority of `voters` responds without `excluded`. Pings them, because a
@@ -331,7 +340,11 @@ impl RaftGroup {
     }
 
     /// Checks that `id` can take over leadership without a noticeable pause.
-    async fn check_transfer_target(&self, status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {
+    async fn check_transfer_target(
+        &self,
+        status: &RaftStatus,
+        id: NodeId,
+    ) -> Result<(), MemberError> {
         let unsuitable = |what| MemberError::Unsuitable { id, what };
         let member = status.members.get(&id).ok_or(unsuitable("not a member"))?;
         if !member.voter {
@@ -400,13 +413,16 @@ impl RaftGroup {
             let guard = self.membership_lock.clone().lock_owned().await;
             // An earlier leader's change may be rolled back, so it must not be reported as done.
             let mut watch = self.watch_status();
-            let settled = |status: &RaftStatus| status.membership_committed || status.role != RaftRole::Leader;
+            let settled = |status: &RaftStatus| {
+                status.membership_committed || status.role != RaftRole::Leader
+            };
             drop(watch.wait_for(settled).await);
             let status = self.require_leader()?;
             if !status.joint {
                 return Ok((guard, status));
             }
-            self.change_membership(guard, leave_joint_change(), false).await?;
+            self.change_membership(guard, leave_joint_change(), false)
+                .await?;
         }
     }
 
@@ -492,7 +508,9 @@ fn rank_candidates(status: &RaftStatus, silence_max: Duration) -> Vec<NodeId> {
 }
 
 fn responded_within(member: &RaftMember, silence_max: Duration) -> bool {
-    member.last_ack.is_some_and(|at| at.elapsed() <= silence_max)
+    member
+        .last_ack
+        .is_some_and(|at| at.elapsed() <= silence_max)
 }
 
 fn check_lag(status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {

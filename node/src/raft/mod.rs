@@ -4,29 +4,29 @@
 //! transport and timeouts for wide-area networks. The caller supplies a [`StateMachine`] and drives
 //! a [`RaftGroup`].
 
+mod applied_index;
 pub mod backup;
+mod campaign;
 pub mod chunks;
 pub mod convert;
-mod forwarder;
 pub mod error;
+mod forwarder;
 pub mod group;
-mod progress;
+mod log_cache;
 pub mod log_store;
 pub mod machine;
 pub mod members;
 pub mod network;
-pub mod replay;
 pub mod peers;
 mod pipeline;
 mod probe;
-mod applied_index;
-mod log_cache;
+mod progress;
+pub mod replay;
 mod response_stream;
 pub mod service;
 pub mod snapshots;
 pub mod state_machine;
 pub mod status;
-mod campaign;
 pub mod timing;
 pub mod types;
 pub mod wire;
@@ -35,12 +35,12 @@ pub mod wire;
 mod tests;
 
 pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
-pub use group::{RaftGroup, GroupConfig};
+pub use group::{GroupConfig, RaftGroup};
 pub use machine::{ApplyOutput, StateMachine, WriteSet};
-pub use replay::ReplayError;
 pub use peers::{Connector, DirectConnector};
 pub use probe::PingFailure;
+pub use replay::ReplayError;
 pub use service::PeerHandler;
 pub use status::{RaftMember, RaftRole, RaftStatus};
 pub use timing::{Timing, TimingError};
-pub use types::{RaftNode, NodeId};
+pub use types::{NodeId, RaftNode};

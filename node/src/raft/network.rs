@@ -31,7 +31,7 @@ use super::convert::{self, MalformedMessage};
 use super::peers::{Lane, Peers};
 use super::pipeline::Pipeline;
 use super::state_machine::StoredSnapshot;
-use super::types::{Config, LogId, RaftNode, NodeId, Vote};
+use super::types::{Config, LogId, NodeId, RaftNode, Vote};
 use super::wire;
 use crate::storage::snapshot::SnapshotFile;
 
@@ -88,7 +88,10 @@ impl Peer {
     }
 
     fn paused_error(&self) -> RpcError {
-        Unreachable::from_string("no majority responds: replication is paused so that another node can be elected").into()
+        Unreachable::from_string(
+            "no majority responds: replication is paused so that another node can be elected",
+        )
+        .into()
     }
 
     pub(super) fn timeout_error(&self, action: RPCTypes, after: Duration) -> Timeout<Config> {
@@ -253,7 +256,9 @@ impl RaftNetworkV2<Config> for Peer {
         let mut client = self.client(Lane::Control)?;
         let sent = Instant::now();
         let call = client.vote(self.peers.request(message));
-        let reply = self.call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call).await?;
+        let reply = self
+            .call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call)
+            .await?;
         self.peers.record_clock(self.target, reply.clock_ms, sent);
         let committed = convert::decode_log_id_opt(reply.committed.as_ref());
         self.peers.record_committed(self.target, term, committed);
@@ -271,7 +276,9 @@ impl RaftNetworkV2<Config> for Peer {
         let mut client = self.client(Lane::Control)?;
         let sent = Instant::now();
         let call = client.pre_vote(self.peers.request(message));
-        let reply = self.call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call).await?;
+        let reply = self
+            .call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call)
+            .await?;
         self.peers.record_clock(self.target, reply.clock_ms, sent);
         let committed = convert::decode_log_id_opt(reply.committed.as_ref());
         self.peers.record_committed(self.target, term, committed);
@@ -358,7 +365,8 @@ fn snapshot_parts(
             if offset >= file.length() {
                 return None;
             }
-            let read = crate::blocking::spawn_blocking(move || file.read_at(offset, CHUNK_BYTES)).await;
+            let read =
+                crate::blocking::spawn_blocking(move || file.read_at(offset, CHUNK_BYTES)).await;
             let data = match read {
                 Ok(Ok(data)) => data,
                 Ok(Err(error)) => {

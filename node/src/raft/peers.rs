@@ -17,10 +17,10 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Code, Status};
 
-use super::progress::{PeerProgress, RoundTrips, in_term};
 use super::probe::PingFailure;
+use super::progress::{PeerProgress, RoundTrips, in_term};
 use super::timing::Timing;
-use super::types::{Config, LogId, RaftNode, NodeId};
+use super::types::{Config, LogId, NodeId, RaftNode};
 use crate::cluster_time::clocks::ClockReading;
 
 /// The header that names the cluster.
@@ -222,7 +222,10 @@ impl Peers {
     /// Updates the members' addresses and drops all state of removed members.
     pub fn set_members(&self, members: BTreeMap<NodeId, RaftNode>) {
         // A cluster that predates UUIDs has the empty one, which differs from every new UUID.
-        let uuid = members.values().next().map(|node| node.cluster_uuid.as_str());
+        let uuid = members
+            .values()
+            .next()
+            .map(|node| node.cluster_uuid.as_str());
         *self.0.cluster_uuid.lock() = uuid.and_then(|uuid| uuid.parse().ok());
         let before = std::mem::replace(&mut *self.0.addresses.lock(), members.clone());
         for id in before.into_keys().filter(|id| !members.contains_key(id)) {
@@ -347,7 +350,7 @@ impl Peers {
     /// Records that `id` acknowledged `position` to this leader in `term`.
     pub fn record_match(&self, id: NodeId, term: u64, position: LogId) {
         let mut known = self.0.progress.lock();
-        known.entry(id).or_default().matches(term, position);
+        known.entry(id).or_default().record_match(term, position);
     }
 
     /// The furthest position `id` has acknowledged to this node as the leader of `term`, over
@@ -414,7 +417,12 @@ impl Peers {
     ///
     /// # Errors
     /// [`PingError`], also on timeout.
-    pub async fn ping(&self, id: NodeId, node: &RaftNode, time_limit: Duration) -> Result<(), PingError> {
+    pub async fn ping(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        time_limit: Duration,
+    ) -> Result<(), PingError> {
         let ping = async |lane| {
             let sent = Instant::now();
             match tokio::time::timeout(time_limit, self.ping_lane(id, node, lane)).await {
@@ -445,7 +453,11 @@ impl Peers {
     ///
     /// # Errors
     /// [`PingError`].
-    pub async fn query_state(&self, id: NodeId, node: &RaftNode) -> Result<pb::PingReply, PingError> {
+    pub async fn query_state(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+    ) -> Result<pb::PingReply, PingError> {
         self.ping_lane(id, node, Lane::Control).await
     }
 
@@ -470,8 +482,15 @@ impl Peers {
         }
     }
 
-    async fn ping_lane(&self, id: NodeId, node: &RaftNode, lane: Lane) -> Result<pb::PingReply, PingError> {
-        let client = self.client(id, node, lane).map_err(PingError::Unreachable)?;
+    async fn ping_lane(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        lane: Lane,
+    ) -> Result<pb::PingReply, PingError> {
+        let client = self
+            .client(id, node, lane)
+            .map_err(PingError::Unreachable)?;
         let sent = Instant::now();
         let reply = self.send_ping(client, id).await?;
         // On the bulk lane, the ping may have queued behind entries.
@@ -536,7 +555,11 @@ impl Peers {
 
     /// True if `id` last reported that it supports forwarding over a stream.
     pub fn forwards_many(&self, id: NodeId) -> bool {
-        self.0.last_pings.lock().get(&id).is_some_and(|s| s.forwards_many)
+        self.0
+            .last_pings
+            .lock()
+            .get(&id)
+            .is_some_and(|s| s.forwards_many)
     }
 
     /// Sets the time of this leader's election or last quorum acknowledgement. `None` if it is not
@@ -568,7 +591,8 @@ impl Peers {
     }
 }
 
-/// The cause of a failed call: the last error of its chain, or the text that the other node answered with.
+/// The cause of a failed call: the last error of its chain, or the text that the other node
+/// answered with.
 fn root_cause(status: &Status) -> String {
     let chain = successors(status.source(), |&error| error.source());
     chain
@@ -615,7 +639,13 @@ mod tests {
         peers.record_match(2, 3, position);
         let measured = [4, 5, 9].map(Duration::from_micros);
         for trip in measured {
-            peers.0.round_trips.lock().entry(2).or_default().add_sample(trip);
+            peers
+                .0
+                .round_trips
+                .lock()
+                .entry(2)
+                .or_default()
+                .add_sample(trip);
         }
         let back = pb::RoundTrip { to: 1, us: 6 };
         let ping = pb::PingReply {

@@ -92,17 +92,24 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
                 PipelineEvent::Reply(Some(Ok(reply))) => {
                     self.in_flight.record_response(Instant::now());
                     let result = wire::decode_append_reply(&reply).map_err(malformed)?;
-                    self.peer.peers.expire_committed(self.peer.target, self.term, &result);
+                    self.peer
+                        .peers
+                        .expire_committed(self.peer.target, self.term, &result);
                     return self.peer.check_append_result(self.term, result).map(Some);
                 }
                 PipelineEvent::Reply(Some(Err(status))) => {
-                    return Err(self.peer.unreachable_error(RPCTypes::AppendEntries, &status));
+                    return Err(self
+                        .peer
+                        .unreachable_error(RPCTypes::AppendEntries, &status));
                 }
                 PipelineEvent::Reply(None) => return Ok(None),
                 PipelineEvent::Stalled => {
                     self.peer.peers.reconnect_bulk(self.peer.target);
                     let after = self.in_flight.timeout();
-                    return Err(self.peer.timeout_error(RPCTypes::AppendEntries, after).into());
+                    return Err(self
+                        .peer
+                        .timeout_error(RPCTypes::AppendEntries, after)
+                        .into());
                 }
             }
         }

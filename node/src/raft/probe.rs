@@ -14,7 +14,8 @@ use super::types::NodeId;
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest time to wait for an answer.
 const PING_FLOOR: Duration = Duration::from_secs(1);
-/// Failed pings in a row before the log reports a member. One alone is usual while a cluster starts.
+/// Failed pings in a row before the log reports a member. One alone is usual while a cluster
+/// starts.
 const FAILURES_REPORTED: u32 = 2;
 
 /// A member that did not answer the last ping.
@@ -26,7 +27,8 @@ pub struct PingFailure {
     pub error: PingError,
 }
 
-/// Keeps connections to all members open, so that an election does not first have to make them. Ends with the group.
+/// Keeps connections to all members open, so that an election does not first have to make them.
+/// Ends with the group.
 pub(super) async fn probe_members(
     peers: Peers,
     mut status: watch::Receiver<RaftStatus>,
@@ -57,7 +59,12 @@ pub(super) async fn probe_members(
             };
             if measured <= max {
                 if far.remove(id) {
-                    tracing::info!(node = id, ?measured, ?max, "a voter's round trip is within the limit again");
+                    tracing::info!(
+                        node = id,
+                        ?measured,
+                        ?max,
+                        "a voter's round trip is within the limit again"
+                    );
                 }
             } else if far.insert(*id) {
                 tracing::warn!(
@@ -69,8 +76,9 @@ pub(super) async fn probe_members(
                 );
             }
         }
-        let changed = status
-            .wait_for(|status| status.role == RaftRole::Stopped || !same_nodes(&status.members, &members));
+        let changed = status.wait_for(|status| {
+            status.role == RaftRole::Stopped || !same_nodes(&status.members, &members)
+        });
         match tokio::time::timeout(PING_INTERVAL, changed).await {
             Ok(Ok(status)) if status.role != RaftRole::Stopped => {}
             Ok(_) => return,
@@ -79,8 +87,13 @@ pub(super) async fn probe_members(
     }
 }
 
-/// Logs that a member stopped answering, or answers again. `failures` counts its failed pings in a row.
-fn log_reachability(id: NodeId, failure: Option<&PingFailure>, failures: &mut BTreeMap<NodeId, u32>) {
+/// Logs that a member stopped answering, or answers again. `failures` counts its failed pings in a
+/// row.
+fn log_reachability(
+    id: NodeId,
+    failure: Option<&PingFailure>,
+    failures: &mut BTreeMap<NodeId, u32>,
+) {
     let Some(PingFailure { address, error }) = failure else {
         if failures.remove(&id) >= Some(FAILURES_REPORTED) {
             tracing::info!(node = id, "a member answers again");

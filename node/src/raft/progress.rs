@@ -108,11 +108,11 @@ mod tests {
     fn matched_grows_within_a_term_and_resets_after_it() {
         let at = |term: u64, index| LogId::new(term.into(), index);
         let mut log = PeerProgress::default();
-        log.matches(3, at(3, 9));
-        log.matches(3, at(2, 7));
+        log.record_match(3, at(3, 9));
+        log.record_match(3, at(2, 7));
         assert_eq!(in_term(log.matched, 3), Some(at(3, 9)));
         assert_eq!(in_term(log.matched, 4), None);
-        log.matches(4, at(2, 7));
+        log.record_match(4, at(2, 7));
         assert_eq!(in_term(log.matched, 4), Some(at(2, 7)));
     }
 }

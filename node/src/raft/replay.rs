@@ -102,7 +102,11 @@ impl ReplayLog {
         }
     }
 
-    fn add_checkpoint(&self, snapshot: &SnapshotFile, dir: &SnapshotDir) -> Result<(), StorageError> {
+    fn add_checkpoint(
+        &self,
+        snapshot: &SnapshotFile,
+        dir: &SnapshotDir,
+    ) -> Result<(), StorageError> {
         // Prune first to free disk space.
         self.prune()?;
         let index = snapshot.header().last_applied.map_or(0, |id| id.index);
@@ -269,10 +273,11 @@ impl ReplayLog {
     /// [`StorageError`].
     pub fn log_id_at(&self, index: u64) -> Result<Option<LogId>, StorageError> {
         let mut found = None;
-        self.log.visit_entries(index, index, &mut |entry: Entry, _| {
-            found = Some(entry.log_id);
-            false
-        })?;
+        self.log
+            .visit_entries(index, index, &mut |entry: Entry, _| {
+                found = Some(entry.log_id);
+                false
+            })?;
         if found.is_none()
             && let Some(base) = self.checkpoints()?.into_iter().find(|b| b.index == index)
         {
@@ -286,7 +291,11 @@ impl ReplayLog {
     ///
     /// # Errors
     /// [`StorageError`].
-    pub fn first_command(&self, from: u64, to: u64) -> Result<Option<(u64, Vec<u8>)>, StorageError> {
+    pub fn first_command(
+        &self,
+        from: u64,
+        to: u64,
+    ) -> Result<Option<(u64, Vec<u8>)>, StorageError> {
         let mut found = None;
         self.log.visit_entries(from, to, &mut |entry: Entry, _| {
             if let EntryPayload::Normal(command) = entry.payload {

@@ -15,17 +15,17 @@ use openraft::raft::{StreamAppendError, StreamAppendResult, VoteRequest, VoteRes
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::campaign::LeaderContact;
 use super::chunks::SnapshotReceiver;
 use super::convert;
 use super::peers::{CLUSTER_HEADER, CLUSTER_UUID_HEADER, Peers};
 use super::state_machine::{StateMachineStore, StateReader, run_blocking_io};
-use super::campaign::LeaderContact;
 use super::types::{Config, LogId, NodeId, Vote};
 use super::wire;
 use crate::env::Clock;
-use crate::tls::LogThrottle;
 use crate::storage::StorageError;
 use crate::storage::snapshot::{SnapshotFile, TempFile};
+use crate::tls::LogThrottle;
 
 /// Maximum number of commands in flight per forwarding stream. Further ones wait in the stream.
 const FORWARDED_MAX: usize = 4_096;
@@ -90,7 +90,11 @@ impl PeerService {
 
     /// Checks that a message is for this node and that its sender matches the certificate. Returns
     /// the sender.
-    fn check_route(&self, identity: &PeerIdentity, route: Option<&pb::Route>) -> Result<NodeId, Status> {
+    fn check_route(
+        &self,
+        identity: &PeerIdentity,
+        route: Option<&pb::Route>,
+    ) -> Result<NodeId, Status> {
         let route = route.ok_or_else(|| Status::invalid_argument("the route is missing"))?;
         if route.group != self.peers.group() {
             return Err(Status::not_found(format!(
@@ -256,7 +260,11 @@ impl peer_server::Peer for PeerService {
         let request = wire::decode_append(message).map_err(malformed)?;
         self.record_leader_request(&request.vote);
         let (prev, last) = (request.prev_log_id, wire::last_log_id(&request));
-        let response = self.raft.append_entries(request).await.map_err(stopped_status)?;
+        let response = self
+            .raft
+            .append_entries(request)
+            .await
+            .map_err(stopped_status)?;
         let result = response.into_stream_result(prev, last);
         record_leader_contact(&self.leader_contact, &result);
         Ok(Response::new(wire::encode_append_reply(result)))
@@ -354,7 +362,9 @@ impl peer_server::Peer for PeerService {
             .await
             .map_err(|error| Status::data_loss(error.to_string()))?;
         if Some(file.header()) != start.header.as_ref() {
-            return Err(Status::data_loss("the snapshot file does not match the announced header"));
+            return Err(Status::data_loss(
+                "the snapshot file does not match the announced header",
+            ));
         }
         // Verify the whole file first. Raft treats a failed install as a disk failure and stops
         // this node.
@@ -390,7 +400,8 @@ impl peer_server::Peer for PeerService {
         Ok(Response::new(pb::ForwardReply { reply }))
     }
 
-    type ForwardManyStream = Pin<Box<dyn Stream<Item = Result<pb::ForwardManyReply, Status>> + Send>>;
+    type ForwardManyStream =
+        Pin<Box<dyn Stream<Item = Result<pb::ForwardManyReply, Status>> + Send>>;
 
     async fn forward_many(
         &self,
@@ -436,7 +447,10 @@ impl peer_server::Peer for PeerService {
         let identity = self.check_cluster(&request)?;
         self.check_route(&identity, request.into_inner().route.as_ref())?;
         let last_log = self.raft.metrics().borrow_watched().last_log_index;
-        let ago = self.leader_contact.last_contact().map(|at| at.elapsed().as_millis());
+        let ago = self
+            .leader_contact
+            .last_contact()
+            .map(|at| at.elapsed().as_millis());
         Ok(Response::new(pb::PingReply {
             supported_feature_level: self.supported_feature_level,
             last_log: last_log.unwrap_or(0),

@@ -17,7 +17,7 @@ use super::state_machine::StoredSnapshot;
 use super::types::{Config, SnapshotMeta};
 use crate::storage::keys::{self, MetaKey};
 use crate::storage::snapshot::{SnapshotFile, SnapshotWriter, TEMP_EXTENSION, TempFile};
-use crate::storage::{Batch, Db, FileSyncer, StorageError, ReadView, record};
+use crate::storage::{Batch, Db, FileSyncer, ReadView, StorageError, record};
 
 const EXTENSION: &str = "snap";
 const FAMILIES: [(pb::Family, &str); 2] = [
@@ -74,7 +74,9 @@ impl SnapshotDir {
         let mut newest: Option<PathBuf> = None;
         for path in self.list_files()? {
             match path.extension().and_then(|e| e.to_str()) {
-                Some(TEMP_EXTENSION) => std::fs::remove_file(&path).map_err(StorageError::io(&path))?,
+                Some(TEMP_EXTENSION) => {
+                    std::fs::remove_file(&path).map_err(StorageError::io(&path))?
+                }
                 Some(EXTENSION) => newest = newest.max(Some(path)),
                 _ => {}
             }
@@ -153,7 +155,11 @@ pub fn read_applied(db: &Db, view: &dyn ReadView, group: u32) -> Result<pb::Appl
 /// # Errors
 /// [`StorageError::Corrupt`] for a damaged record, so that snapshots never spread damage.
 /// [`StorageError::Io`] if the write fails. No partial file remains.
-pub fn write_snapshot(db: &Db, view: &dyn ReadView, dir: &SnapshotDir) -> Result<SnapshotFile, StorageError> {
+pub fn write_snapshot(
+    db: &Db,
+    view: &dyn ReadView,
+    dir: &SnapshotDir,
+) -> Result<SnapshotFile, StorageError> {
     let group = dir.group;
     let applied = read_applied(db, view, group)?;
     let header = pb::SnapshotHeader {
@@ -181,7 +187,12 @@ pub type RecordVisitor<'a> = dyn FnMut(pb::Family, &[u8], &[u8]) -> Result<(), S
 ///
 /// # Errors
 /// [`StorageError::Corrupt`] for a damaged record, or the error of `visit`.
-pub fn visit_records(db: &Db, view: &dyn ReadView, group: u32, visit: &mut RecordVisitor<'_>) -> Result<(), StorageError> {
+pub fn visit_records(
+    db: &Db,
+    view: &dyn ReadView,
+    group: u32,
+    visit: &mut RecordVisitor<'_>,
+) -> Result<(), StorageError> {
     let generation = read_applied(db, view, group)?.generation;
     let from = keys::generation(group, generation);
     let to = keys::generation(group, generation + 1);
@@ -200,7 +211,12 @@ pub fn visit_records(db: &Db, view: &dyn ReadView, group: u32, visit: &mut Recor
 ///
 /// # Errors
 /// [`StorageError::CorruptSnapshot`] if the file is damaged. The partial generation is never used.
-pub fn load_generation(db: &Db, file: &SnapshotFile, group: u32, generation: u64) -> Result<(), StorageError> {
+pub fn load_generation(
+    db: &Db,
+    file: &SnapshotFile,
+    group: u32,
+    generation: u64,
+) -> Result<(), StorageError> {
     // An earlier attempt may have left something.
     delete_generations(db, group, generation, generation + 1)?;
     file.read_records(|records| {

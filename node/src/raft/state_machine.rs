@@ -15,16 +15,16 @@ use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::backup::{self, ReplayedState, BackupView};
+use super::applied_index::AppliedIndex;
+use super::backup::{self, BackupView, ReplayedState};
 use super::convert::{self, MalformedMessage};
+use super::log_cache::command_bytes;
 use super::log_store::LogStore;
 use super::machine::{StateMachine, WriteSet};
 use super::replay::ReplayLog;
-use super::applied_index::AppliedIndex;
-use super::log_cache::command_bytes;
 use super::snapshots::{self, SnapshotBuilder, SnapshotDir};
-use super::types::{Config, Entry, LogId, RaftNode, NodeId, Reply, SnapshotMeta, StoredMembership};
-use crate::blocking::{spawn_blocking, block_in_place};
+use super::types::{Config, Entry, LogId, NodeId, RaftNode, Reply, SnapshotMeta, StoredMembership};
+use crate::blocking::{block_in_place, spawn_blocking};
 use crate::storage::keys::{self, MetaKey};
 use crate::storage::snapshot::{SnapshotFile, TempFile};
 use crate::storage::{Batch, Db, StorageError, record};
@@ -438,7 +438,10 @@ impl StoreInner {
         for item in self.db.range(keys::STATE, &from, &to) {
             let (key, value) = item?;
             let data_key = keys::data_key(&key).to_vec();
-            let value = record::unseal(&data_key, &value, || self.db.describe_record(&key, "the state"))?.to_vec();
+            let value = record::unseal(&data_key, &value, || {
+                self.db.describe_record(&key, "the state")
+            })?
+            .to_vec();
             entries.push((data_key, value));
         }
         let mut live = self.live.lock();
@@ -611,6 +614,8 @@ impl RaftStateMachine<Config> for StateMachineStore {
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<StoredSnapshot>> {
         let current = self.shared.current.lock().clone();
-        Ok(current.map(|file| self.shared.wrap_snapshot(file)).transpose()?)
+        Ok(current
+            .map(|file| self.shared.wrap_snapshot(file))
+            .transpose()?)
     }
 }

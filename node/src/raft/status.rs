@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::peers::Peers;
 use super::timing::Timing;
-use super::types::{Config, RaftNode, NodeId};
+use super::types::{Config, NodeId, RaftNode};
 
 /// The metrics openraft publishes. Borrowed only for the length of a copy: holding the borrow stops
 /// the node.

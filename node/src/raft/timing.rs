@@ -125,7 +125,8 @@ impl Timing {
         // The lease already tolerates lost heartbeats, so the minimum can be low. That leaves room
         // for a wide spread, which prevents split votes.
         let vote = (rtt + sync) * 4 / 3 + 4;
-        // openraft may campaign again after the shortest time-out. The candidate's disk and the voter's are done by then.
+        // openraft may campaign again after the shortest time-out. The candidate's disk and the
+        // voter's are done by then.
         let votes = rtt + 2 * sync + ELECTION_WORK_MS;
         let min = (heartbeat * 8 / 7)
             .max(vote)

@@ -10,8 +10,8 @@ use tonic::metadata::{AsciiMetadataKey, KeyAndValueRef};
 use tonic::{Code, Status};
 
 use super::convert::{
-    MalformedMessage, decode_entry, encode_entry, decode_log_id, decode_log_id_opt, encode_log_id_opt, encode_log_id, decode_vote,
-    encode_vote,
+    MalformedMessage, decode_entry, decode_log_id, decode_log_id_opt, decode_vote, encode_entry,
+    encode_log_id, encode_log_id_opt, encode_vote,
 };
 use super::types::{Config, LogId};
 
@@ -33,7 +33,9 @@ pub fn encode_append(
 ///
 /// # Errors
 /// [`MalformedMessage`].
-pub fn decode_append(message: pb::AppendRequest) -> Result<AppendEntriesRequest<Config>, MalformedMessage> {
+pub fn decode_append(
+    message: pb::AppendRequest,
+) -> Result<AppendEntriesRequest<Config>, MalformedMessage> {
     Ok(AppendEntriesRequest {
         vote: decode_vote(message.vote.as_ref())?,
         prev_log_id: decode_log_id_opt(message.prev.as_ref()),
@@ -73,13 +75,21 @@ pub fn encode_append_reply(result: StreamAppendResult<Config>) -> pb::AppendRepl
 ///
 /// # Errors
 /// [`MalformedMessage`].
-pub fn decode_append_reply(message: &pb::AppendReply) -> Result<StreamAppendResult<Config>, MalformedMessage> {
+pub fn decode_append_reply(
+    message: &pb::AppendReply,
+) -> Result<StreamAppendResult<Config>, MalformedMessage> {
     use pb::append_reply::Outcome;
     Ok(match &message.outcome {
         Some(Outcome::Matched(matched)) => Ok(decode_log_id_opt(matched.log_id.as_ref())),
         Some(Outcome::Conflict(id)) => Err(StreamAppendError::Conflict(decode_log_id(id))),
-        Some(Outcome::HigherVote(vote)) => Err(StreamAppendError::HigherVote(decode_vote(Some(vote))?)),
-        None => return Err(MalformedMessage("the outcome of an append is missing".to_owned())),
+        Some(Outcome::HigherVote(vote)) => {
+            Err(StreamAppendError::HigherVote(decode_vote(Some(vote))?))
+        }
+        None => {
+            return Err(MalformedMessage(
+                "the outcome of an append is missing".to_owned(),
+            ));
+        }
     })
 }
 
@@ -129,7 +139,9 @@ pub fn encode_vote_request(
 ///
 /// # Errors
 /// [`MalformedMessage`].
-pub fn decode_vote_request(message: &pb::VoteRequest) -> Result<VoteRequest<Config>, MalformedMessage> {
+pub fn decode_vote_request(
+    message: &pb::VoteRequest,
+) -> Result<VoteRequest<Config>, MalformedMessage> {
     let mut request = VoteRequest::new(
         decode_vote(message.vote.as_ref())?,
         decode_log_id_opt(message.last_log_id.as_ref()),
@@ -158,7 +170,9 @@ pub fn encode_vote_reply(
 ///
 /// # Errors
 /// [`MalformedMessage`].
-pub fn decode_vote_reply(message: &pb::VoteReply) -> Result<VoteResponse<Config>, MalformedMessage> {
+pub fn decode_vote_reply(
+    message: &pb::VoteReply,
+) -> Result<VoteResponse<Config>, MalformedMessage> {
     Ok(VoteResponse::new(
         decode_vote(message.vote.as_ref())?,
         decode_log_id_opt(message.last_log_id.as_ref()),

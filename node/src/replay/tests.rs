@@ -37,7 +37,10 @@ pub(crate) fn start_chat(id: &str) -> Command {
 }
 
 /// Writes commands to an empty log and returns them stamped.
-pub(crate) async fn write_log(db: Arc<Db>, commands: Vec<Command>) -> (LogStore, Vec<StampedCommand>) {
+pub(crate) async fn write_log(
+    db: Arc<Db>,
+    commands: Vec<Command>,
+) -> (LogStore, Vec<StampedCommand>) {
     let entry = |index, payload| Entry::new(LogId::new(1_u64.into(), index), payload);
     // Index 0 normally holds the membership, which these tests do not need.
     let (mut entries, mut read) = (vec![entry(0, EntryPayload::Blank)], Vec::new());

@@ -10,7 +10,7 @@ use meridian_routing::limits::TIME_MAX;
 use tonic::{Request, Response, Status};
 
 use super::status::{driver_status, invalid};
-use super::{parse_digest, origin_of, request_key, audit_actor, principal_of};
+use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
 use crate::access::AccessRole;
 use crate::convert::view;
 use crate::driver::Driver;
@@ -64,9 +64,9 @@ impl AccessService for AccessHandler {
         let key = new_key(&request)?;
         let (id, name) = (request_key(&request.request_id, &request)?, key.id.clone());
         let command = Command::PutApiKey(key);
-        let written = self
-            .driver
-            .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        let written =
+            self.driver
+                .write(id, audit_actor(&principal, request.actor)?, origin, command);
         written.await.map_err(|e| driver_status(&e))?;
         let state = self.driver.state();
         Ok(Response::new(CreateApiKeyResponse {
@@ -79,7 +79,10 @@ impl AccessService for AccessHandler {
         &self,
         _: Request<ListApiKeysRequest>,
     ) -> Result<Response<ListApiKeysResponse>, Status> {
-        self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
         let state = self.driver.state();
         Ok(Response::new(ListApiKeysResponse {
             api_keys: state.api_keys().values().map(view::key_to_api).collect(),
@@ -93,10 +96,12 @@ impl AccessService for AccessHandler {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
-        let command = Command::RemoveApiKey { id: request.api_key_id };
-        let written = self
-            .driver
-            .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        let command = Command::RemoveApiKey {
+            id: request.api_key_id,
+        };
+        let written =
+            self.driver
+                .write(id, audit_actor(&principal, request.actor)?, origin, command);
         written.await.map_err(|e| driver_status(&e))?;
         Ok(Response::new(DeleteApiKeyResponse {}))
     }
@@ -112,9 +117,9 @@ impl AccessService for AccessHandler {
             secret: Secret(rand::random()),
             replace: true,
         };
-        let written = self
-            .driver
-            .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        let written =
+            self.driver
+                .write(id, audit_actor(&principal, request.actor)?, origin, command);
         written.await.map_err(|e| driver_status(&e))?;
         Ok(Response::new(RevokeTokensResponse {}))
     }
@@ -134,10 +139,16 @@ impl AccessService for AccessHandler {
                 return Err(invalid("page_size", &problem));
             }
         };
-        self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
         // Read the end of the chain first. Newer records are left for the next call.
         let end = self.driver.state().meta().audit;
-        let records = self.driver.read_audit_records(ask.from_number, size.into()).await;
+        let records = self
+            .driver
+            .read_audit_records(ask.from_number, size.into())
+            .await;
         let records = records.map_err(|e| driver_status(&e))?.into_iter();
         Ok(Response::new(ListAuditRecordsResponse {
             records: records

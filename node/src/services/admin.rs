@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use meridian_proto::livechat::v1::admin_service_server::AdminService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1::forwarded_request;
-use meridian_routing::command::{Command, CloseTarget};
+use meridian_routing::command::{CloseTarget, Command};
 use meridian_routing::ids::{NodeId, QueueId, RegionId};
 use meridian_routing::limits;
 use meridian_routing::state::State;
@@ -22,19 +22,21 @@ use super::members;
 use super::nodes;
 use super::pagination::{self, Paginator};
 use super::plan::ApplyPlan;
-use super::status::{StatusReason, conflict, driver_status, invalid, not_found, status_with_reason, reject_status};
+use super::status::{
+    StatusReason, conflict, driver_status, invalid, not_found, reject_status, status_with_reason,
+};
 use super::time;
-use super::{is_linearizable, origin_of, request_key, audit_actor, principal_of};
+use super::{audit_actor, is_linearizable, origin_of, principal_of, request_key};
 use crate::access::Principal;
-use crate::blocking::{spawn_blocking, block_in_place};
+use crate::blocking::{block_in_place, spawn_blocking};
 use crate::convert::{api, view};
-use crate::dial::PeerDialer;
-use crate::driver::{WriteError, Driver, WriteOrigin};
 use crate::diagnostics::{NodeFacts, TimeFacts, diagnose};
-use crate::membership;
+use crate::dial::PeerDialer;
+use crate::driver::{Driver, WriteError, WriteOrigin};
 use crate::logging::{self, LogError};
-use crate::replay::ReplayPoint;
+use crate::membership;
 use crate::raft::{self, SnapshotError};
+use crate::replay::ReplayPoint;
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
 const UNPAGED_BYTES_MAX: usize = super::ADMIN_BYTES_MAX - 1_024;
@@ -94,7 +96,10 @@ impl AdminHandler {
     /// Returns the Raft status after a linearizable read, because membership changes also go
     /// through the log.
     async fn linearizable_status(&self) -> Result<raft::RaftStatus, Status> {
-        self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
         Ok(self.driver.group().map_err(|e| driver_status(&e))?.status())
     }
 
@@ -116,7 +121,12 @@ impl AdminHandler {
         let driver = self.driver.clone();
         tokio::spawn(async move {
             let command = Command::Record { what };
-            let recorded = driver.write(driver.new_id().into(), actor, WriteOrigin::default(), command);
+            let recorded = driver.write(
+                driver.new_id().into(),
+                actor,
+                WriteOrigin::default(),
+                command,
+            );
             if let Err(error) = recorded.await {
                 tracing::warn!(%error, "failed to record an operator action in the audit log");
             }
@@ -139,7 +149,10 @@ impl AdminHandler {
             forwarded_request::Request::Remove(id) => format!("removed node {id}"),
             _ => "changed the membership".to_owned(),
         };
-        self.driver.change_cluster(change).await.map_err(|e| driver_status(&e))?;
+        self.driver
+            .change_cluster(change)
+            .await
+            .map_err(|e| driver_status(&e))?;
         self.record_audit(principal, what);
         let status = self.linearizable_status().await?;
         Ok(Response::new(MembershipResponse {
@@ -149,7 +162,9 @@ impl AdminHandler {
     }
 }
 
-fn log_filter_to_api(now: Result<logging::LogFilter, LogError>) -> Result<Option<LogFilter>, Status> {
+fn log_filter_to_api(
+    now: Result<logging::LogFilter, LogError>,
+) -> Result<Option<LogFilter>, Status> {
     let now = now.map_err(|e| match e {
         LogError::Malformed(what) => invalid("filter", &what),
         LogError::NotInitialized => conflict(e.to_string()),
@@ -171,12 +186,19 @@ impl AdminService for AdminHandler {
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
-        self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
         let now = self.driver.now();
         let plan = {
             let state = self.driver.state();
-            if let Some(done) = state.cached_request(&actor, &id.id).filter(|_| !request.dry_run) {
-                done.check_repeat(&id.digest).map_err(|r| reject_status(&r))?;
+            if let Some(done) = state
+                .cached_request(&actor, &id.id)
+                .filter(|_| !request.dry_run)
+            {
+                done.check_repeat(&id.digest)
+                    .map_err(|r| reject_status(&r))?;
                 return Ok(Response::new(ApplyResponse {
                     log_index: done.index,
                     already_applied: true,
@@ -207,7 +229,11 @@ impl AdminService for AdminHandler {
             .await
             .map_err(|e| driver_status(&e))?;
         // The same request may have been in flight twice. Only the first takes effect.
-        let first = self.driver.state().cached_request(&actor, &id.id).map(|r| r.index);
+        let first = self
+            .driver
+            .state()
+            .cached_request(&actor, &id.id)
+            .map(|r| r.index);
         if let Some(first) = first.filter(|first| *first != written.index) {
             return Ok(Response::new(ApplyResponse {
                 log_index: first,
@@ -233,8 +259,12 @@ impl AdminService for AdminHandler {
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
         let what = match request.target {
-            Some(set_emergency_close_request::Target::QueueId(id)) => CloseTarget::Queue(QueueId::from(id)),
-            Some(set_emergency_close_request::Target::RegionId(id)) => CloseTarget::Region(RegionId::from(id)),
+            Some(set_emergency_close_request::Target::QueueId(id)) => {
+                CloseTarget::Queue(QueueId::from(id))
+            }
+            Some(set_emergency_close_request::Target::RegionId(id)) => {
+                CloseTarget::Region(RegionId::from(id))
+            }
             None => return Err(invalid("target", "is missing; name a queue or a region")),
         };
         let until = match (request.open, request.until_ms) {
@@ -269,7 +299,10 @@ impl AdminService for AdminHandler {
         request: Request<ListEmergencyClosesRequest>,
     ) -> Result<Response<ListEmergencyClosesResponse>, Status> {
         if is_linearizable(request.into_inner().consistency)? {
-            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
         }
         let state = self.driver.state();
         Ok(Response::new(ListEmergencyClosesResponse {
@@ -284,7 +317,10 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<GetConfigurationResponse>, Status> {
         let ask = request.into_inner();
         if is_linearizable(ask.consistency)? {
-            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
         }
         let whole = ask.page_size == 0 && ask.page_token.is_empty();
         let show = |state: &State| {
@@ -298,7 +334,10 @@ impl AdminService for AdminHandler {
         let newest = self.driver.state().meta().version;
         if ask.version.is_some_and(|version| version > newest) {
             // The caller may have seen this version on a node that is further ahead.
-            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
         }
         let former = {
             let state = self.driver.state();
@@ -334,7 +373,10 @@ impl AdminService for AdminHandler {
         let ask = request.into_inner();
         let paginator = Paginator::new("versions", &[], ask.page_size, &ask.page_token)?;
         if is_linearizable(ask.consistency)? {
-            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
         }
         let newest = self.driver.state().meta().version;
         let after = paginator
@@ -372,7 +414,11 @@ impl AdminService for AdminHandler {
             });
             (state.meta().feature_level, invited.collect())
         };
-        let foundings = self.driver.read_cluster_origins().await.map_err(|e| driver_status(&e))?;
+        let foundings = self
+            .driver
+            .read_cluster_origins()
+            .await
+            .map_err(|e| driver_status(&e))?;
         Ok(Response::new(ClusterStatusResponse {
             cluster_id: self.cluster_id.clone(),
             group_id: 1,
@@ -390,7 +436,10 @@ impl AdminService for AdminHandler {
             cluster_uuid: status.cluster_uuid().to_owned(),
             feature_level,
             supported_feature_level: group.supported_feature_level(),
-            origins: foundings.into_iter().map(view::cluster_origin_to_api).collect(),
+            origins: foundings
+                .into_iter()
+                .map(view::cluster_origin_to_api)
+                .collect(),
             not_ready: self.driver.not_ready_reason().unwrap_or_default(),
             invited,
             writes_in_flight: self.driver.writes_in_flight() as u32,
@@ -402,7 +451,8 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<InitializeClusterRequest>,
     ) -> Result<Response<InitializeClusterResponse>, Status> {
-        let response = members::bootstrap_cluster(&self.driver, (&self.cluster_id, &self.dial), request);
+        let response =
+            members::bootstrap_cluster(&self.driver, (&self.cluster_id, &self.dial), request);
         response.await.map(Response::new)
     }
 
@@ -429,7 +479,9 @@ impl AdminService for AdminHandler {
             (&self.cluster_id, &self.dial, &principal),
             request.into_inner(),
         )?;
-        let joined = self.change_membership(&principal, forwarded_request::Request::AddLearner(node)).await?;
+        let joined = self
+            .change_membership(&principal, forwarded_request::Request::AddLearner(node))
+            .await?;
         let members = joined.into_inner().members;
         Ok(Response::new(JoinResponse { members }))
     }
@@ -456,7 +508,8 @@ impl AdminService for AdminHandler {
             address: node.address,
             region: node.region,
         };
-        self.change_membership(&principal, forwarded_request::Request::AddLearner(node)).await
+        self.change_membership(&principal, forwarded_request::Request::AddLearner(node))
+            .await
     }
 
     async fn promote(
@@ -466,7 +519,8 @@ impl AdminService for AdminHandler {
         let principal = principal_of(&request);
         let id = request.into_inner().node_id;
         self.require_member(id).await?;
-        self.change_membership(&principal, forwarded_request::Request::Promote(id)).await
+        self.change_membership(&principal, forwarded_request::Request::Promote(id))
+            .await
     }
 
     async fn remove_member(
@@ -480,7 +534,8 @@ impl AdminService for AdminHandler {
         }
         let status = self.driver.group().map_err(|e| driver_status(&e))?.status();
         leadership::check_removable(self.driver.state().meta().pin.as_ref(), &status, id)?;
-        self.change_membership(&principal, forwarded_request::Request::Remove(id)).await
+        self.change_membership(&principal, forwarded_request::Request::Remove(id))
+            .await
     }
 
     async fn transfer_leader(
@@ -592,7 +647,10 @@ impl AdminService for AdminHandler {
         let node = self.driver.node_id();
         // The node's own log has the full filter.
         let filter: String = request.filter.chars().take(FILTER_CHARS_MAX).collect();
-        self.record_audit(&principal, format!("set the log filter of node {node} to '{filter}'"));
+        self.record_audit(
+            &principal,
+            format!("set the log filter of node {node} to '{filter}'"),
+        );
         Ok(Response::new(SetLogFilterResponse { log_filter: logged }))
     }
 
@@ -626,7 +684,8 @@ impl AdminService for AdminHandler {
         Ok(Response::new(DiagnoseResponse {
             log_index,
             now_ms,
-            findings: findings.map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?,
+            findings: findings
+                .map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?,
             took_ms: began.elapsed().as_millis() as u32,
         }))
     }
@@ -638,12 +697,18 @@ impl AdminService for AdminHandler {
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         let node = self.driver.node_id();
-        self.record_audit(&principal_of(&request), format!("took a backup from node {node}"));
+        self.record_audit(
+            &principal_of(&request),
+            format!("took a backup from node {node}"),
+        );
         let moment = request.into_inner().as_of.map(|then| match then {
             backup_request::AsOf::AtMs(at) => ReplayPoint::At(at),
             backup_request::AsOf::AtIndex(index) => ReplayPoint::Index(index),
         });
-        Ok(Response::new(backup::stream_backup(self.driver.clone(), moment)))
+        Ok(Response::new(backup::stream_backup(
+            self.driver.clone(),
+            moment,
+        )))
     }
 
     async fn snapshot(

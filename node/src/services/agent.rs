@@ -23,15 +23,15 @@ use tonic_types::StatusExt as _;
 use tracing::{Instrument as _, Span};
 
 use super::actions::action_to_command;
-use super::status::{stream_ended, driver_status, invalid, reject_status};
-use super::{UnboxingStream, format_actor, origin_of, request_key, unbox_stream, principal_of};
+use super::status::{driver_status, invalid, reject_status, stream_ended};
+use super::{UnboxingStream, format_actor, origin_of, principal_of, request_key, unbox_stream};
 use crate::access::Principal;
 use crate::convert::command::RequestKey;
 use crate::convert::view;
-use crate::subscriptions::ChangeSignal;
 use crate::drain::DrainTimer;
-use crate::driver::{WriteError, Driver, WriteOrigin};
+use crate::driver::{Driver, WriteError, WriteOrigin};
 use crate::ingress::CallSource;
+use crate::subscriptions::ChangeSignal;
 use crate::telemetry;
 
 /// Default grace period of a session, in ms.
@@ -78,10 +78,14 @@ impl AgentService for AgentHandler {
         let Some(Action::Hello(hello)) = first.action else {
             return Err(invalid("action", "the first message must be hello"));
         };
-        self.start_session(&principal, origin, id, hello, messages.boxed()).await
+        self.start_session(&principal, origin, id, hello, messages.boxed())
+            .await
     }
 
-    async fn subscribe(&self, request: Request<Hello>) -> Result<Response<ServerMessageStream>, Status> {
+    async fn subscribe(
+        &self,
+        request: Request<Hello>,
+    ) -> Result<Response<ServerMessageStream>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let id = self.driver.new_id().into();
         let silent = stream::pending().boxed();
@@ -89,20 +93,29 @@ impl AgentService for AgentHandler {
             .await
     }
 
-    async fn perform_action(&self, request: Request<PerformActionRequest>) -> Result<Response<ActionReply>, Status> {
+    async fn perform_action(
+        &self,
+        request: Request<PerformActionRequest>,
+    ) -> Result<Response<ActionReply>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         principal.check_agent(&request.agent_id)?;
         let (agent, epoch) = (AgentId::from(request.agent_id), request.epoch);
         let message = request.message;
-        let message = message.ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
+        let message =
+            message.ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
         let id = request_key(&message.request_id, &message)?;
         let command = action_to_command(agent.clone(), epoch, message.action)?;
         if matches!(command, Command::CloseTracked { .. }) {
             // Supervisors also use this command, so it has no session for the core to check.
-            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
             let state = self.driver.state();
-            state.check_session(&agent, epoch).map_err(|r| reject_status(&r))?;
+            state
+                .check_session(&agent, epoch)
+                .map_err(|r| reject_status(&r))?;
         }
         let by = session_actor(&agent, epoch);
         let origin = with_chat_trace(&self.driver, &command, origin);
@@ -180,7 +193,11 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         agent: agent.clone(),
         node: driver.node_id(),
         resume: resume_epoch,
-        grace_ms: if grace_ms == 0 { DEFAULT_GRACE_MS } else { grace_ms },
+        grace_ms: if grace_ms == 0 {
+            DEFAULT_GRACE_MS
+        } else {
+            grace_ms
+        },
     };
     let actor = format_actor("agent", agent.as_str());
     let origin = opening.origin;
@@ -352,7 +369,8 @@ impl StreamSession {
                 chats: self.sent.chats.values().cloned().collect(),
             }
         };
-        self.send_event(Event::Welcome(welcome)).await.is_none() && self.send_updates().await.is_none()
+        self.send_event(Event::Welcome(welcome)).await.is_none()
+            && self.send_updates().await.is_none()
     }
 
     /// Sends the client everything that changed since the last update.
@@ -375,7 +393,9 @@ impl StreamSession {
                         // The reply already reports the sign-off.
                         _ if self.signing_off => None,
                         // Signed off by a unary call, or not resumed within the grace period.
-                        Chosen::Offline => Some(Box::new(Ok(Event::State(view::agent_state_to_api(&state, a))))),
+                        Chosen::Offline => Some(Box::new(Ok(Event::State(
+                            view::agent_state_to_api(&state, a),
+                        )))),
                         // The cluster declared this node lost. The session can resume within its
                         // grace period.
                         _ => {
@@ -433,12 +453,7 @@ impl StreamSession {
                             );
                         }
                     }
-                    for id in self
-                        .sent
-                        .chats
-                        .keys()
-                        .filter(|id| !chats.contains_key(*id))
-                    {
+                    for id in self.sent.chats.keys().filter(|id| !chats.contains_key(*id)) {
                         if let Some(gone) = state.chats().get(id) {
                             updates.push(Event::Chat(view::chat_to_api(&state, gone)));
                         }
@@ -529,7 +544,9 @@ async fn execute_commands(
             ..WriteOrigin::default()
         };
         let origin = with_chat_trace(&driver, &command, origin);
-        let result = driver.write(id.clone(), actor.clone(), origin, command).await;
+        let result = driver
+            .write(id.clone(), actor.clone(), origin, command)
+            .await;
         let over = off && result.is_ok();
         let reply = match result {
             Ok(written) => success_reply(id.id, written.index),

@@ -8,8 +8,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::status::{StatusReason, replay_status, status_with_reason};
-use crate::blocking::spawn_blocking;
 use crate::backup::Backup;
+use crate::blocking::spawn_blocking;
 use crate::driver::Driver;
 use crate::replay::ReplayPoint;
 

@@ -10,10 +10,10 @@ use meridian_routing::state::{Chat, State};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::status::{stream_ended, driver_status, not_found, reject_status};
+use super::status::{driver_status, not_found, reject_status, stream_ended};
 use super::{UnboxingStream, unbox_stream};
 use crate::drain::DrainTimer;
-use crate::driver::{WriteError, Driver};
+use crate::driver::{Driver, WriteError};
 use crate::visitor_presence::VisitorPresence;
 
 /// Polling interval for a waiting chat. Its position and estimated wait change without a
@@ -44,17 +44,31 @@ impl<T> ChatStreamItem<T> {
 }
 
 /// Returns a chat that is open or recently closed.
-fn find_in_state<T>(driver: &Driver, id: &ChatId, show: ChatViewFn<T>) -> Option<ChatStreamItem<T>> {
+fn find_in_state<T>(
+    driver: &Driver,
+    id: &ChatId,
+    show: ChatViewFn<T>,
+) -> Option<ChatStreamItem<T>> {
     let state = driver.state();
-    state.chats().get(id).map(|c| ChatStreamItem::new(&state, c, show))
+    state
+        .chats()
+        .get(id)
+        .map(|c| ChatStreamItem::new(&state, c, show))
 }
 
 /// Returns a chat from the state, or else from the history.
-async fn find_in_state_or_history<T>(driver: &Driver, id: &ChatId, show: ChatViewFn<T>) -> Result<ChatStreamItem<T>, Status> {
+async fn find_in_state_or_history<T>(
+    driver: &Driver,
+    id: &ChatId,
+    show: ChatViewFn<T>,
+) -> Result<ChatStreamItem<T>, Status> {
     if let Some(now) = find_in_state(driver, id, show) {
         return Ok(now);
     }
-    let past = driver.read_closed_chat(id).await.map_err(|e| driver_status(&e))?;
+    let past = driver
+        .read_closed_chat(id)
+        .await
+        .map_err(|e| driver_status(&e))?;
     let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
     Ok(ChatStreamItem::new(&driver.state(), &past, show))
 }
@@ -63,8 +77,14 @@ async fn find_in_state_or_history<T>(driver: &Driver, id: &ChatId, show: ChatVie
 ///
 /// # Errors
 /// NOT_FOUND, or an internal error.
-pub(super) async fn load_chat<T>(driver: &Driver, id: &ChatId, show: ChatViewFn<T>) -> Result<T, Status> {
-    find_in_state_or_history(driver, id, show).await.map(|look| look.view)
+pub(super) async fn load_chat<T>(
+    driver: &Driver,
+    id: &ChatId,
+    show: ChatViewFn<T>,
+) -> Result<T, Status> {
+    find_in_state_or_history(driver, id, show)
+        .await
+        .map(|look| look.view)
 }
 
 /// Streams a chat's changes.
@@ -93,7 +113,10 @@ where
     let wake = driver.subscriptions().subscribe_chat(id.clone());
     if !driver.state().chats().contains_key(&id) {
         // This replica may lag behind the one that accepted the chat.
-        driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+        driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
     }
     let first = find_in_state_or_history(driver, &id, show).await?;
     let is_visitor = presence.is_some();

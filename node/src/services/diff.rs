@@ -27,7 +27,13 @@ pub(super) fn diff_configuration(
         out: &mut out,
         removed,
     };
-    kinds.diff_kind("region", &now.regions, &put.regions, |r| &r.id, region_fields);
+    kinds.diff_kind(
+        "region",
+        &now.regions,
+        &put.regions,
+        |r| &r.id,
+        region_fields,
+    );
     kinds.diff_kind(
         "schedule",
         &now.schedules,
@@ -143,11 +149,17 @@ fn diff_field(name: &str, old: &DiffValue, new: &DiffValue) -> Vec<String> {
             let after: BTreeMap<_, _> = b.iter().map(|(k, v)| (k, v)).collect();
             let mut lines = Vec::new();
             for (key, rest) in a.iter().filter(|(k, _)| !after.contains_key(k)) {
-                lines.push(format!("{name}: - {}", truncate_around(&format_element(key, rest), 0)));
+                lines.push(format!(
+                    "{name}: - {}",
+                    truncate_around(&format_element(key, rest), 0)
+                ));
             }
             for (key, rest) in b {
                 match before.get(key) {
-                    None => lines.push(format!("{name}: + {}", truncate_around(&format_element(key, rest), 0))),
+                    None => lines.push(format!(
+                        "{name}: + {}",
+                        truncate_around(&format_element(key, rest), 0)
+                    )),
                     Some(was) if *was != rest => {
                         lines.push(format_change(&format!("{name}[{key}]"), was, rest))
                     }
@@ -183,7 +195,9 @@ fn truncate_around(text: &str, at: usize) -> String {
     if count <= VALUE_CHARS_MAX {
         return text.to_owned();
     }
-    let from = at.saturating_sub(VALUE_CHARS_MAX / 2).min(count - VALUE_CHARS_MAX);
+    let from = at
+        .saturating_sub(VALUE_CHARS_MAX / 2)
+        .min(count - VALUE_CHARS_MAX);
     let shown: String = text.chars().skip(from).take(VALUE_CHARS_MAX).collect();
     let (before, after) = (from > 0, from + VALUE_CHARS_MAX < count);
     format!(
@@ -322,7 +336,11 @@ fn schedule_fields(s: &Schedule) -> Fields {
         (span, c.reason.clone())
     };
     let given = |s: &UtcSpan| {
-        let span = format!("{{from: {}, to: {}}}", format_timestamp(s.from_ms), format_timestamp(s.to_ms));
+        let span = format!(
+            "{{from: {}, to: {}}}",
+            format_timestamp(s.from_ms),
+            format_timestamp(s.to_ms)
+        );
         (span, String::new())
     };
     vec![
@@ -333,8 +351,14 @@ fn schedule_fields(s: &Schedule) -> Fields {
             "exceptions",
             DiffValue::Many(s.exceptions.iter().map(exception).collect()),
         ),
-        ("spans", DiffValue::Many(s.spans.iter().map(given).collect())),
-        ("breaks", DiffValue::Many(s.breaks.iter().map(shift).collect())),
+        (
+            "spans",
+            DiffValue::Many(s.spans.iter().map(given).collect()),
+        ),
+        (
+            "breaks",
+            DiffValue::Many(s.breaks.iter().map(shift).collect()),
+        ),
         (
             "closures",
             DiffValue::Many(s.closures.iter().map(closure).collect()),
@@ -387,7 +411,11 @@ fn queue_fields(q: &Queue) -> Fields {
         (i.to_string(), rest)
     };
     let overflow = |o: &Overflow| {
-        let mut out = format!("{{after: {}, queue: {}", format_duration(o.after_ms), o.queue);
+        let mut out = format!(
+            "{{after: {}, queue: {}",
+            format_duration(o.after_ms),
+            o.queue
+        );
         if o.waiting_min > 0 {
             out += &format!(", waiting_min: {}", o.waiting_min);
         }
@@ -421,11 +449,17 @@ fn queue_fields(q: &Queue) -> Fields {
         ("priority", number_value(q.priority)),
         ("vip_priority", number_value(q.vip_priority)),
         ("service_level", number_value(q.service_level)),
-        ("strategy", DiffValue::One(strategy_name(q.strategy).to_owned())),
+        (
+            "strategy",
+            DiffValue::One(strategy_name(q.strategy).to_owned()),
+        ),
         ("offer_to", number_value(q.offer_to)),
         ("auto_accept", bool_value(q.auto_accept)),
         ("decline_reasons", list_value(&q.decline_reasons)),
-        ("refusal", q.refusal_ms.map_or(text_value(""), duration_value)),
+        (
+            "refusal",
+            q.refusal_ms.map_or(text_value(""), duration_value),
+        ),
         ("ignored_max", number_value(q.ignored_max)),
         ("staff_min", number_value(q.staff_min)),
         ("languages", list_value(&q.languages)),
@@ -448,13 +482,22 @@ fn agent_fields(a: &Agent) -> Fields {
             "languages",
             DiffValue::Many(a.languages.iter().map(language).collect()),
         ),
-        ("skills", DiffValue::Many(a.skills.iter().map(skill).collect())),
+        (
+            "skills",
+            DiffValue::Many(a.skills.iter().map(skill).collect()),
+        ),
         ("team", text_value(&a.team)),
         ("extra", number_value(a.extra)),
-        ("ramp_up", DiffValue::Many(a.ramp_up.iter().map(ramp).collect())),
+        (
+            "ramp_up",
+            DiffValue::Many(a.ramp_up.iter().map(ramp).collect()),
+        ),
         ("share", number_value(a.share)),
         ("bot", bool_value(a.bot)),
-        ("served", DiffValue::Many(a.served.iter().map(served).collect())),
+        (
+            "served",
+            DiffValue::Many(a.served.iter().map(served).collect()),
+        ),
         ("queues", list_value(&a.queues)),
         ("capacity", number_value(a.capacity)),
     ]
@@ -596,7 +639,8 @@ mod tests {
             let many = (0..100).map(|i| format!("x-{i:03}"));
             accepts(many.chain([last.to_owned()]).collect())
         };
-        let line = diff_configuration(&long("da"), &long("sv"), &BTreeMap::new())[0].fields[0].clone();
+        let line =
+            diff_configuration(&long("da"), &long("sv"), &BTreeMap::new())[0].fields[0].clone();
         assert!(line.starts_with("fallbacks[nb]: …"), "{line}");
         assert!(
             line.contains("x-099, da -> …") && line.ends_with("x-099, sv"),

@@ -21,14 +21,21 @@ use crate::raft;
 pub(super) async fn fetch_leadership(driver: &Driver) -> Result<Leadership, Status> {
     let group = driver.group().map_err(|e| driver_status(&e))?;
     let report = match group.status().leader {
-        Some(_) => driver.fetch_leadership().await.map_err(|e| driver_status(&e))?,
+        Some(_) => driver
+            .fetch_leadership()
+            .await
+            .map_err(|e| driver_status(&e))?,
         None => None,
     };
     let pin = driver.state().meta().pin.clone();
     Ok(leadership_to_api(&group.status(), pin, report))
 }
 
-fn leadership_to_api(status: &raft::RaftStatus, pin: Option<LeadershipPin>, report: Option<peer::Leadership>) -> Leadership {
+fn leadership_to_api(
+    status: &raft::RaftStatus,
+    pin: Option<LeadershipPin>,
+    report: Option<peer::Leadership>,
+) -> Leadership {
     let leader = status.leader_node();
     let stats: BTreeMap<NodeId, _> = report
         .iter()
@@ -62,7 +69,10 @@ fn leadership_to_api(status: &raft::RaftStatus, pin: Option<LeadershipPin>, repo
 ///
 /// # Errors
 /// INVALID_FIELD if the region has no voter. The message lists the regions that have one.
-pub(super) fn pin_command(request: &PinLeaderRequest, status: &raft::RaftStatus) -> Result<Command, Status> {
+pub(super) fn pin_command(
+    request: &PinLeaderRequest,
+    status: &raft::RaftStatus,
+) -> Result<Command, Status> {
     let region = match (request.unpin, request.region_id.as_str()) {
         (true, "") => None,
         (true, _) => {
@@ -101,9 +111,7 @@ fn check_region_has_voter(region: &str, status: &raft::RaftStatus) -> Result<(),
         ),
         (_, 0) => invalid(
             "region_id",
-            &format!(
-                "the cluster has no node in '{region}'; name a region with a voter: {have}"
-            ),
+            &format!("the cluster has no node in '{region}'; name a region with a voter: {have}"),
         ),
         (_, n) => invalid(
             "region_id",
@@ -120,9 +128,14 @@ fn check_region_has_voter(region: &str, status: &raft::RaftStatus) -> Result<(),
 ///
 /// # Errors
 /// INVALID_FIELD with the reason.
-pub(super) fn check_transfer_target(meta: &Meta, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
+pub(super) fn check_transfer_target(
+    meta: &Meta,
+    status: &raft::RaftStatus,
+    id: NodeId,
+) -> Result<(), Status> {
     if meta.drains.contains_key(&id) {
-        let problem = format!("node {id} is drained; run `meridian cluster drain {id} --undo` first");
+        let problem =
+            format!("node {id} is drained; run `meridian cluster drain {id} --undo` first");
         return Err(invalid("node_id", &problem));
     }
     let region = status.members.get(&id).map(|m| m.node.region.as_str());
@@ -143,7 +156,11 @@ pub(super) fn check_transfer_target(meta: &Meta, status: &raft::RaftStatus, id: 
 ///
 /// # Errors
 /// INVALID_FIELD, naming the pinned region.
-pub(super) fn check_removable(pin: Option<&LeadershipPin>, status: &raft::RaftStatus, id: NodeId) -> Result<(), Status> {
+pub(super) fn check_removable(
+    pin: Option<&LeadershipPin>,
+    status: &raft::RaftStatus,
+    id: NodeId,
+) -> Result<(), Status> {
     let Some(pin) = pin else { return Ok(()) };
     let there = |m: &raft::RaftMember| m.voter && m.node.region == pin.region.as_str();
     let is_there = status.members.get(&id).is_some_and(there);
@@ -241,14 +258,22 @@ mod tests {
             at,
         });
         assert!(check_transfer_target(&meta, &three_region_status(), 2).is_ok());
-        let rejection = check_transfer_target(&meta, &three_region_status(), 1).expect_err("rejected");
-        assert!(rejection.message().contains("pinned to 'us'"), "{rejection:?}");
+        let rejection =
+            check_transfer_target(&meta, &three_region_status(), 1).expect_err("rejected");
+        assert!(
+            rejection.message().contains("pinned to 'us'"),
+            "{rejection:?}"
+        );
         let pin = meta.pin.as_ref();
         assert!(check_removable(pin, &three_region_status(), 1).is_ok());
         let rejection = check_removable(pin, &three_region_status(), 2).expect_err("rejected");
-        assert!(rejection.message().contains("no other voter"), "{rejection:?}");
+        assert!(
+            rejection.message().contains("no other voter"),
+            "{rejection:?}"
+        );
         meta.drains.insert(2, NodeDrain { until: 0, by, at });
-        let rejection = check_transfer_target(&meta, &three_region_status(), 2).expect_err("rejected");
+        let rejection =
+            check_transfer_target(&meta, &three_region_status(), 2).expect_err("rejected");
         assert!(rejection.message().contains("is drained"), "{rejection:?}");
     }
 }

@@ -12,9 +12,9 @@ use tonic::{Request, Status};
 use super::status::{StatusReason, conflict, driver_status, invalid, status_with_reason};
 use crate::convert::view;
 use crate::dial::PeerDialer;
-use crate::driver::{WriteError, Driver};
+use crate::driver::{Driver, WriteError};
+use crate::raft::{self, MemberError, RaftGroup, RaftNode};
 use crate::replica;
-use crate::raft::{self, RaftGroup, MemberError, RaftNode};
 
 /// Maximum wait for a leader, regardless of the caller's deadline.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);
@@ -57,7 +57,10 @@ pub(super) async fn bootstrap_cluster(
     match initialized.await {
         Ok(()) => {}
         Err(error @ MemberError::InitialVoterUnreachable(_)) => {
-            return Err(status_with_reason(StatusReason::Starting, error.to_string()));
+            return Err(status_with_reason(
+                StatusReason::Starting,
+                error.to_string(),
+            ));
         }
         Err(MemberError::Rejected(why)) => {
             // This is a retry, or another member got the request and its message may still be in
@@ -177,7 +180,11 @@ pub(super) fn members_to_api(driver: &Driver, status: &raft::RaftStatus) -> Vec<
 ///
 /// # Errors
 /// INVALID_FIELD.
-pub(super) fn check_address_free(group: &RaftGroup, id: NodeId, address: &str) -> Result<(), Status> {
+pub(super) fn check_address_free(
+    group: &RaftGroup,
+    id: NodeId,
+    address: &str,
+) -> Result<(), Status> {
     let (status, unreached) = (group.status(), group.ping_failures());
     let mut others = status
         .members
@@ -196,7 +203,11 @@ pub(super) fn check_address_free(group: &RaftGroup, id: NodeId, address: &str) -
 ///
 /// # Errors
 /// INVALID_FIELD.
-pub(super) fn validate_member(dial: &PeerDialer, field: &str, member: &Member) -> Result<RaftNode, Status> {
+pub(super) fn validate_member(
+    dial: &PeerDialer,
+    field: &str,
+    member: &Member,
+) -> Result<RaftNode, Status> {
     let node = parse_member(field, member)?;
     if dial.is_secure(member.node_id, &node.address) {
         return Ok(node);

@@ -11,12 +11,12 @@ mod leadership;
 mod members;
 mod nodes;
 pub mod pagination;
-mod waiting_limit;
 pub mod plan;
 mod status;
 pub mod supervisor;
 mod time;
 pub mod visitor;
+mod waiting_limit;
 
 pub(crate) use self::status::invalid;
 
@@ -97,7 +97,10 @@ const ACTOR_NAME_BYTES_MAX: usize = NAME_BYTES_MAX - "operator:".len();
 fn audit_actor(principal: &Principal, given: String) -> Result<String, Status> {
     let name = principal.audit_name(given);
     if name.len() > ACTOR_NAME_BYTES_MAX {
-        let problem = format!("has {} bytes; give at most {ACTOR_NAME_BYTES_MAX}", name.len());
+        let problem = format!(
+            "has {} bytes; give at most {ACTOR_NAME_BYTES_MAX}",
+            name.len()
+        );
         return Err(status::invalid("actor", &problem));
     }
     Ok(format_actor(principal.role.as_str(), &name))

@@ -12,7 +12,7 @@ use tonic::{Request, Status};
 
 use super::members::{self, validate_member};
 use super::status::{conflict, driver_status, invalid, not_found, reject_status};
-use super::{parse_digest, origin_of, request_key, audit_actor, principal_of};
+use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
 use crate::access::Principal;
 use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use crate::dial::PeerDialer;
@@ -84,7 +84,9 @@ pub(super) fn validate_join(
     let group = driver.group().map_err(|e| driver_status(&e))?;
     let clocks = group.agreed_time();
     let clocks = clocks.unwrap_or(ClockReading::exact(driver.wall_clock()));
-    let off = clocks.offset_of(&ClockReading::exact(request.clock_ms)).abs();
+    let off = clocks
+        .offset_of(&ClockReading::exact(request.clock_ms))
+        .abs();
     if off > CLOCK_OFFSET_MAX {
         let problem = format!(
             "node {id}'s clock is {off} ms off the voters' clocks; synchronize it with NTP"
@@ -120,7 +122,8 @@ pub(super) fn validate_join(
 /// Drains nodes, undoes a drain, or reports its progress.
 ///
 /// # Errors
-/// INVALID_FIELD, NOT_FOUND, MEMBER_LAGGING if too few reachable voters would remain, or any write error.
+/// INVALID_FIELD, NOT_FOUND, MEMBER_LAGGING if too few reachable voters would remain, or any write
+/// error.
 pub(super) async fn handle_drain(
     driver: &Driver,
     request: Request<DrainNodesRequest>,
@@ -131,7 +134,10 @@ pub(super) async fn handle_drain(
         request_key(&request.request_id, &request)?,
         audit_actor(&principal, request.actor)?,
     );
-    driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+    driver
+        .wait_linearizable()
+        .await
+        .map_err(|e| driver_status(&e))?;
     let group = driver.group().map_err(|e| driver_status(&e))?;
     let nodes = select_members(&group.status(), request.target)?;
     let within_ms = match request.within_ms {
@@ -142,12 +148,17 @@ pub(super) async fn handle_drain(
         nodes: nodes.iter().copied().collect(),
         within_ms: (!request.undo).then_some(within_ms),
     };
-    command.validate().map_err(|reject| reject_status(&reject))?;
+    command
+        .validate()
+        .map_err(|reject| reject_status(&reject))?;
     if !request.undo {
         let drained: BTreeSet<_> = driver.state().meta().drains.keys().copied().collect();
         let nodes = (&nodes | &drained).into_iter().collect();
         let spare = peer::forwarded_request::Request::CheckQuorumWithout(peer::Nodes { nodes });
-        driver.change_cluster(spare).await.map_err(|e| driver_status(&e))?;
+        driver
+            .change_cluster(spare)
+            .await
+            .map_err(|e| driver_status(&e))?;
     }
     let log_index = match request.dry_run {
         true => 0,
@@ -162,7 +173,10 @@ pub(super) async fn handle_drain(
 }
 
 /// Returns the members selected by node id or region.
-fn select_members(status: &raft::RaftStatus, what: Option<Target>) -> Result<BTreeSet<NodeId>, Status> {
+fn select_members(
+    status: &raft::RaftStatus,
+    what: Option<Target>,
+) -> Result<BTreeSet<NodeId>, Status> {
     let members = |is: &dyn Fn(NodeId, &raft::RaftMember) -> bool| -> BTreeSet<NodeId> {
         let known = status.members.iter().filter(|(id, m)| is(**id, m));
         known.map(|(id, _)| *id).collect()

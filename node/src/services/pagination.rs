@@ -33,7 +33,8 @@ impl Paginator {
     /// Validates the page size and token of a call.
     pub fn new(call: &str, filter: &[&str], size: u32, token: &str) -> Result<Self, Status> {
         if size > SIZE_MAX {
-            let problem = format!("{size} is out of bounds; give 1 to {SIZE_MAX}, or 0 for {DEFAULT_SIZE}");
+            let problem =
+                format!("{size} is out of bounds; give 1 to {SIZE_MAX}, or 0 for {DEFAULT_SIZE}");
             return Err(invalid("page_size", &problem));
         }
         let query_hash = hash_query(call, filter);
@@ -49,8 +50,16 @@ impl Paginator {
                 })?
                 .to_owned(),
         };
-        let size = if size == 0 { DEFAULT_SIZE } else { size as usize };
-        Ok(Self { query_hash, size, after })
+        let size = if size == 0 {
+            DEFAULT_SIZE
+        } else {
+            size as usize
+        };
+        Ok(Self {
+            query_hash,
+            size,
+            after,
+        })
     }
 
     /// Returns the maximum number of objects per page.
@@ -137,7 +146,12 @@ pub fn configuration_page(
         regions: budget.fill(1, state.regions(), api::region_to_api, |r| &r.id),
         schedules: budget.fill(2, state.schedules(), api::schedule_to_api, |s| &s.id),
         queues: budget.fill(3, state.queues(), api::queue_to_api, |q| &q.id),
-        agents: budget.fill(4, state.agents(), |a| api::agent_to_api(&a.config), |a| &a.id),
+        agents: budget.fill(
+            4,
+            state.agents(),
+            |a| api::agent_to_api(&a.config),
+            |a| &a.id,
+        ),
     };
     let next = if budget.full {
         paginator.token(&budget.last)
@@ -226,12 +240,18 @@ mod tests {
             let rejection = Paginator::new(call, &filter, 2, token)
                 .err()
                 .expect("rejected");
-            assert!(rejection.message().starts_with("page_token: "), "{rejection}");
+            assert!(
+                rejection.message().starts_with("page_token: "),
+                "{rejection}"
+            );
         }
         let rejection = Paginator::new("agents", &[], 1_001, "")
             .err()
             .expect("rejected");
-        assert!(rejection.message().starts_with("page_size: "), "{rejection}");
+        assert!(
+            rejection.message().starts_with("page_size: "),
+            "{rejection}"
+        );
     }
 
     fn state_with_large_schedules() -> State {

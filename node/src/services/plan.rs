@@ -27,7 +27,11 @@ pub struct ApplyPlan {
 
 impl ApplyPlan {
     /// Validates the request against the state and computes its changes.
-    pub fn from_request(state: &State, request: &ApplyRequest, now: Millis) -> Result<Self, Status> {
+    pub fn from_request(
+        state: &State,
+        request: &ApplyRequest,
+        now: Millis,
+    ) -> Result<Self, Status> {
         let nothing = Configuration::default();
         let put = match &request.put {
             Some(put) => put,
@@ -86,7 +90,9 @@ impl ApplyPlan {
             changes.extend(gone.iter().map(|id| removal_change(kind, id)));
             removed.insert(kind, gone);
         }
-        state.validate_changes(&changes).map_err(|r| reject_status(&r))?;
+        state
+            .validate_changes(&changes)
+            .map_err(|r| reject_status(&r))?;
         let has_changes = changes.iter().any(|change| changes_state(state, change));
         let diff = diff::diff_configuration(&before, &wanted, &removed);
         Ok(Self {
@@ -262,9 +268,15 @@ mod tests {
 
     #[test]
     fn detects_changes_at_the_end_of_long_values() {
-        let state = state_after(&put_request(sample_configuration(30, LanguageLevel::Working)));
+        let state = state_after(&put_request(sample_configuration(
+            30,
+            LanguageLevel::Working,
+        )));
         for (request, line) in [
-            (sample_configuration(31, LanguageLevel::Working), "holidays: + 2027-01-31"),
+            (
+                sample_configuration(31, LanguageLevel::Working),
+                "holidays: + 2027-01-31",
+            ),
             (
                 sample_configuration(30, LanguageLevel::Native),
                 "languages[zh-Hant]: working -> native",
@@ -292,12 +304,17 @@ mod tests {
 
     #[test]
     fn prune_requires_put() {
-        let state = state_after(&put_request(sample_configuration(0, LanguageLevel::Working)));
+        let state = state_after(&put_request(sample_configuration(
+            0,
+            LanguageLevel::Working,
+        )));
         let mut request = ApplyRequest {
             prune: true,
             ..Default::default()
         };
-        let rejection = ApplyPlan::from_request(&state, &request, NOW).err().expect("rejected");
+        let rejection = ApplyPlan::from_request(&state, &request, NOW)
+            .err()
+            .expect("rejected");
         assert!(rejection.message().starts_with("prune: "), "{rejection}");
         let mut stays = sample_configuration(0, LanguageLevel::Working);
         stays.agents.clear();
@@ -314,13 +331,19 @@ mod tests {
     fn detects_retries_and_rejects_reused_request_ids() {
         let request = put_request(sample_configuration(3, LanguageLevel::Working));
         let state = state_after(&request);
-        let done = state.cached_request("operator:ops", "r").expect("remembered");
+        let done = state
+            .cached_request("operator:ops", "r")
+            .expect("remembered");
         assert_eq!(done.index, 7);
         assert!(state.cached_request("operator:other", "r").is_none());
-        let repeat = |request: &ApplyRequest| done.check_repeat(&RequestKey::new("r", request).digest);
+        let repeat =
+            |request: &ApplyRequest| done.check_repeat(&RequestKey::new("r", request).digest);
         assert_eq!(repeat(&request), Ok(()));
         // The same number of objects, with different content.
-        let other = repeat(&put_request(sample_configuration(4, LanguageLevel::Working)));
+        let other = repeat(&put_request(sample_configuration(
+            4,
+            LanguageLevel::Working,
+        )));
         assert!(other.is_err_and(|e| e.to_string().contains("an id of its own")));
     }
 

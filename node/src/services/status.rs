@@ -110,7 +110,11 @@ impl StatusReason {
     }
 }
 
-fn status_with_details(reason: StatusReason, message: impl Into<String>, add: impl FnOnce(&mut ErrorDetails)) -> Status {
+fn status_with_details(
+    reason: StatusReason,
+    message: impl Into<String>,
+    add: impl FnOnce(&mut ErrorDetails),
+) -> Status {
     let mut details = ErrorDetails::new();
     details.set_error_info(reason.name(), DOMAIN, HashMap::new());
     if let Some(after) = reason.retry_delay() {
@@ -154,14 +158,18 @@ pub(crate) fn reject_status(reject: &Reject) -> Status {
         } => status_with_details(StatusReason::InvalidField, message, |d| {
             d.add_bad_request_violation(field, format!("{problem}; {fix}"));
         }),
-        Reject::Unknown { field, kind, id } => status_with_details(StatusReason::Unknown, message, |d| {
-            d.add_bad_request_violation(field, format!("no {kind} named '{id}'"));
-            d.set_resource_info(*kind, id, "", "");
-        }),
-        Reject::Fenced { current, .. } => status_with_details(StatusReason::SessionFenced, message, |d| {
-            let epoch = HashMap::from([("epoch".to_owned(), current.to_string())]);
-            d.set_error_info(StatusReason::SessionFenced.name(), DOMAIN, epoch);
-        }),
+        Reject::Unknown { field, kind, id } => {
+            status_with_details(StatusReason::Unknown, message, |d| {
+                d.add_bad_request_violation(field, format!("no {kind} named '{id}'"));
+                d.set_resource_info(*kind, id, "", "");
+            })
+        }
+        Reject::Fenced { current, .. } => {
+            status_with_details(StatusReason::SessionFenced, message, |d| {
+                let epoch = HashMap::from([("epoch".to_owned(), current.to_string())]);
+                d.set_error_info(StatusReason::SessionFenced.name(), DOMAIN, epoch);
+            })
+        }
         Reject::Conflict(text) => conflict(text),
         Reject::Full {
             field,
@@ -255,7 +263,10 @@ mod tests {
             assert_eq!(again, error != WriteError::Stopping);
             reason(&status)
         });
-        assert_eq!(reasons, ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGGING"]);
+        assert_eq!(
+            reasons,
+            ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGGING"]
+        );
     }
 
     #[test]
@@ -263,7 +274,9 @@ mod tests {
         let status = driver_status(&WriteError::NotYet("node 3 lags behind".into()));
         assert_eq!(reason(&status), "MEMBER_LAGGING");
         assert!(status.get_error_details().retry_info().is_some());
-        let status = driver_status(&WriteError::ChangeRejected("node 3 is the only voter".into()));
+        let status = driver_status(&WriteError::ChangeRejected(
+            "node 3 is the only voter".into(),
+        ));
         assert_eq!(reason(&status), "CONFLICT");
         assert!(status.get_error_details().retry_info().is_none());
     }

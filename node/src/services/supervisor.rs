@@ -19,8 +19,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::pagination::Paginator;
-use super::status::{stream_ended, driver_status, invalid, not_found, replay_status, reject_status};
-use super::{UnboxingStream, format_actor, chat_stream, is_linearizable, origin_of, request_key, principal_of};
+use super::status::{
+    driver_status, invalid, not_found, reject_status, replay_status, stream_ended,
+};
+use super::{
+    UnboxingStream, chat_stream, format_actor, is_linearizable, origin_of, principal_of,
+    request_key,
+};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
 use crate::driver::{Driver, WriteOrigin};
@@ -92,7 +97,10 @@ impl SupervisorHandler {
 
     async fn ensure_consistency(&self, consistency: i32) -> Result<(), Status> {
         if is_linearizable(consistency)? {
-            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
         }
         Ok(())
     }
@@ -107,7 +115,10 @@ impl SupervisorHandler {
         command: Command,
     ) -> Result<Chat, Status> {
         if !(1..=SUPERVISOR_ID_BYTES_MAX).contains(&supervisor.len()) {
-            let problem = format!("has {} bytes; give 1 to {SUPERVISOR_ID_BYTES_MAX}", supervisor.len());
+            let problem = format!(
+                "has {} bytes; give 1 to {SUPERVISOR_ID_BYTES_MAX}",
+                supervisor.len()
+            );
             return Err(invalid("supervisor_id", &problem));
         }
         let actor = format_actor("supervisor", supervisor);
@@ -125,8 +136,15 @@ impl SupervisorHandler {
         }
     }
 
-    async fn chat_from_history(&self, id: &ChatId) -> Result<meridian_routing::state::Chat, Status> {
-        let past = self.driver.read_closed_chat(id).await.map_err(|e| driver_status(&e))?;
+    async fn chat_from_history(
+        &self,
+        id: &ChatId,
+    ) -> Result<meridian_routing::state::Chat, Status> {
+        let past = self
+            .driver
+            .read_closed_chat(id)
+            .await
+            .map_err(|e| driver_status(&e))?;
         past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
     }
 
@@ -190,7 +208,9 @@ fn build_explanation(
             .collect(),
         log_index: state.meta().index,
         at_ms: state.meta().now,
-        wait_reasons: state.explain_wait(&chat.id, &candidates).map(wait_reasons_to_api),
+        wait_reasons: state
+            .explain_wait(&chat.id, &candidates)
+            .map(wait_reasons_to_api),
     }
 }
 
@@ -204,10 +224,7 @@ fn wait_reasons_to_api(w: WaitExplanation) -> WaitReasons {
     let summary = if counts.is_empty() {
         "no agent serves its queue or an overflow queue".to_owned()
     } else {
-        format!(
-            "agents excluded: {}",
-            counts.join(", ")
-        )
+        format!("agents excluded: {}", counts.join(", "))
     };
     let count = |(rule, agents): &(DecisionRule, u32)| RuleCount {
         rule: view::rule_name(*rule).to_owned(),
@@ -274,10 +291,15 @@ impl SupervisorService for SupervisorHandler {
             .range(paginator.remaining_range::<AgentId>())
             .map(|(_, a)| a)
             .filter(|a| ask.region_id.is_empty() || a.config.region.as_str() == ask.region_id)
-            .filter(|a| ask.presence == 0 || i32::from(view::presence_to_api(a.presence)) == ask.presence);
+            .filter(|a| {
+                ask.presence == 0 || i32::from(view::presence_to_api(a.presence)) == ask.presence
+            });
         let (agents, next_page_token) = paginator.take_page(items, |a| a.config.id.as_str());
         Ok(Response::new(ListAgentsResponse {
-            agents: agents.into_iter().map(|a| view::agent_state_to_api(&state, a)).collect(),
+            agents: agents
+                .into_iter()
+                .map(|a| view::agent_state_to_api(&state, a))
+                .collect(),
             next_page_token,
             log_index: state.meta().index,
         }))
@@ -308,7 +330,8 @@ impl SupervisorService for SupervisorHandler {
         let now = self.driver.now();
         let state = self.driver.state();
         let items = state.queues().range(paginator.remaining_range::<QueueId>());
-        let (queues, next_page_token) = paginator.take_page(items.map(|(_, q)| q), |q| q.id.as_str());
+        let (queues, next_page_token) =
+            paginator.take_page(items.map(|(_, q)| q), |q| q.id.as_str());
         Ok(Response::new(ListQueuesResponse {
             queues: queues
                 .into_iter()
@@ -349,7 +372,10 @@ impl SupervisorService for SupervisorHandler {
             .filter(|c| ask.phase == 0 || i32::from(view::phase_to_api(&c.phase)) == ask.phase);
         let (chats, next_page_token) = paginator.take_page(items, |c| c.id.as_str());
         Ok(Response::new(ListChatsResponse {
-            chats: chats.into_iter().map(|c| view::chat_to_api(&state, c)).collect(),
+            chats: chats
+                .into_iter()
+                .map(|c| view::chat_to_api(&state, c))
+                .collect(),
             next_page_token,
             log_index: state.meta().index,
         }))
@@ -396,21 +422,28 @@ impl SupervisorService for SupervisorHandler {
             None => {
                 let chat = self.find_chat(&id).await?;
                 let state = self.driver.state();
-                return Ok(Response::new(build_explanation(&state, &chat, CANDIDATES_MAX)));
+                return Ok(Response::new(build_explanation(
+                    &state,
+                    &chat,
+                    CANDIDATES_MAX,
+                )));
             }
         };
         let chat = self.find_chat(&id).await?;
-        let explained = self.driver.inspect_state_at(moment, id.clone(), move |then, complete_index| {
-            let was = then.chats().get(&id);
-            // A chat that closed long before that time was no longer in the state.
-            let over = chat.closed != 0 && chat.closed <= then.meta().now;
-            let chat = was.or(over.then_some(&chat)).ok_or(chat.arrived)?;
-            let mut explained = build_explanation(then, chat, REPLAY_CANDIDATES_MAX);
-            for event in &mut explained.events {
-                event.complete = Some(event.log_index) == complete_index && !event.candidates.is_empty();
-            }
-            Ok(explained)
-        });
+        let explained =
+            self.driver
+                .inspect_state_at(moment, id.clone(), move |then, complete_index| {
+                    let was = then.chats().get(&id);
+                    // A chat that closed long before that time was no longer in the state.
+                    let over = chat.closed != 0 && chat.closed <= then.meta().now;
+                    let chat = was.or(over.then_some(&chat)).ok_or(chat.arrived)?;
+                    let mut explained = build_explanation(then, chat, REPLAY_CANDIDATES_MAX);
+                    for event in &mut explained.events {
+                        event.complete =
+                            Some(event.log_index) == complete_index && !event.candidates.is_empty();
+                    }
+                    Ok(explained)
+                });
         let explained = explained.await.map_err(|e| replay_status(&e))?;
         explained.map(Response::new).map_err(|arrived: i64| {
             let field = match moment {
@@ -445,7 +478,9 @@ impl SupervisorService for SupervisorHandler {
             chat: chat.clone(),
             mode: how,
         };
-        let chat = self.write_chat_command(id, &supervisor, origin, chat, command).await?;
+        let chat = self
+            .write_chat_command(id, &supervisor, origin, chat, command)
+            .await?;
         Ok(Response::new(SuperviseChatResponse { chat: Some(chat) }))
     }
 
@@ -463,7 +498,9 @@ impl SupervisorService for SupervisorHandler {
             to: api::destination_from_api(request.to.as_ref()).map_err(|r| reject_status(&r))?,
             note: request.note,
         };
-        let chat = self.write_chat_command(id, &supervisor, origin, chat, command).await?;
+        let chat = self
+            .write_chat_command(id, &supervisor, origin, chat, command)
+            .await?;
         Ok(Response::new(MoveChatResponse { chat: Some(chat) }))
     }
 
@@ -480,7 +517,9 @@ impl SupervisorService for SupervisorHandler {
             chat: chat.clone(),
             outcome: request.outcome,
         };
-        let chat = self.write_chat_command(id, &supervisor, origin, chat, command).await?;
+        let chat = self
+            .write_chat_command(id, &supervisor, origin, chat, command)
+            .await?;
         Ok(Response::new(CloseTrackedResponse { chat: Some(chat) }))
     }
 
@@ -500,14 +539,20 @@ impl SupervisorService for SupervisorHandler {
                 candidate: Some(view::candidate_to_api(c)),
             };
             Ok(WhatIfResponse {
-                offered: what.offered.iter().map(|c| view::chat_to_api(&copy, c)).collect(),
+                offered: what
+                    .offered
+                    .iter()
+                    .map(|c| view::chat_to_api(&copy, c))
+                    .collect(),
                 load: what.load,
                 capacity,
                 ineligible: what.refusals.iter().map(refusal).collect(),
                 log_index: copy.meta().index,
             })
         });
-        let response = response.await.map_err(|e| Status::internal(e.to_string()))?;
+        let response = response
+            .await
+            .map_err(|e| Status::internal(e.to_string()))?;
         Ok(Response::new(response.map_err(|r| reject_status(&r))?))
     }
 

@@ -15,11 +15,15 @@ use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 /// - CONFLICT if the clocks are unknown, or if they disagree and no time is given.
 /// - INVALID_FIELD if the time contradicts the clocks. The cluster would immediately be wrong
 ///   again.
-pub(super) fn set_time_command(request: &SetTimeRequest, clocks: Option<ClockReading>) -> Result<Command, Status> {
+pub(super) fn set_time_command(
+    request: &SetTimeRequest,
+    clocks: Option<ClockReading>,
+) -> Result<Command, Status> {
     let Some(clocks) = clocks else {
         return Err(conflict(
             "this node has no clock readings from a majority of voters; check that they are \
-             running, then retry".to_owned(),
+             running, then retry"
+                .to_owned(),
         ));
     };
     let to = match request.to_ms {
@@ -57,12 +61,18 @@ mod tests {
 
     const HOUR: Millis = 3_600_000;
 
-    fn try_set_time(to_ms: Option<Millis>, clocks: Option<(Millis, Millis)>) -> Result<Millis, String> {
+    fn try_set_time(
+        to_ms: Option<Millis>,
+        clocks: Option<(Millis, Millis)>,
+    ) -> Result<Millis, String> {
         let request = SetTimeRequest {
             to_ms,
             ..Default::default()
         };
-        let clocks = clocks.map(|(least, most)| ClockReading { earliest: least, latest: most });
+        let clocks = clocks.map(|(least, most)| ClockReading {
+            earliest: least,
+            latest: most,
+        });
         match set_time_command(&request, clocks) {
             Ok(Command::SetTime { to }) => Ok(to),
             Ok(other) => panic!("{other:?}"),
@@ -73,7 +83,10 @@ mod tests {
     #[test]
     fn sets_time_from_the_majority_of_clocks() {
         assert_eq!(try_set_time(None, Some((HOUR, HOUR + 200))), Ok(HOUR + 100));
-        assert_eq!(try_set_time(Some(HOUR + 900), Some((HOUR, HOUR))), Ok(HOUR + 900));
+        assert_eq!(
+            try_set_time(Some(HOUR + 900), Some((HOUR, HOUR))),
+            Ok(HOUR + 900)
+        );
         let wrong = try_set_time(Some(9 * HOUR), Some((HOUR, HOUR))).unwrap_err();
         assert!(wrong.contains("28800 s ahead of the clocks"), "{wrong}");
     }

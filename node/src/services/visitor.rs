@@ -7,18 +7,21 @@ use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::{Command, NewChat};
 use meridian_routing::effect::{Answer, UnmetPreference};
+use meridian_routing::estimated_wait::Availability as Found;
 use meridian_routing::ids::*;
 use meridian_routing::limits::CHAT_LANGUAGES_MAX;
-use meridian_routing::estimated_wait::Availability as Found;
 use tonic::{Request, Response, Status};
 
-use super::waiting_limit::{WaitingLimit, Reservation};
 use super::status::{conflict, driver_status, invalid, reject_status};
-use super::{UnboxingStream, format_actor, chat_stream, permission_denied, unauthenticated, overloaded, request_key, principal_of};
-use crate::access::{Scope, AccessRole, Principal, tokens};
+use super::waiting_limit::{Reservation, WaitingLimit};
+use super::{
+    UnboxingStream, chat_stream, format_actor, overloaded, permission_denied, principal_of,
+    request_key, unauthenticated,
+};
+use crate::access::{AccessRole, Principal, Scope, tokens};
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
-use crate::driver::{WriteError, Driver, WriteOrigin};
+use crate::driver::{Driver, WriteError, WriteOrigin};
 use crate::visitor_presence::VisitorPresence;
 use crate::{calendar, language, metrics};
 
@@ -38,13 +41,16 @@ fn visitor_origin<T>(request: &Request<T>) -> WriteOrigin {
 
 /// Sets the id of an authenticated visitor. Rejects chat tokens, and privileged fields from
 /// anonymous visitors.
-fn authorize_start(principal: &Principal, mut request: StartChatRequest) -> Result<StartChatRequest, Status> {
+fn authorize_start(
+    principal: &Principal,
+    mut request: StartChatRequest,
+) -> Result<StartChatRequest, Status> {
     match &principal.scope {
-        Scope::One(name) if principal.role == AccessRole::Visitor => request.visitor_id.clone_from(name),
+        Scope::One(name) if principal.role == AccessRole::Visitor => {
+            request.visitor_id.clone_from(name)
+        }
         Scope::Chat(_) => {
-            return Err(permission_denied(
-                "a chat token cannot start another chat",
-            ));
+            return Err(permission_denied("a chat token cannot start another chat"));
         }
         Scope::Anonymous => check_anonymous_fields(&request)?,
         _ => {}
@@ -128,13 +134,18 @@ impl VisitorHandler {
             .reserve(&state, address, (&new.queue, &new.chat));
         reserved.map(Some).ok_or_else(|| {
             metrics::observe_rejection("call", "waiting_limit");
-            overloaded("too many chats from your address are waiting in this queue; retry when one is \
-                 answered (--anonymous-waiting-max)")
+            overloaded(
+                "too many chats from your address are waiting in this queue; retry when one is \
+                 answered (--anonymous-waiting-max)",
+            )
         })
     }
 
     /// Converts a request to a new chat. Also returns the languages that were ignored.
-    fn new_chat(&self, mut request: StartChatRequest) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
+    fn new_chat(
+        &self,
+        mut request: StartChatRequest,
+    ) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
         let mut ignored = Vec::new();
         let mut ignore = |text: &String, reason: String| {
             ignored.push(UnmetPreference {
@@ -174,7 +185,8 @@ impl VisitorHandler {
             vip: request.vip,
             channel: request.channel,
             kind: request.kind,
-            owner: (!request.owner_agent_id.is_empty()).then_some(AgentId::from(request.owner_agent_id)),
+            owner: (!request.owner_agent_id.is_empty())
+                .then_some(AgentId::from(request.owner_agent_id)),
             lease_ms: request.lease_ms,
         };
         Ok((new, ignored))
@@ -199,7 +211,8 @@ impl VisitorHandler {
             Scope::One(_) => true,
             Scope::Anonymous => false,
         };
-        allowed.then_some(())
+        allowed
+            .then_some(())
             .ok_or_else(|| permission_denied("this is not your chat"))
     }
 
@@ -207,7 +220,10 @@ impl VisitorHandler {
     async fn visitor_of(&self, id: &ChatId) -> Result<Option<String>, Status> {
         if !self.driver.state().chats().contains_key(id) {
             // This replica may lag behind the one that accepted the chat.
-            self.driver.wait_linearizable().await.map_err(|e| driver_status(&e))?;
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
         }
         let state = self.driver.state();
         Ok(state.chats().get(id).map(|c| c.visitor.clone()))
@@ -238,11 +254,16 @@ impl VisitorService for VisitorHandler {
         let (new, unreadable) = self.new_chat(start)?;
         let command = Command::StartChat(new);
         command.validate().map_err(|r| reject_status(&r))?;
-        let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command) else {
-            return Err(Status::internal("language resolution changed the command type"));
+        let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command)
+        else {
+            return Err(Status::internal(
+                "language resolution changed the command type",
+            ));
         };
         let state = self.driver.state();
-        let estimate = state.estimate_new_chat(&new).map_err(|r| reject_status(&r))?;
+        let estimate = state
+            .estimate_new_chat(&new)
+            .map_err(|r| reject_status(&r))?;
         let local = estimate.opens.and_then(|at| {
             let at = jiff::Timestamp::from_millisecond(at).ok()?;
             Some(
@@ -343,7 +364,8 @@ impl VisitorService for VisitorHandler {
         let id = ChatId::from(request.into_inner().chat_id);
         self.authorize_chat(&principal, &id).await?;
         let pages = Some(&self.presence);
-        let stream = chat_stream::stream_chat(&self.driver, pages, id, view::visitor_chat_to_api).await?;
+        let stream =
+            chat_stream::stream_chat(&self.driver, pages, id, view::visitor_chat_to_api).await?;
         Ok(Response::new(stream))
     }
 

@@ -7,7 +7,7 @@ use meridian_proto::log::v1 as pb;
 use prost::Message;
 use tokio::sync::watch;
 
-use super::engine::{Batch, Engine, EngineError, EngineStats, RawRecord, Storage, ReadView};
+use super::engine::{Batch, Engine, EngineError, EngineStats, RawRecord, ReadView, Storage};
 use super::error::StorageError;
 use super::files::FileSyncer;
 use super::flusher::{Flusher, OnSynced};
@@ -248,7 +248,9 @@ impl Db {
     /// Writes the memtables out, which the engine otherwise does when they are full.
     #[cfg(test)]
     pub(crate) fn flush_memtables(&self) -> Result<(), StorageError> {
-        self.engine.flush_memtables().map_err(|e| self.engine_error(e))
+        self.engine
+            .flush_memtables()
+            .map_err(|e| self.engine_error(e))
     }
 
     /// A consistent view of the database as it is now.
@@ -299,7 +301,8 @@ impl Db {
         value
             .map_err(|e| self.engine_error(e))?
             .map(|value| {
-                record::unseal(sealed, &value, || self.describe_record(key, family)).map(<[u8]>::to_vec)
+                record::unseal(sealed, &value, || self.describe_record(key, family))
+                    .map(<[u8]>::to_vec)
             })
             .transpose()
     }

@@ -255,7 +255,10 @@ impl DurableFiles {
             } else if path.is_dir() {
                 self.write_crash_image(&path, &target, choose)?;
             } else {
-                std::fs::write(target, surviving_content(std::fs::read(path)?, content, choose))?;
+                std::fs::write(
+                    target,
+                    surviving_content(std::fs::read(path)?, content, choose),
+                )?;
             }
         }
         Ok(())

@@ -106,7 +106,8 @@ impl Flusher {
         match self {
             Self::Thread { queue, .. } => {
                 if let Some(queue) = queue {
-                    // The thread outlives the sender unless it panicked, and then the next sync says so.
+                    // The thread outlives the sender unless it panicked, and then the next sync
+                    // says so.
                     let _ = queue.send(FlushJob::FlushToOs);
                 }
             }
@@ -192,7 +193,10 @@ impl WalSyncer {
         self.try_flush(|engine, _| engine.flush_to_os().map_err(|error| error.to_string()));
     }
 
-    fn try_flush(&mut self, flush: impl FnOnce(&dyn Engine, &mut SyncWatermark) -> Result<(), String>) {
+    fn try_flush(
+        &mut self,
+        flush: impl FnOnce(&dyn Engine, &mut SyncWatermark) -> Result<(), String>,
+    ) {
         if self.failure.is_none() {
             self.failure = flush(&*self.engine, &mut self.synced)
                 .inspect_err(|error| tracing::error!(%error, "the log cannot be written"))
@@ -234,7 +238,9 @@ fn sync_wal(engine: &dyn Engine, synced: &mut SyncWatermark) -> Result<(), Strin
     // Read first, because the fsync may not cover concurrent writes.
     let number = engine.sequence();
     engine.sync().map_err(|error| error.to_string())?;
-    synced.advance_to(number).map_err(|error| error.to_string())?;
+    synced
+        .advance_to(number)
+        .map_err(|error| error.to_string())?;
     crate::metrics::observe_sync(began.elapsed());
     Ok(())
 }

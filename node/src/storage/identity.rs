@@ -34,7 +34,10 @@ pub(super) enum DirectoryState {
 }
 
 /// Returns the directory's state, and rejects content that contradicts it. Writes nothing.
-pub(super) fn check_directory(storage: &dyn Storage, data_dir: &Path) -> Result<DirectoryState, StorageError> {
+pub(super) fn check_directory(
+    storage: &dyn Storage,
+    data_dir: &Path,
+) -> Result<DirectoryState, StorageError> {
     reject_unknown_files(data_dir)?;
     let db = data_dir.join("db");
     let state = read_state(data_dir)?;
@@ -106,7 +109,9 @@ pub(super) fn read_state(data_dir: &Path) -> Result<DirectoryState, StorageError
             place: data_dir.to_owned(),
         });
     }
-    Ok(directory.owner.map_or(DirectoryState::Creating, DirectoryState::Claimed))
+    Ok(directory
+        .owner
+        .map_or(DirectoryState::Creating, DirectoryState::Claimed))
 }
 
 /// Durably replaces the file. `owner` is `None` while the database is being created.

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::engine::{Batch, Engine, EngineError, BatchOp, RawRecord, Records, Storage, ReadView};
+use super::engine::{Batch, BatchOp, Engine, EngineError, RawRecord, ReadView, Records, Storage};
 use super::error::StorageError;
-use super::files::{FileSyncer, CrashSwitch};
+use super::files::{CrashSwitch, FileSyncer};
 use super::keys;
 
 /// In-memory databases, one per directory. Clones share them, so a database can be reopened.
@@ -319,7 +319,9 @@ impl Content {
             }
             BatchOp::DeleteRange { family, from, to } => {
                 let map = self.family_mut(family);
-                let keys: Vec<_> = map_range(map, from, to).map(|(key, _)| key.clone()).collect();
+                let keys: Vec<_> = map_range(map, from, to)
+                    .map(|(key, _)| key.clone())
+                    .collect();
                 for key in keys {
                     map.remove(&key);
                 }

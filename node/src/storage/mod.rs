@@ -32,7 +32,9 @@ mod watermark;
 mod tests;
 
 pub use db::Db;
-pub use engine::{Batch, Engine, EngineError, EngineStats, BatchOp, RawRecord, Records, Storage, ReadView};
+pub use engine::{
+    Batch, BatchOp, Engine, EngineError, EngineStats, RawRecord, ReadView, Records, Storage,
+};
 pub use error::StorageError;
 pub use files::FileSyncer;
 pub use flusher::OnSynced;

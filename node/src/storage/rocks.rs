@@ -12,7 +12,9 @@ use rocksdb::{
     IteratorMode, Options, ReadOptions, Snapshot, WriteBatch,
 };
 
-use super::engine::{Batch, Engine, EngineError, EngineStats, BatchOp, RawRecord, Records, Storage, ReadView};
+use super::engine::{
+    Batch, BatchOp, Engine, EngineError, EngineStats, RawRecord, ReadView, Records, Storage,
+};
 use super::error::StorageError;
 use super::keys;
 
@@ -277,7 +279,10 @@ mod tests {
         assert_eq!((stats.delays, stats.stops), (0, 0));
         let text = "Write Stall (count): memtable-limit-stops: 2, total-delays: 3, total-stops: 12\ninterval: 15 total count\n";
         assert_eq!(
-            (parse_counter(text, "total-delays"), parse_counter(text, "total-stops")),
+            (
+                parse_counter(text, "total-delays"),
+                parse_counter(text, "total-stops")
+            ),
             (3, 12)
         );
         // Guards against a RocksDB upgrade that renames the counters and so hides stalls.

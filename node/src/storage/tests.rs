@@ -124,7 +124,9 @@ fn write_snapshot(dir: &Path) -> SnapshotFile {
     let mut writer = SnapshotWriter::create(&dir.join("1.snap"), temporary, &header).unwrap();
     for number in 0..20_000_u32 {
         let key = number.to_be_bytes();
-        writer.add_record(pb::Family::State, &key, &[7; 30]).unwrap();
+        writer
+            .add_record(pb::Family::State, &key, &[7; 30])
+            .unwrap();
     }
     writer.add_record(pb::Family::History, b"h", b"").unwrap();
     writer.finish().unwrap()

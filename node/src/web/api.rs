@@ -64,7 +64,10 @@ mod tests {
     fn finds_methods_and_comments_by_path() {
         let found = find_method("/livechat.v1.VisitorService/WatchChat").expect("a method");
         assert_eq!(method_path(&found), "/livechat.v1.VisitorService/WatchChat");
-        assert!(proto_comment(&found.parent_file(), found.path()).starts_with("Streams the chat's current state"));
+        assert!(
+            proto_comment(&found.parent_file(), found.path())
+                .starts_with("Streams the chat's current state")
+        );
         for wrong in [
             "",
             "/",

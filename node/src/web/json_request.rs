@@ -69,7 +69,10 @@ pub(super) fn parse_call(mut request: Request<Body>) -> Result<(Request<Body>, J
         Some(ms) => {
             let ms = ms.to_str().ok().and_then(|ms| ms.parse().ok());
             let ms = ms.ok_or_else(|| {
-                invalid(TIMEOUT_HEADER.as_str(), "must be a whole number of milliseconds")
+                invalid(
+                    TIMEOUT_HEADER.as_str(),
+                    "must be a whole number of milliseconds",
+                )
             })?;
             Some(Duration::from_millis(ms))
         }
@@ -296,7 +299,9 @@ mod tests {
             request.headers()[header::AUTHORIZATION],
             "Bearer mchat.c1.5.aa"
         );
-        let bytes = read_grpc_body(request).await.map_err(|refused| refused.to_string());
+        let bytes = read_grpc_body(request)
+            .await
+            .map_err(|refused| refused.to_string());
         assert_eq!(bytes.as_deref(), Ok(&b"\0\0\0\0\x04\x0a\x02c1"[..]));
         for wrong in ["access_token=mkey.a.b", "chatId=c1", "encoding=proto"] {
             assert!(get(wrong).is_err(), "{wrong}");

@@ -19,7 +19,10 @@ use crate::services::ADMIN_BYTES_MAX;
 const UNBUFFERED: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// Converts a gRPC response to JSON.
-pub(super) async fn transcode_response(response: Response<Body>, method: &MethodDescriptor) -> Response<Body> {
+pub(super) async fn transcode_response(
+    response: Response<Body>,
+    method: &MethodDescriptor,
+) -> Response<Body> {
     let stale = response.headers().get(STALE_HEADER).cloned();
     let converted = match decode_messages(response, method.output()) {
         Ok(messages) if method.is_server_streaming() => Ok(sse_response(messages)),
@@ -72,7 +75,9 @@ fn sse_response(messages: Streaming<DynamicMessage>) -> Response<Body> {
     response
 }
 
-fn event_stream(messages: Streaming<DynamicMessage>) -> impl Stream<Item = Result<Event, Infallible>> {
+fn event_stream(
+    messages: Streaming<DynamicMessage>,
+) -> impl Stream<Item = Result<Event, Infallible>> {
     stream::unfold(Some(messages), |messages| async move {
         let mut messages = messages?;
         let next = messages.message().await;
@@ -81,7 +86,9 @@ fn event_stream(messages: Streaming<DynamicMessage>) -> impl Stream<Item = Resul
             Ok(Some(message)) => (Event::default().data(message), Some(messages)),
             Ok(None) => (Event::default().event("end").data("{}"), None),
             Err(status) => (
-                Event::default().event("error").data(errors::error_json(&status)),
+                Event::default()
+                    .event("error")
+                    .data(errors::error_json(&status)),
                 None,
             ),
         };

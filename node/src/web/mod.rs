@@ -4,14 +4,14 @@
 //! Requests are converted to gRPC first, so all protocols share the same handlers and access rules.
 
 mod api;
-mod json_request;
 mod errors;
+mod json_request;
+mod json_response;
 mod openapi;
 mod origins;
 #[cfg(test)]
 mod reference;
 pub mod settings;
-mod json_response;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -26,9 +26,9 @@ use tonic_web::GrpcWebLayer;
 use tower::{Layer, Service, ServiceExt as _, service_fn};
 use tower_http::cors::CorsLayer;
 
-pub use self::json_request::transcode_request;
-pub(crate) use self::json_request::is_json;
 use self::errors::JSON;
+pub(crate) use self::json_request::is_json;
+pub use self::json_request::transcode_request;
 use self::origins::OriginPolicy;
 use self::settings::WebSettings;
 use crate::env::Network;
@@ -92,7 +92,8 @@ where
             return Either::Left(self.grpc.call(request));
         }
         let (web, grpc) = (self.web.clone(), self.grpc.clone());
-        let handler = service_fn(move |request| handle_web_request(web.clone(), grpc.clone(), request));
+        let handler =
+            service_fn(move |request| handle_web_request(web.clone(), grpc.clone(), request));
         Either::Right(Box::pin(self.web.0.cors.layer(handler).oneshot(request)))
     }
 }
@@ -113,7 +114,11 @@ fn is_grpc_web(request: &Request<Body>) -> bool {
     kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc-web"))
 }
 
-async fn handle_web_request<S>(web: WebLayer, grpc: S, request: Request<Body>) -> Result<Response<Body>, S::Error>
+async fn handle_web_request<S>(
+    web: WebLayer,
+    grpc: S,
+    request: Request<Body>,
+) -> Result<Response<Body>, S::Error>
 where
     S: Service<Request<Body>, Response = Response<Body>>,
 {
@@ -138,9 +143,7 @@ where
     };
     match call.timeout {
         Some(within) => timeout(within, respond).await.unwrap_or_else(|_| {
-            let late = Status::deadline_exceeded(
-                "the call timed out; it may still take effect",
-            );
+            let late = Status::deadline_exceeded("the call timed out; it may still take effect");
             Ok(errors::error_response(&late))
         }),
         None => respond.await,

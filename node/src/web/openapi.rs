@@ -7,7 +7,7 @@ use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, Me
 use serde_json::{Map, Value, json};
 use tonic::Code;
 
-use super::api::{PACKAGE, proto_comment, descriptors, method_path, is_watch};
+use super::api::{PACKAGE, descriptors, is_watch, method_path, proto_comment};
 use super::errors::connect_code;
 
 const ABOUT: &str = "The Meridian API as JSON over HTTP. Each call maps to a gRPC method. Send requests with \
@@ -29,7 +29,9 @@ fn build_document() -> Value {
         for service in file.services() {
             let methods = service.methods().filter(|m| !m.is_client_streaming());
             let before = paths.len();
-            paths.extend(methods.map(|method| (method_path(&method), operations(&method, &mut schemas))));
+            paths.extend(
+                methods.map(|method| (method_path(&method), operations(&method, &mut schemas))),
+            );
             if paths.len() > before {
                 tags.push(
                     json!({"name": service.name(), "description": proto_comment(&file, service.path())}),
@@ -137,7 +139,8 @@ impl Schemas {
             // Insert a placeholder first, because messages may be recursive.
             self.0.insert(name.to_owned(), Value::Null);
             let fields = message.fields();
-            let fields = fields.map(|field| (field.json_name().to_owned(), self.field_schema(&field)));
+            let fields =
+                fields.map(|field| (field.json_name().to_owned(), self.field_schema(&field)));
             let properties: Map<String, Value> = fields.collect();
             let mut about = proto_comment(&message.parent_file(), message.path());
             for choice in message.oneofs().filter(|choice| !choice.is_synthetic()) {
@@ -156,8 +159,13 @@ impl Schemas {
             let values = choices.values().map(|value| value.name().to_owned());
             let values: Vec<_> = values.collect();
             let each = choices.values();
-            let each = each
-                .map(|value| format!("\n- `{}`: {}", value.name(), proto_comment(&file, value.path())));
+            let each = each.map(|value| {
+                format!(
+                    "\n- `{}`: {}",
+                    value.name(),
+                    proto_comment(&file, value.path())
+                )
+            });
             let about = proto_comment(&file, choices.path()) + "\n" + &each.collect::<String>();
             let schema = json!({"type": "string", "enum": values, "description": about});
             self.0.insert(name.to_owned(), schema);

@@ -36,8 +36,14 @@ pub(super) struct OriginPolicy {
 }
 
 impl OriginPolicy {
-    pub(super) fn new(allowed: Vec<HeaderValue>, private_network: Option<Arc<dyn Network>>) -> Self {
-        Self { allowed, private_network }
+    pub(super) fn new(
+        allowed: Vec<HeaderValue>,
+        private_network: Option<Arc<dyn Network>>,
+    ) -> Self {
+        Self {
+            allowed,
+            private_network,
+        }
     }
 
     fn allows_any(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
-use super::api::{PACKAGE, proto_comment, descriptors, method_path};
+use super::api::{PACKAGE, descriptors, method_path, proto_comment};
 use crate::access::AccessRole;
 use crate::access::methods::{AccessRule, AccessRules};
 
@@ -44,11 +44,15 @@ fn render_method(method: &MethodDescriptor) -> String {
     };
     let request = kind(method.is_client_streaming(), method.input());
     let response = kind(method.is_server_streaming(), method.output());
-    let Some(AccessRule::Roles(roles)) = AccessRules::default().find_rule(&method_path(method)) else {
+    let Some(AccessRule::Roles(roles)) = AccessRules::default().find_rule(&method_path(method))
+    else {
         panic!("{} has no access rule", method_path(method));
     };
     let may = |role: &AccessRole| *role == AccessRole::Operator || roles.contains(role);
-    let roles = AccessRole::ALL.into_iter().filter(may).map(AccessRole::as_str);
+    let roles = AccessRole::ALL
+        .into_iter()
+        .filter(may)
+        .map(AccessRole::as_str);
     let roles: Vec<_> = roles.collect();
     let about = proto_comment(&method.parent_file(), method.path());
     let (service, name) = (method.parent_service(), method.name());

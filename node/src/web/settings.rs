@@ -35,8 +35,10 @@ fn parse_origin(text: &str) -> Result<HeaderValue, String> {
         format!("{}://{host}{port}", uri.scheme_str()?).parse().ok()
     };
     written().ok_or_else(|| {
-        format!("'{text}' is not an origin; use a URL without a path, such as \
-             https://www.example.com, or * for all")
+        format!(
+            "'{text}' is not an origin; use a URL without a path, such as \
+             https://www.example.com, or * for all"
+        )
     })
 }
 

@@ -179,7 +179,9 @@ pub async fn start_chat(node: &Process, request_id: &str) -> VisitorChat {
         ..Default::default()
     };
     let started = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
-        VisitorServiceClient::new(channel).start_chat(request.clone()).await
+        VisitorServiceClient::new(channel)
+            .start_chat(request.clone())
+            .await
     });
     let started = started.await.expect("the chat starts").into_inner();
     started.chat.expect("the chat")

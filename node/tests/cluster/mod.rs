@@ -97,11 +97,7 @@ impl Process {
     /// Panics with the log tail if the process has exited.
     pub fn assert_alive(&mut self) {
         if let Some(status) = self.child.try_wait().expect("a child") {
-            panic!(
-                "node {} ended with {status}: {}",
-                self.id,
-                self.log_tail()
-            );
+            panic!("node {} ended with {status}: {}", self.id, self.log_tail());
         }
     }
 
@@ -196,7 +192,10 @@ pub async fn start_cluster_with(dir: &Path, more: &[&str]) -> Vec<Process> {
 }
 
 /// Starts a three-node cluster with extra arguments per node id.
-pub async fn start_cluster_with_each(dir: &Path, more: impl Fn(u64) -> Vec<String>) -> Vec<Process> {
+pub async fn start_cluster_with_each(
+    dir: &Path,
+    more: impl Fn(u64) -> Vec<String>,
+) -> Vec<Process> {
     let ports = meridian_cluster::free_ports(6).expect("ports");
     let mut nodes = Vec::new();
     for id in 1..=3_u64 {

@@ -171,14 +171,18 @@ pub fn spans(exports: &[Vec<u8>], trace: &str) -> Vec<(i64, otlp::OtlpSpan)> {
 
 /// Returns the nodes that sent a metric.
 pub fn nodes_reporting(exports: &[Vec<u8>], metric: &str) -> Vec<i64> {
-    let sent = exports
-        .iter()
-        .flat_map(|message| otlp::MetricsExport::decode(&message[..]).expect("metrics").resources);
+    let sent = exports.iter().flat_map(|message| {
+        otlp::MetricsExport::decode(&message[..])
+            .expect("metrics")
+            .resources
+    });
     let matching = sent.filter(|of| {
         let mut metrics = of.scopes.iter().flat_map(|s| &s.metrics);
         metrics.any(|m| m.name == metric)
     });
-    let mut nodes: Vec<_> = matching.map(|of| otlp::sender_id(of.resource.as_ref())).collect();
+    let mut nodes: Vec<_> = matching
+        .map(|of| otlp::sender_id(of.resource.as_ref()))
+        .collect();
     nodes.sort_unstable();
     nodes.dedup();
     nodes

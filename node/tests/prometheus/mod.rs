@@ -106,7 +106,9 @@ impl Prometheus {
     /// Evaluates an instant query.
     pub async fn query(&self, expression: &str) -> Result<Vec<Series>, String> {
         let escaped: String = expression.bytes().map(|b| format!("%{b:02X}")).collect();
-        let data = self.call_api(&format!("/api/v1/query?query={escaped}")).await?;
+        let data = self
+            .call_api(&format!("/api/v1/query?query={escaped}"))
+            .await?;
         let result = data["result"].as_array().ok_or("no result")?;
         let series = |found: &Value| {
             let labels = serde_json::from_value(found["metric"].clone());
@@ -122,7 +124,10 @@ impl Prometheus {
 
     /// Returns every alert rule with its latest evaluation.
     pub async fn alerts(&self) -> Vec<Value> {
-        let data = self.call_api("/api/v1/rules?type=alert").await.expect("rules");
+        let data = self
+            .call_api("/api/v1/rules?type=alert")
+            .await
+            .expect("rules");
         let groups = data["groups"].as_array().expect("groups");
         let rules = groups
             .iter()

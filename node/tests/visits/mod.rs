@@ -56,7 +56,8 @@ async fn reused_request_id_does_not_expose_a_chat() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ignores_unknown_preferences_and_limits_waiting_chats() {
-    let fixture = AuthFixture::new(&["--allow-anonymous-visitors", "--anonymous-waiting-max=2"]).await;
+    let fixture =
+        AuthFixture::new(&["--allow-anonymous-visitors", "--anonymous-waiting-max=2"]).await;
     let mut visitor = fixture.visitor();
     let outdated = StartChatRequest {
         owner_agent_id: "left-last-year".into(),
@@ -123,7 +124,8 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     visitor.start_chat(chat("c")).await.expect("a place");
 
     // A token is invalid once its chat has left the state.
-    let gone = tokens::issue_chat_token(&"gone".into(), &fixture.node.driver().state()).expect("a secret");
+    let gone =
+        tokens::issue_chat_token(&"gone".into(), &fixture.node.driver().state()).expect("a secret");
     let watch = WatchChatRequest {
         chat_id: "gone".into(),
     };
@@ -149,7 +151,9 @@ async fn next_chat(desk: &mut Streaming<ServerMessage>) -> Chat {
             }
         }
     };
-    timeout(PATIENCE, response).await.expect("the agent receives the chat")
+    timeout(PATIENCE, response)
+        .await
+        .expect("the agent receives the chat")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -179,7 +183,11 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     };
     let desk = agents.subscribe(shows(hello(0), Some("of-anna"))).await;
     let mut desk = desk.expect("a session").into_inner();
-    let welcome = desk.message().await.expect("an open stream").expect("a welcome");
+    let welcome = desk
+        .message()
+        .await
+        .expect("an open stream")
+        .expect("a welcome");
     let Some(Event::Welcome(Welcome { epoch, .. })) = welcome.event else {
         panic!("{welcome:?}");
     };
@@ -194,7 +202,9 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
             })),
         }),
     };
-    let done = agents.perform_action(shows(available, Some("of-anna"))).await;
+    let done = agents
+        .perform_action(shows(available, Some("of-anna")))
+        .await;
     done.expect("available");
     let request = StartChatRequest {
         topic: "My order has not come".into(),
@@ -228,14 +238,20 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     let moved = supervisor.move_chat(shows(moved, Some("supervisor"))).await;
     moved.expect("moved");
     let noted = async { while next_chat(&mut desk).await.note != "she has waited long" {} };
-    timeout(PATIENCE, noted).await.expect("the agent receives the note");
+    timeout(PATIENCE, noted)
+        .await
+        .expect("the agent receives the note");
 
     // Simulate a page reload.
     drop(desk);
     let desk = agents.subscribe(shows(hello(epoch), Some("of-anna"))).await;
     let response = next_chat(&mut desk.expect("resumed").into_inner()).await;
     assert_eq!(
-        (response.chat_id, response.topic.as_str(), response.note.as_str()),
+        (
+            response.chat_id,
+            response.topic.as_str(),
+            response.note.as_str()
+        ),
         (chat_id, "My order has not come", "she has waited long")
     );
     fixture.node.stop().await;

@@ -33,7 +33,8 @@ pub fn parse_address(address: &str) -> Result<String, String> {
     match dialled {
         Some(_) => Ok(address.to_owned()),
         None => Err(
-            "is not an address; give HOST:PORT, such as 10.0.0.1:7101 or [2001:db8::1]:7101".to_owned(),
+            "is not an address; give HOST:PORT, such as 10.0.0.1:7101 or [2001:db8::1]:7101"
+                .to_owned(),
         ),
     }
 }

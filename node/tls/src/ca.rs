@@ -76,7 +76,9 @@ impl CertificateAuthority {
         // The rebuilt issuer name must equal the CA's subject, or issued certificates would not
         // verify.
         let again = params.self_signed(&pair).map_err(library_error)?;
-        if CertificateInfo::parse(again.der()).map(|again| again.subject_der) != Some(facts.subject_der) {
+        if CertificateInfo::parse(again.der()).map(|again| again.subject_der)
+            != Some(facts.subject_der)
+        {
             return Err(certificate.invalid_file(
                 "was not created by `meridian certs init`; sign your certificates with the tool \
                  that created it (docs/security.md)",
@@ -150,7 +152,9 @@ impl CertificateAuthority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate().map_err(library_error)?;
-        let certificate = params.signed_by(&key, &self.issuer).map_err(library_error)?;
+        let certificate = params
+            .signed_by(&key, &self.issuer)
+            .map_err(library_error)?;
         Ok(IssuedCertificate {
             certificate: certificate.pem(),
             key: key.serialize_pem(),

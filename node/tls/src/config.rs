@@ -116,15 +116,17 @@ pub fn check_node_certificate(
 ) -> Result<(), TlsError> {
     let name = node_name(cluster, id)?;
     let invalid = |error: rustls::Error| match error {
-        rustls::Error::InvalidCertificate(why) => {
-            file.invalid_file(format!("the certificate {}", describe_certificate_error(&why)))
-        }
+        rustls::Error::InvalidCertificate(why) => file.invalid_file(format!(
+            "the certificate {}",
+            describe_certificate_error(&why)
+        )),
         other => file.invalid_file(other.to_string()),
     };
     let [first, others @ ..] = own.cert.as_slice() else {
         return Err(file.invalid_file("holds no certificate"));
     };
-    let identity = Identity::from_certificate(first, cluster).map_err(|why| file.invalid_file(why))?;
+    let identity =
+        Identity::from_certificate(first, cluster).map_err(|why| file.invalid_file(why))?;
     if identity.node != Some(id) {
         let name = name.to_str();
         return Err(file.invalid_file(format!(

@@ -29,7 +29,8 @@ pub struct HandshakeError(pub String);
 
 type DialError = Box<dyn Error + Send + Sync>;
 
-/// Makes the connections of a channel, for `Endpoint::connect_with_connector` and its like; the endpoint is `https://`.
+/// Makes the connections of a channel, for `Endpoint::connect_with_connector` and its like; the
+/// endpoint is `https://`.
 #[derive(Clone)]
 pub struct Dialler {
     http: HttpConnector,

@@ -54,7 +54,9 @@ pub enum TlsError {
 /// Describes a TLS connection error and its fix.
 pub fn describe_tls_error(error: &Error) -> String {
     match error {
-        Error::InvalidCertificate(why) => format!("its certificate {}", describe_certificate_error(why)),
+        Error::InvalidCertificate(why) => {
+            format!("its certificate {}", describe_certificate_error(why))
+        }
         Error::NoCertificatesPresented => {
             "it presented no certificate: give it one with --cert and --key".to_owned()
         }
@@ -63,8 +65,7 @@ pub fn describe_tls_error(error: &Error) -> String {
         }
         Error::AlertReceived(alert) => match alert {
             AlertDescription::UnknownCA => {
-                "it does not trust the CA of our certificate: add that CA to its --ca"
-                    .to_owned()
+                "it does not trust the CA of our certificate: add that CA to its --ca".to_owned()
             }
             AlertDescription::CertificateExpired => {
                 "our certificate has expired: renew it".to_owned()
@@ -122,5 +123,6 @@ fn bare_name(name: &str) -> &str {
 
 fn format_date(at: &UnixTime) -> String {
     let at = i64::try_from(at.as_secs()).unwrap_or(i64::MAX);
-    Timestamp::from_second(at).map_or_else(|_| "an out-of-range date".to_owned(), |at| at.to_string())
+    Timestamp::from_second(at)
+        .map_or_else(|_| "an out-of-range date".to_owned(), |at| at.to_string())
 }

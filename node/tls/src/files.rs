@@ -59,7 +59,10 @@ impl Pem {
             _ if PrivateKeyDer::from_pem_slice(&self.bytes).is_ok() => {
                 Err(self.invalid_file("holds a private key where a certificate is wanted"))
             }
-            _ => Err(self.invalid_file("holds no certificate; give a PEM file, with BEGIN CERTIFICATE")),
+            _ => {
+                Err(self
+                    .invalid_file("holds no certificate; give a PEM file, with BEGIN CERTIFICATE"))
+            }
         }
     }
 

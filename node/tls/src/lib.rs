@@ -16,8 +16,8 @@ pub mod dial;
 mod error;
 pub mod files;
 pub mod identity;
-pub mod x509;
 mod selection;
+pub mod x509;
 
 pub use error::{TlsError, describe_tls_error};
 pub use identity::Identity;

@@ -54,7 +54,11 @@ impl CertificateInfo {
         Some(Self {
             subject: display_name(parsed.subject()),
             subject_der: parsed.subject().as_raw().to_vec(),
-            names: names.into_iter().flatten().filter_map(parse_alt_name).collect(),
+            names: names
+                .into_iter()
+                .flatten()
+                .filter_map(parse_alt_name)
+                .collect(),
             issuer: display_name(parsed.issuer()),
             is_ca: parsed.is_ca(),
             not_before: timestamp(parsed.validity().not_before),

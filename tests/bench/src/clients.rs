@@ -133,7 +133,8 @@ pub async fn watched<C: Client>(
     })
 }
 
-/// Has each client act, and act again as soon as it is done, and measures for a while after a warm-up.
+/// Has each client act, and act again as soon as it is done, and measures for a while after a
+/// warm-up.
 ///
 /// # Errors
 /// Nothing was done, a client waits for an answer in vain, or it panicked.

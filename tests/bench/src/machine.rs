@@ -89,8 +89,8 @@ pub enum Half {
     Clients,
 }
 
-/// This process keeps to one half of the processors, and so does for good what it starts meanwhile. It has all again when this
-/// is dropped.
+/// This process keeps to one half of the processors, and so does for good what it starts meanwhile.
+/// It has all again when this is dropped.
 pub struct Kept {
     /// What it was allowed before, by number.
     processors: Vec<usize>,
@@ -174,7 +174,8 @@ pub fn told(path: &str, name: &str) -> anyhow::Result<u64> {
         .with_context(|| format!("{path}: no {name}"))
 }
 
-/// Time that processors spent on these processes and on all that they started, those that have ended left out.
+/// Time that processors spent on these processes and on all that they started, those that have
+/// ended left out.
 ///
 /// # Errors
 /// What the system says of processes cannot be read.
@@ -188,7 +189,8 @@ pub fn processor_time(of: &[u32]) -> anyhow::Result<Duration> {
         let Ok(stat) = std::fs::read_to_string(format!("/proc/{pid}/stat")) else {
             continue;
         };
-        // Its name, in brackets, may hold anything; what follows are numbers, the first of them field 3.
+        // Its name, in brackets, may hold anything; what follows are numbers, the first of them
+        // field 3.
         let Some((_, after)) = stat.rsplit_once(')') else {
             continue;
         };

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use meridian_load::page::plot::{PlotLine, Plot, Scale};
+use meridian_load::page::plot::{Plot, PlotLine, Scale};
 use meridian_load::page::{STYLE, escape_html};
 
 use crate::report::{Report, Section, figure};

@@ -61,7 +61,9 @@ mod tests {
         trace.log_event("something broke");
         save_artifacts(&trace, &from, &to).expect("kept");
         let state = std::fs::read_dir(&to).expect("a directory");
-        let state: BTreeSet<_> = state.map(|file| file.expect("a file").file_name()).collect();
+        let state: BTreeSet<_> = state
+            .map(|file| file.expect("a file").file_name())
+            .collect();
         assert_eq!(state, BTreeSet::from(["1.log".into(), TRACE.into()]));
         let log = std::fs::read_to_string(to.join("1.log")).expect("a log");
         assert!(log == end, "{} bytes", log.len());

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_people::harness::{RESPONSE_TIMEOUT, ClientHost, WorkloadHarness};
+use meridian_people::harness::{ClientHost, RESPONSE_TIMEOUT, WorkloadHarness};
 use meridian_proto::livechat::v1::LeaveChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use tokio::sync::watch;

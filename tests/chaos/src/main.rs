@@ -2,18 +2,18 @@
 //!
 //! Each node has its own network and disk. Every response is checked against the committed log.
 
-mod partitions;
 mod artifacts;
-mod nemesis;
 mod fault;
-mod sandbox;
 mod load;
 mod minority;
+mod nemesis;
 mod packets;
+mod partitions;
 mod process;
 mod recovery;
 mod report;
 mod rounds;
+mod sandbox;
 mod sessions;
 mod trace_reader;
 
@@ -26,9 +26,9 @@ use meridian_people::trace::Trace;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::fault::ChaosFault;
-use crate::sandbox::SandboxKind;
 use crate::report::ChaosReport;
 use crate::rounds::ChaosPlan;
+use crate::sandbox::SandboxKind;
 
 /// The path of libfaketime under Debian's library directory.
 const FAKETIME_LIBRARY: &str = "faketime/libfaketimeMT.so.1";
@@ -68,7 +68,9 @@ fn main() -> ExitCode {
         Ok(report) => {
             let json = serde_json::json!(report);
             println!("{json}");
-            let unwritten = options.out.and_then(|dir| write_report(&dir, seed, &json).err());
+            let unwritten = options
+                .out
+                .and_then(|dir| write_report(&dir, seed, &json).err());
             let unwritten = unwritten.map(|error| format!("{error:#}"));
             let Some(broken) = report.broken.or(unwritten) else {
                 return ExitCode::SUCCESS;
@@ -92,7 +94,11 @@ fn write_report(dir: &Path, seed: u64, report: &serde_json::Value) -> anyhow::Re
     written.with_context(|| path.display().to_string())
 }
 
-fn run_chaos(sandbox: SandboxKind, seed: u64, options: &ChaosOptions) -> anyhow::Result<ChaosReport> {
+fn run_chaos(
+    sandbox: SandboxKind,
+    seed: u64,
+    options: &ChaosOptions,
+) -> anyhow::Result<ChaosReport> {
     let node = match &options.node {
         Some(node) => node.clone(),
         None => std::env::current_exe()?.with_file_name("meridian-node"),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_people::harness::{ClientHost, WorkloadHarness};
 use meridian_people::fixture::QUEUES;
+use meridian_people::harness::{ClientHost, WorkloadHarness};
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -93,7 +93,12 @@ pub async fn probe_minority(
             let first = wait_rejection(&channel, &name, since + bound * BOUND_FACTOR).await?;
             let first = first.saturating_duration_since(since);
             let began = Instant::now();
-            let then = wait_rejection(&channel, &format!("{name}-then"), began + bound * BOUND_FACTOR).await?;
+            let then = wait_rejection(
+                &channel,
+                &format!("{name}-then"),
+                began + bound * BOUND_FACTOR,
+            )
+            .await?;
             check_staleness(&harness, channel, split).await?;
             anyhow::Ok(RejectionTimes {
                 first,
@@ -140,7 +145,11 @@ fn is_isolation_error(status: &Status) -> bool {
 
 /// Checks that a read is dated before the partition and includes all writes acknowledged by that
 /// date.
-async fn check_staleness(harness: &WorkloadHarness, channel: Channel, split: Instant) -> anyhow::Result<()> {
+async fn check_staleness(
+    harness: &WorkloadHarness,
+    channel: Channel,
+    split: Instant,
+) -> anyhow::Result<()> {
     let sent = Instant::now();
     let mut supervisor = SupervisorServiceClient::new(channel);
     let shown = supervisor.list_chats(ListChatsRequest::default()).await;
@@ -156,6 +165,8 @@ async fn check_staleness(harness: &WorkloadHarness, channel: Channel, split: Ins
         sent - split
     );
     let before = harness.checker.begin_request_at(as_of);
-    harness.checker.check_read_index(before, shown.into_inner().log_index);
+    harness
+        .checker
+        .check_read_index(before, shown.into_inner().log_index);
     Ok(())
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use meridian_node::driver::isolation_rejection_bound;
 use meridian_people::damage;
-use meridian_people::operator;
 use meridian_people::harness::WorkloadHarness;
+use meridian_people::operator;
 use meridian_proto::livechat::v1::ClusterStatusResponse;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -14,10 +14,10 @@ use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::partitions::Partitions;
 use crate::fault::ChaosFault;
 use crate::packets::PacketFaults;
-use crate::process::{ProcessContext, NodeProcess, timing};
+use crate::partitions::Partitions;
+use crate::process::{NodeProcess, ProcessContext, timing};
 use crate::sessions::{self, SessionExpiry};
 use crate::{load, minority, recovery};
 
@@ -197,7 +197,10 @@ impl ChaosNemesis {
         let gone: Vec<_> = lost.iter().map(|n| nodes[*n]).collect();
         let name = format!("probe-{number}");
         let taken_in = recovery::measure_recovery(&self.harness, &name, &survivors, since);
-        let splits = matches!(fault, ChaosFault::LeaderInMinority | ChaosFault::LeaderRegionCutOff);
+        let splits = matches!(
+            fault,
+            ChaosFault::LeaderInMinority | ChaosFault::LeaderRegionCutOff
+        );
         let (took, refused) = if splits {
             let bound = self.rejection_bound;
             let refused = minority::probe_minority(&self.harness, &name, &gone, (since, bound));
@@ -214,11 +217,16 @@ impl ChaosNemesis {
             self.rejections.push(refused);
             return self.heal_all().await;
         }
-        if matches!(fault, ChaosFault::LeaderRegionLost | ChaosFault::OtherRegionLost) {
+        if matches!(
+            fault,
+            ChaosFault::LeaderRegionLost | ChaosFault::OtherRegionLost
+        ) {
             // Every other outage ends at about the time its nodes would be declared lost.
             self.long_outage = !self.long_outage;
             if self.long_outage {
-                let given_up = sessions::wait_sessions_expired(&self.harness, survivors[0], &gone, since).await?;
+                let given_up =
+                    sessions::wait_sessions_expired(&self.harness, survivors[0], &gone, since)
+                        .await?;
                 self.log_event(format!("the region's sessions expired: {given_up:?}"));
                 self.expiries.push(given_up);
                 return self.heal_all().await;
@@ -264,7 +272,9 @@ impl ChaosNemesis {
             let known: Vec<_> = statuses.iter().flatten().collect();
             for status in &known {
                 if status.leader_id == status.node_id {
-                    self.harness.checker.record_leader(status.term, status.node_id);
+                    self.harness
+                        .checker
+                        .record_leader(status.term, status.node_id);
                 }
             }
             if let Some(first) = known.first()

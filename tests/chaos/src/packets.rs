@@ -151,12 +151,17 @@ impl PacketRouter {
 impl PacketRouterState {
     /// Returns the zero, one or two copies of a packet that will arrive.
     fn schedule_packet(&mut self, from: Ipv4Addr, to: Ipv4Addr, bytes: &[u8]) -> Vec<IpPacket> {
-        let (Some(source), Some(target)) = (self.interfaces.get(&from), self.interfaces.get(&to)) else {
+        let (Some(source), Some(target)) = (self.interfaces.get(&from), self.interfaces.get(&to))
+        else {
             return Vec::new();
         };
         let (near, device) = (source.region == target.region, target.device.clone());
         let apart = Duration::from_millis(DELAY_MS[source.region][target.region]);
-        let faults = if near { PacketFaults::NONE } else { self.faults };
+        let faults = if near {
+            PacketFaults::NONE
+        } else {
+            self.faults
+        };
         let takes = LOCAL_DELAY + apart.mul_f64(faults.delay_factor);
         let bytes: Arc<[u8]> = bytes.into();
         let copies = match self.random.random::<f64>() {

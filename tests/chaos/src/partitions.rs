@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use crate::sandbox::Sandbox;
 use crate::process::NodeProcess;
+use crate::sandbox::Sandbox;
 
 /// The source addresses that each node drops.
 #[derive(Default)]

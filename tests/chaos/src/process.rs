@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use meridian_node::raft::{Timing, TimingError};
-use meridian_people::operator::OPERATOR;
-use meridian_people::harness::{ClientHost, ClusterChannels as _};
 use meridian_people::fixture::region_name;
+use meridian_people::harness::{ClientHost, ClusterChannels as _};
+use meridian_people::operator::OPERATOR;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 
-use crate::sandbox::{CLIENT_PORT, CLUSTER, Sandbox, PEER_PORT};
+use crate::sandbox::{CLIENT_PORT, CLUSTER, PEER_PORT, Sandbox};
 use crate::trace_reader::TraceReader;
 
 /// Margin for jitter on the round trip configured in the nodes.
@@ -95,7 +95,10 @@ impl NodeProcess {
         let (sandbox, own) = (&self.context.sandbox, self.id.to_string());
         let certificate = |whose, kind| sandbox.certificate(whose, kind).display().to_string();
         let apply_trace = self.file_path(&format!("life-{}", self.incarnation));
-        let mut command = self.context.sandbox.node_command(self.id, &self.context.program);
+        let mut command = self
+            .context
+            .sandbox
+            .node_command(self.id, &self.context.program);
         for (flag, value) in [
             ("--node-id", self.id.to_string()),
             ("--region", region_name(self.region)),
@@ -166,7 +169,10 @@ impl NodeProcess {
         match self.exit_status() {
             None => Ok(()),
             Some((status, words)) => {
-                bail!("node {} exited unexpectedly with {status}: {words}", self.id)
+                bail!(
+                    "node {} exited unexpectedly with {status}: {words}",
+                    self.id
+                )
             }
         }
     }

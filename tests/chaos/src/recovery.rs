@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_people::fixture::QUEUES;
 use meridian_people::harness::{ClientHost, WorkloadHarness};
 use meridian_people::visitors;
-use meridian_people::fixture::QUEUES;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde::Serialize;
@@ -145,7 +145,9 @@ pub async fn measure_recovery(
     };
     let took = since.elapsed();
     let (id, who) = (chat.chat_id, format!("visitor:{name}"));
-    harness.checker.check_response(&who, name, asked, true, None);
+    harness
+        .checker
+        .check_response(&who, name, asked, true, None);
     harness.checker.check_chat_id(&who, name, &id);
     harness.record_admitted(name, &id);
     // Spare the agents this chat. If leaving fails, they serve it.

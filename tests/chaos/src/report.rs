@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::sandbox::SandboxKind;
 use crate::minority::RejectionSummary;
 use crate::recovery::Recovery;
+use crate::sandbox::SandboxKind;
 use crate::sessions;
 
 /// The results of a chaos run. The first violation ends the run, and the counts cover the time

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use meridian_people::history_checker::HistoryChecker;
-use meridian_people::harness::{ClientResults, WorkloadHarness, RunPhase};
-use meridian_people::trace::Trace;
 use meridian_people::fixture::RunCalendar;
+use meridian_people::harness::{ClientResults, RunPhase, WorkloadHarness};
+use meridian_people::history_checker::HistoryChecker;
+use meridian_people::trace::Trace;
 use meridian_people::{agents, audit, observers, operator, visitors};
 use meridian_proto::livechat::v1::ClusterStatusResponse;
 use parking_lot::Mutex;
@@ -20,11 +20,11 @@ use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::nemesis::ChaosNemesis;
 use crate::fault::ChaosFault;
-use crate::sandbox::{Sandbox, SandboxKind};
-use crate::process::{ProcessContext, NodeProcess, timing};
+use crate::nemesis::ChaosNemesis;
+use crate::process::{NodeProcess, ProcessContext, timing};
 use crate::report::{ChaosReport, Spread};
+use crate::sandbox::{Sandbox, SandboxKind};
 use crate::sessions;
 use crate::trace_reader::TraceReader;
 

@@ -13,17 +13,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_people::observers::SUPERVISOR;
 use meridian_people::harness::{ClientHost, ClusterChannels};
+use meridian_people::observers::SUPERVISOR;
 use meridian_tls::ClientConfig;
-use meridian_tls::ca::{CA_DAYS, CertificateAuthority, CLIENT_DAYS, NODE_DAYS};
+use meridian_tls::ca::{CA_DAYS, CLIENT_DAYS, CertificateAuthority, NODE_DAYS};
 use meridian_tls::config::client_config;
 use meridian_tls::dial::Dialler;
 use meridian_tls::files::Pem;
 use serde::Serialize;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::packets::{ROUND_TRIP, PacketFaults, PacketRouter};
+use crate::packets::{PacketFaults, PacketRouter, ROUND_TRIP};
 
 /// Environment variable that marks a process as already inside the namespaces.
 const INSIDE: &str = "MERIDIAN_CHAOS_INSIDE";
@@ -90,7 +90,9 @@ pub fn enter_namespaces() -> anyhow::Result<SandboxKind> {
     if !tried.status.success() {
         let why = String::from_utf8_lossy(&tried.stderr);
         let why = why.trim();
-        eprintln!("chaos: namespaces are unavailable, so network and disk faults are disabled: {why}");
+        eprintln!(
+            "chaos: namespaces are unavailable, so network and disk faults are disabled: {why}"
+        );
         return Ok(SandboxKind::Loopback);
     }
     let itself = std::env::current_exe().context("cannot locate this program")?;
@@ -125,7 +127,9 @@ impl Sandbox {
         let clients: Vec<_> = (0..3)
             .map(|region| (sandbox.client_address(region), region))
             .collect();
-        router.add_device("clients", &clients).context("a TUN device")?;
+        router
+            .add_device("clients", &clients)
+            .context("a TUN device")?;
         run_command("ip", &["link", "set", "lo", "up"])?;
         for (address, _) in &clients {
             let address = format!("{address}/32");
@@ -260,7 +264,10 @@ impl Sandbox {
         restore.arg(format!("--net=/run/netns/{}", namespace_name(node)));
         restore.args(["--", "iptables-restore", "--wait", "--noflush"]);
         let describe = || format!("iptables of node {node}: is it installed (make setup)?");
-        let mut child = restore.stdin(Stdio::piped()).spawn().with_context(describe)?;
+        let mut child = restore
+            .stdin(Stdio::piped())
+            .spawn()
+            .with_context(describe)?;
         if let Some(stdin) = &mut child.stdin {
             write!(stdin, "*filter\n{rules}COMMIT\n").with_context(describe)?;
         }
@@ -287,7 +294,8 @@ fn namespace_name(node: u64) -> String {
 fn run_command(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
     let describe = || format!("{program} {}", arguments.join(" "));
     let output = Command::new(program).args(arguments).output();
-    let output = output.with_context(|| format!("{}: is it installed (make setup)?", describe()))?;
+    let output =
+        output.with_context(|| format!("{}: is it installed (make setup)?", describe()))?;
     if !output.status.success() {
         let why = String::from_utf8_lossy(&output.stderr);
         bail!("{}: {}", describe(), why.trim());
@@ -306,6 +314,8 @@ impl ClusterChannels for Sandbox {
             .timeout(Duration::from_secs(10))
             .http2_keep_alive_interval(Duration::from_secs(5))
             .keep_alive_timeout(Duration::from_secs(5))
-            .connect_with_connector_lazy(dialler.with_local_address(self.client_address(from.region).into()))
+            .connect_with_connector_lazy(
+                dialler.with_local_address(self.client_address(from.region).into()),
+            )
     }
 }

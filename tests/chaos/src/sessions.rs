@@ -110,7 +110,9 @@ impl AgentsAndChats {
             page_size: PAGE,
             ..Default::default()
         };
-        let agents = await_response(supervisor.list_agents(request)).await?.agents;
+        let agents = await_response(supervisor.list_agents(request))
+            .await?
+            .agents;
         let mut request = ListChatsRequest {
             consistency,
             page_size: PAGE,

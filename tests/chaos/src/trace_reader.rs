@@ -6,10 +6,10 @@ use std::io::{ErrorKind, Read as _};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use meridian_node::subscriptions::Subscriptions;
-use meridian_node::replica::RoutingStateMachine;
-use meridian_node::raft::StateMachine as _;
 use meridian_node::apply_observer::ApplyTraceRecord;
+use meridian_node::raft::StateMachine as _;
+use meridian_node::replica::RoutingStateMachine;
+use meridian_node::subscriptions::Subscriptions;
 use meridian_people::history_checker::HistoryChecker;
 use meridian_routing::feature_level;
 use parking_lot::Mutex;

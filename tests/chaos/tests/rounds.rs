@@ -29,7 +29,8 @@ fn invariants_hold_under_every_fault() {
     for none in ["acknowledged_lost", "double_owners", "over_capacity"] {
         assert_eq!(report[none], 0, "{report}");
     }
-    // Every kind of fault is possible in namespaces; on loopback fewer are, and come more than once.
+    // Every kind of fault is possible in namespaces; on loopback fewer are, and come more than
+    // once.
     let kinds = report["faults"].as_object().map_or(0, |kinds| kinds.len());
     let expected = if report["ground"] == "namespaces" {
         19

@@ -8,7 +8,7 @@ mod ports;
 use std::path::Path;
 
 pub use error::ClusterError;
-pub use nodes::{Distance, LocalNode, LocalCluster, NodePlacement};
+pub use nodes::{Distance, LocalCluster, LocalNode, NodePlacement};
 pub use ports::free_ports;
 
 /// Returns the shell code blocks of a documentation page, so that tests can run them.
@@ -40,5 +40,8 @@ pub fn assert_doc_section(page: &str, part: &str, generated: &str) {
         let text = format!("{before}{begin}{generated}{end}{after}");
         return std::fs::write(path, text).expect("written");
     }
-    assert_eq!(written, generated, "run with REWRITE=1 to update docs/{page}");
+    assert_eq!(
+        written, generated,
+        "run with REWRITE=1 to update docs/{page}"
+    );
 }

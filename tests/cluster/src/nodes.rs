@@ -132,7 +132,10 @@ impl LocalCluster {
                 own.extend(["--round-trip-ms".to_owned(), worst]);
                 for (j, other) in placements.iter().enumerate().filter(|(j, _)| *j != i) {
                     let through = network.link_address(&placement.name, &other.name)?;
-                    own.extend(["--peer-address-override".to_owned(), format!("{}={through}", j + 1)]);
+                    own.extend([
+                        "--peer-address-override".to_owned(),
+                        format!("{}={through}", j + 1),
+                    ]);
                 }
             }
             let client = format!("http://{}", clients[i]);
@@ -180,12 +183,16 @@ impl LocalCluster {
             is_led.then_some(()).ok_or("no leader yet".to_owned())
         })
         .await?;
-        self.wait_until("every node to accept agents", START_TIMEOUT, async |nodes| {
-            for node in nodes {
-                node.check_health().await?;
-            }
-            Ok(())
-        })
+        self.wait_until(
+            "every node to accept agents",
+            START_TIMEOUT,
+            async |nodes| {
+                for node in nodes {
+                    node.check_health().await?;
+                }
+                Ok(())
+            },
+        )
         .await
     }
 
@@ -357,7 +364,10 @@ mod tests {
         std::fs::write(&binary, "#!/bin/sh\necho no such flag >&2\nexit 3\n").expect("written");
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(&binary, mode).expect("executable");
-        let placements = [NodePlacement::new("one", "eu"), NodePlacement::new("two", "us")];
+        let placements = [
+            NodePlacement::new("one", "eu"),
+            NodePlacement::new("two", "us"),
+        ];
         let geography = Geography::default();
         let distance = Distance::Of(&geography, 1);
         let nodes = LocalCluster::prepare(binary, dir.path(), &placements, distance, &[]).await;

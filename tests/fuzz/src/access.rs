@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
-use meridian_node::access::settings::OidcSettings;
 use meridian_node::access::oidc::{OidcError, OidcProvider};
+use meridian_node::access::settings::OidcSettings;
 use meridian_node::access::tokens::{self, Credential};
-use meridian_node::access::{Scope, AccessRole};
+use meridian_node::access::{AccessRole, Scope};
 use meridian_node::env::Environment;
 use meridian_node::storage::MemoryStorage;
 use meridian_routing::access::{ApiKey, Digest, Secret};
@@ -115,7 +115,10 @@ pub fn shown(data: &[u8]) {
         let changed = [&token[..from], &foreign, &token[to..]].concat();
         for token in [&changed[..], &foreign[..]] {
             if let Some(credential) = tokens::verify_token(token, state, 0) {
-                assert!(good.iter().any(|(_, shows)| *shows == credential), "{token}");
+                assert!(
+                    good.iter().any(|(_, shows)| *shows == credential),
+                    "{token}"
+                );
                 assert!(tokens::is_cluster_token(token), "{token}");
             }
             let late = tokens::verify_token(token, state, EXPIRES_AT);
@@ -199,12 +202,17 @@ pub fn sign_on(data: &[u8]) {
         };
         match who(&company.sign_claims(&claims)) {
             Ok(who) => {
-                assert!(who.role >= AccessRole::Agent && !who.name.is_empty(), "{who:?}");
+                assert!(
+                    who.role >= AccessRole::Agent && !who.name.is_empty(),
+                    "{who:?}"
+                );
                 assert!(claims.to_string().contains(who.role.as_str()), "{who:?}");
                 assert_eq!(who.scope, Scope::One(who.name));
             }
             Err(refusal) => {
-                if let OidcError::ClaimMismatch { claim, .. } | OidcError::MissingClaim(claim) = &refusal {
+                if let OidcError::ClaimMismatch { claim, .. } | OidcError::MissingClaim(claim) =
+                    &refusal
+                {
                     assert_names_field(claim, &refusal);
                 }
             }

@@ -9,7 +9,7 @@ use std::convert::identity;
 use meridian_node::convert::{command as commands, entity, history};
 use meridian_routing::access::{ApiKey, Secret};
 use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, CloseTarget, StampedCommand};
+use meridian_routing::command::{CloseTarget, Command, StampedCommand};
 use meridian_routing::ids::*;
 use meridian_routing::invariants::{self, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
@@ -157,7 +157,9 @@ impl ApplyFuzzer {
             22..26 => self.now = self.next_deadline().unwrap_or(self.now).max(self.now),
             26 => self.now += i64::from(source.choose(&TIMES)) * source.below(100) as i64,
             27 => self.now -= i64::from(source.choose(&TIMES)),
-            28 if source.once_in(64) => self.now = source.choose(&[TIME_MAX, i64::MAX, i64::MIN, -1]),
+            28 if source.once_in(64) => {
+                self.now = source.choose(&[TIME_MAX, i64::MAX, i64::MIN, -1])
+            }
             _ => self.now += 1,
         }
         // Times outside this range have no further effect.
@@ -210,12 +212,17 @@ impl ApplyFuzzer {
         must(self.seen.check_next(&self.state));
         let now = self.state.meta().now;
         match (&outcome.result, &before) {
-            (Ok(_), None) if request.is_empty() => must(invariants::check_command_fencing(&stamped, &self.state)),
+            (Ok(_), None) if request.is_empty() => {
+                must(invariants::check_command_fencing(&stamped, &self.state))
+            }
             (Ok(_), None) => {}
             (Err(reject), Some(before)) => {
                 assert!(!reject.to_string().is_empty());
                 if before.next_deadline().is_none_or(|due| due > now) {
-                    must(invariants::check_unchanged_by_rejection(before, &self.state));
+                    must(invariants::check_unchanged_by_rejection(
+                        before,
+                        &self.state,
+                    ));
                 }
             }
             _ => panic!("only one replica rejects {stamped:?}"),
@@ -368,7 +375,9 @@ impl ApplyFuzzer {
             },
             43 => Command::LoseSession { agent, epoch },
             44 => Command::CloseSession { agent, epoch },
-            45 => Command::NodeLost { node: gen_node_id(source) },
+            45 => Command::NodeLost {
+                node: gen_node_id(source),
+            },
             46 => Command::LeaveChat { chat },
             47 => match source.below(7) {
                 0 => Command::PutApiKey(ApiKey {
@@ -405,7 +414,9 @@ impl ApplyFuzzer {
                     node: gen_node_id(source),
                     why: gen_text(source),
                 },
-                _ => Command::Record { what: gen_text(source) },
+                _ => Command::Record {
+                    what: gen_text(source),
+                },
             },
             48 => Command::RateChat {
                 chat,

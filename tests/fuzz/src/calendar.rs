@@ -8,7 +8,8 @@ use meridian_calendar::ical::{IcalError, holidays_from};
 use meridian_calendar::osm::{self, OsmContext, OsmError};
 use meridian_calendar::preview::{clock_changes, preview_days, total_open_ms};
 use meridian_calendar::{
-    CLOSURES_MAX, CalendarError, ClosedPeriod, LintFinding, WorkingHours, WeeklyPlan, Span, WeeklyShift, lint, zone,
+    CLOSURES_MAX, CalendarError, ClosedPeriod, LintFinding, Span, WeeklyPlan, WeeklyShift,
+    WorkingHours, lint, zone,
 };
 
 use crate::assert_names_field;
@@ -231,7 +232,9 @@ pub fn plan(data: &[u8]) {
         week: source.vec_of(10, gen_shift),
         holidays: source.vec_of(4, gen_date).into_iter().collect(),
         exceptions: source
-            .vec_of(4, |s| (gen_date(s), s.vec_of(3, |s| (gen_time(s), gen_time(s)))))
+            .vec_of(4, |s| {
+                (gen_date(s), s.vec_of(3, |s| (gen_time(s), gen_time(s))))
+            })
             .into_iter()
             .collect::<BTreeMap<_, _>>(),
     };

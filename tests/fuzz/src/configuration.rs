@@ -1,8 +1,8 @@
 //! Fuzzes the configuration file and the configuration message.
 
+use meridian_cli::config_file::{ConfigFile, ConfigYaml, calendar};
 use meridian_cli::error::CliError;
 use meridian_cli::output::encode_yaml;
-use meridian_cli::config_file::{ConfigFile, ConfigYaml, calendar};
 use meridian_node::convert::api as convert;
 use meridian_node::services::plan::ApplyPlan;
 use meridian_proto::livechat::v1 as proto;
@@ -39,7 +39,8 @@ pub fn config(data: &[u8]) {
         Err(other) => panic!("{other:?}"),
     };
     let _ = file.reject_dangling(None);
-    let shown = encode_yaml(&ConfigYaml::from(file.configuration.clone())).expect("it can be written");
+    let shown =
+        encode_yaml(&ConfigYaml::from(file.configuration.clone())).expect("it can be written");
     // Defaults are omitted, so compare the resulting changes.
     let made = |file: &ConfigFile| convert::changes_from_api(&file.configuration, NOW);
     match ConfigFile::parse("shown.yaml", &shown) {
@@ -86,7 +87,8 @@ fn check_configuration(configuration: &proto::Configuration) {
     }
     check_apply_plan(&state, configuration);
     let shown = convert::configuration_to_api(&state);
-    let again = convert::changes_from_api(&shown, NOW).expect("the exported configuration is valid");
+    let again =
+        convert::changes_from_api(&shown, NOW).expect("the exported configuration is valid");
     for change in again {
         match change {
             ConfigChange::PutWorkspace(w) => assert_eq!(&w, state.workspace()),
@@ -109,10 +111,15 @@ fn check_apply_plan(state: &State, configuration: &proto::Configuration) {
         put: Some(configuration.clone()),
         ..Default::default()
     };
-    let first = ApplyPlan::from_request(&State::default(), &request, NOW).expect("the configuration was accepted");
+    let first = ApplyPlan::from_request(&State::default(), &request, NOW)
+        .expect("the configuration was accepted");
     assert_eq!(first.has_changes, !first.diff.is_empty());
     let again = ApplyPlan::from_request(state, &request, NOW).expect("it can be put again");
-    assert!(!again.has_changes && again.diff.is_empty(), "{:?}", again.diff);
+    assert!(
+        !again.has_changes && again.diff.is_empty(),
+        "{:?}",
+        again.diff
+    );
     let nothing = proto::ApplyRequest {
         put: Some(proto::Configuration::default()),
         prune: true,

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use futures::executor::block_on;
 use meridian_node::backup::{VerifiedBackup, ensure_empty};
 use meridian_node::convert::entity;
-use meridian_node::replica;
 use meridian_node::raft::backup::RestoreError;
 use meridian_node::raft::convert;
 use meridian_node::raft::log_store::LogStore;
+use meridian_node::replica;
 use meridian_node::storage::keys::{self, MetaKey};
 use meridian_node::storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
 use meridian_node::storage::{Batch, Db, MemoryStorage, StorageError, record};
@@ -414,6 +414,9 @@ fn check_snapshot_round_trip(dir: &Path, source: &mut FuzzInput<'_>) {
     }
     let damaged = dir.join("damaged");
     std::fs::write(&damaged, bytes).expect("a file");
-    assert!(read_snapshot(&damaged).is_none(), "damage at {at} goes unnoticed");
+    assert!(
+        read_snapshot(&damaged).is_none(),
+        "damage at {at} goes unnoticed"
+    );
     assert!(ensure_empty(dir).is_err());
 }

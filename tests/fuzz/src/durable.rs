@@ -10,7 +10,9 @@ use crate::assert_names_field;
 
 fn check_decode_error(error: &CodecError) {
     match error {
-        CodecError::Decode { what, .. } | CodecError::Missing(what) => assert_names_field(what, error),
+        CodecError::Decode { what, .. } | CodecError::Missing(what) => {
+            assert_names_field(what, error)
+        }
         CodecError::Newer { found, known } => assert!(found > known || *found == 0, "{error}"),
     }
 }

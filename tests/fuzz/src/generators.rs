@@ -106,7 +106,9 @@ pub fn gen_language(source: &mut FuzzInput<'_>) -> ResolvedLanguage {
     ResolvedLanguage {
         language: source.choose(&LANGUAGES).into(),
         data: source.choose(&["47", "48", ""]).to_owned(),
-        key: source.choose(&["en-Latn", "es-Latn", "pt-Latn", ""]).to_owned(),
+        key: source
+            .choose(&["en-Latn", "es-Latn", "pt-Latn", ""])
+            .to_owned(),
         region: source.choose(&["US", "ES", "BR"]).to_owned(),
         group: source.choose(&SMALL),
         paradigm: source.once_in(2),

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use meridian_node::subscriptions::Subscriptions;
 use meridian_node::driver::{Driver, ForwardHandler};
 use meridian_node::env::Environment;
 use meridian_node::leadership::LeadershipTracker;
-use meridian_node::replica::RoutingStateMachine;
 use meridian_node::raft::chunks::SnapshotReceiver;
 use meridian_node::raft::{PeerHandler as _, Timing, convert, wire};
+use meridian_node::replica::RoutingStateMachine;
 use meridian_node::storage::MemoryStorage;
+use meridian_node::subscriptions::Subscriptions;
 use meridian_proto::peer::v1::forwarded_request::Request;
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
 use meridian_routing::feature_level;
 use prost::Message;
 use tonic::Code;
 
-use crate::durable::command;
 use crate::assert_names_field;
+use crate::durable::command;
 use crate::source::FuzzInput;
 
 /// Checks that decoding and encoding a message twice gives the same result both times.
@@ -35,12 +35,11 @@ fn check_round_trip<M, T>(
     match read(message) {
         Ok(first) => {
             let written = write(first);
-            let again = M::decode(&written.encode_to_vec()[..]).expect("the encoded message decodes");
-            let again = read(again).unwrap_or_else(|e| panic!("the encoded message is malformed: {e}"));
-            assert!(
-                write(again) == written,
-                "the message does not round-trip"
-            );
+            let again =
+                M::decode(&written.encode_to_vec()[..]).expect("the encoded message decodes");
+            let again =
+                read(again).unwrap_or_else(|e| panic!("the encoded message is malformed: {e}"));
+            assert!(write(again) == written, "the message does not round-trip");
         }
         Err(error) => assert_names_field(&error.0, &error),
     }
@@ -84,7 +83,9 @@ pub fn raft(data: &[u8]) {
             |m: log::StoredMembership| convert::decode_stored_membership(Some(m)),
             |m| convert::encode_stored_membership(&m),
         ),
-        _ => check_round_trip(data, convert::decode_snapshot_meta, |m| convert::encode_snapshot_meta(1, &m)),
+        _ => check_round_trip(data, convert::decode_snapshot_meta, |m| {
+            convert::encode_snapshot_meta(1, &m)
+        }),
     }
     if let Ok(message) = peer::AppendRequest::decode(data)
         && let Ok(request) = wire::decode_append(message)
@@ -121,7 +122,9 @@ pub fn handed(data: &[u8]) {
     let result = STARTING.with(|node| node.forward(0, 2, data.to_vec()).now_or_never());
     let result = result.expect("the future is ready");
     let refusal = result.expect_err("it belongs to no cluster yet");
-    let request = peer::ForwardedRequest::decode(data).ok().and_then(|h| h.request);
+    let request = peer::ForwardedRequest::decode(data)
+        .ok()
+        .and_then(|h| h.request);
     let expected = match request {
         Some(_) => Code::Unavailable,
         None => Code::InvalidArgument,
@@ -183,7 +186,10 @@ pub fn transfer(data: &[u8]) {
         file.len() as u64 <= length,
         "more bytes were stored than announced"
     );
-    assert!(content.starts_with(&file), "the stored bytes differ from those sent");
+    assert!(
+        content.starts_with(&file),
+        "the stored bytes differ from those sent"
+    );
     match received {
         Ok(()) => assert_eq!(file.len() as u64, length),
         Err(status) => {

@@ -1,7 +1,9 @@
 //! Fuzzes short text values: language tags, durations and time zones.
 
 use meridian_cli::time;
-use meridian_language::{canonical, cldr_distance, distance, resolve_spoken, visitor_languages, resolve_desired};
+use meridian_language::{
+    canonical, cldr_distance, distance, resolve_desired, resolve_spoken, visitor_languages,
+};
 use meridian_node::convert::api;
 use meridian_routing::effect::Reject;
 use meridian_routing::limits;
@@ -44,7 +46,10 @@ fn check_language_tag(text: &str) {
         assert_eq!(distance(&asked, &variety), Some(0), "'{text}' is itself");
         assert_eq!(
             (Ok(&variety), Ok(&asked)),
-            (resolve_spoken(&tag).as_ref(), resolve_desired(&tag).as_ref())
+            (
+                resolve_spoken(&tag).as_ref(),
+                resolve_desired(&tag).as_ref()
+            )
         );
     }
 }

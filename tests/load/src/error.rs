@@ -45,9 +45,7 @@ pub enum LoadError {
     )]
     Configured(String),
     /// The start time passed during setup.
-    #[error(
-        "--start-at: the start time passed {0} ms before setup finished; give a later time"
-    )]
+    #[error("--start-at: the start time passed {0} ms before setup finished; give a later time")]
     TooLate(i64),
     /// A file is not a valid report.
     #[error("{}: not a load report: {error}", path.display())]

@@ -8,16 +8,16 @@
 //! The load is open-loop: visitors arrive on schedule however slow the cluster is. Latency counts
 //! from the scheduled time, which avoids coordinated omission.
 
+pub mod clients;
 pub mod configure;
 pub mod error;
 pub mod measure;
 pub mod page;
-pub mod clients;
 pub mod plan;
 pub mod report;
 pub mod run;
 pub mod scenario;
-pub mod time_scale;
 pub mod threshold;
+pub mod time_scale;
 
 pub use error::LoadError;

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 pub use crate::clients::recorder::ClientOperation;
-use crate::clients::recorder::{ArrivalTime, OperationAck, ClientRecorder};
+use crate::clients::recorder::{ArrivalTime, ClientRecorder, OperationAck};
 
 /// Upper bound of the histograms, in µs. Longer latencies are clamped.
 const LATENCY_US_MAX: u64 = 3_600_000_000;
@@ -215,7 +215,11 @@ impl LoadRecorder {
     pub fn tick(&self) {
         let mut state = self.state.lock();
         let state = &mut *state;
-        let waiting = state.chats.values().filter(|c| c.answered.is_none()).count() as u64;
+        let waiting = state
+            .chats
+            .values()
+            .filter(|c| c.answered.is_none())
+            .count() as u64;
         let next = SecondStats {
             agents: state.now.agents,
             ..SecondStats::default()
@@ -229,7 +233,9 @@ impl LoadRecorder {
         state.start.reset();
         state.accept.reset();
         state.seconds.push(over);
-        state.early.retain(|_, seen| seen.elapsed() < EARLY_OFFER_RETENTION);
+        state
+            .early
+            .retain(|_, seen| seen.elapsed() < EARLY_OFFER_RETENTION);
     }
 
     /// Returns the current progress.
@@ -251,7 +257,8 @@ impl LoadRecorder {
     /// Returns all measurements. Chats that are still unanswered count as deferred.
     pub fn measurements(&self) -> LoadMeasurements {
         let state = self.state.lock();
-        let left = |live: &&ChatTimings| live.answered.is_none() && live.arrived >= self.warm_up_end;
+        let left =
+            |live: &&ChatTimings| live.answered.is_none() && live.arrived >= self.warm_up_end;
         let mut counts = state.counts.clone();
         counts.put_off += state.chats.values().filter(left).count() as u64;
         LoadMeasurements {
@@ -264,14 +271,26 @@ impl LoadRecorder {
     }
 
     /// Updates the totals, and also the reported counts if the visitor arrived after the warm-up.
-    fn update_counts(&self, state: &mut LoadRecorderState, arrived: Instant, count: impl Fn(&mut OutcomeCounts)) {
+    fn update_counts(
+        &self,
+        state: &mut LoadRecorderState,
+        arrived: Instant,
+        count: impl Fn(&mut OutcomeCounts),
+    ) {
         count(&mut state.all);
         if arrived >= self.warm_up_end {
             count(&mut state.counts);
         }
     }
 
-    fn record_latency(&self, state: &mut LoadRecorderState, act: ClientOperation, region: &str, scheduled: Instant, took: Duration) {
+    fn record_latency(
+        &self,
+        state: &mut LoadRecorderState,
+        act: ClientOperation,
+        region: &str,
+        scheduled: Instant,
+        took: Duration,
+    ) {
         if scheduled < self.warm_up_end {
             return;
         }
@@ -355,7 +374,13 @@ impl ClientRecorder for LoadRecorder {
             counts.on_time += u64::from(on_time);
         });
         state.now.answered += 1;
-        self.record_latency(&mut state, ClientOperation::Answer, region, arrived.at, took);
+        self.record_latency(
+            &mut state,
+            ClientOperation::Answer,
+            region,
+            arrived.at,
+            took,
+        );
         let now = Instant::now();
         let live = state.chats.get_mut(chat);
         let clicked = live.and_then(|live| {
@@ -417,7 +442,13 @@ impl ClientRecorder for LoadRecorder {
             });
             if let Some((seen, region)) = seen {
                 let took = seen.saturating_duration_since(scheduled);
-                self.record_latency(&mut state, ClientOperation::Notice, &region, scheduled, took);
+                self.record_latency(
+                    &mut state,
+                    ClientOperation::Notice,
+                    &region,
+                    scheduled,
+                    took,
+                );
             }
         }
         let region = self.regions.get(&ack.agent).unwrap_or(&ack.region);
@@ -435,7 +466,13 @@ impl ClientRecorder for LoadRecorder {
             Some(live) => {
                 live.offered = true;
                 let (arrived, region) = (live.arrived, live.region.clone());
-                self.record_latency(&mut state, ClientOperation::Offer, &region, arrived, now - arrived);
+                self.record_latency(
+                    &mut state,
+                    ClientOperation::Offer,
+                    &region,
+                    arrived,
+                    now - arrived,
+                );
             }
         }
     }
@@ -445,7 +482,13 @@ impl ClientRecorder for LoadRecorder {
         state.now.agents += 1;
         let region = self.regions.get(agent).cloned().unwrap_or_default();
         // Most agents sign on during the warm-up, so count all sign-ons.
-        self.record_latency(&mut state, ClientOperation::SignOn, &region, self.warm_up_end, took);
+        self.record_latency(
+            &mut state,
+            ClientOperation::SignOn,
+            &region,
+            self.warm_up_end,
+            took,
+        );
     }
 
     fn on_session_closed(&self, _agent: &str, broken: bool) {

@@ -6,13 +6,13 @@ use std::fmt::Write as _;
 
 use jiff::Timestamp;
 
+use crate::clients::recorder::ClientOperation;
 use crate::error::LoadError;
 use crate::measure::SecondStats;
-use crate::clients::recorder::ClientOperation;
 use crate::report::{LatencyDistribution, LoadReport};
-use crate::time_scale::TimeScale;
 use crate::threshold::Percentile;
-use plot::{PlotLine, Plot, Scale};
+use crate::time_scale::TimeScale;
+use plot::{Plot, PlotLine, Scale};
 
 /// The style sheet of report pages.
 pub const STYLE: &str = "
@@ -168,7 +168,11 @@ fn write_latencies(page: &mut String, report: &LoadReport) {
         page.push_str("</tr>\n");
     };
     for (act, took) in &report.acts {
-        row("", &format!("{}: {}", act.name(), describe_operation(*act)), &took.all);
+        row(
+            "",
+            &format!("{}: {}", act.name(), describe_operation(*act)),
+            &took.all,
+        );
         if took.regions.len() > 1 {
             for (region, took) in &took.regions {
                 row("part", &escape_html(region), took);

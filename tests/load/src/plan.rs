@@ -5,9 +5,9 @@ use meridian_traffic::generate::{self, generate};
 use meridian_traffic::organisation::{Agent, Organisation};
 use meridian_traffic::world::World;
 
+use crate::clients::ClientBehavior;
 use crate::configure::scaled_ms;
 use crate::error::LoadError;
-use crate::clients::ClientBehavior;
 use crate::scenario::Scenario;
 use crate::time_scale::TimeScale;
 
@@ -223,7 +223,10 @@ mod tests {
     fn shares_partition_the_clients() {
         let shares: Vec<LoadShare> = ["1/3", "2/3", "3/3"].map(|s| s.parse().expect(s)).into();
         for number in 0..10 {
-            assert_eq!(shares.iter().filter(|share| share.contains(number)).count(), 1);
+            assert_eq!(
+                shares.iter().filter(|share| share.contains(number)).count(),
+                1
+            );
         }
         assert!("0/3".parse::<LoadShare>().is_err() && "4/3".parse::<LoadShare>().is_err());
         assert!("1".parse::<LoadShare>().is_err() && "1/65".parse::<LoadShare>().is_err());
@@ -243,8 +246,9 @@ mod tests {
         };
         let times = count(&rush) / count(&calm);
         assert!((7.0..13.0).contains(&times), "{times} times as many");
-        let all_arrivals =
-            |plan: &LoadPlan| -> Vec<(u64, Arrival)> { plan.arrivals().expect("arrivals").collect() };
+        let all_arrivals = |plan: &LoadPlan| -> Vec<(u64, Arrival)> {
+            plan.arrivals().expect("arrivals").collect()
+        };
         assert_eq!(all_arrivals(&rush), all_arrivals(&plan_with(burst)));
         assert_eq!(all_arrivals(&rush).len() as u64, rush.arrival_count());
     }

@@ -7,10 +7,12 @@ use hdrhistogram::serialization::{Deserializer, Serializer as _, V2Serializer};
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
-use crate::measure::{ClientOperation, OutcomeCounts, LatencyHistogram, LoadMeasurements, SecondStats, new_histogram};
+use crate::measure::{
+    ClientOperation, LatencyHistogram, LoadMeasurements, OutcomeCounts, SecondStats, new_histogram,
+};
 use crate::plan::{LoadPlan, LoadShare};
 use crate::scenario::Scenario;
-use crate::threshold::{ThresholdMetric, Percentile, OutcomeRate as OfAll};
+use crate::threshold::{OutcomeRate as OfAll, Percentile, ThresholdMetric};
 
 /// The version of the report format. Other versions are rejected.
 const FORMAT: u32 = 1;
@@ -279,10 +281,7 @@ impl LoadReport {
         }
         (self.counts.mishaps > 0).then(|| {
             let first = self.mishaps.first().map_or("", String::as_str);
-            format!(
-                "{} simulated clients failed: {first}",
-                self.counts.mishaps
-            )
+            format!("{} simulated clients failed: {first}", self.counts.mishaps)
         })
     }
 
@@ -318,7 +317,9 @@ impl LoadReport {
         let percent = |part: u64, of: u64| (of > 0).then(|| part as f64 * 100.0 / of as f64);
         let verdict = |threshold: &crate::threshold::Threshold| {
             let measured = match threshold.metric {
-                ThresholdMetric::Latency(act, rank) => self.acts.get(&act).map(|took| took.all.at_ms(rank)),
+                ThresholdMetric::Latency(act, rank) => {
+                    self.acts.get(&act).map(|took| took.all.at_ms(rank))
+                }
                 ThresholdMetric::Percentage(share) => match share {
                     OfAll::Rejected => percent(counts.rejected_total(), counts.came),
                     OfAll::Unknown => percent(counts.unknown, counts.came),
@@ -372,7 +373,8 @@ pub(crate) mod tests {
         let plan = LoadPlan::new(Scenario::parse(&text).expect("a scenario")).expect("a plan");
         let mut latencies = new_histogram();
         for us in [1_000, 2_000, 3_000, 100_000] {
-            latencies.record(us * u64::from(share.number))
+            latencies
+                .record(us * u64::from(share.number))
                 .expect("within bounds");
         }
         let measured = LoadMeasurements {
@@ -442,7 +444,10 @@ pub(crate) mod tests {
         let path = Path::new("two.json");
         one.merge(path, two.clone()).expect("another share");
         assert_eq!(
-            (one.counts.came, one.acts[&ClientOperation::Start].all.0.len()),
+            (
+                one.counts.came,
+                one.acts[&ClientOperation::Start].all.0.len()
+            ),
             (20, 16)
         );
         assert_eq!(
@@ -451,7 +456,10 @@ pub(crate) mod tests {
         );
         assert!(one.failure().is_some(), "the other's longest is 200 ms");
         assert!(one.warnings().is_empty());
-        let again = one.merge(path, two).expect_err("a duplicate share").to_string();
+        let again = one
+            .merge(path, two)
+            .expect_err("a duplicate share")
+            .to_string();
         assert!(again.contains("this share is already included"), "{again}");
         let other = sample_report(LoadShare { number: 2, of: 3 }, "'start.max <= 150ms'");
         assert!(one.merge(path, other).is_err());

@@ -13,16 +13,16 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 use tonic::transport::Channel;
 
-use crate::configure::{build_configuration, schedules, spans};
-use crate::error::LoadError;
-use crate::measure::{LoadRecorder, LoadProgress};
 use crate::clients::ClientBehavior;
 use crate::clients::agent::SimulatedAgent;
+use crate::clients::connection::{NodeChannels, RunEnd};
 use crate::clients::recorder::ClientRecorder as _;
 use crate::clients::visitor::SimulatedVisitor;
-use crate::clients::connection::{RunEnd, NodeChannels};
+use crate::configure::{build_configuration, schedules, spans};
+use crate::error::LoadError;
+use crate::measure::{LoadProgress, LoadRecorder};
 use crate::plan::{LoadPlan, LoadShare};
-use crate::report::{RunMetadata, LoadReport};
+use crate::report::{LoadReport, RunMetadata};
 use crate::scenario::Shifts;
 use crate::time_scale::TimeScale;
 
@@ -203,10 +203,15 @@ impl TargetCluster {
         NodeChannels(channels)
     }
 
-    async fn check_test_cluster(&self, plan: &LoadPlan, allow_configured: bool) -> Result<(), LoadError> {
+    async fn check_test_cluster(
+        &self,
+        plan: &LoadPlan,
+        allow_configured: bool,
+    ) -> Result<(), LoadError> {
         let request = api::GetConfigurationRequest::default();
         let answer = self.admin().get_configuration(request).await;
-        let answer = answer.map_err(|status| rejection_error("a request for its configuration", &status))?;
+        let answer =
+            answer.map_err(|status| rejection_error("a request for its configuration", &status))?;
         let known = answer.into_inner().configuration.unwrap_or_default();
         let name = known.workspace.map(|w| w.name).unwrap_or_default();
         let own = plan.organisation.workspace.name == name;
@@ -216,7 +221,11 @@ impl TargetCluster {
         Err(LoadError::Configured(name))
     }
 
-    async fn apply_configuration(&self, what: &str, put: api::Configuration) -> Result<(), LoadError> {
+    async fn apply_configuration(
+        &self,
+        what: &str,
+        put: api::Configuration,
+    ) -> Result<(), LoadError> {
         let request = api::ApplyRequest {
             request_id: uuid::Uuid::now_v7().to_string(),
             actor: ACTOR.to_owned(),
@@ -228,7 +237,9 @@ impl TargetCluster {
             what: what.to_owned(),
             answer: "no answer within 30 s".to_owned(),
         })?;
-        answer.map(drop).map_err(|status| rejection_error(what, &status))
+        answer
+            .map(drop)
+            .map_err(|status| rejection_error(what, &status))
     }
 
     /// Configures everything except the shifts, which depend on the start time.
@@ -255,7 +266,11 @@ impl TargetCluster {
         Ok(())
     }
 
-    async fn configure_shifts(&self, plan: &LoadPlan, time_scale: &TimeScale) -> Result<(), LoadError> {
+    async fn configure_shifts(
+        &self,
+        plan: &LoadPlan,
+        time_scale: &TimeScale,
+    ) -> Result<(), LoadError> {
         let put = api::Configuration {
             schedules: schedules(&plan.organisation, |schedule| spans(schedule, time_scale)),
             ..Default::default()
@@ -306,7 +321,11 @@ impl LoadRun<'_> {
             self.recorder.tick();
             on_progress();
         };
-        for (number, arrival) in self.plan.arrivals()?.filter(|(n, _)| self.share.contains(*n)) {
+        for (number, arrival) in self
+            .plan
+            .arrivals()?
+            .filter(|(n, _)| self.share.contains(*n))
+        {
             let comes = self.instant_at(self.time_scale.wall_ms(arrival.at_ms));
             let visitor = SimulatedVisitor {
                 number,

@@ -369,7 +369,8 @@ impl Scenario {
             if burst.queue.is_some() && burst.known_queue().is_none() {
                 return Err(LoadError::Field {
                     field: field("queue"),
-                    rule: "is not a queue of the load test; give general, billing or technical".into(),
+                    rule: "is not a queue of the load test; give general, billing or technical"
+                        .into(),
                 });
             }
         }
@@ -432,7 +433,9 @@ mod tests {
             "bursts[0].lasts: is 7200000; give 1 to 3600000 ms"
         );
         let burst = "[[bursts]]\nname = 'b'\nafter = '1h'\nlasts = '2h'\ntimes = 2\nqueue = 'x'\n";
-        assert!(error_for(&format!("{chats}{burst}")).starts_with("bursts[0].queue: is not a queue"));
+        assert!(
+            error_for(&format!("{chats}{burst}")).starts_with("bursts[0].queue: is not a queue")
+        );
         let unknown = error_for(&format!("{chats}chatz = 1\n"));
         assert!(
             unknown.contains("line 4") && unknown.contains("chatz"),

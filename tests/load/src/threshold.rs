@@ -111,7 +111,8 @@ impl FromStr for Threshold {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let form = || format!("invalid threshold '{text}'; give FIGURE <= VALUE or FIGURE >= VALUE");
+        let form =
+            || format!("invalid threshold '{text}'; give FIGURE <= VALUE or FIGURE >= VALUE");
         let sides = |sign, bound| {
             text.split_once(sign)
                 .map(|(l, r)| (l.trim(), bound, r.trim()))
@@ -127,13 +128,21 @@ impl FromStr for Threshold {
         };
         let figure = if part == "percent" {
             let share = OutcomeRate::ALL.iter().find(|(_, known)| *known == name);
-            let share = share.ok_or_else(|| unknown_name_error("outcome", name, &OutcomeRate::ALL.map(|s| s.1)))?;
+            let share = share.ok_or_else(|| {
+                unknown_name_error("outcome", name, &OutcomeRate::ALL.map(|s| s.1))
+            })?;
             ThresholdMetric::Percentage(share.0)
         } else {
-            let act = ClientOperation::ALL.iter().find(|(_, known)| *known == name);
-            let act = act.ok_or_else(|| unknown_name_error("operation", name, &ClientOperation::ALL.map(|a| a.1)))?;
+            let act = ClientOperation::ALL
+                .iter()
+                .find(|(_, known)| *known == name);
+            let act = act.ok_or_else(|| {
+                unknown_name_error("operation", name, &ClientOperation::ALL.map(|a| a.1))
+            })?;
             let percentile = Percentile::ALL.iter().find(|(_, known)| *known == part);
-            let percentile = percentile.ok_or_else(|| unknown_name_error("percentile", part, &Percentile::ALL.map(|r| r.1)))?;
+            let percentile = percentile.ok_or_else(|| {
+                unknown_name_error("percentile", part, &Percentile::ALL.map(|r| r.1))
+            })?;
             ThresholdMetric::Latency(act.0, percentile.0)
         };
         let value = match figure {
@@ -175,7 +184,9 @@ impl fmt::Display for Threshold {
                 };
                 write!(f, "{}.{} {sign} {ms}", act.name(), rank.name())
             }
-            ThresholdMetric::Percentage(share) => write!(f, "{}.percent {sign} {}%", share.name(), self.value),
+            ThresholdMetric::Percentage(share) => {
+                write!(f, "{}.percent {sign} {}%", share.name(), self.value)
+            }
         }
     }
 }
@@ -224,7 +235,10 @@ mod tests {
     fn errors_show_the_expected_form() {
         let error_for = |text: &str| text.parse::<Threshold>().expect_err(text);
         assert!(error_for("start.p99 < 1s").contains("FIGURE <= VALUE"));
-        assert!(error_for("strat.p99 <= 1s").starts_with("there is no operation 'strat'; give one of start"));
+        assert!(
+            error_for("strat.p99 <= 1s")
+                .starts_with("there is no operation 'strat'; give one of start")
+        );
         assert!(error_for("start.p98 <= 1s").contains("p99.9"));
         assert!(error_for("refused.percent <= 101%").contains("0 to 100"));
         assert!(error_for("start.p99 <= 1").contains("250ms"));

@@ -46,6 +46,9 @@ mod tests {
         };
         assert_eq!(time_scale.wall_ms(5_000 + 43_200_000), 31_000);
         assert_eq!(time_scale.simulated_ms(31_000), 5_000 + 43_200_000);
-        assert_eq!((time_scale.wall_ms(5_000), time_scale.end_ms()), (1_000, 61_000));
+        assert_eq!(
+            (time_scale.wall_ms(5_000), time_scale.end_ms()),
+            (1_000, 61_000)
+        );
     }
 }

@@ -14,11 +14,11 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::chat_model::ChatOp;
-use crate::history_checker::RequestStart;
-use crate::harness::{RESPONSE_TIMEOUT, ClientHost, WorkloadHarness, RunPhase, random_delay};
 use crate::agent_actions;
+use crate::chat_model::ChatOp;
 use crate::fixture::home_region;
+use crate::harness::{ClientHost, RESPONSE_TIMEOUT, RunPhase, WorkloadHarness, random_delay};
+use crate::history_checker::RequestStart;
 
 /// One agent.
 struct WorkloadAgent {
@@ -87,7 +87,9 @@ impl WorkloadAgent {
                     self.log_event("stops working");
                     return;
                 }
-                WorkloadSessionEnd::Lost(why) => self.log_event(format!("loses node {node}: {why}")),
+                WorkloadSessionEnd::Lost(why) => {
+                    self.log_event(format!("loses node {node}: {why}"))
+                }
             }
             let pause = random_delay(&mut self.random, 100, 3_000);
             if self.harness.sleep_or_phase(pause, phase).await {
@@ -110,7 +112,12 @@ impl WorkloadAgent {
     }
 
     /// Opens a session and runs it until it ends.
-    async fn run_session(&mut self, node: u64, shift_ends: Option<Instant>, phase: RunPhase) -> WorkloadSessionEnd {
+    async fn run_session(
+        &mut self,
+        node: u64,
+        shift_ends: Option<Instant>,
+        phase: RunPhase,
+    ) -> WorkloadSessionEnd {
         let (send, receive) = mpsc::channel(64);
         let hello = self.build_message(Action::Hello(Hello {
             agent_id: self.name.clone(),
@@ -199,14 +206,18 @@ impl WorkloadAgent {
             && let Some(lie) = self.bogus_action()
         {
             let lie = self.build_message(lie);
-            actions.in_flight.insert(lie.request_id.clone(), self.begin_request(&lie));
+            actions
+                .in_flight
+                .insert(lie.request_id.clone(), self.begin_request(&lie));
             if actions.send.send(lie).await.is_err() {
                 return false;
             }
         }
         let message = self.build_message(action);
         let started = self.begin_request(&message);
-        actions.in_flight.insert(message.request_id.clone(), started);
+        actions
+            .in_flight
+            .insert(message.request_id.clone(), started);
         if self.random.random_bool(0.05) && actions.send.send(message.clone()).await.is_err() {
             return false;
         }
@@ -231,7 +242,9 @@ impl WorkloadAgent {
             _ => return self.harness.checker.begin_request(),
         };
         let request = &message.request_id;
-        self.harness.checker.begin_chat_op(&self.actor(), request, chat, op)
+        self.harness
+            .checker
+            .begin_chat_op(&self.actor(), request, chat, op)
     }
 
     /// Returns an action on a random chat, which the agent may not own.
@@ -253,7 +266,11 @@ impl WorkloadAgent {
     }
 
     /// Handles an event from the node. Returns the reason if it ends the session.
-    fn handle_event(&mut self, actions: &mut SessionActions, event: Event) -> Option<WorkloadSessionEnd> {
+    fn handle_event(
+        &mut self,
+        actions: &mut SessionActions,
+        event: Event,
+    ) -> Option<WorkloadSessionEnd> {
         let (random, agents) = (&mut self.random, self.harness.agents);
         match event {
             Event::Welcome(welcome) => {
@@ -299,12 +316,20 @@ impl WorkloadAgent {
                 if let Some(started) = actions.in_flight.remove(&reply.request_id) {
                     let actor = self.actor();
                     let (succeeded, index) = (reply.code == 0, Some(reply.log_index));
-                    self.harness
-                        .checker
-                        .check_response(&actor, &reply.request_id, started, succeeded, index);
+                    self.harness.checker.check_response(
+                        &actor,
+                        &reply.request_id,
+                        started,
+                        succeeded,
+                        index,
+                    );
                 }
             }
-            Event::Fenced(_) => return Some(WorkloadSessionEnd::Lost("another session took over".to_owned())),
+            Event::Fenced(_) => {
+                return Some(WorkloadSessionEnd::Lost(
+                    "another session took over".to_owned(),
+                ));
+            }
             Event::OfferWithdrawn(_) | Event::State(_) => {}
         }
         None

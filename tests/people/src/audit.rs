@@ -10,11 +10,11 @@ use tokio::time::{Instant, sleep};
 use tonic::Code;
 use tonic::transport::Channel;
 
+use crate::fixture;
+use crate::harness::{RESPONSE_TIMEOUT, WorkloadHarness};
 use crate::history_checker::HistoryChecker;
 use crate::operator::{OPERATOR, failover_bound};
-use crate::harness::{RESPONSE_TIMEOUT, WorkloadHarness};
 use crate::trace::Trace;
-use crate::fixture;
 
 /// Time for agents to reconnect once there is a leader: two timeouts, each followed by a 3 s pause.
 const RECONNECT_TIME: Duration = Duration::from_secs(2 * (RESPONSE_TIMEOUT.as_secs() + 3));

@@ -13,7 +13,8 @@ pub const LANGUAGES: [&str; 3] = ["en", "pt-BR", "de"];
 pub const QUEUES: [&str; 2] = ["q", "desk"];
 /// The number of agents for a short run.
 pub const AGENTS: u64 = 9;
-/// Longest wait in the first queue, in ms. Then a chat is deferred and must still be offered to the next free agent.
+/// Longest wait in the first queue, in ms. Then a chat is deferred and must still be offered to the
+/// next free agent.
 const WAIT_MS_MAX: u32 = 8_000;
 /// Returns the capacity of agent `n`.
 pub fn capacity(n: u64) -> u32 {
@@ -63,7 +64,12 @@ impl RunCalendar {
 
     /// Builds a schedule from shifts. It stays open after the last day, so that all chats can
     /// finish.
-    fn build_schedule(&self, id: String, shifts: &[(Instant, Instant)], handover: bool) -> Schedule {
+    fn build_schedule(
+        &self,
+        id: String,
+        shifts: &[(Instant, Instant)],
+        handover: bool,
+    ) -> Schedule {
         let ms = |at| self.wall_ms(at);
         let shifts = shifts.iter().map(|(from, to)| (ms(*from), ms(*to)));
         let mut spans: Vec<UtcSpan> = Vec::new();
@@ -129,7 +135,8 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
         vip_priority: 2,
         ..Default::default()
     };
-    let region_hours = (0..3).map(|n| calendar.build_schedule(region_name(n), &calendar.shifts(n), handover));
+    let region_hours =
+        (0..3).map(|n| calendar.build_schedule(region_name(n), &calendar.shifts(n), handover));
     Configuration {
         workspace: Some(Workspace {
             name: "sim".to_owned(),

@@ -12,9 +12,9 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
+use crate::fixture::RunCalendar;
 use crate::history_checker::HistoryChecker;
 use crate::trace::Trace;
-use crate::fixture::RunCalendar;
 
 /// Time limit for one response.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);

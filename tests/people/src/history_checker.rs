@@ -136,7 +136,13 @@ impl HistoryChecker {
     }
 
     /// Marks the start of an operation on a chat. Call it right before the first attempt.
-    pub fn begin_chat_op(&self, actor: &str, request: &str, chat: &str, op: ChatOp) -> RequestStart {
+    pub fn begin_chat_op(
+        &self,
+        actor: &str,
+        request: &str,
+        chat: &str,
+        op: ChatOp,
+    ) -> RequestStart {
         let mut state = self.state.lock();
         state.linearizability.begin_op(actor, request, chat, op);
         RequestStart(state.acknowledged_index())
@@ -168,12 +174,22 @@ impl HistoryChecker {
     }
 
     /// Checks an acknowledgement or rejection. `index` is the log index in the response, if any.
-    pub fn check_response(&self, actor: &str, request: &str, started: RequestStart, succeeded: bool, index: Option<u64>) {
+    pub fn check_response(
+        &self,
+        actor: &str,
+        request: &str,
+        started: RequestStart,
+        succeeded: bool,
+        index: Option<u64>,
+    ) {
         let mut state = self.lock_caught_up();
         if succeeded {
             state.linearizability.complete_op(actor, request);
         }
-        let at = match state.acknowledged.check_response(actor, request, succeeded, index) {
+        let at = match state
+            .acknowledged
+            .check_response(actor, request, succeeded, index)
+        {
             Ok(Some(at)) => at,
             Ok(None) => return,
             Err(violation) => return state.record_violation(violation),
@@ -211,7 +227,9 @@ impl HistoryChecker {
     /// Checks the log index of a chat read and records its result.
     pub fn complete_chat_read(&self, look: &PendingChatRead, index: u64, seen: ChatOp) {
         self.check_read_index(look.start, index);
-        self.lock_caught_up().linearizability.complete_read(&look.chat, look.key, seen);
+        self.lock_caught_up()
+            .linearizability
+            .complete_read(&look.chat, look.key, seen);
     }
 
     /// Checks that a chat had the returned state at this log index, however old.
@@ -346,7 +364,9 @@ impl ApplyObserver for HistoryChecker {
         if !granted && moment.outcome.dirty == [EntityKey::Meta] {
             return Ok(());
         }
-        state.linearizability.record_applied(command, granted, moment.state);
+        state
+            .linearizability
+            .record_applied(command, granted, moment.state);
         // A deferred live chat waits for its visitor's page, however long that takes.
         let awaits_page = |c: &Chat| {
             c.deferred().is_some() && c.lease_ms > 0 && !matches!(c.page, PageState::Connected(_))
@@ -360,7 +380,8 @@ impl ApplyObserver for HistoryChecker {
         };
         let checked = check(moment.state).and_then(|()| state.seen.check_next(moment.state));
         if let Err(violation) = checked {
-            self.trace.log_event(format!("violation at {index}: {violation}"));
+            self.trace
+                .log_event(format!("violation at {index}: {violation}"));
             state.record_violation(format!("{violation}, after {:?}", command.command));
         }
         Ok(())

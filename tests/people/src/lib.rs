@@ -5,17 +5,17 @@
 //! chaos test share this workload.
 
 mod acknowledged;
+mod agent_actions;
 pub mod agents;
 pub mod audit;
-pub mod damage;
 pub mod chat_model;
-pub mod linearizability;
+pub mod damage;
+pub mod fixture;
+pub mod harness;
 pub mod history_checker;
+pub mod linearizability;
 pub mod observers;
 pub mod operator;
 pub mod search;
-pub mod harness;
-mod agent_actions;
 pub mod trace;
 pub mod visitors;
-pub mod fixture;

@@ -13,9 +13,9 @@ use meridian_routing::model::Phase;
 use meridian_routing::state::State;
 use stateright::semantics::SequentialSpec;
 
-use crate::chat_model::{ChatOp, ChatModel};
-use crate::search::{SearchSummary, Histories, HistoryEvent};
+use crate::chat_model::{ChatModel, ChatOp};
 use crate::fixture::capacity;
+use crate::search::{Histories, HistoryEvent, SearchSummary};
 
 /// An operation on an agent: a chat takes or releases capacity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,9 +79,11 @@ impl LinearizabilityChecker {
             return;
         }
         let key = self.next_key();
-        self.chats.push_event(chat, HistoryEvent::Invoked(key, op.clone()));
+        self.chats
+            .push_event(chat, HistoryEvent::Invoked(key, op.clone()));
         if let Some((agent, load)) = agent_op(chat, &op) {
-            self.agents.push_event(&agent, HistoryEvent::Invoked(key, load));
+            self.agents
+                .push_event(&agent, HistoryEvent::Invoked(key, load));
         }
         self.keys.insert(name, (key, chat.to_owned(), op));
     }
@@ -99,7 +101,8 @@ impl LinearizabilityChecker {
             owner: None,
             over: false,
         };
-        self.chats.push_event(chat, HistoryEvent::Invoked(key, unseen));
+        self.chats
+            .push_event(chat, HistoryEvent::Invoked(key, unseen));
         key
     }
 
@@ -251,7 +254,11 @@ mod tests {
     fn two_owners_are_not_linearizable() {
         let to_both = offer_event(&["a0", "a1"], 1);
         let asked = [to_both, accept_event(1, "a0", 1), accept_event(2, "a1", 1)];
-        let both = [&asked[..], &[HistoryEvent::Completed(1), HistoryEvent::Completed(2)]].concat();
+        let both = [
+            &asked[..],
+            &[HistoryEvent::Completed(1), HistoryEvent::Completed(2)],
+        ]
+        .concat();
         assert!(is_valid_history(&asked), "no request has completed");
         assert!(!is_valid_history(&both));
         let freed = [
@@ -270,7 +277,11 @@ mod tests {
         let accepted = [offer_event(&["a0"], 1), accept_event(1, "a0", 1)];
         let in_order = [
             &accepted[..],
-            &[HistoryEvent::Completed(1), end.clone(), HistoryEvent::Completed(2)],
+            &[
+                HistoryEvent::Completed(1),
+                end.clone(),
+                HistoryEvent::Completed(2),
+            ],
         ]
         .concat();
         assert!(is_valid_history(&in_order));

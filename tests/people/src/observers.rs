@@ -15,10 +15,12 @@ use tokio::time::sleep;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::chat_model::ChatOp;
-use crate::history_checker::RequestStart;
-use crate::harness::{RESPONSE_TIMEOUT, ClientHost, WorkloadHarness, RunPhase, await_response, random_delay};
 use crate::agent_actions;
+use crate::chat_model::ChatOp;
+use crate::harness::{
+    ClientHost, RESPONSE_TIMEOUT, RunPhase, WorkloadHarness, await_response, random_delay,
+};
+use crate::history_checker::RequestStart;
 
 /// The number of concurrent visitor pages.
 const PAGES: u64 = 3;
@@ -29,7 +31,10 @@ pub const SUPERVISOR: &str = "boss";
 
 /// Spawns the supervisor and the pages. They stop when the run ends.
 pub fn spawn_observers(harness: &WorkloadHarness, random: &mut ChaCha8Rng) -> Vec<JoinHandle<()>> {
-    let mut all = vec![tokio::spawn(run_supervisor(harness.clone(), random.random()))];
+    let mut all = vec![tokio::spawn(run_supervisor(
+        harness.clone(),
+        random.random(),
+    ))];
     for number in 0..PAGES {
         let seed = random.random();
         all.push(tokio::spawn(run_page(harness.clone(), number, seed)));
@@ -67,7 +72,12 @@ async fn run_page(harness: WorkloadHarness, number: u64, seed: u64) {
 }
 
 /// Watches a chat like a visitor's page, reconnecting to random nodes until the chat closes.
-pub(crate) async fn watch_until_closed(harness: &WorkloadHarness, random: &mut ChaCha8Rng, host: ClientHost, chat: &str) {
+pub(crate) async fn watch_until_closed(
+    harness: &WorkloadHarness,
+    random: &mut ChaCha8Rng,
+    host: ClientHost,
+    chat: &str,
+) {
     while !watch_once(harness, random, host, chat).await {
         sleep(random_delay(random, 100, 1_000)).await;
     }
@@ -76,7 +86,12 @@ pub(crate) async fn watch_until_closed(harness: &WorkloadHarness, random: &mut C
 /// Watches a chat on one stream. Returns true if it closed before a disconnect or page reload.
 ///
 /// Pages stop reloading after the last fault, because a reload would hide a missed notification.
-async fn watch_once(harness: &WorkloadHarness, random: &mut ChaCha8Rng, host: ClientHost, chat: &str) -> bool {
+async fn watch_once(
+    harness: &WorkloadHarness,
+    random: &mut ChaCha8Rng,
+    host: ClientHost,
+    chat: &str,
+) -> bool {
     let node = harness.random_node(random);
     let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
     let reload_after = random_delay(random, 1_000, 60_000);
@@ -89,7 +104,11 @@ async fn watch_once(harness: &WorkloadHarness, random: &mut ChaCha8Rng, host: Cl
     };
     let ends = async {
         match faults_active {
-            true => _ = harness.sleep_or_phase(reload_after, RunPhase::Cooldown).await,
+            true => {
+                _ = harness
+                    .sleep_or_phase(reload_after, RunPhase::Cooldown)
+                    .await
+            }
             false => std::future::pending().await,
         }
     };
@@ -103,7 +122,9 @@ async fn watch_once(harness: &WorkloadHarness, random: &mut ChaCha8Rng, host: Cl
         let Ok(Some(response)) = response else {
             return false;
         };
-        harness.checker.check_visitor_view(chat, &visitor_read_op(&response));
+        harness
+            .checker
+            .check_visitor_view(chat, &visitor_read_op(&response));
         if response.phase() == ChatPhase::Closed {
             return true;
         }
@@ -133,7 +154,10 @@ async fn run_supervisor(harness: WorkloadHarness, seed: u64) {
         requests_sent: 0,
     };
     while !harness
-        .sleep_or_phase(random_delay(&mut supervisor.random, 200, 2_000), RunPhase::Done)
+        .sleep_or_phase(
+            random_delay(&mut supervisor.random, 200, 2_000),
+            RunPhase::Done,
+        )
         .await
     {
         // Close rarely during faults, so that some escalations become overdue and are requeued.
@@ -229,7 +253,9 @@ impl WorkloadSupervisor {
 
     fn check_acknowledgement(&self, request: &str, started: RequestStart) {
         let actor = format!("supervisor:{SUPERVISOR}");
-        self.harness.checker.check_response(&actor, request, started, true, None);
+        self.harness
+            .checker
+            .check_response(&actor, request, started, true, None);
     }
 }
 

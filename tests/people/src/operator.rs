@@ -12,8 +12,8 @@ use tokio::time::sleep;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::harness::{ClientHost, WorkloadHarness, ClusterChannels, await_response};
 use crate::fixture::{RunCalendar, test_configuration};
+use crate::harness::{ClientHost, ClusterChannels, WorkloadHarness, await_response};
 
 /// Interval between checks that an invited node has become a voter.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,7 +28,10 @@ pub const OPERATOR: ClientHost = ClientHost {
 ///
 /// # Errors
 /// All attempts fail.
-pub async fn form_cluster(channels: &dyn ClusterChannels, members: Vec<Member>) -> anyhow::Result<()> {
+pub async fn form_cluster(
+    channels: &dyn ClusterChannels,
+    members: Vec<Member>,
+) -> anyhow::Result<()> {
     let first = members.first().map_or(1, |member| member.node_id);
     let mut admin = AdminServiceClient::new(channels.channel(OPERATOR, first));
     let ask = InitializeClusterRequest { members };
@@ -45,7 +48,12 @@ pub async fn form_cluster(channels: &dyn ClusterChannels, members: Vec<Member>) 
 ///
 /// # Errors
 /// The configuration is rejected, or all attempts fail.
-pub async fn apply_configuration(harness: &WorkloadHarness, name: &str, calendar: &RunCalendar, handover: bool) -> anyhow::Result<()> {
+pub async fn apply_configuration(
+    harness: &WorkloadHarness,
+    name: &str,
+    calendar: &RunCalendar,
+    handover: bool,
+) -> anyhow::Result<()> {
     let ask = ApplyRequest {
         request_id: name.to_owned(),
         put: Some(test_configuration(calendar, harness.agents, handover)),
@@ -74,7 +82,11 @@ pub async fn apply_configuration(harness: &WorkloadHarness, name: &str, calendar
 ///
 /// # Errors
 /// A step is rejected permanently.
-pub async fn replace_node(harness: WorkloadHarness, (old, new): (u64, Member), seed: u64) -> Result<(), String> {
+pub async fn replace_node(
+    harness: WorkloadHarness,
+    (old, new): (u64, Member),
+    seed: u64,
+) -> Result<(), String> {
     let trace = harness.trace.clone();
     let mut retrying = RetryingAdmin::new(harness, seed);
     let id = new.node_id;
@@ -103,7 +115,11 @@ pub async fn replace_node(harness: WorkloadHarness, (old, new): (u64, Member), s
 ///
 /// # Errors
 /// The invitation is rejected permanently.
-pub async fn invite_replacement(harness: WorkloadHarness, (old, new): (u64, u64), seed: u64) -> Result<(), String> {
+pub async fn invite_replacement(
+    harness: WorkloadHarness,
+    (old, new): (u64, u64),
+    seed: u64,
+) -> Result<(), String> {
     let trace = harness.trace.clone();
     let mut retrying = RetryingAdmin::new(harness, seed);
     let ask = InviteNodeRequest {
@@ -154,7 +170,12 @@ pub async fn failover_bound(harness: &WorkloadHarness) -> anyhow::Result<Duratio
 }
 
 /// Drains nodes within `within_ms`, or undoes the drain if it is `None`. Returns true on success.
-pub async fn drain_nodes(harness: WorkloadHarness, what: Target, within_ms: Option<u32>, seed: u64) -> bool {
+pub async fn drain_nodes(
+    harness: WorkloadHarness,
+    what: Target,
+    within_ms: Option<u32>,
+    seed: u64,
+) -> bool {
     let ask = DrainNodesRequest {
         request_id: format!("drain {seed:016x}"),
         target: Some(what),

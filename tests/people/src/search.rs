@@ -99,7 +99,10 @@ where
     S::Op: Clone + Debug,
 {
     // An operation that never completed has no effect and would only enlarge the search.
-    let done: BTreeSet<u64> = moments.iter().filter_map(HistoryEvent::completed_key).collect();
+    let done: BTreeSet<u64> = moments
+        .iter()
+        .filter_map(HistoryEvent::completed_key)
+        .collect();
     let moments: Vec<_> = moments
         .iter()
         .filter(|m| !matches!(m, HistoryEvent::Invoked(key, _) if !done.contains(key)))
@@ -257,7 +260,9 @@ mod tests {
     fn concurrent_writes(many: u32, then: &[u32]) -> Vec<HistoryEvent<RegisterOp>> {
         let asked = (1..=many).map(|n| HistoryEvent::Invoked(n.into(), RegisterOp::Set(n)));
         let done = (1..=many).map(|n| HistoryEvent::Completed(n.into()));
-        let then = then.iter().map(|it| HistoryEvent::Internal(RegisterOp::Is(*it)));
+        let then = then
+            .iter()
+            .map(|it| HistoryEvent::Internal(RegisterOp::Is(*it)));
         asked.chain(done).chain(then).collect()
     }
 
@@ -267,12 +272,17 @@ mod tests {
             let moments = concurrent_writes(3, &[it, it, it, it]);
             assert_eq!(is_linearizable(Register(0), &moments), Ok(true), "{it}");
         }
-        assert_eq!(is_linearizable(Register(0), &concurrent_writes(3, &[1, 1, 2])), Ok(false));
+        assert_eq!(
+            is_linearizable(Register(0), &concurrent_writes(3, &[1, 1, 2])),
+            Ok(false)
+        );
     }
 
     #[test]
     fn handles_long_histories_and_bounds_the_search() {
-        let long: Vec<_> = (0..10_000).flat_map(|_| concurrent_writes(2, &[1])).collect();
+        let long: Vec<_> = (0..10_000)
+            .flat_map(|_| concurrent_writes(2, &[1]))
+            .collect();
         assert_eq!(is_linearizable(Register(0), &long), Ok(true));
         let undecided = is_linearizable(Register(0), &concurrent_writes(12, &[0]));
         assert!(undecided.is_err_and(|why| why.contains("no order was found")));

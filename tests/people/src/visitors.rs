@@ -14,10 +14,10 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::chat_model::ChatOp;
+use crate::fixture::{LANGUAGES, QUEUES};
+use crate::harness::{ClientHost, RunPhase, WorkloadHarness, await_response, random_delay};
 use crate::observers::watch_until_closed;
 use crate::operator::failover_bound;
-use crate::harness::{ClientHost, WorkloadHarness, RunPhase, await_response, random_delay};
-use crate::fixture::{LANGUAGES, QUEUES};
 
 /// Time after which a visitor stops retrying.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -95,7 +95,9 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
                 start_chat(&harness, host, other, ask.clone())
             );
             for response in [&one, &two].into_iter().flatten() {
-                harness.checker.check_chat_id(&actor, &request, &response.chat_id);
+                harness
+                    .checker
+                    .check_chat_id(&actor, &request, &response.chat_id);
             }
             one.or(two)
         } else {
@@ -105,7 +107,9 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
             Ok(chat) => break chat,
             Err(status) if status.code() == Code::InvalidArgument => {
                 let why = status.message();
-                harness.trace.log_event(format!("{request} rejected: {why}"));
+                harness
+                    .trace
+                    .log_event(format!("{request} rejected: {why}"));
                 return;
             }
             Err(_) => sleep(random_delay(&mut random, 50, 1_000)).await,
@@ -115,7 +119,9 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
     harness
         .trace
         .log_event(format!("{request} is {id} after {sent} tries"));
-    harness.checker.check_response(&actor, &request, started, true, None);
+    harness
+        .checker
+        .check_response(&actor, &request, started, true, None);
     harness.checker.check_chat_id(&actor, &request, &id);
     harness.record_admitted(&request, &id);
     if visitor.is_empty() && random.random_bool(0.5) {
@@ -171,17 +177,25 @@ async fn reuse_request_id(
 }
 
 /// Leaves a chat. Returns true if acknowledged.
-pub async fn leave_chat(harness: &WorkloadHarness, client: &mut VisitorServiceClient<Channel>, chat: &str) -> bool {
+pub async fn leave_chat(
+    harness: &WorkloadHarness,
+    client: &mut VisitorServiceClient<Channel>,
+    chat: &str,
+) -> bool {
     let request = format!("leave-{chat}");
     let ask = LeaveChatRequest {
         request_id: request.clone(),
         chat_id: chat.to_owned(),
     };
     let actor = format!("chat:{chat}");
-    let started = harness.checker.begin_chat_op(&actor, &request, chat, ChatOp::Leave);
+    let started = harness
+        .checker
+        .begin_chat_op(&actor, &request, chat, ChatOp::Leave);
     let left = await_response(client.leave_chat(ask)).await.is_ok();
     if left {
-        harness.checker.check_response(&actor, &request, started, true, None);
+        harness
+            .checker
+            .check_response(&actor, &request, started, true, None);
     }
     left
 }
@@ -204,7 +218,9 @@ async fn leave_message(
     let left = await_response(client.leave_message(ask)).await.is_ok();
     if left {
         let actor = format!("chat:{chat}");
-        harness.checker.check_response(&actor, &request, started, true, None);
+        harness
+            .checker
+            .check_response(&actor, &request, started, true, None);
     }
     left
 }
@@ -243,7 +259,10 @@ pub async fn probe_every_node(harness: &WorkloadHarness) -> anyhow::Result<()> {
         visitor_id: request.clone(),
         ..Default::default()
     };
-    let (actor, started) = (format!("visitor:{request}"), harness.checker.begin_request());
+    let (actor, started) = (
+        format!("visitor:{request}"),
+        harness.checker.begin_request(),
+    );
     let taken_in = nodes.iter().map(|&node| async move {
         let insists = async {
             loop {
@@ -260,8 +279,12 @@ pub async fn probe_every_node(harness: &WorkloadHarness) -> anyhow::Result<()> {
     });
     let chats = try_join_all(taken_in).await?;
     for chat in &chats {
-        harness.checker.check_response(&actor, request, started, true, None);
-        harness.checker.check_chat_id(&actor, request, &chat.chat_id);
+        harness
+            .checker
+            .check_response(&actor, request, started, true, None);
+        harness
+            .checker
+            .check_chat_id(&actor, request, &chat.chat_id);
     }
     let id = &chats.first().context("there are no nodes")?.chat_id;
     harness.record_admitted(request, id);

@@ -140,7 +140,9 @@ impl BatchConfig {
         while first < end {
             let (outcome, failed) = self.run_in_process(first, end - first);
             for day in outcome {
-                let again = first.is_multiple_of(RERUN_EVERY).then(|| self.run_seed(first));
+                let again = first
+                    .is_multiple_of(RERUN_EVERY)
+                    .then(|| self.run_seed(first));
                 let checked = match again {
                     Some(again) if again.as_ref() != Ok(&day) => Err(format!(
                         "seed {first} is not deterministic: {day} and {again:?}"
@@ -168,7 +170,11 @@ fn failure_reason(outcome: &Output) -> String {
         return "the run hangs".to_owned();
     }
     let stderr = String::from_utf8_lossy(&outcome.stderr);
-    stderr.lines().last().unwrap_or("no error output").to_owned()
+    stderr
+        .lines()
+        .last()
+        .unwrap_or("no error output")
+        .to_owned()
 }
 
 impl BatchTotals {
@@ -221,7 +227,11 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
             if turn >= end {
                 return;
             }
-            config.run_range(first.max(turn), end.min(turn + SEEDS_PER_PROCESS), on_result);
+            config.run_range(
+                first.max(turn),
+                end.min(turn + SEEDS_PER_PROCESS),
+                on_result,
+            );
         }
     };
     std::thread::scope(|scope| {
@@ -276,7 +286,10 @@ pub fn shrink(seed: u64, config: BatchConfig) -> ExitCode {
 /// Removes kinds of faults, then shortens the run, as long as it still fails.
 ///
 /// Returns the smallest run and its failure, or `None` if the original run passes.
-fn minimize_run(mut config: BatchConfig, fails: impl Fn(&BatchConfig) -> Option<String>) -> Option<(BatchConfig, String)> {
+fn minimize_run(
+    mut config: BatchConfig,
+    fails: impl Fn(&BatchConfig) -> Option<String>,
+) -> Option<(BatchConfig, String)> {
     let mut why = fails(&config)?;
     for fault in config.faults.clone() {
         let mut fewer = config.clone();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::env::{Clock, Environment, Network as _, SeededRandom, ApplyObserver};
+use meridian_node::env::{ApplyObserver, Clock, Environment, Network as _, SeededRandom};
 use meridian_node::membership::settings::JoinSettings;
 use meridian_node::node::Node;
 use meridian_node::raft::{RaftRole, RaftStatus};
@@ -21,11 +21,11 @@ use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
 
 use meridian_people::damage;
-use meridian_people::history_checker::HistoryChecker;
-use meridian_people::harness::{ClientHost, ClusterChannels};
 use meridian_people::fixture::{RunCalendar, region_name};
+use meridian_people::harness::{ClientHost, ClusterChannels};
+use meridian_people::history_checker::HistoryChecker;
 
-use crate::net::{FIRST_CLIENT_HOST, Host, SimNetwork, PEER_PORT, HostNetwork};
+use crate::net::{FIRST_CLIENT_HOST, Host, HostNetwork, PEER_PORT, SimNetwork};
 
 /// The initial time of all clocks: Monday, 2026-01-05, 08:00 UTC.
 pub const ORIGIN_MS: i64 = 1_767_600_000_000;
@@ -192,7 +192,9 @@ impl SimNode {
         };
         let env = Environment {
             clock: self.clock.clone(),
-            random: Arc::new(SeededRandom::new(self.seed ^ (self.incarnation << 32) ^ self.id)),
+            random: Arc::new(SeededRandom::new(
+                self.seed ^ (self.incarnation << 32) ^ self.id,
+            )),
             network: Arc::new(self.environment.net.attach_host(self.id, self.region)),
             storage: Arc::new(self.disk.clone()),
             apply_observer: self
@@ -292,7 +294,11 @@ impl SimNode {
         self.crash(|disk| disk.crash_with(batches), Some(chance));
     }
 
-    fn crash(&mut self, left: impl FnOnce(&MemoryStorage) -> MemoryStorage, files: Option<ChaCha8Rng>) {
+    fn crash(
+        &mut self,
+        left: impl FnOnce(&MemoryStorage) -> MemoryStorage,
+        files: Option<ChaCha8Rng>,
+    ) {
         let node = self.running.take();
         // A node that crashed during startup also leaves a disk behind.
         if node.is_none() && !self.has_no_steps_left() {
@@ -305,7 +311,11 @@ impl SimNode {
     }
 
     /// Prepares the disk for the next start. If `files` is `None`, all files survive unchanged.
-    fn carry_over_disk(&mut self, left: impl FnOnce(&MemoryStorage) -> MemoryStorage, mut files: Option<ChaCha8Rng>) {
+    fn carry_over_disk(
+        &mut self,
+        left: impl FnOnce(&MemoryStorage) -> MemoryStorage,
+        mut files: Option<ChaCha8Rng>,
+    ) {
         self.environment.net.crash(self.id);
         // Leftover tasks keep writing to the old disk and directory, which are never read again.
         let disk = left(&self.disk);
@@ -461,7 +471,10 @@ fn contains_files(dir: &Path) -> bool {
 
 impl ClusterChannels for SimNetwork {
     fn channel(&self, from: ClientHost, node: u64) -> Channel {
-        connect_to_node(&self.attach_host(client_host(from.number), from.region), node)
+        connect_to_node(
+            &self.attach_host(client_host(from.number), from.region),
+            node,
+        )
     }
 }
 

@@ -7,9 +7,9 @@ mod members;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_people::operator::OPERATOR;
-use meridian_people::harness::{ClientHost, WorkloadHarness, ClusterChannels as _};
 use meridian_people::fixture::region_name;
+use meridian_people::harness::{ClientHost, ClusterChannels as _, WorkloadHarness};
+use meridian_people::operator::OPERATOR;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
@@ -189,7 +189,8 @@ impl SimNemesis {
             return Err(refused.context("restarting a node"));
         }
         // Remove the directory, which differs between runs of the same seed.
-        let refused = format!("{refused:#}").replace(&self.environment.dir.display().to_string(), "");
+        let refused =
+            format!("{refused:#}").replace(&self.environment.dir.display().to_string(), "");
         self.log_event(format!("the node fails to start: {refused}"));
         self.replace_node(one).await.map(drop)
     }
@@ -211,7 +212,11 @@ impl SimNemesis {
         let (id, runs) = (self.nodes[one].id, self.nodes[one].is_running());
         let ends = matches!(
             fault,
-            SimFault::Killed | SimFault::LostPower | SimFault::DiskFull | SimFault::Replaced | SimFault::Damaged
+            SimFault::Killed
+                | SimFault::LostPower
+                | SimFault::DiskFull
+                | SimFault::Replaced
+                | SimFault::Damaged
         );
         if ends && !(runs && self.can_lose_node()) {
             return Ok(false);
@@ -297,7 +302,8 @@ impl SimNemesis {
                 let full = self.random.random_range(500..5_000);
                 sleep(Duration::from_millis(full)).await;
                 self.log_event("disk space is freed");
-                self.restart(self.running_except(&[]), SimNode::kill).await?;
+                self.restart(self.running_except(&[]), SimNode::kill)
+                    .await?;
             }
             SimFault::Usurped => return self.depose_leader().await,
             SimFault::Transferred => {
@@ -408,7 +414,9 @@ impl SimNemesis {
     /// Sometimes crashes a new node while it installs its first snapshot. Other faults rarely hit
     /// that moment.
     fn maybe_crash_in_snapshot(&mut self, new: &SimNode) {
-        let Some(chance) = &mut self.crash_points else { return };
+        let Some(chance) = &mut self.crash_points else {
+            return;
+        };
         if chance.random_bool(0.6) {
             new.set_steps_left_after_file(chance.random_range(0..8));
         }
@@ -423,7 +431,10 @@ impl SimNemesis {
                 && machine.has_no_steps_left()
             {
                 machine.lose_power(chance.random_range(0..4));
-                self.log_event(format!("node {} crashes while catching up", self.nodes[one].id));
+                self.log_event(format!(
+                    "node {} crashes while catching up",
+                    self.nodes[one].id
+                ));
                 self.count_fault(SimFault::CutShort);
             }
         }

@@ -4,14 +4,14 @@
 //! It runs the production code, from the gRPC services and openraft down to the log and the state.
 //! An in-memory engine replaces RocksDB, whose threads cannot be scheduled deterministically.
 
-pub mod cluster;
-pub mod run;
-pub mod faults;
 pub mod batch;
+pub mod cluster;
+pub mod faults;
+pub mod message_faults;
 #[cfg(feature = "mutants")]
 pub mod mutation;
 pub mod net;
 pub mod plan;
+pub mod run;
 pub mod runtime;
-pub mod message_faults;
 pub mod sun;

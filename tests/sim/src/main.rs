@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use clap::{Parser, ValueEnum as _};
 use meridian_people::trace::Trace;
-use meridian_sim::run::run_simulation;
 use meridian_sim::batch::{self, BatchConfig};
 use meridian_sim::plan::{SimFault, SimPlan, SimReport};
+use meridian_sim::run::run_simulation;
 use meridian_sim::runtime::run_deterministic;
 
 #[global_allocator]
@@ -44,7 +44,7 @@ struct SimOptions {
     shrink: bool,
     /// Enable a mutant (a deliberate bug) by name
     #[cfg(feature = "mutants")]
-    #[arg(long, value_parser = meridian_sim::mutation::named)]
+    #[arg(long, value_parser = meridian_sim::mutation::parse_mutant)]
     mutant: Option<meridian_routing::mutants::Mutant>,
     /// Find the first seed that catches each mutant, trying at most this many seeds
     #[cfg(feature = "mutants")]
@@ -68,7 +68,7 @@ fn main() -> ExitCode {
     let config = || BatchConfig::new(options.minutes, options.faults());
     #[cfg(feature = "mutants")]
     if let Some(most) = options.mutants {
-        return meridian_sim::mutation::hunt(seed, most, &days());
+        return meridian_sim::mutation::catch_mutants(seed, most, &days());
     }
     #[cfg(feature = "mutants")]
     if let Some(mutant) = options.mutant {

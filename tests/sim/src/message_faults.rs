@@ -126,7 +126,12 @@ struct FaultProxy {
 
 /// Forwards the calls of one connection to `address`, from the host `beside`, until the connection
 /// ends.
-pub async fn proxy_connection(message_faults: MessageFaults, from: DuplexStream, beside: HostNetwork, address: SocketAddr) {
+pub async fn proxy_connection(
+    message_faults: MessageFaults,
+    from: DuplexStream,
+    beside: HostNetwork,
+    address: SocketAddr,
+) {
     let endpoint = Endpoint::from_shared(format!("http://{address}"));
     let to = beside.connect(endpoint.expect("an address is a URI"));
     let one = tokio_stream::once(Ok::<_, std::io::Error>(IncomingConnection::new(from)));
@@ -136,7 +141,10 @@ pub async fn proxy_connection(message_faults: MessageFaults, from: DuplexStream,
 }
 
 impl FaultProxy {
-    async fn forward_call(self, request: http::Request<Body>) -> Result<http::Response<Body>, Status> {
+    async fn forward_call(
+        self,
+        request: http::Request<Body>,
+    ) -> Result<http::Response<Body>, Status> {
         sleep(self.message_faults.sample_delay()).await;
         if self.message_faults.should_drop() {
             return Err(dropped_status());
@@ -165,10 +173,11 @@ impl FaultProxy {
             .map_err(|error| Status::unavailable(error.to_string()))?;
         let message_faults = self.message_faults;
         Ok(answer.map(|body| {
-            let pieces = BodyStream::new(body).map(move |piece| match message_faults.should_drop() {
-                true => Err(dropped_status()),
-                false => piece,
-            });
+            let pieces =
+                BodyStream::new(body).map(move |piece| match message_faults.should_drop() {
+                    true => Err(dropped_status()),
+                    false => piece,
+                });
             Body::new(StreamBody::new(pieces))
         }))
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use meridian_routing::mutants::{ALL, Mutant};
 
-use crate::many::Days;
+use crate::batch::BatchConfig;
 
 /// Maximum number of characters printed for a failure.
 const SHOWN_MAX: usize = 300;
@@ -15,7 +15,7 @@ const SHOWN_MAX: usize = 300;
 ///
 /// # Errors
 /// The name is unknown.
-pub fn named(name: &str) -> Result<Mutant, String> {
+pub fn parse_mutant(name: &str) -> Result<Mutant, String> {
     let found = ALL.into_iter().find(|mutant| format!("{mutant:?}") == name);
     found.ok_or_else(|| format!("unknown mutant; use one of {ALL:?}"))
 }
@@ -23,14 +23,14 @@ pub fn named(name: &str) -> Result<Mutant, String> {
 /// Runs up to `most` seeds per mutant and prints the number needed to catch it.
 ///
 /// Aborts if a run also fails without the mutant.
-pub fn hunt(first: u64, most: u64, days: &Days) -> ExitCode {
+pub fn catch_mutants(first: u64, most: u64, config: &BatchConfig) -> ExitCode {
     let mut unseen = Vec::new();
     let mut table = Vec::new();
     for mutant in ALL {
-        let with = days.clone().with_mutant(mutant);
+        let with = config.clone().with_mutant(mutant);
         match first_to_fail(first, most, &with) {
             Some((seed, why)) => {
-                if let Err(why) = days.live(seed) {
+                if let Err(why) = config.run_seed(seed) {
                     println!(
                         "{mutant:?}: run {} also fails without the mutant: {why}",
                         seed - first + 1
@@ -43,7 +43,7 @@ pub fn hunt(first: u64, most: u64, days: &Days) -> ExitCode {
                 println!("{mutant:?}: caught by run {}: {why}", seed - first + 1);
                 table.push(serde_json::json!({
                     "mutant": format!("{mutant:?}"),
-                    "days": seed - first + 1,
+                    "runs": seed - first + 1,
                     "shown_by": why,
                 }));
             }
@@ -62,7 +62,7 @@ pub fn hunt(first: u64, most: u64, days: &Days) -> ExitCode {
 }
 
 /// Returns the first failing seed and its error.
-fn first_to_fail(first: u64, most: u64, days: &Days) -> Option<(u64, String)> {
+fn first_to_fail(first: u64, most: u64, config: &BatchConfig) -> Option<(u64, String)> {
     let next = AtomicU64::new(first);
     // Later seeds need not be tried any more.
     let end = AtomicU64::new(first + most);
@@ -75,7 +75,9 @@ fn first_to_fail(first: u64, most: u64, days: &Days) -> Option<(u64, String)> {
                     if seed >= end.load(Ordering::Relaxed) {
                         return;
                     }
-                    let Err(why) = days.live(seed) else { continue };
+                    let Err(why) = config.run_seed(seed) else {
+                        continue;
+                    };
                     end.fetch_min(seed, Ordering::Relaxed);
                     if let Ok(mut found) = found.lock()
                         && found.as_ref().is_none_or(|(known, _)| seed < *known)

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use meridian_node::env::{IncomingConnection, Connections, Network};
+use meridian_node::env::{Connections, IncomingConnection, Network};
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -130,7 +130,9 @@ impl SimNetwork {
 
     /// Resets all connections of a host and drops the data in flight.
     pub fn reset_connections(&self, host: Host) {
-        self.0.lock().reset_connections(|a, b| a == host || b == host);
+        self.0
+            .lock()
+            .reset_connections(|a, b| a == host || b == host);
     }
 
     fn sample_delay(&self, from: Host, to: Host) -> Duration {
@@ -162,7 +164,10 @@ impl SimNetwork {
     fn fault_proxy(&self, from: Host, to: Host) -> Option<(MessageFaults, HostNetwork)> {
         let (message_faults, region) = {
             let state = self.0.lock();
-            let message_faults = state.message_faults.clone().filter(|_| from < FIRST_CLIENT_HOST)?;
+            let message_faults = state
+                .message_faults
+                .clone()
+                .filter(|_| from < FIRST_CLIENT_HOST)?;
             (message_faults, state.region_of(to))
         };
         Some((message_faults, self.attach_host(Host::MAX - to, region)))
@@ -184,7 +189,10 @@ impl SimNetwork {
             self.wait_unblocked(to, from).await;
             tokio::time::sleep(self.sample_delay(from, to) + self.sample_delay(to, from)).await;
         };
-        if tokio::time::timeout(CONNECT_TIMEOUT, reached).await.is_err() {
+        if tokio::time::timeout(CONNECT_TIMEOUT, reached)
+            .await
+            .is_err()
+        {
             return Err(io::ErrorKind::TimedOut.into());
         }
         let (near, near_end) = tokio::io::duplex(WINDOW);
@@ -204,7 +212,9 @@ impl SimNetwork {
             Some((mixer, beside)) => {
                 tokio::spawn(proxy_connection(mixer, far, beside, address));
             }
-            None if listener.send(Ok(IncomingConnection::new(far))).is_err() => return Err(refused()),
+            None if listener.send(Ok(IncomingConnection::new(far))).is_err() => {
+                return Err(refused());
+            }
             None => {}
         }
         let (near_read, near_write) = tokio::io::split(near_end);

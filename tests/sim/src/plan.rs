@@ -93,7 +93,11 @@ impl SimPlan {
     /// A run uses only a subset, because constant faults can mask the effects of others.
     pub fn choose_faults(&self, random: &mut ChaCha8Rng) -> Vec<SimFault> {
         let mut mix = Vec::new();
-        for &fault in self.faults.iter().filter(|fault| !INDEPENDENT_FAULTS.contains(fault)) {
+        for &fault in self
+            .faults
+            .iter()
+            .filter(|fault| !INDEPENDENT_FAULTS.contains(fault))
+        {
             if random.random_bool(0.6) {
                 let times = random.random_range(1..4);
                 mix.extend(std::iter::repeat_n(fault, times));

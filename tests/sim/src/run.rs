@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_node::settings::NodeSettings;
-use meridian_people::history_checker::HistoryChecker;
-use meridian_people::harness::{ClientResults, WorkloadHarness, RunPhase};
-use meridian_people::trace::Trace;
 use meridian_people::fixture::{AGENTS, RunCalendar};
+use meridian_people::harness::{ClientResults, RunPhase, WorkloadHarness};
+use meridian_people::history_checker::HistoryChecker;
+use meridian_people::trace::Trace;
 use meridian_people::{agents, audit, observers, operator, visitors};
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
@@ -21,9 +21,9 @@ use tokio::time::Instant;
 use crate::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
 use crate::faults::SimNemesis;
 use crate::faults::clocks::random_large_skew;
+use crate::message_faults::MessageFaults;
 use crate::net::SimNetwork;
 use crate::plan::{SimFault, SimPlan, SimReport};
-use crate::message_faults::MessageFaults;
 
 /// Runs one simulation.
 ///
@@ -145,7 +145,10 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         person.await.context("a client panicked")?;
     }
     // A node that is not ready or has an older feature level has not converged.
-    let state = |m: &SimNode| m.state_hash().filter(|_| m.is_ready() && m.has_newest_level());
+    let state = |m: &SimNode| {
+        m.state_hash()
+            .filter(|_| m.is_ready() && m.has_newest_level())
+    };
     let (index, hash) = loop {
         nemesis.finish_replacement().await?;
         let states = async || nemesis.nodes.iter().map(state).collect();
@@ -168,7 +171,9 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         accepted,
         faults: nemesis.fault_counts,
         lost: message_faults.as_ref().map_or(0, MessageFaults::lost),
-        again: message_faults.map(|message_faults| message_faults.duplicated()).unwrap_or_default(),
+        again: message_faults
+            .map(|message_faults| message_faults.duplicated())
+            .unwrap_or_default(),
         commands: checker.command_counts(),
         index,
         state: format!("{hash:016x}"),

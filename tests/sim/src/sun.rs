@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use meridian_node::settings::{LeadershipMode, NodeSettings};
-use meridian_people::operator::{OPERATOR, form_cluster};
-use meridian_people::harness::{ClientHost, ClusterChannels as _};
 use meridian_people::fixture::{RunCalendar, region_name};
+use meridian_people::harness::{ClientHost, ClusterChannels as _};
+use meridian_people::operator::{OPERATOR, form_cluster};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -148,7 +148,9 @@ pub async fn simulate_day(plan: SunPlan, dir: PathBuf) -> anyhow::Result<SunRepo
         let stayed = led.iter().all(|(_, region)| region == stays);
         ensure!(stayed, "leadership did not stay in {stays}: {led:?}");
     }
-    let of = |chosen: &dyn Fn(&&WriteSample) -> bool| WriteLatencyStats::from_samples(writes.iter().filter(chosen));
+    let of = |chosen: &dyn Fn(&&WriteSample) -> bool| {
+        WriteLatencyStats::from_samples(writes.iter().filter(chosen))
+    };
     let from = |hour: usize, region: usize| {
         let there = writes.iter();
         there
@@ -182,7 +184,10 @@ async fn start_and_leave(way: Channel, number: usize) -> anyhow::Result<[Duratio
         languages: vec!["en".to_owned()],
         ..Default::default()
     };
-    let started = client.start_chat(request).await.context("starting a chat")?;
+    let started = client
+        .start_chat(request)
+        .await
+        .context("starting a chat")?;
     let came = began.elapsed();
     let began = Instant::now();
     let request = LeaveChatRequest {
@@ -267,7 +272,9 @@ impl SunCluster {
         };
         let cluster = Self {
             machines,
-            channels: (0..REGIONS).map(|region| channels(region).collect()).collect(),
+            channels: (0..REGIONS)
+                .map(|region| channels(region).collect())
+                .collect(),
         };
         cluster
             .wait_until("the feature level is in force", async || {
@@ -275,7 +282,10 @@ impl SunCluster {
             })
             .await?;
         let mut admin = AdminServiceClient::new(net.channel(OPERATOR, PLACEMENTS[0].0));
-        admin.apply(minimal_configuration()).await.context("a queue")?;
+        admin
+            .apply(minimal_configuration())
+            .await
+            .context("a queue")?;
         if let Some(stays) = &plan.fixed_region {
             let region = region_number(stays)?;
             let seat = PLACEMENTS.iter().find(|seat| seat.1 == region);
@@ -300,7 +310,11 @@ impl SunCluster {
     }
 
     /// Polls a condition once per simulated second.
-    async fn wait_until(&self, what: &str, condition: impl AsyncFn() -> bool) -> anyhow::Result<()> {
+    async fn wait_until(
+        &self,
+        what: &str,
+        condition: impl AsyncFn() -> bool,
+    ) -> anyhow::Result<()> {
         for _ in 0..POLLS_MAX {
             if condition().await {
                 return Ok(());

@@ -33,7 +33,11 @@ fn seed_determines_the_trace() {
 fn formerly_failing_seeds_pass() {
     for seed in [101_u64, 2000, 2012, 2013, 2021, 2024, 2052, 7_000_000_044] {
         let outcome = sim(&["--seed", &seed.to_string()]);
-        assert!(outcome.status.success(), "{seed}: {}", lossy_utf8(&outcome.stderr));
+        assert!(
+            outcome.status.success(),
+            "{seed}: {}",
+            lossy_utf8(&outcome.stderr)
+        );
     }
 }
 

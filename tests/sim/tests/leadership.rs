@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use meridian_node::raft::Timing;
 use meridian_node::settings::NodeSettings;
+use meridian_people::fixture::{AGENTS, RunCalendar, region_name, test_configuration};
+use meridian_people::harness::{ClientHost, ClusterChannels as _};
 use meridian_people::history_checker::HistoryChecker;
 use meridian_people::operator::{OPERATOR, form_cluster};
-use meridian_people::harness::{ClientHost, ClusterChannels as _};
 use meridian_people::trace::Trace;
-use meridian_people::fixture::{AGENTS, RunCalendar, test_configuration, region_name};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -109,7 +109,11 @@ impl ThreeRegionCluster {
             put: Some(test_configuration(&cluster.calendar, AGENTS, false)),
             ..Default::default()
         };
-        cluster.admin(EU).apply(world).await.expect("the configuration is applied");
+        cluster
+            .admin(EU)
+            .apply(world)
+            .await
+            .expect("the configuration is applied");
         tokio::spawn(run_visitors(
             cluster.net.clone(),
             cluster.visitor_regions.clone(),
@@ -190,7 +194,8 @@ impl ThreeRegionCluster {
     async fn leadership(&self, at: RegionNode) -> Leadership {
         let request = GetLeadershipRequest {};
         let response = self.admin(at).get_leadership(request).await;
-        response.expect("a response")
+        response
+            .expect("a response")
             .into_inner()
             .leadership
             .expect("the leadership status")
@@ -198,7 +203,11 @@ impl ThreeRegionCluster {
 }
 
 /// Starts and leaves chats forever. Leaving succeeds only if the acknowledged chat was not lost.
-async fn run_visitors(net: SimNetwork, come_from: Arc<Mutex<Vec<RegionNode>>>, waits: Arc<Mutex<Vec<Duration>>>) {
+async fn run_visitors(
+    net: SimNetwork,
+    come_from: Arc<Mutex<Vec<RegionNode>>>,
+    waits: Arc<Mutex<Vec<Duration>>>,
+) {
     let person = |region: usize| ClientHost {
         number: region as u64,
         region,
@@ -241,14 +250,23 @@ async fn leadership_follows_writes_without_flapping() {
     cluster.assert_stable_for(120).await;
     cluster.take_max_latency();
     let response = cluster.leadership(AP).await;
-    assert!(response.follows_sun && response.pin.is_none(), "{response:?}");
-    assert_eq!((response.leader_id, response.region_id.as_str()), (EU.1, "eu"));
+    assert!(
+        response.follows_sun && response.pin.is_none(),
+        "{response:?}"
+    );
+    assert_eq!(
+        (response.leader_id, response.region_id.as_str()),
+        (EU.1, "eu")
+    );
     assert!(response.led_ms >= Some(120_000), "{response:?}");
     let writes = |response: &Leadership, of: RegionNode| {
         let mut members = response.members.iter();
         members.find(|m| m.node_id == of.1).map_or(0, |m| m.writes)
     };
-    assert!(writes(&response, EU) * 10 > response.writes * 9, "{response:?}");
+    assert!(
+        writes(&response, EU) * 10 > response.writes * 9,
+        "{response:?}"
+    );
     // A write in eu takes only one round trip to us.
     let us = response.members.iter().find(|m| m.node_id == EU.1);
     let ms = us.and_then(|m| m.write_us).expect("known") / 1_000;
@@ -298,7 +316,8 @@ async fn the_first_campaign_wins_however_slow_the_disks() {
             fsync_p999_ms: slowest_sync_ms,
             ..sim_settings()
         };
-        let mut cluster = ThreeRegionCluster::start_idle(node_settings, Duration::from_millis(ms)).await;
+        let mut cluster =
+            ThreeRegionCluster::start_idle(node_settings, Duration::from_millis(ms)).await;
         cluster
             .wait_until("one leads", 30, async || cluster.leader().is_some())
             .await;

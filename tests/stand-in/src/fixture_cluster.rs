@@ -141,7 +141,14 @@ fn fixture_queues() -> Vec<QueueState> {
 }
 
 /// Returns a chat that arrived `age_s` seconds ago. `id` is the timestamp part of its id.
-fn fixture_chat(id: &str, age_s: i64, queue: &str, phase: ChatPhase, agent: &str, speaks: &str) -> Chat {
+fn fixture_chat(
+    id: &str,
+    age_s: i64,
+    queue: &str,
+    phase: ChatPhase,
+    agent: &str,
+    speaks: &str,
+) -> Chat {
     Chat {
         chat_id: format!("1ma2{id}rhhee7qv4ysr5s"),
         queue_id: queue.to_owned(),

@@ -72,7 +72,10 @@ fn leadership() -> Leadership {
 
 #[tonic::async_trait]
 impl AdminService for MockServices {
-    async fn set_emergency_close(&self, _: Request<SetEmergencyCloseRequest>) -> MockResult<SetEmergencyCloseResponse> {
+    async fn set_emergency_close(
+        &self,
+        _: Request<SetEmergencyCloseRequest>,
+    ) -> MockResult<SetEmergencyCloseResponse> {
         not_mocked()
     }
 
@@ -86,7 +89,10 @@ impl AdminService for MockServices {
         }
     }
 
-    async fn list_emergency_closes(&self, _: Request<ListEmergencyClosesRequest>) -> MockResult<ListEmergencyClosesResponse> {
+    async fn list_emergency_closes(
+        &self,
+        _: Request<ListEmergencyClosesRequest>,
+    ) -> MockResult<ListEmergencyClosesResponse> {
         self.record_request()?;
         let closed = |what, until_ms| EmergencyClose {
             target: Some(what),
@@ -132,7 +138,9 @@ impl AdminService for MockServices {
     ) -> MockResult<ClusterStatusResponse> {
         self.record_request()?;
         let status = self.script().status.clone();
-        Ok(Response::new(status.unwrap_or_else(|| single_node_status(1, 0))))
+        Ok(Response::new(
+            status.unwrap_or_else(|| single_node_status(1, 0)),
+        ))
     }
 
     async fn initialize_cluster(
@@ -163,7 +171,10 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
-    async fn remove_member(&self, _: Request<RemoveMemberRequest>) -> MockResult<MembershipResponse> {
+    async fn remove_member(
+        &self,
+        _: Request<RemoveMemberRequest>,
+    ) -> MockResult<MembershipResponse> {
         self.record_request()?;
         Ok(Response::new(MembershipResponse {
             members: Vec::new(),
@@ -190,7 +201,10 @@ impl AdminService for MockServices {
         Ok(Response::new(GetLeadershipResponse { leadership }))
     }
 
-    async fn pin_leader(&self, request: Request<PinLeaderRequest>) -> MockResult<PinLeaderResponse> {
+    async fn pin_leader(
+        &self,
+        request: Request<PinLeaderRequest>,
+    ) -> MockResult<PinLeaderResponse> {
         let ask = request.into_inner();
         let pin = LeaderPin {
             region_id: ask.region_id,
@@ -287,7 +301,10 @@ impl SupervisorService for MockServices {
         not_mocked()
     }
 
-    async fn close_tracked(&self, _: Request<CloseTrackedRequest>) -> MockResult<CloseTrackedResponse> {
+    async fn close_tracked(
+        &self,
+        _: Request<CloseTrackedRequest>,
+    ) -> MockResult<CloseTrackedResponse> {
         not_mocked()
     }
 
@@ -296,7 +313,10 @@ impl SupervisorService for MockServices {
     }
 
     /// Uses a fixed page size of 100, so that a few hundred agents span several pages.
-    async fn list_agents(&self, request: Request<ListAgentsRequest>) -> MockResult<ListAgentsResponse> {
+    async fn list_agents(
+        &self,
+        request: Request<ListAgentsRequest>,
+    ) -> MockResult<ListAgentsResponse> {
         self.record_request()?;
         let request = request.into_inner();
         let from: usize = request.page_token.parse().unwrap_or(0);
@@ -374,7 +394,11 @@ impl SupervisorService for MockServices {
         self.record_request()?;
         let id = request.into_inner().chat_id;
         let explanation = self.script().explanation.clone();
-        match explanation.chat.as_ref().is_some_and(|chat| chat.chat_id == id) {
+        match explanation
+            .chat
+            .as_ref()
+            .is_some_and(|chat| chat.chat_id == id)
+        {
             true => Ok(Response::new(explanation)),
             false => Err(unknown_id_status("chat_id", "chat", &id)),
         }
@@ -406,15 +430,24 @@ impl SupervisorService for MockServices {
 impl VisitorService for MockServices {
     type WatchChatStream = MockStream<VisitorChat>;
 
-    async fn estimate_wait(&self, _: Request<EstimateWaitRequest>) -> MockResult<EstimateWaitResponse> {
+    async fn estimate_wait(
+        &self,
+        _: Request<EstimateWaitRequest>,
+    ) -> MockResult<EstimateWaitResponse> {
         not_mocked()
     }
 
-    async fn leave_message(&self, _: Request<LeaveMessageRequest>) -> MockResult<LeaveMessageResponse> {
+    async fn leave_message(
+        &self,
+        _: Request<LeaveMessageRequest>,
+    ) -> MockResult<LeaveMessageResponse> {
         not_mocked()
     }
 
-    async fn start_chat(&self, request: Request<StartChatRequest>) -> MockResult<StartChatResponse> {
+    async fn start_chat(
+        &self,
+        request: Request<StartChatRequest>,
+    ) -> MockResult<StartChatResponse> {
         self.record_request()?;
         let request = request.into_inner();
         let chat = Chat {
@@ -469,7 +502,10 @@ impl AgentService for MockServices {
     }
 
     /// Offers one chat once the agent is available, and simulates it through wrap-up.
-    async fn work(&self, request: Request<Streaming<AgentMessage>>) -> MockResult<Self::WorkStream> {
+    async fn work(
+        &self,
+        request: Request<Streaming<AgentMessage>>,
+    ) -> MockResult<Self::WorkStream> {
         self.record_request()?;
         let mut inbox = request.into_inner();
         let (send, receive) = mpsc::channel(16);

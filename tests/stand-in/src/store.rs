@@ -269,7 +269,9 @@ async fn handle_s3_request(shared: &SharedS3State, request: Request) -> Response
             &parameter("prefix").unwrap_or_default(),
             parameter("delimiter"),
         ),
-        ("GET" | "HEAD", key) => get_object(&state, key, &head.headers, head.method == Method::HEAD),
+        ("GET" | "HEAD", key) => {
+            get_object(&state, key, &head.headers, head.method == Method::HEAD)
+        }
         ("POST", _) if parameter("uploads").is_some() => {
             state.uploads_started += 1;
             let id = format!("upload-{}", state.uploads_started);
@@ -282,7 +284,9 @@ async fn handle_s3_request(shared: &SharedS3State, request: Request) -> Response
             )
         }
         ("PUT", _) if upload.is_some() => {
-            let number = parameter("partNumber").and_then(|n| n.parse().ok()).unwrap();
+            let number = parameter("partNumber")
+                .and_then(|n| n.parse().ok())
+                .unwrap();
             let Some(parts) = state.uploads.get_mut(&upload.unwrap()) else {
                 return error_response(StatusCode::NOT_FOUND, "NoSuchUpload");
             };

@@ -1,18 +1,19 @@
 //! Chats that arrive over a span of time and follow the sun.
 //!
 //! # The model
-//! - **When.** An inhomogeneous Poisson process, given its number of events: each territory's intensity is
-//!   its people online times [`diurnal`] at its local time, times [`DAY_OFF_FACTOR`] on weekends and
-//!   public holidays ([`Shape::World`]). The arrival times are drawn in order as uniform order statistics
-//!   and mapped through the cumulated intensity, so that memory does not grow with the count.
-//! - **Who.** A visitor's first language follows the territory's first choices; others are added with the
-//!   probability that somebody there reads them. Some visitors return.
-//! - **Patience** is log-normal, [`PATIENCE`] unless told otherwise: a
-//!   tenth leaves within 50 s, a tenth waits longer than 8.5 minutes. The median is the figure the project
-//!   plans with; the form is our choice.
-//! - **Talk** is log-normal, [`TALK`] unless told otherwise; that service times are
-//!   log-normal was found by Brown, Gans, Mandelbaum et al., "Statistical Analysis of a Telephone Call
-//!   Center" (Journal of the American Statistical Association, 2005).
+//! - **When.** An inhomogeneous Poisson process, given its number of events: each territory's
+//!   intensity is its people online times [`diurnal`] at its local time, times [`DAY_OFF_FACTOR`]
+//!   on weekends and public holidays ([`Shape::World`]). The arrival times are drawn in order as
+//!   uniform order statistics and mapped through the cumulated intensity, so that memory does not
+//!   grow with the count.
+//! - **Who.** A visitor's first language follows the territory's first choices; others are added
+//!   with the probability that somebody there reads them. Some visitors return.
+//! - **Patience** is log-normal, [`PATIENCE`] unless told otherwise: a tenth leaves within 50 s, a
+//!   tenth waits longer than 8.5 minutes. The median is the figure the project plans with; the form
+//!   is our choice.
+//! - **Talk** is log-normal, [`TALK`] unless told otherwise; that service times are log-normal was
+//!   found by Brown, Gans, Mandelbaum et al., "Statistical Analysis of a Telephone Call Center"
+//!   (Journal of the American Statistical Association, 2005).
 
 use std::collections::VecDeque;
 
@@ -48,15 +49,15 @@ pub const DAY_OFF_FACTOR: f64 = 0.55;
 /// Most languages of one visitor.
 pub const LANGUAGES_MAX: usize = 3;
 
-/// Relative intensity at each full local hour, 100 = the peak. Our assumption: asleep until six, a first
-/// hump before noon, a second in the afternoon, a shoulder in the evening.
+/// Relative intensity at each full local hour, 100 = the peak. Our assumption: asleep until six, a
+/// first hump before noon, a second in the afternoon, a shoulder in the evening.
 const HOURLY: [f64; 24] = [
     10.0, 6.0, 4.0, 3.0, 3.0, 5.0, 10.0, 22.0, 45.0, 75.0, 95.0, 100.0, 92.0, 88.0, 93.0, 92.0,
     86.0, 78.0, 70.0, 66.0, 64.0, 55.0, 38.0, 20.0,
 ];
 
-/// Relative intensity at a local minute of the day: straight lines between the full hours, peak 100 at
-/// eleven, least 3 between three and four.
+/// Relative intensity at a local minute of the day: straight lines between the full hours, peak 100
+/// at eleven, least 3 between three and four.
 pub fn diurnal(minute: u32) -> f64 {
     let (hour, part) = (minute as usize / 60 % 24, f64::from(minute % 60) / 60.0);
     HOURLY[hour] + (HOURLY[(hour + 1) % 24] - HOURLY[hour]) * part
@@ -270,8 +271,8 @@ impl<'w> Arrivals<'w> {
         })
     }
 
-    /// The next of `left` ordered uniform draws on the rest of 0..1, mapped to time. The smallest of n
-    /// uniforms is 1 - U^(1/n).
+    /// The next of `left` ordered uniform draws on the rest of 0..1, mapped to time. The smallest
+    /// of n uniforms is 1 - U^(1/n).
     fn next_time(&mut self) -> i64 {
         let u = 1.0 - self.draw.unit();
         let step = libm::exp(libm::log(u) / self.left as f64);
@@ -381,7 +382,8 @@ fn bounds(field: &'static str, given: i128, min: i128, max: i128) -> Result<(), 
     })
 }
 
-/// How many of a stream's visitors may be expected in a part of its span, of whom only some are counted.
+/// How many of a stream's visitors may be expected in a part of its span, of whom only some are
+/// counted.
 pub fn expected(world: &World, stream: &Parameters, from_ms: i64, span_ms: i64, only: Only) -> f64 {
     let part = Parameters {
         from_ms,

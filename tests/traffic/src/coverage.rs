@@ -43,8 +43,8 @@ impl Coverage {
     }
 }
 
-/// Counts agents on shift who speak each language at `level` or better, for `hours` hours from a UTC
-/// time. An agent without a schedule counts in every hour.
+/// Counts agents on shift who speak each language at `level` or better, for `hours` hours from a
+/// UTC time. An agent without a schedule counts in every hour.
 ///
 /// # Errors
 /// [`CoverageError`].
@@ -83,8 +83,9 @@ pub fn coverage(
     Ok(Coverage { from_ms, on_shift })
 }
 
-/// Whether a schedule is open at an instant, by the wall clock of its zone. Where the clock is set back,
-/// an hour that comes twice is open twice; the node's calendar is exact there, this is for planning.
+/// Whether a schedule is open at an instant, by the wall clock of its zone. Where the clock is set
+/// back, an hour that comes twice is open twice; the node's calendar is exact there, this is for
+/// planning.
 pub fn is_open(schedule: &Schedule, zone: &TimeZone, at: Timestamp) -> bool {
     let local = zone.to_datetime(at);
     let minute = local.hour() as u16 * 60 + local.minute() as u16;

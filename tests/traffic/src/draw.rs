@@ -1,6 +1,6 @@
-//! Draws from a seed, the same on every platform and for every version of the random crates: only the
-//! generator's raw stream is used (ChaCha with 8 rounds is fixed by its specification), and logarithms
-//! and exponentials come from `libm`, not from the system's mathematics library.
+//! Draws from a seed, the same on every platform and for every version of the random crates: only
+//! the generator's raw stream is used (ChaCha with 8 rounds is fixed by its specification), and
+//! logarithms and exponentials come from `libm`, not from the system's mathematics library.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -51,8 +51,8 @@ impl Draw {
         last
     }
 
-    /// Log-normal with the given median; `sigma` is the deviation of the logarithm. The normal draw is
-    /// made by the Box-Muller transform (Box and Muller 1958).
+    /// Log-normal with the given median; `sigma` is the deviation of the logarithm. The normal draw
+    /// is made by the Box-Muller transform (Box and Muller 1958).
     pub fn log_normal(&mut self, median: f64, sigma: f64) -> f64 {
         let radius = libm::sqrt(-2.0 * libm::log(1.0 - self.unit()));
         let normal = radius * libm::cos(core::f64::consts::TAU * self.unit());

@@ -1,8 +1,8 @@
 //! A support organisation from the world and a seed.
 //!
-//! The served languages are those with the most people online. Each gets agents in proportion to its
-//! people, but at least [`AGENTS_PER_LANGUAGE_MIN`], who live where the language is spoken, work local
-//! shifts there, and speak what people there speak besides.
+//! The served languages are those with the most people online. Each gets agents in proportion to
+//! its people, but at least [`AGENTS_PER_LANGUAGE_MIN`], who live where the language is spoken,
+//! work local shifts there, and speak what people there speak besides.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +18,10 @@ use crate::world::{Territory, World};
 pub const AGENTS_MAX: u32 = 100_000;
 /// Most languages served: with those an agent speaks they stay within 32 on one agent.
 pub const LANGUAGES_MAX: u32 = 28;
-/// Every served language has this many agents at least: one each for the early, late, night, weekend and
-/// weekend night shift. In one zone and without holidays these leave no hour of the week open; a language's
-/// agents live in several zones, so the smaller ones have gaps, which [`crate::coverage`] counts.
+/// Every served language has this many agents at least: one each for the early, late, night,
+/// weekend and weekend night shift. In one zone and without holidays these leave no hour of the
+/// week open; a language's agents live in several zones, so the smaller ones have gaps, which
+/// [`crate::coverage`] counts.
 pub const AGENTS_PER_LANGUAGE_MIN: u32 = 5;
 
 /// What to generate.
@@ -126,8 +127,8 @@ fn bounds(field: &'static str, given: u32, min: u32, max: u32) -> Result<(), Gen
     })
 }
 
-/// The served languages with how many agents each: the minimum, then the rest in proportion to people
-/// by largest remainder (Hamilton's method), ties by order.
+/// The served languages with how many agents each: the minimum, then the rest in proportion to
+/// people by largest remainder (Hamilton's method), ties by order.
 fn served(world: &World, agents: u32, languages: u32) -> Vec<(String, u32)> {
     let most = languages.min(agents / AGENTS_PER_LANGUAGE_MIN) as usize;
     let top: Vec<_> = world.languages().into_iter().take(most).collect();
@@ -160,8 +161,8 @@ enum LocalShift {
     WeekendNight,
 }
 
-/// The order in which a language's agents take shifts: the first five cover the whole week of one zone, but
-/// for its holidays.
+/// The order in which a language's agents take shifts: the first five cover the whole week of one
+/// zone, but for its holidays.
 const SHIFTS: [LocalShift; 11] = [
     LocalShift::Early,
     LocalShift::Late,
@@ -195,8 +196,8 @@ fn moved(days: &[Day], by: i64) -> Vec<Day> {
 }
 
 impl LocalShift {
-    /// The shift as it is worked in a territory. Early, day and split shifts close on public holidays;
-    /// late, night and weekend crews work through them, as somebody must.
+    /// The shift as it is worked in a territory. Early, day and split shifts close on public
+    /// holidays; late, night and weekend crews work through them, as somebody must.
     fn schedule(self, home: &Territory) -> Schedule {
         let work = |d: &&Day| !home.weekend.contains(d);
         let work: Vec<Day> = Day::ALL.iter().filter(work).copied().collect();
@@ -350,8 +351,8 @@ fn workspace() -> Workspace {
     Workspace { name, fallbacks }
 }
 
-/// Regions in the order of the sun, with working days of twelve hours that leave no gap between them in
-/// summer or winter: 00-12, 06/07-19 and 12/13-01 UTC.
+/// Regions in the order of the sun, with working days of twelve hours that leave no gap between
+/// them in summer or winter: 00-12, 06/07-19 and 12/13-01 UTC.
 fn regions() -> Vec<(Region, Schedule)> {
     let zones = [
         (RegionId::Ap, "Asia/Singapore"),
@@ -460,7 +461,8 @@ mod tests {
     #[test]
     fn the_first_five_shifts_leave_no_hour_of_a_week_open_but_for_holidays() {
         let world = World::load().expect("the crate's data");
-        // Monday 2026-06-15 00:00 UTC, and half past each hour from then on: no clock changes that week.
+        // Monday 2026-06-15 00:00 UTC, and half past each hour from then on: no clock changes that
+        // week.
         let begin = 1_781_481_600_000;
         for home in world.territories() {
             let crew = SHIFTS[..5].iter().map(|shift| Schedule {

@@ -1,7 +1,8 @@
 //! The organisation: what `meridian apply -f world.yaml` reads.
 //!
-//! [`Organisation::to_yaml`] writes the file and [`Organisation::from_yaml`] reads it; unknown fields are
-//! refused. Optional fields may be left out. [`crate::generate::generate`] makes one from a seed.
+//! [`Organisation::to_yaml`] writes the file and [`Organisation::from_yaml`] reads it; unknown
+//! fields are refused. Optional fields may be left out. [`crate::generate::generate`] makes one
+//! from a seed.
 
 use std::collections::BTreeSet;
 

@@ -34,8 +34,8 @@ const fn topic(
     }
 }
 
-/// All kinds of chats; the percents sum to 100. The mix is our assumption: a general line that takes
-/// half, and two lines of specialists.
+/// All kinds of chats; the percents sum to 100. The mix is our assumption: a general line that
+/// takes half, and two lines of specialists.
 pub const TOPICS: [Topic; 12] = [
     topic(16, GENERAL, None, "Where is my order?"),
     topic(12, GENERAL, None, "I have a question before I buy"),

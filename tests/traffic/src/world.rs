@@ -15,7 +15,8 @@ pub struct Spoken {
     pub language: String,
     /// People whose first choice it is, per mille of those online. A territory's sum is 1000.
     pub first_permille: u32,
-    /// People who read it at all, percent; a territory's sum exceeds 100 where people speak several.
+    /// People who read it at all, percent; a territory's sum exceeds 100 where people speak
+    /// several.
     pub speaks_percent: u32,
 }
 
@@ -98,8 +99,8 @@ const HOLIDAYS: &str = include_str!("../world/holidays.tsv");
 const PEOPLE: &str = include_str!("../world/people.tsv");
 
 impl World {
-    /// Reads the data the crate carries. Zones come from the zone data bundled with it, never from the
-    /// machine's, so that every machine computes the same.
+    /// Reads the data the crate carries. Zones come from the zone data bundled with it, never from
+    /// the machine's, so that every machine computes the same.
     ///
     /// # Errors
     /// [`WorldError`] when a file is malformed.
@@ -145,7 +146,8 @@ impl World {
         found.expect("people.tsv has English")
     }
 
-    /// Languages with the people online whose first choice they are, most people first, ties by tag.
+    /// Languages with the people online whose first choice they are, most people first, ties by
+    /// tag.
     pub fn languages(&self) -> Vec<(String, u64)> {
         let mut sums = BTreeMap::<&str, u64>::new();
         for territory in &self.territories {

@@ -109,8 +109,8 @@ fn parameters_out_of_bounds_are_refused() {
     }
 }
 
-/// The middle of a territory's arrivals, in its local time, falls into its day; in UTC the three are
-/// hours apart and in the order of the sun.
+/// The middle of a territory's arrivals, in its local time, falls into its day; in UTC the three
+/// are hours apart and in the order of the sun.
 #[test]
 fn the_peak_follows_the_sun() {
     let world = world();

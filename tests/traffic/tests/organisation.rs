@@ -168,8 +168,8 @@ fn agents_live_in_all_regions_and_shifts_are_of_all_kinds() {
     assert!(organisation.schedules.iter().any(|s| s.week.len() == 2));
 }
 
-/// Coverage is reported as it is: every served language has somebody at some hour, the largest at every
-/// hour of the week, and the small ones have gaps that the count must not hide.
+/// Coverage is reported as it is: every served language has somebody at some hour, the largest at
+/// every hour of the week, and the small ones have gaps that the count must not hide.
 #[test]
 fn each_served_language_is_covered_at_some_hour() {
     let organisation = organisation(Parameters::default());

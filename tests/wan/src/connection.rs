@@ -1,4 +1,5 @@
-//! One connection through a link: two directions, each a reader that stamps and a writer that waits.
+//! One connection through a link: two directions, each a reader that stamps and a writer that
+//! waits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -14,11 +15,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::link::{Control, Counters, Cut};
 
-/// Most bytes under way in one direction of a connection: 4 MiB, which is 300 Mbit/s at a one-way delay of
-/// 110 ms.
+/// Most bytes under way in one direction of a connection: 4 MiB, which is 300 Mbit/s at a one-way
+/// delay of 110 ms.
 pub const WINDOW_BYTES: usize = 4 << 20;
-/// Most chunks under way in one direction of a connection. A chunk is what one read found, so many small
-/// writes in a row are few chunks.
+/// Most chunks under way in one direction of a connection. A chunk is what one read found, so many
+/// small writes in a row are few chunks.
 pub const WINDOW_CHUNKS: usize = 8_192;
 /// Largest chunk.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -40,7 +41,8 @@ impl Control {
     }
 }
 
-/// Carries one accepted connection until both directions have ended, an end is reset, or the link is.
+/// Carries one accepted connection until both directions have ended, an end is reset, or the link
+/// is.
 pub(crate) async fn serve(
     mut client: TcpStream,
     mut control: watch::Receiver<Control>,
@@ -121,9 +123,9 @@ async fn carry(
         server_read,
         client_write,
     );
-    // An end that reset (`Err`) breaks the connection once its last bytes have arrived. An end that can
-    // no longer be written to is only noted: what it sent before is still under way the other way, and
-    // that direction's reader will meet its end.
+    // An end that reset (`Err`) breaks the connection once its last bytes have arrived. An end that
+    // can no longer be written to is only noted: what it sent before is still under way the other
+    // way, and that direction's reader will meet its end.
     match tokio::try_join!(forward.run(), backward.run()) {
         Ok((Written::All, Written::All)) => End::Orderly,
         Ok(_) | Err(ResetByPeer) => End::Broken,

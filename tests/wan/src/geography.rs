@@ -25,8 +25,9 @@ pub struct Place {
     pub address: SocketAddr,
 }
 
-/// Round trips between regions. The default is eu-us 80 ms, us-ap 150 ms, eu-ap 220 ms, 1 ms inside a region
-/// and 2 % jitter: round numbers of the order that public clouds have between such regions.
+/// Round trips between regions. The default is eu-us 80 ms, us-ap 150 ms, eu-ap 220 ms, 1 ms inside
+/// a region and 2 % jitter: round numbers of the order that public clouds have between such
+/// regions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Geography {
     /// By pair of regions, the lesser name first.
@@ -45,7 +46,8 @@ impl Default for Geography {
 }
 
 impl Geography {
-    /// No regions yet: the round trip inside a region, and the jitter in percent of the one-way delay.
+    /// No regions yet: the round trip inside a region, and the jitter in percent of the one-way
+    /// delay.
     pub fn new(local: Duration, jitter_percent: u32) -> Self {
         Self {
             round_trips: BTreeMap::new(),

@@ -63,17 +63,18 @@ impl Shape {
 /// How a link is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
-    /// A black hole both ways: bytes are held until the link is healed, and so are new connections; up to
-    /// the window, then the sender feels back-pressure. This is what a lost route looks like to TCP,
-    /// which sends again and again; nobody is told. The ends' own time-outs are what ends it.
+    /// A black hole both ways: bytes are held until the link is healed, and so are new connections;
+    /// up to the window, then the sender feels back-pressure. This is what a lost route looks like
+    /// to TCP, which sends again and again; nobody is told. The ends' own time-outs are what ends
+    /// it.
     Hold,
     /// As `Hold`, but only for bytes from the side that connected; bytes to it still pass. New
     /// connections are held, as a handshake needs both ways.
     HoldForward,
     /// As `Hold`, but only for bytes to the side that connected.
     HoldBackward,
-    /// A dead host or a firewall that answers: all connections are reset at once, bytes under way are
-    /// dropped, and a new connection is reset as soon as it is made.
+    /// A dead host or a firewall that answers: all connections are reset at once, bytes under way
+    /// are dropped, and a new connection is reset as soon as it is made.
     Reset,
 }
 
@@ -167,7 +168,8 @@ pub(crate) async fn run(
                     });
                     number += 1;
                 }
-                // Out of file descriptors or aborted by the peer: neither is cured by trying at once.
+                // Out of file descriptors or aborted by the peer: neither is cured by trying at
+                // once.
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             },
             Some(_) = connections.join_next(), if !connections.is_empty() => {}

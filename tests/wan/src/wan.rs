@@ -128,8 +128,8 @@ impl Wan {
         self.change(id, |c| c.target = target)
     }
 
-    /// Changes delay, jitter and rate for all bytes read from now on. Bytes under way keep their time, and
-    /// none overtakes them.
+    /// Changes delay, jitter and rate for all bytes read from now on. Bytes under way keep their
+    /// time, and none overtakes them.
     ///
     /// # Errors
     /// [`WanError::Unknown`].

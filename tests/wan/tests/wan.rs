@@ -1,6 +1,6 @@
-//! The network between two real sockets. Delays are bounded from below, always, and from above by the best of
-//! several tries, for how late a busy machine is once says nothing about the proxy. Where something must not
-//! happen, a short wait stands for never.
+//! The network between two real sockets. Delays are bounded from below, always, and from above by
+//! the best of several tries, for how late a busy machine is once says nothing about the proxy.
+//! Where something must not happen, a short wait stands for never.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
@@ -158,8 +158,8 @@ async fn order_is_kept_under_jitter_and_when_the_delay_falls() {
     }
 }
 
-/// A thousand messages at once take about one delay, not a thousand. Compared with twenty round trips one
-/// after the other on the same link, so that a slow machine is slow in both.
+/// A thousand messages at once take about one delay, not a thousand. Compared with twenty round
+/// trips one after the other on the same link, so that a slow machine is slow in both.
 #[tokio::test]
 async fn messages_are_pipelined() {
     let (_wan, mut client, server) = connected(Shape::delay_ms(25)).await;

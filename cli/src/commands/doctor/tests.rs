@@ -40,7 +40,12 @@ fn run_checks(nodes: &[NodeDiagnosis]) -> Vec<DoctorFinding> {
 }
 
 /// Applies `spoil` to healthy nodes and asserts that exactly one finding results.
-fn assert_single_finding(severity: Severity, about: &str, expected: &str, spoil: impl FnOnce(&mut Vec<NodeDiagnosis>)) {
+fn assert_single_finding(
+    severity: Severity,
+    about: &str,
+    expected: &str,
+    spoil: impl FnOnce(&mut Vec<NodeDiagnosis>),
+) {
     let mut nodes = healthy_nodes();
     assert_eq!(run_checks(&nodes), []);
     spoil(&mut nodes);
@@ -186,8 +191,12 @@ async fn reports_diverged_or_incomparable_replicas() {
         statuses.iter_mut().for_each(change);
         statuses
     };
-    assert_eq!(check_state_hashes(3, async || statuses(&|_| {})).await, None);
-    let differs = check_state_hashes(3, async || statuses(&|s| s.state_hash = s.node_id.min(2))).await;
+    assert_eq!(
+        check_state_hashes(3, async || statuses(&|_| {})).await,
+        None
+    );
+    let differs =
+        check_state_hashes(3, async || statuses(&|s| s.state_hash = s.node_id.min(2))).await;
     let differs = differs.expect("they differ");
     assert_eq!(differs.severity, Severity::Critical);
     assert!(
@@ -199,5 +208,8 @@ async fn reports_diverged_or_incomparable_replicas() {
     let apart = check_state_hashes(3, async || statuses(&|s| s.applied_index += s.node_id)).await;
     let apart = apart.expect("they are never met");
     assert_eq!(apart.severity, Severity::Notice);
-    assert!(apart.problem.contains("never seen at the same log index"), "{apart:?}");
+    assert!(
+        apart.problem.contains("never seen at the same log index"),
+        "{apart:?}"
+    );
 }

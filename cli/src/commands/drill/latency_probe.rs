@@ -12,7 +12,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::commands::new_request_id;
-use crate::output::{DisplayClock, TableCell, Output, Tabular, Tone};
+use crate::output::{DisplayClock, Output, TableCell, Tabular, Tone};
 use crate::time::format_millis;
 
 /// Interval between probes, whether or not earlier ones have finished. Pending probes use the

@@ -11,7 +11,7 @@ use tonic::transport::Channel;
 use super::DrillCommand;
 use super::latency_probe::{DrillReport, DrillStepRow, LatencyProbe};
 use crate::client::ClusterClient;
-use crate::commands::{Context, cluster, nodes, pagination, new_request_id, stop_signal};
+use crate::commands::{Context, cluster, new_request_id, nodes, pagination, stop_signal};
 use crate::error::CliError;
 
 /// Timeout for each undo step and each shell command.
@@ -268,7 +268,8 @@ impl<'a> Drill<'a> {
         }
         let paused = self.pause(lasts).await;
         let ids = nodes::format_node_ids(affected);
-        self.record_step(format!("node {ids} is stopped"), began).await;
+        self.record_step(format!("node {ids} is stopped"), began)
+            .await;
         paused
     }
 
@@ -279,7 +280,11 @@ impl<'a> Drill<'a> {
         request: api::DrainNodesRequest,
         lasts: Duration,
     ) -> Result<(), CliError> {
-        let (began, context, ids) = (Instant::now(), self.context, nodes::format_node_ids(affected));
+        let (began, context, ids) = (
+            Instant::now(),
+            self.context,
+            nodes::format_node_ids(affected),
+        );
         // Record it first: a failing request may still have drained the nodes.
         self.drained = Some((ids.clone(), request.clone()));
         let members = nodes::send_drain_request(context, &request).await?;
@@ -289,7 +294,8 @@ impl<'a> Drill<'a> {
             Ok::<_, CliError>(())
         };
         let emptied = self.unless_interrupted(empty).await;
-        self.record_step(format!("node {ids} is drained"), began).await;
+        self.record_step(format!("node {ids} is drained"), began)
+            .await;
         emptied
     }
 
@@ -385,7 +391,10 @@ impl<'a> Drill<'a> {
             match self.transfer_leadership(self.original_leader).await {
                 Ok(()) => {}
                 Err(why) if began.elapsed() > RECOVERY_TIMEOUT => {
-                    return left.push(format!("cannot transfer leadership back to node {}: {why}", self.original_leader));
+                    return left.push(format!(
+                        "cannot transfer leadership back to node {}: {why}",
+                        self.original_leader
+                    ));
                 }
                 Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
@@ -446,9 +455,14 @@ impl<'a> Drill<'a> {
                 page_token,
                 ..Default::default()
             };
-            let call = self.context.cluster.call(request, async |channel, request| {
-                SupervisorServiceClient::new(channel).list_agents(request).await
-            });
+            let call = self
+                .context
+                .cluster
+                .call(request, async |channel, request| {
+                    SupervisorServiceClient::new(channel)
+                        .list_agents(request)
+                        .await
+                });
             let page = call.await?.value;
             Ok((page.agents, page.next_page_token))
         });

@@ -6,9 +6,9 @@ use meridian_calendar::HORIZON_DAYS_MAX;
 use meridian_proto::livechat::v1 as api;
 
 use super::{HolidayArgs, HoursWithNames, first_day, parse_osm};
+use crate::config_file::{ConfigFile, ConfigYaml, calendar};
 use crate::error::CliError;
 use crate::output::{Output, pluralize, printable};
-use crate::config_file::{ConfigFile, ConfigYaml, calendar};
 
 /// Arguments of `meridian hours import`.
 #[derive(Debug, Args)]
@@ -38,7 +38,9 @@ pub struct ImportCommand {
 /// Fails if the hours, the calendar file or the resulting schedule are invalid.
 pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), CliError> {
     let (_, from) = first_day(&command.zone, command.from)?;
-    let imported = command.holidays.load_calendar(from, command.days, &command.zone)?;
+    let imported = command
+        .holidays
+        .load_calendar(from, command.days, &command.zone)?;
     command.holidays.print_import_notes(output, &imported);
     let holidays = imported.dates.len();
     let named = parse_osm(&command.osm, &command.zone, imported, (from, command.days))?;

@@ -3,15 +3,15 @@
 use clap::{ArgGroup, Args};
 use jiff::Timestamp;
 use jiff::civil::Date;
-use meridian_calendar::{LintFinding, HORIZON_DAYS_MAX, osm};
+use meridian_calendar::{HORIZON_DAYS_MAX, LintFinding, osm};
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 use tonic::Code;
 
 use super::{HolidayArgs, add_holidays, first_day, osm_context, read_input};
+use crate::config_file::{ConfigFile, calendar};
 use crate::error::{CliError, ServerError, Violation};
 use crate::output::{Output, pluralize};
-use crate::config_file::{ConfigFile, calendar};
 
 /// Arguments of `meridian hours lint`.
 #[derive(Debug, Args)]

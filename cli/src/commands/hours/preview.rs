@@ -6,15 +6,17 @@ use clap::{ArgGroup, Args};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
-use meridian_calendar::preview::{self, ClockChange, CalendarDay, DayNote};
+use meridian_calendar::preview::{self, CalendarDay, ClockChange, DayNote};
 use meridian_calendar::{WorkingHours, zone_data_version};
 use serde::Serialize;
 
-use super::{HolidayArgs, HoursWithNames, add_holidays, first_day, parse_osm, read_input, format_week};
-use crate::error::CliError;
-use crate::output::{TableCell, Output, pluralize, render_table};
-use crate::time::format_millis;
+use super::{
+    HolidayArgs, HoursWithNames, add_holidays, first_day, format_week, parse_osm, read_input,
+};
 use crate::config_file::{ConfigFile, calendar};
+use crate::error::CliError;
+use crate::output::{Output, TableCell, pluralize, render_table};
+use crate::time::format_millis;
 
 /// Arguments of `meridian hours preview`.
 #[derive(Debug, Args)]
@@ -143,17 +145,24 @@ fn load_schedule(
     }
     let mut hours = calendar::parse_schedule(schedule)?.hours;
     let (_, from) = first_day(&schedule.zone, command.from)?;
-    let imported = command.holidays.load_calendar(from, command.days, &schedule.zone)?;
+    let imported = command
+        .holidays
+        .load_calendar(from, command.days, &schedule.zone)?;
     command.holidays.print_import_notes(output, &imported);
     add_holidays(&mut hours, &imported);
     let names: BTreeMap<_, _> = imported.dates.into_iter().collect();
     Ok((schedule.id.clone(), HoursWithNames { hours, names }, from))
 }
 
-fn build_days(named: &HoursWithNames, zone: &TimeZone, days: &[CalendarDay]) -> Result<Vec<PreviewDay>, CliError> {
+fn build_days(
+    named: &HoursWithNames,
+    zone: &TimeZone,
+    days: &[CalendarDay],
+) -> Result<Vec<PreviewDay>, CliError> {
     let span = |s: &meridian_calendar::Span| -> Result<PreviewSpan, CliError> {
         let at = |ms| {
-            Timestamp::from_millisecond(ms).map_err(|e| CliError::Failed(format!("invalid time: {e}")))
+            Timestamp::from_millisecond(ms)
+                .map_err(|e| CliError::Failed(format!("invalid time: {e}")))
         };
         let (from_utc, to_utc) = (at(s.start)?, at(s.end)?);
         Ok(PreviewSpan {

@@ -79,7 +79,11 @@ pub(super) fn build_chart(
             LanguageRow {
                 language: language.label.clone(),
                 agents: slots.map(|s| s.open.then_some(s.agents)).collect(),
-                whenever_available: language.unscheduled.iter().map(|a| (*a).to_owned()).collect(),
+                whenever_available: language
+                    .unscheduled
+                    .iter()
+                    .map(|a| (*a).to_owned())
+                    .collect(),
             }
         };
         rows.push(QueueRows {
@@ -173,7 +177,8 @@ impl CoverageChart {
         text += &format!("sun order at {}\n", self.at.strftime("%Y-%m-%d %H:%M UTC"));
         for (place, row) in self.regions.iter().enumerate() {
             let shown = row.until.map(|at| {
-                let there = to_local_time(at, &row.zone).map(|at| at.strftime("%H:%M %Z").to_string());
+                let there =
+                    to_local_time(at, &row.zone).map(|at| at.strftime("%H:%M %Z").to_string());
                 let at = at.strftime("%Y-%m-%d %H:%M UTC");
                 there.map_or(format!("{at}"), |there| format!("{at} ({there})"))
             });

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_calendar::{HORIZON_DAYS_MAX, Millis, Span, zone_data_version};
-use meridian_language::{LanguageError, NEAR, Variety, distance, resolve_spoken, resolve_desired};
+use meridian_language::{LanguageError, NEAR, Variety, distance, resolve_desired, resolve_spoken};
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::command::{Command, ConfigChange, StampedCommand};
 use meridian_routing::ids::{RegionId, ScheduleId};
 use meridian_routing::model::{Region, Schedule};
 use meridian_routing::state::State;
 
-use crate::error::CliError;
 use crate::config_file::calendar;
+use crate::error::CliError;
 
 /// One day.
 pub(super) const DAY_MS: Millis = 24 * 3_600_000;
@@ -191,8 +191,9 @@ pub(super) fn queue_coverage<'a>(
     for agent in agents.clone() {
         let mut good = Vec::new();
         for language in &agent.languages {
-            let bad =
-                |e: LanguageError| CliError::Failed(format!("agent '{}': languages: {e}", agent.id));
+            let bad = |e: LanguageError| {
+                CliError::Failed(format!("agent '{}': languages: {e}", agent.id))
+            };
             let variety = resolve_spoken(&language.language).map_err(bad)?;
             labels.insert(language_label(&variety));
             if language.level >= level {
@@ -204,7 +205,8 @@ pub(super) fn queue_coverage<'a>(
         }
     }
     let language = |label: String| {
-        let wanted = resolve_desired(&label).map_err(|e| CliError::Failed(format!("language: {e}")))?;
+        let wanted =
+            resolve_desired(&label).map_err(|e| CliError::Failed(format!("language: {e}")))?;
         let near = |v: &Variety| distance(&wanted, v).is_some_and(|apart| apart <= NEAR);
         let (mut shifts, mut unscheduled) = (BTreeMap::new(), Vec::new());
         for (agent, _) in speakers.iter().filter(|(_, good)| good.iter().any(near)) {
@@ -285,7 +287,12 @@ impl<'a> LanguageCoverage<'a> {
 
     /// Returns the intervals in which the queue is open without an agent. `thin` adds those with
     /// one agent.
-    pub(super) fn gaps(&self, open: Option<&Schedule>, window: Span, thin: bool) -> Vec<CoverageGap<'a>> {
+    pub(super) fn gaps(
+        &self,
+        open: Option<&Schedule>,
+        window: Span,
+        thin: bool,
+    ) -> Vec<CoverageGap<'a>> {
         let mut gaps: Vec<CoverageGap> = Vec::new();
         for stretch in self.intervals(open, window) {
             if !stretch.open || stretch.agents > u32::from(thin) {
@@ -306,7 +313,12 @@ impl<'a> LanguageCoverage<'a> {
     }
 
     /// Divides the window into `count` slots and returns the minimum coverage of each.
-    pub(super) fn slots(&self, open: Option<&Schedule>, window: Span, count: i64) -> Vec<CoverageSlot> {
+    pub(super) fn slots(
+        &self,
+        open: Option<&Schedule>,
+        window: Span,
+        count: i64,
+    ) -> Vec<CoverageSlot> {
         let length = (window.end - window.start) / count;
         let stretches = self.intervals(open, window);
         let slot = |n| {
@@ -319,10 +331,12 @@ impl<'a> LanguageCoverage<'a> {
                 agents.min().map(|agents| CoverageSlot { agents, open })
             };
             // The intervals cover the window, so the fallback is never used.
-            fewest(true).or_else(|| fewest(false)).unwrap_or(CoverageSlot {
-                agents: 0,
-                open: false,
-            })
+            fewest(true)
+                .or_else(|| fewest(false))
+                .unwrap_or(CoverageSlot {
+                    agents: 0,
+                    open: false,
+                })
         };
         (0..count).map(slot).collect()
     }

@@ -9,7 +9,7 @@ use super::coverage::{self, DAY_MS, LanguageCoverage, Schedules};
 use super::weekly::{RecurringGap, group_gaps};
 use super::{to_local_time, to_timestamp};
 use crate::error::CliError;
-use crate::output::{TableCell, Output, Tone, pluralize, render_table};
+use crate::output::{Output, TableCell, Tone, pluralize, render_table};
 
 /// The output of `meridian sun gaps`.
 #[derive(Debug, Serialize)]
@@ -125,7 +125,10 @@ pub(super) fn find_gaps(
         // If a queue lists its languages, check only those.
         let judged = |l: &&LanguageCoverage| l.promised || queue.languages.is_empty();
         for language in cover.languages.iter().filter(judged) {
-            if language.promised && !language.has_scheduled_agents() && language.unscheduled.is_empty() {
+            if language.promised
+                && !language.has_scheduled_agents()
+                && language.unscheduled.is_empty()
+            {
                 let label = language.label.clone();
                 report.unserved.push(unserved(Some(label)));
                 continue;
@@ -178,7 +181,10 @@ fn build_gap_row(
     repeated: RecurringGap,
 ) -> Result<GapRow, CliError> {
     let (first, last) = (repeated.gaps[0], repeated.gaps[repeated.gaps.len() - 1]);
-    let (from_utc, to_utc) = (to_timestamp(first.span.start)?, to_timestamp(first.span.end)?);
+    let (from_utc, to_utc) = (
+        to_timestamp(first.span.start)?,
+        to_timestamp(first.span.end)?,
+    );
     let next = |(at, agent): (Millis, &api::Agent)| {
         let at_utc = to_timestamp(at)?;
         let region = configuration.regions.iter().find(|r| r.id == agent.region);
@@ -226,7 +232,11 @@ impl GapReport {
     pub(super) fn print_report(&self, output: &Output) -> Result<(), CliError> {
         output.print_document(self, || self.render(output))?;
         let gaps: usize = self.gaps.iter().map(|r| r.count).sum();
-        let window = format!("from {} to {}", format_minute(self.from), format_minute(self.to));
+        let window = format!(
+            "from {} to {}",
+            format_minute(self.from),
+            format_minute(self.to)
+        );
         let (languages, queues): (Vec<_>, Vec<_>) =
             self.unserved.iter().partition(|u| u.language.is_some());
         let found = [
@@ -299,7 +309,8 @@ impl GapRow {
             Some(agent) => TableCell(format!("only {agent}"), Tone::Warn),
             None => TableCell("nobody".to_owned(), Tone::Bad),
         };
-        let date = |at| to_local_time(at, &self.zone).map_or_else(String::new, |at| at.date().to_string());
+        let date =
+            |at| to_local_time(at, &self.zone).map_or_else(String::new, |at| at.date().to_string());
         let dates = match (date(self.from_utc), date(self.last_utc)) {
             (first, last) if first == last => first,
             (first, last) => format!("{first} to {last}"),

@@ -2,7 +2,7 @@ use jiff::Timestamp;
 use meridian_calendar::{Millis, Span};
 use meridian_proto::livechat::v1 as api;
 
-use super::coverage::{self, DAY_MS, CoverageSlot};
+use super::coverage::{self, CoverageSlot, DAY_MS};
 use crate::config_file::ConfigFile;
 
 /// New York's night shift ends when London's day starts, except between their DST changes.

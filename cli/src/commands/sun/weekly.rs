@@ -24,7 +24,10 @@ pub(super) struct RecurringGap<'a, 'b> {
 /// Groups recurring gaps, in the first zone that yields the fewest groups.
 ///
 /// For example, a lunch break in Berlin is one group in Berlin time, but two in UTC.
-pub(super) fn group_gaps<'a, 'b>(gaps: &'b [CoverageGap<'a>], zones: &[String]) -> Vec<RecurringGap<'a, 'b>> {
+pub(super) fn group_gaps<'a, 'b>(
+    gaps: &'b [CoverageGap<'a>],
+    zones: &[String],
+) -> Vec<RecurringGap<'a, 'b>> {
     let combined = zones.iter().filter_map(|name| {
         let zone = meridian_calendar::zone(name).ok()?;
         Some(group_gaps_in_zone(gaps, name, &zone))
@@ -32,7 +35,11 @@ pub(super) fn group_gaps<'a, 'b>(gaps: &'b [CoverageGap<'a>], zones: &[String]) 
     combined.min_by_key(Vec::len).unwrap_or_default()
 }
 
-fn group_gaps_in_zone<'a, 'b>(gaps: &'b [CoverageGap<'a>], name: &str, zone: &TimeZone) -> Vec<RecurringGap<'a, 'b>> {
+fn group_gaps_in_zone<'a, 'b>(
+    gaps: &'b [CoverageGap<'a>],
+    name: &str,
+    zone: &TimeZone,
+) -> Vec<RecurringGap<'a, 'b>> {
     type GapsByWeekday<'a, 'b> = BTreeMap<i8, Vec<&'b CoverageGap<'a>>>;
     let mut groups: BTreeMap<(Option<&str>, String), GapsByWeekday> = BTreeMap::new();
     for gap in gaps {
@@ -45,7 +52,8 @@ fn group_gaps_in_zone<'a, 'b>(gaps: &'b [CoverageGap<'a>], name: &str, zone: &Ti
     for ((_, hours), days) in groups {
         let most = days.values().map(Vec::len).max().unwrap_or_default();
         // A gap on one Saturday of the year does not belong with those of every working day.
-        let (usual, rare): (GapsByWeekday, GapsByWeekday) = days.into_iter().partition(|(_, g)| g.len() * 2 >= most);
+        let (usual, rare): (GapsByWeekday, GapsByWeekday) =
+            days.into_iter().partition(|(_, g)| g.len() * 2 >= most);
         for days in [usual, rare].into_iter().filter(|days| !days.is_empty()) {
             let names = format_weekdays(&days.keys().copied().collect::<Vec<_>>());
             let mut gaps: Vec<_> = days.into_values().flatten().collect();
@@ -75,7 +83,10 @@ fn local_day_and_hours(span: Span, zone: &TimeZone) -> (Weekday, String) {
         _ if to < after(7) => to.strftime("%a %H:%M").to_string(),
         _ => to.strftime("%Y-%m-%d %H:%M").to_string(),
     };
-    (from.weekday(), format!("{}-{end}", format_time_of_day(from)))
+    (
+        from.weekday(),
+        format!("{}-{end}", format_time_of_day(from)),
+    )
 }
 
 fn format_time_of_day(at: DateTime) -> String {

@@ -57,7 +57,9 @@ impl Scrubber {
                 self.add_name(text.strip_prefix("agent ").unwrap_or_default());
             }
             Value::String(text) => self.collect_quoted_names(text),
-            Value::Array(values) => values.iter().for_each(|value| self.collect_names(field, value)),
+            Value::Array(values) => values
+                .iter()
+                .for_each(|value| self.collect_names(field, value)),
             Value::Object(fields) => {
                 let id = fields.get("id").and_then(Value::as_str);
                 self.add_name(id.filter(|_| is_agent(field, fields)).unwrap_or_default());

@@ -55,7 +55,8 @@ mod tests {
         let zones: Vec<&str> = lines.filter_map(|line| line.split('\t').nth(2)).collect();
         assert!(zones.len() > 400, "{}", zones.len());
         for zone in zones {
-            let (north, east) = zone_coordinates(zone).unwrap_or_else(|| panic!("{zone} has no place"));
+            let (north, east) =
+                zone_coordinates(zone).unwrap_or_else(|| panic!("{zone} has no place"));
             assert!(north.abs() <= 90.0 && east.abs() <= 180.0, "{zone}");
             assert!(meridian_calendar::zone(zone).is_ok(), "{zone} is no zone");
         }

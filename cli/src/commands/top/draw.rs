@@ -8,10 +8,10 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Cell, Clear, Paragraph, Row as TableRow, Table, Widget as _, Wrap};
 
 use super::daylight::Sun;
-use super::tables::{TableKind, DashboardRow, local_time, longest_wait_ms};
-use super::ui_state::UiState;
 use super::map::{self, RegionMarker};
 use super::model::{AgentActivity, DashboardModel, DashboardRegion};
+use super::tables::{DashboardRow, TableKind, local_time, longest_wait_ms};
+use super::ui_state::UiState;
 use crate::output::{DisplayClock, TableCell, Tone, pluralize, printable};
 use crate::time::format_rough;
 
@@ -27,8 +27,7 @@ const GAP: usize = 2;
 /// Maximum number of problem lines, on a short and on a tall screen.
 const PROBLEMS_MAX: [usize; 2] = [2, 5];
 
-const KEYS: &str =
-    "arrows select  Tab next list  Enter details  s sort  / filter  ? help  q quit";
+const KEYS: &str = "arrows select  Tab next list  Enter details  s sort  / filter  ? help  q quit";
 
 /// The terminal's capabilities.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +59,13 @@ impl Theme {
 }
 
 /// Draws a whole frame, at any size.
-pub fn draw_frame(buf: &mut Buffer, model: &DashboardModel, ui: &UiState, theme: Theme, clock: &DisplayClock) {
+pub fn draw_frame(
+    buf: &mut Buffer,
+    model: &DashboardModel,
+    ui: &UiState,
+    theme: Theme,
+    clock: &DisplayClock,
+) {
     let drawing = FrameRenderer {
         model,
         ui,
@@ -159,7 +164,9 @@ impl FrameRenderer<'_> {
                 TableCell::from("health requires the auditor role")
             }
             _ if problems == 0 && !nodes.has_polled() => TableCell::from("loading"),
-            _ if nodes.has_polled() && !nodes.any_reachable() => TableCell("NO NODE ANSWERS".to_owned(), Tone::Bad),
+            _ if nodes.has_polled() && !nodes.any_reachable() => {
+                TableCell("NO NODE ANSWERS".to_owned(), Tone::Bad)
+            }
             Some(0) if nodes.has_polled() => TableCell("NO LEADER".to_owned(), Tone::Bad),
             Some(at) if nodes.has_polled() => {
                 let since = format_rough(self.clock.now_ms.abs_diff(at));
@@ -189,9 +196,7 @@ impl FrameRenderer<'_> {
         if problems.len() > most {
             let more = problems.len() + 1 - most;
             problems.truncate(most - 1);
-            problems.push(format!(
-                "and {more} more: see `meridian cluster status`"
-            ));
+            problems.push(format!("and {more} more: see `meridian cluster status`"));
         }
         for problem in problems {
             let text = format!("! {}", printable(&problem));
@@ -220,7 +225,9 @@ impl FrameRenderer<'_> {
                 agents.push_span(Span::raw(", "));
             }
             let tone = match activity {
-                AgentActivity::Lost | AgentActivity::NotResponding | AgentActivity::Missing => Tone::Bad,
+                AgentActivity::Lost | AgentActivity::NotResponding | AgentActivity::Missing => {
+                    Tone::Bad
+                }
                 AgentActivity::Ready => Tone::Good,
                 _ => Tone::Plain,
             };
@@ -301,7 +308,13 @@ impl FrameRenderer<'_> {
         }
     }
 
-    fn draw_table(&self, area: Rect, buf: &mut Buffer, list: TableKind, (rows, chosen): (&[DashboardRow], usize)) {
+    fn draw_table(
+        &self,
+        area: Rect,
+        buf: &mut Buffer,
+        list: TableKind,
+        (rows, chosen): (&[DashboardRow], usize),
+    ) {
         let lines = usize::from(area.height).saturating_sub(1);
         // Scroll so that the selected row is visible.
         let first = (chosen + 1).saturating_sub(lines);
@@ -377,9 +390,7 @@ impl FrameRenderer<'_> {
     fn key_hints(&self) -> Line<'_> {
         let filter = &self.ui.selection(self.ui.list).filter;
         match (self.ui.typing, self.ui.page) {
-            (true, _) => Line::raw(format!(
-                "filter: {filter}_   Enter applies, Esc clears"
-            )),
+            (true, _) => Line::raw(format!("filter: {filter}_   Enter applies, Esc clears")),
             (_, Some(_)) => Line::raw("arrows scroll  Esc back"),
             _ => Line::raw(KEYS),
         }

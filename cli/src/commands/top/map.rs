@@ -55,7 +55,10 @@ pub fn draw_world_map(buf: &mut Buffer, area: Rect, sun: Sun, pins: &[RegionMark
     canvas.render(area, buf);
 
     let style = Style::reset().add_modifier(Modifier::BOLD);
-    let at: Vec<Position> = pins.iter().map(|pin| project_to_cell(area, pin.place)).collect();
+    let at: Vec<Position> = pins
+        .iter()
+        .map(|pin| project_to_cell(area, pin.place))
+        .collect();
     let mut taken: Vec<Rect> = at.iter().map(|at| Rect::new(at.x, at.y, 1, 1)).collect();
     for (RegionMarker { lines, .. }, at) in pins.iter().zip(at) {
         buf.set_string(at.x, at.y, pin, style);
@@ -106,7 +109,12 @@ fn project_to_cell(area: Rect, (north, east): (f64, f64)) -> Position {
 }
 
 /// Finds a free area for a label next to `at`, if there is one.
-fn place_label(at: Position, (width, height): (u16, u16), area: Rect, taken: &[Rect]) -> Option<Rect> {
+fn place_label(
+    at: Position,
+    (width, height): (u16, u16),
+    area: Rect,
+    taken: &[Rect],
+) -> Option<Rect> {
     let (right, left) = (Some(at.x + 2), at.x.checked_sub(width.saturating_add(1)));
     let (level, above, below) = (Some(at.y), at.y.checked_sub(height), Some(at.y + 1));
     let spots = [

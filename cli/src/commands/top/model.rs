@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 use meridian_proto::livechat::v1 as api;
 
-use super::nodes::{NodeTracker, NodePoll};
 use super::coordinates::zone_coordinates;
+use super::nodes::{NodePoll, NodeTracker};
 
 /// The default answer target, used until a queue's configuration is loaded.
 pub const DEFAULT_TARGET_MS: u32 = 46_000;
@@ -191,7 +191,10 @@ impl DashboardModel {
 
     /// Returns a queue's answer target in ms.
     pub fn target_ms(&self, queue: &str) -> u32 {
-        self.targets.get(queue).copied().unwrap_or(DEFAULT_TARGET_MS)
+        self.targets
+            .get(queue)
+            .copied()
+            .unwrap_or(DEFAULT_TARGET_MS)
     }
 
     /// Returns the time when queues and agents were last current; `None` if they are live.

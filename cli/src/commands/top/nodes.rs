@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1 as api;
 
 use crate::output::{TableCell, Tone, printable};
 use crate::time::format_rough;
-use crate::view::{EndpointStatusResult, ClusterStatusView, newest_status};
+use crate::view::{ClusterStatusView, EndpointStatusResult, newest_status};
 
 /// Number of polls for which the log length is kept: ten minutes at one poll per two seconds.
 const ROUNDS: usize = 300;
@@ -178,7 +178,8 @@ impl NodeTracker {
     /// Returns all members by id, then the endpoints that match no member.
     pub fn list_nodes(&self, now_ms: i64) -> Vec<DashboardNode> {
         let members = self.newest.iter().flat_map(|s| &s.members);
-        let mut nodes: Vec<DashboardNode> = members.map(|m| self.describe_member(m, now_ms)).collect();
+        let mut nodes: Vec<DashboardNode> =
+            members.map(|m| self.describe_member(m, now_ms)).collect();
         for (endpoint, _) in &self.answers {
             if nodes.iter().all(|n| n.endpoint.as_ref() != Some(endpoint)) {
                 let known = self.known.get(endpoint);
@@ -244,7 +245,9 @@ impl NodeTracker {
         let answer = self.last_result(endpoint).map(|(_, answer)| answer);
         match (answer, self.known.get(endpoint)) {
             (Some(Ok(s)), _) if s.not_ready.is_empty() => TableCell("ready".to_owned(), Tone::Good),
-            (Some(Ok(s)), _) => TableCell(format!("not ready: {}", printable(&s.not_ready)), Tone::Bad),
+            (Some(Ok(s)), _) => {
+                TableCell(format!("not ready: {}", printable(&s.not_ready)), Tone::Bad)
+            }
             (_, Some(known)) => {
                 let silent = format_rough(now_ms.abs_diff(known.answered_at));
                 TableCell(format!("silent for {silent}"), Tone::Bad)
@@ -334,7 +337,11 @@ mod tests {
         assert_eq!(nodes.problems(), ["n1: refused", "n2: refused"]);
         assert_eq!(nodes.leaderless_since(), Some(10_000));
         assert_eq!(nodes.current_at("n1"), Some(10_000));
-        let states: Vec<String> = nodes.list_nodes(22_000).into_iter().map(|n| n.state.0).collect();
+        let states: Vec<String> = nodes
+            .list_nodes(22_000)
+            .into_iter()
+            .map(|n| n.state.0)
+            .collect();
         assert_eq!(states, ["silent for 12s", "silent for 12s", "not polled"]);
     }
 }

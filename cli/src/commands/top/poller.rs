@@ -10,7 +10,7 @@ use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 use tonic::{Code, Streaming};
 
-use super::model::{ModelUpdate, StreamUpdate, DataSource};
+use super::model::{DataSource, ModelUpdate, StreamUpdate};
 use super::nodes::NodePoll;
 use crate::args::ConsistencyArgs;
 use crate::client::{NodeResponse, supervisor_client};
@@ -79,9 +79,14 @@ pub async fn poll_forever(context: &Context, updates: &Sender<ModelUpdate>) {
             (context, &healthy),
             (updates, DataSource::Queues, ModelUpdate::Queues),
             async |context: &Context| queues::watch_queues(context).await,
-            async |context: &Context| queues::fetch_queues(context, ConsistencyArgs::default()).await,
+            async |context: &Context| queues::fetch_queues(context, ConsistencyArgs::default())
+                .await,
         ),
-        poll_periodically(updates, (DataSource::Waiting, WAITING_INTERVAL), poll_waiting),
+        poll_periodically(
+            updates,
+            (DataSource::Waiting, WAITING_INTERVAL),
+            poll_waiting
+        ),
         poll_periodically(updates, (DataSource::Config, CONFIG_INTERVAL), poll_config),
     );
 }
@@ -102,7 +107,8 @@ async fn poll_periodically(
 ) {
     loop {
         let result = fetch().await;
-        let update = result.unwrap_or_else(|failure| ModelUpdate::Failed(part, failure.to_string()));
+        let update =
+            result.unwrap_or_else(|failure| ModelUpdate::Failed(part, failure.to_string()));
         if updates.send(update).await.is_err() {
             return;
         }
@@ -115,7 +121,11 @@ async fn poll_periodically(
 /// Reopens the stream if it breaks, or if its node becomes unhealthy while another is healthy.
 async fn forward_stream<T>(
     (context, fit): (&Context, &watch::Receiver<BTreeSet<String>>),
-    (updates, part, to_update): (&Sender<ModelUpdate>, DataSource, impl Fn(StreamUpdate<T>) -> ModelUpdate),
+    (updates, part, to_update): (
+        &Sender<ModelUpdate>,
+        DataSource,
+        impl Fn(StreamUpdate<T>) -> ModelUpdate,
+    ),
     open: impl AsyncFn(&Context) -> Result<NodeResponse<Streaming<T>>, CliError>,
     all: impl AsyncFn(&Context) -> Result<Vec<T>, CliError>,
 ) {
@@ -192,7 +202,10 @@ async fn fetch_waiting_chats(context: &Context) -> Result<ModelUpdate, CliError>
 }
 
 /// Fetches the configuration if its version differs from `known`, and updates `known`.
-async fn fetch_config_if_changed(context: &Context, known: &Cell<Option<u64>>) -> Result<ModelUpdate, CliError> {
+async fn fetch_config_if_changed(
+    context: &Context,
+    known: &Cell<Option<u64>>,
+) -> Result<ModelUpdate, CliError> {
     let request = api::GetConfigurationRequest {
         page_size: 1,
         ..Default::default()
@@ -212,7 +225,8 @@ async fn fetch_config_if_changed(context: &Context, known: &Cell<Option<u64>>) -
 }
 
 async fn poll_nodes(context: &Context) -> ModelUpdate {
-    let answers = cluster::fetch_all_statuses(&context.cluster.with_max_timeout(NODE_TIMEOUT)).await;
+    let answers =
+        cluster::fetch_all_statuses(&context.cluster.with_max_timeout(NODE_TIMEOUT)).await;
     let closed = |failure: &CliError| match failure {
         CliError::Server(error) => error.code == Code::PermissionDenied,
         _ => false,
@@ -226,7 +240,9 @@ async fn poll_nodes(context: &Context) -> ModelUpdate {
     let to_poll = |(endpoint, answer): (_, Result<NodeResponse<_>, CliError>)| NodePoll {
         endpoint,
         stale_ms: answer.as_ref().map_or(0, |a| a.stale_ms.unwrap_or(0)),
-        status: answer.map(|a| a.value).map_err(|f| cluster::failure_reason(&f)),
+        status: answer
+            .map(|a| a.value)
+            .map_err(|f| cluster::failure_reason(&f)),
     };
     ModelUpdate::Nodes(answers.into_iter().map(to_poll).collect())
 }

@@ -7,9 +7,11 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
 use super::daylight::Sun;
-use super::model::{ActivityCounts, AgentActivity, DashboardModel, DashboardRegion, DEFAULT_TARGET_MS};
+use super::model::{
+    ActivityCounts, AgentActivity, DEFAULT_TARGET_MS, DashboardModel, DashboardRegion,
+};
 use super::nodes::DashboardNode;
-use crate::output::{DisplayClock, TableCell, Tabular as _, Tone, printable, encode_yaml};
+use crate::output::{DisplayClock, TableCell, Tabular as _, Tone, encode_yaml, printable};
 use crate::time::format_rough;
 use crate::view::{AgentStateView, ChatView, NodeStatus, QueueStateView, role_cell};
 
@@ -129,7 +131,11 @@ pub fn build_rows<'a>(
             let queues = model.queues.values();
             queues.map(|q| queue_row(model, q, clock)).collect()
         }
-        TableKind::Chats => model.chats.iter().map(|c| chat_row(model, c, clock)).collect(),
+        TableKind::Chats => model
+            .chats
+            .iter()
+            .map(|c| chat_row(model, c, clock))
+            .collect(),
         TableKind::Regions => region_rows(model),
         TableKind::Agents => model.agents.values().map(agent_row).collect(),
         TableKind::Nodes => model
@@ -153,7 +159,11 @@ pub fn build_rows<'a>(
     rows
 }
 
-fn queue_row<'a>(model: &DashboardModel, queue: &'a api::QueueState, clock: &DisplayClock) -> DashboardRow<'a> {
+fn queue_row<'a>(
+    model: &DashboardModel,
+    queue: &'a api::QueueState,
+    clock: &DisplayClock,
+) -> DashboardRow<'a> {
     let target = u64::from(model.target_ms(&queue.queue_id)).max(1);
     let low = queue
         .service_level
@@ -171,7 +181,11 @@ fn queue_row<'a>(model: &DashboardModel, queue: &'a api::QueueState, clock: &Dis
     }
 }
 
-fn chat_row<'a>(model: &DashboardModel, chat: &'a api::Chat, clock: &DisplayClock) -> DashboardRow<'a> {
+fn chat_row<'a>(
+    model: &DashboardModel,
+    chat: &'a api::Chat,
+    clock: &DisplayClock,
+) -> DashboardRow<'a> {
     let waited = chat_waited_ms(chat, clock);
     let target = u64::from(model.target_ms(&chat.queue_id)).max(1);
     DashboardRow {
@@ -193,7 +207,10 @@ fn region_rows(model: &DashboardModel) -> Vec<DashboardRow<'_>> {
     let row = |id: &String| {
         let agents = model.agents_by_state(Some(id));
         let waiting = model.waiting.get(id).copied().unwrap_or_default();
-        let ready = agents.get(&AgentActivity::Ready).copied().unwrap_or_default();
+        let ready = agents
+            .get(&AgentActivity::Ready)
+            .copied()
+            .unwrap_or_default();
         DashboardRow {
             id: id.clone(),
             urgency: u64::from(waiting) * 1_000 / (1 + u64::from(ready)),
@@ -291,10 +308,16 @@ impl DashboardRow<'_> {
                 local_time: region.and_then(|r| local_time(r, clock)),
                 sun: region.and_then(|r| daylight(r, clock)),
                 waiting: self.magnitude,
-                agents: agents.iter().map(|(doing, n)| (doing.label(), *n)).collect(),
+                agents: agents
+                    .iter()
+                    .map(|(doing, n)| (doing.label(), *n))
+                    .collect(),
             }),
             RowData::Node(node) => {
-                let answer = node.endpoint.as_ref().and_then(|e| model.nodes.last_result(e));
+                let answer = node
+                    .endpoint
+                    .as_ref()
+                    .and_then(|e| model.nodes.last_result(e));
                 match answer {
                     Some((endpoint, Ok(status))) => {
                         encode_yaml(&NodeStatus::from_response(endpoint.clone(), status))
@@ -302,10 +325,9 @@ impl DashboardRow<'_> {
                     Some((endpoint, Err(why))) => {
                         encode_yaml(&NodeStatus::from_error(endpoint.clone(), why.clone()))
                     }
-                    None => Ok(
-                        "This node's endpoint is unknown. Pass it with --endpoint."
-                            .to_owned(),
-                    ),
+                    None => {
+                        Ok("This node's endpoint is unknown. Pass it with --endpoint.".to_owned())
+                    }
                 }
             }
         };
@@ -325,7 +347,11 @@ struct RegionDetails<'a> {
 }
 
 /// Returns the cells of `meridian queues`, with wait and service level compared to their targets.
-fn queue_cells(model: &DashboardModel, queue: &api::QueueState, clock: &DisplayClock) -> Vec<TableCell> {
+fn queue_cells(
+    model: &DashboardModel,
+    queue: &api::QueueState,
+    clock: &DisplayClock,
+) -> Vec<TableCell> {
     let cells = QueueStateView::from(queue.clone()).row(clock);
     let cell = |name: &&str| {
         let place = QueueStateView::HEADER.iter().position(|told| told == name);
@@ -367,9 +393,15 @@ fn chat_cells(model: &DashboardModel, chat: &api::Chat, clock: &DisplayClock) ->
     ]
 }
 
-fn oldest_wait_cell(model: &DashboardModel, queue: &api::QueueState, clock: &DisplayClock) -> TableCell {
+fn oldest_wait_cell(
+    model: &DashboardModel,
+    queue: &api::QueueState,
+    clock: &DisplayClock,
+) -> TableCell {
     let longest = waited_ms(queue, clock);
-    longest.map_or(TableCell::from("-"), |ms| wait_cell(model, &queue.queue_id, ms))
+    longest.map_or(TableCell::from("-"), |ms| {
+        wait_cell(model, &queue.queue_id, ms)
+    })
 }
 
 /// Formats a wait, highlighted according to the queue's answer target.

@@ -9,11 +9,11 @@ use ratatui::layout::Rect;
 use ratatui::style::Color;
 
 use super::draw::{Theme, draw_frame};
-use super::tables::TableKind;
-use super::ui_state::{UiState, Overlay};
-use super::model::{ModelUpdate, DashboardModel, StreamUpdate, DataSource};
+use super::model::{DashboardModel, DataSource, ModelUpdate, StreamUpdate};
 use super::nodes::NodePoll;
-use super::{supports_unicode, buffer_to_text};
+use super::tables::TableKind;
+use super::ui_state::{Overlay, UiState};
+use super::{buffer_to_text, supports_unicode};
 use crate::output::DisplayClock;
 
 #[path = "../../../tests/support/golden.rs"]
@@ -162,8 +162,14 @@ fn model_of(now_ms: i64) -> DashboardModel {
     model.apply_update(nodes_update(1, 48_213, 0), now_ms);
     model.apply_update(ModelUpdate::Config(Some(Box::new(sample_config()))), now_ms);
     let from = || ENDPOINT.to_owned();
-    model.apply_update(ModelUpdate::Agents(StreamUpdate::Snapshot(from(), sample_agents())), now_ms);
-    model.apply_update(ModelUpdate::Queues(StreamUpdate::Snapshot(from(), sample_queues())), now_ms);
+    model.apply_update(
+        ModelUpdate::Agents(StreamUpdate::Snapshot(from(), sample_agents())),
+        now_ms,
+    );
+    model.apply_update(
+        ModelUpdate::Queues(StreamUpdate::Snapshot(from(), sample_queues())),
+        now_ms,
+    );
     model.apply_update(ModelUpdate::Waiting(sample_chats(), false), now_ms);
     model
 }
@@ -201,7 +207,12 @@ fn model() -> DashboardModel {
     model_of(fixed_clock().now_ms)
 }
 
-fn buffer(model: &DashboardModel, look: &UiState, (width, height): (u16, u16), theme: Theme) -> Buffer {
+fn buffer(
+    model: &DashboardModel,
+    look: &UiState,
+    (width, height): (u16, u16),
+    theme: Theme,
+) -> Buffer {
     let mut buf = Buffer::empty(Rect::new(0, 0, width, height));
     draw_frame(&mut buf, model, look, theme, &fixed_clock());
     buf
@@ -255,7 +266,10 @@ fn reports_a_shared_error_once() {
     let mut model = model();
     for part in [DataSource::Agents, DataSource::Queues] {
         let why = "cannot reach the cluster: no endpoint answered".to_owned();
-        model.apply_update(ModelUpdate::Failed(part, why), fixed_clock().now_ms - 30_000);
+        model.apply_update(
+            ModelUpdate::Failed(part, why),
+            fixed_clock().now_ms - 30_000,
+        );
     }
     let frame = frame(&model, (80, 24), PLAIN);
     assert_eq!(
@@ -285,8 +299,14 @@ fn draws_an_empty_cluster() {
     assert!(frame(&model, (80, 24), PLAIN).contains("loading"));
     model.apply_update(nodes_update(1, 5, 0), now_ms);
     model.apply_update(ModelUpdate::Config(Some(Box::default())), now_ms);
-    model.apply_update(ModelUpdate::Agents(StreamUpdate::Snapshot(String::new(), Vec::new())), now_ms);
-    model.apply_update(ModelUpdate::Queues(StreamUpdate::Snapshot(String::new(), Vec::new())), now_ms);
+    model.apply_update(
+        ModelUpdate::Agents(StreamUpdate::Snapshot(String::new(), Vec::new())),
+        now_ms,
+    );
+    model.apply_update(
+        ModelUpdate::Queues(StreamUpdate::Snapshot(String::new(), Vec::new())),
+        now_ms,
+    );
     assert_golden_frame("empty", &frame(&model, (80, 24), PLAIN));
 }
 

@@ -2,8 +2,8 @@
 
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use super::tables::{TableKind, SortOrder, DashboardRow, build_rows};
 use super::model::DashboardModel;
+use super::tables::{DashboardRow, SortOrder, TableKind, build_rows};
 use crate::output::DisplayClock;
 
 /// The selection, sort order and filter of one table.
@@ -80,7 +80,12 @@ impl UiState {
     }
 
     /// Returns a table's rows and the index of the selected row, which defaults to 0.
-    pub fn rows<'a>(&self, model: &'a DashboardModel, list: TableKind, clock: &DisplayClock) -> (Vec<DashboardRow<'a>>, usize) {
+    pub fn rows<'a>(
+        &self,
+        model: &'a DashboardModel,
+        list: TableKind,
+        clock: &DisplayClock,
+    ) -> (Vec<DashboardRow<'a>>, usize) {
         let choice = self.selection(list);
         let rows = build_rows(model, list, (choice.order, &choice.filter), clock);
         let chosen = rows
@@ -90,7 +95,12 @@ impl UiState {
     }
 
     /// Returns the content of a page.
-    pub fn overlay_text(&self, page: Overlay, model: &DashboardModel, clock: &DisplayClock) -> String {
+    pub fn overlay_text(
+        &self,
+        page: Overlay,
+        model: &DashboardModel,
+        clock: &DisplayClock,
+    ) -> String {
         match page {
             Overlay::Help => HELP.to_owned(),
             Overlay::Details => {
@@ -98,13 +108,20 @@ impl UiState {
                 let row = rows.get(chosen);
                 // The row may have been removed. Do not fall back to the first row then.
                 let row = row.filter(|row| Some(&row.id) == self.selection(self.list).row.as_ref());
-                row.map_or("This item no longer exists.".to_owned(), |row| row.details(model, clock))
+                row.map_or("This item no longer exists.".to_owned(), |row| {
+                    row.details(model, clock)
+                })
             }
         }
     }
 
     /// Handles a key press. Returns false if the user quits.
-    pub fn handle_key(&mut self, key: KeyEvent, model: &DashboardModel, clock: &DisplayClock) -> bool {
+    pub fn handle_key(
+        &mut self,
+        key: KeyEvent,
+        model: &DashboardModel,
+        clock: &DisplayClock,
+    ) -> bool {
         if key.modifiers.contains(KeyModifiers::CONTROL) {
             return key.code != KeyCode::Char('c');
         }
@@ -142,7 +159,12 @@ impl UiState {
         };
     }
 
-    fn handle_table_key(&mut self, key: KeyCode, model: &DashboardModel, clock: &DisplayClock) -> bool {
+    fn handle_table_key(
+        &mut self,
+        key: KeyCode,
+        model: &DashboardModel,
+        clock: &DisplayClock,
+    ) -> bool {
         let lists = TableKind::ALL.len();
         match key {
             KeyCode::Char('q') => return false,
@@ -153,11 +175,17 @@ impl UiState {
             KeyCode::Home => self.move_selection(isize::MIN, model, clock),
             KeyCode::End => self.move_selection(isize::MAX, model, clock),
             KeyCode::Tab => self.list = TableKind::ALL[(self.list as usize + 1) % lists],
-            KeyCode::BackTab => self.list = TableKind::ALL[(self.list as usize + lists - 1) % lists],
+            KeyCode::BackTab => {
+                self.list = TableKind::ALL[(self.list as usize + lists - 1) % lists]
+            }
             KeyCode::Enter => {
                 // Select the row by id, so that the page keeps showing it when rows move.
                 self.move_selection(0, model, clock);
-                self.page = self.focused_mut().row.is_some().then_some((Overlay::Details, 0));
+                self.page = self
+                    .focused_mut()
+                    .row
+                    .is_some()
+                    .then_some((Overlay::Details, 0));
             }
             KeyCode::Char('?') => self.page = Some((Overlay::Help, 0)),
             KeyCode::Char('s') => self.focused_mut().order = self.focused_mut().order.cycle(),

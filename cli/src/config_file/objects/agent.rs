@@ -2,9 +2,11 @@
 
 use meridian_proto::livechat::v1::{Agent, RampUp, ServedQueue, SpokenLanguage};
 
-use super::{read_unique_language, read_language_level, read_reference, read_optional_reference, read_skills};
+use super::{
+    read_language_level, read_optional_reference, read_reference, read_skills, read_unique_language,
+};
 use crate::config_file::hours;
-use crate::config_file::reader::{YamlField, FieldReader, DuplicateTracker};
+use crate::config_file::reader::{DuplicateTracker, FieldReader, YamlField};
 use crate::config_file::references::{ConfigObjectKind, References};
 use crate::config_file::tree::YamlValue;
 
@@ -36,8 +38,18 @@ pub(super) fn read_agent(
     let agent = Agent {
         id: id.clone(),
         name: reader.read_name(&object.field("name"), 128),
-        region: read_reference(reader, refs, ConfigObjectKind::Region, &object.field("region")),
-        schedule: read_optional_reference(reader, refs, ConfigObjectKind::Schedule, &object.field("schedule")),
+        region: read_reference(
+            reader,
+            refs,
+            ConfigObjectKind::Region,
+            &object.field("region"),
+        ),
+        schedule: read_optional_reference(
+            reader,
+            refs,
+            ConfigObjectKind::Schedule,
+            &object.field("schedule"),
+        ),
         languages: read_spoken_languages(reader, &object.field("languages")),
         skills: read_skills(reader, &object.field("skills")),
         queues,

@@ -2,8 +2,11 @@
 
 use meridian_proto::livechat::v1::{LanguageReach, Overflow, Queue, RelaxationStep, Strategy};
 
-use super::{DAY_MS, read_references, read_languages, read_language_level, read_reference, read_optional_reference, read_skills, read_choice};
-use crate::config_file::reader::{YamlField, FieldReader, DuplicateTracker};
+use super::{
+    DAY_MS, read_choice, read_language_level, read_languages, read_optional_reference,
+    read_reference, read_references, read_skills,
+};
+use crate::config_file::reader::{DuplicateTracker, FieldReader, YamlField};
 use crate::config_file::references::{ConfigObjectKind, References};
 use crate::config_file::tree::YamlValue;
 
@@ -61,7 +64,12 @@ pub(super) fn read_queue(
     ];
     let object = reader.read_object(field, &known)?;
     let id = reader.read_id(&object.field("id")).unwrap_or_default();
-    let schedule = read_optional_reference(reader, refs, ConfigObjectKind::Schedule, &object.field("schedule"));
+    let schedule = read_optional_reference(
+        reader,
+        refs,
+        ConfigObjectKind::Schedule,
+        &object.field("schedule"),
+    );
     let steps = read_steps(reader, refs, &object.field("steps"));
     let queue = Queue {
         id: id.clone(),
@@ -147,8 +155,13 @@ fn read_overflows(
     from: &str,
     field: &YamlField<'_>,
 ) -> Vec<Overflow> {
-    if field.node.is_some_and(|n| matches!(n.value, YamlValue::Map(_))) {
-        return read_overflow(reader, refs, from, field).into_iter().collect();
+    if field
+        .node
+        .is_some_and(|n| matches!(n.value, YamlValue::Map(_)))
+    {
+        return read_overflow(reader, refs, from, field)
+            .into_iter()
+            .collect();
     }
     let list = reader.read_list(field, 0, 16);
     let list = list.iter();
@@ -185,7 +198,11 @@ fn read_overflow(
     })
 }
 
-fn read_steps(reader: &mut FieldReader, refs: &mut References, list: &YamlField<'_>) -> Vec<RelaxationStep> {
+fn read_steps(
+    reader: &mut FieldReader,
+    refs: &mut References,
+    list: &YamlField<'_>,
+) -> Vec<RelaxationStep> {
     let known = [
         "after",
         "language_level",
@@ -214,7 +231,10 @@ fn read_steps(reader: &mut FieldReader, refs: &mut References, list: &YamlField<
             }
             Some(last) if after_ms <= last.after_ms => {
                 let last = crate::time::format_millis(last.after_ms.into());
-                reader.report_problem(&after, format!("step times must increase; give more than {last}"));
+                reader.report_problem(
+                    &after,
+                    format!("step times must increase; give more than {last}"),
+                );
             }
             _ => {}
         }

@@ -52,7 +52,12 @@ impl Audit<'_> {
     pub(super) fn owners(&mut self) {
         let mut claims: BTreeMap<&str, Vec<(&str, Span)>> = BTreeMap::new();
         let mut faults = Vec::new();
-        for deed in self.told.actions.iter().filter(|d| d.operation == ClientOperation::Accept) {
+        for deed in self
+            .told
+            .actions
+            .iter()
+            .filter(|d| d.operation == ClientOperation::Accept)
+        {
             let record = self.record(&deed.chat);
             // An answer given twice names the index of the second.
             let from = taken(record, &deed.agent, deed.index).unwrap_or(deed.index);

@@ -1,5 +1,5 @@
-//! The audit: what clients were told, against what the cluster holds. Pure, so that a doctored day shows that
-//! it can fail.
+//! The audit: what clients were told, against what the cluster holds. Pure, so that a doctored day
+//! shows that it can fail.
 
 mod holds;
 #[cfg(test)]
@@ -12,10 +12,10 @@ use meridian_load::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::format::Level;
 
-use super::final_state::{FinalState, FinalChat};
+use super::final_state::{FinalChat, FinalState};
 use super::history::{DemoHistoryEntries, Visit};
 use super::plan::{HUMAN_SPEEDUP, simulated_hour};
-use super::report::{Failover, Percentiles, DemoReport};
+use super::report::{DemoReport, Failover, Percentiles};
 use crate::view::{closed_word, phase_word};
 
 /// Events the cluster keeps of a chat; with so many the oldest may be gone.
@@ -40,7 +40,8 @@ pub struct Facts {
     pub stage: TimeScale,
     /// Every agent by id.
     pub people: BTreeMap<String, Person>,
-    /// When the simulated people had stopped, by the wall clock: nobody takes or leaves a chat from then on.
+    /// When the simulated people had stopped, by the wall clock: nobody takes or leaves a chat from
+    /// then on.
     pub rest_ms: i64,
     /// What came of the region's end.
     pub failure: Option<Failover>,
@@ -249,7 +250,11 @@ impl Audit<'_> {
                 ClientOperation::Rate => told(&["rated"]),
                 ClientOperation::WriteUp => record.chat.phase() == api::ChatPhase::Closed,
                 // Of the others nothing is acknowledged but that the chat is there.
-                ClientOperation::Start | ClientOperation::Offer | ClientOperation::Answer | ClientOperation::Notice | ClientOperation::SignOn => true,
+                ClientOperation::Start
+                | ClientOperation::Offer
+                | ClientOperation::Answer
+                | ClientOperation::Notice
+                | ClientOperation::SignOn => true,
             };
             if !found {
                 self.fault(format!(

@@ -7,7 +7,7 @@ use meridian_traffic::format::Level;
 
 use super::*;
 use crate::demo::history::DemoChatRequest;
-use meridian_load::clients::recorder::{ClientOperation, OperationAck, ChatHold};
+use meridian_load::clients::recorder::{ChatHold, ClientOperation, OperationAck};
 
 const REST_MS: i64 = 1_000_000;
 
@@ -158,7 +158,8 @@ fn day() -> Day {
         listed: Some(vec![answered, left, later]),
         disagreement: None,
     };
-    let plan = crate::demo::plan::DemoPlan::generate(1, 30, 1, 1_795_478_400_000, 60_000).expect("a plan");
+    let plan =
+        crate::demo::plan::DemoPlan::generate(1, 30, 1, 1_795_478_400_000, 60_000).expect("a plan");
     let facts = Facts {
         seed: 1,
         stage: plan.time_scale(0),
@@ -257,14 +258,20 @@ fn an_acknowledgement_without_its_event_is_found() {
     found(
         "Accept of chat a by 'ana' was acknowledged at log index 15",
         |day| {
-            day.told.actions.push(deed(ClientOperation::Accept, "a", "ana", 17));
+            day.told
+                .actions
+                .push(deed(ClientOperation::Accept, "a", "ana", 17));
         },
     );
     found("Leave of chat c", |day| {
-        day.told.actions.push(deed(ClientOperation::Leave, "c", "", 12));
+        day.told
+            .actions
+            .push(deed(ClientOperation::Leave, "c", "", 12));
     });
     found("the chat is not known", |day| {
-        day.told.actions.push(deed(ClientOperation::Accept, "x", "ana", 12));
+        day.told
+            .actions
+            .push(deed(ClientOperation::Accept, "x", "ana", 12));
     });
 }
 
@@ -350,7 +357,9 @@ fn two_owners_are_found_by_story_by_acknowledgement_and_by_what_agents_were_told
     assert_eq!(r.double_assigned, 1);
     let r = found("was bo's from log index 33, while it was ana's", |day| {
         drop_event(day, "a", "agent lost");
-        day.told.actions.retain(|d| d.operation != ClientOperation::Accept);
+        day.told
+            .actions
+            .retain(|d| d.operation != ClientOperation::Accept);
     });
     assert_eq!(r.double_assigned, 1);
     found("was told at log index 34 to own chat a", |day| {
@@ -417,7 +426,9 @@ fn the_books_must_balance() {
         },
     );
     found("a simulated agent failed", |day| {
-        day.told.client_errors.push("a simulated agent failed".into());
+        day.told
+            .client_errors
+            .push("a simulated agent failed".into());
     });
     found("replicas differ", |day| {
         day.evidence.disagreement = Some("replicas differ".into());

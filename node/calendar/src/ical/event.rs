@@ -5,9 +5,9 @@ use jiff::tz::TimeZone;
 use jiff::{Span, SpanTotal, Timestamp, ToSpan as _, Unit};
 
 use super::lines::Component;
-use super::time::{IcalTime, resolve_local, parse_times};
+use super::time::{IcalTime, parse_times, resolve_local};
 use super::zone::Zones;
-use super::{CalendarError, Mark, IcalNote};
+use super::{CalendarError, IcalNote, Mark};
 
 /// Maximum event length in days. Longer events are truncated.
 const DAYS_MAX: i64 = 40_000;
@@ -51,7 +51,11 @@ impl IcalEvent {
 
     /// Returns true if the event ended before a date and does not recur.
     fn ended_before(&self, date: Date) -> bool {
-        let last = self.start.local_time().date().saturating_add(self.days.days());
+        let last = self
+            .start
+            .local_time()
+            .date()
+            .saturating_add(self.days.days());
         self.rules.is_empty() && self.extra_starts.is_empty() && last < date
     }
 }
@@ -71,7 +75,10 @@ pub(super) fn parse_event(
         notes: &mut own,
     }
     .read_event();
-    if event.as_ref().is_none_or(|event| !event.ended_before(today)) {
+    if event
+        .as_ref()
+        .is_none_or(|event| !event.ended_before(today))
+    {
         notes.append(&mut own);
     }
     event
@@ -120,10 +127,14 @@ impl IcalEventReader<'_> {
             .map_or(DAYS_MAX, |days| days.ceil() as i64)
             .min(DAYS_MAX);
         let whole = matches!(start, IcalTime::Date(_));
-        let rules = component.properties_named("RRULE").map(|p| (p.value.clone(), p.line));
+        let rules = component
+            .properties_named("RRULE")
+            .map(|p| (p.value.clone(), p.line));
         Some(IcalEvent {
             uid: component.property_text("UID"),
-            name: component.property_text("SUMMARY").replace(char::is_control, " "),
+            name: component
+                .property_text("SUMMARY")
+                .replace(char::is_control, " "),
             line: component.line,
             length: if whole { days.max(1).days() } else { length },
             days: days + 1,
@@ -152,7 +163,10 @@ impl IcalEventReader<'_> {
             return Span::new();
         };
         length.filter(|l| !l.is_negative()).unwrap_or_else(|| {
-            let problem = format!("'{}' is not an end after the start; ignored", property.value);
+            let problem = format!(
+                "'{}' is not an end after the start; ignored",
+                property.value
+            );
             self.notes.push(property.make_note(problem));
             Span::new()
         })

@@ -37,7 +37,10 @@ pub(super) struct Component {
 
 impl Component {
     /// Returns all properties with this name.
-    pub(super) fn properties_named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Property> {
+    pub(super) fn properties_named<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl Iterator<Item = &'a Property> {
         self.properties.iter().filter(move |p| p.name == name)
     }
 
@@ -48,7 +51,8 @@ impl Component {
 
     /// Returns a property's text, or an empty string if it is missing.
     pub(super) fn property_text(&self, name: &str) -> String {
-        self.property(name).map_or_else(String::new, Property::unescaped_value)
+        self.property(name)
+            .map_or_else(String::new, Property::unescaped_value)
     }
 }
 
@@ -120,7 +124,10 @@ impl Property {
 ///
 /// # Errors
 /// Fails if the file is too large, incomplete or not in iCalendar format.
-pub(super) fn parse_calendars(file: &[u8], notes: &mut Vec<IcalNote>) -> Result<Vec<Component>, IcalError> {
+pub(super) fn parse_calendars(
+    file: &[u8],
+    notes: &mut Vec<IcalNote>,
+) -> Result<Vec<Component>, IcalError> {
     if file.len() > BYTES_MAX {
         return Err(IcalError::TooMany {
             what: "bytes",

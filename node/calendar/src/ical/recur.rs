@@ -115,7 +115,8 @@ fn with_local_until(zone: Option<&TimeZone>, rule: &str) -> Result<String, Strin
         let Some((_, text)) = until else {
             return Ok(part.to_owned());
         };
-        let until = parse_until(zone, text).ok_or_else(|| format!("ends at '{text}', which is not a valid time"))?;
+        let until = parse_until(zone, text)
+            .ok_or_else(|| format!("ends at '{text}', which is not a valid time"))?;
         Ok(format!("UNTIL={}Z", until.strftime("%Y%m%dT%H%M%S")))
     };
     let parts: Result<Vec<_>, _> = rule

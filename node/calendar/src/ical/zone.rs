@@ -9,8 +9,8 @@ use jiff::fmt::strtime;
 use jiff::tz::{Offset, TimeZone};
 
 use super::lines::Component;
-use super::time;
 use super::recur::expand_rule;
+use super::time;
 
 /// Zones that a calendar can name.
 pub(super) struct Zones<'a> {
@@ -25,7 +25,8 @@ impl<'a> Zones<'a> {
     pub(super) fn new(calendar: &Component, home: &'a TimeZone, until: Date) -> Self {
         let zones = calendar.parts.iter().filter(|p| p.name == "VTIMEZONE");
         let unnamed = zones.filter(|z| zone_by_name(&z.property_text("TZID")).is_none());
-        let defined = unnamed.filter_map(|z| Some((z.property_text("TZID"), build_zone(z, until)?)));
+        let defined =
+            unnamed.filter_map(|z| Some((z.property_text("TZID"), build_zone(z, until)?)));
         Self {
             home,
             defined: defined.collect(),
@@ -78,7 +79,8 @@ fn build_zone(zone: &Component, until: Date) -> Option<TimeZone> {
         };
         let mut starts = BTreeSet::from([first]);
         for rule in part.properties_named("RRULE") {
-            starts.extend(expand_rule(first, Some(&before.to_time_zone()), &rule.value, until).ok()?);
+            starts
+                .extend(expand_rule(first, Some(&before.to_time_zone()), &rule.value, until).ok()?);
         }
         for dates in part.properties_named("RDATE") {
             starts.extend(dates.value.split(',').filter_map(time::parse_local_time));

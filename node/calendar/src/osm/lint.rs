@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::rules::{self, DAYS, Minutes, OsmRule};
-use super::{RuleDay, OsmContext, OsmError, OsmEvaluator, subtract_range};
-use crate::lint::{format_minutes, check_shift_length};
+use super::{OsmContext, OsmError, OsmEvaluator, RuleDay, subtract_range};
+use crate::lint::{check_shift_length, format_minutes};
 use crate::{CalendarError, LintFinding, MINUTES_A_DAY};
 
 /// Returns all errors, unsupported parts and likely mistakes in a text. `context` is as for
@@ -95,7 +95,8 @@ fn check_each_rule(rules: &[OsmRule], context: &OsmContext) -> Vec<LintFinding> 
     found
 }
 
-/// Suggests hours for a rule that has none: often a ';' was written for a comma, and the next rule has them.
+/// Suggests hours for a rule that has none: often a ';' was written for a comma, and the next rule
+/// has them.
 fn suggest_hours(text: &str, next: Option<&OsmRule>) -> String {
     let joined = next
         .filter(|next| next.open && !next.hourless)
@@ -114,7 +115,10 @@ struct RuleWithDays<'a> {
 }
 
 /// Checks the interactions between rules.
-fn check_interactions(rules: &[OsmRule], context: &OsmContext) -> Result<Vec<LintFinding>, CalendarError> {
+fn check_interactions(
+    rules: &[OsmRule],
+    context: &OsmContext,
+) -> Result<Vec<LintFinding>, CalendarError> {
     let evaluator = OsmEvaluator { rules, context };
     let mut cells: Vec<_> = (0..7).map(RuleDay::Weekday).collect();
     cells.extend(evaluator.special_dates()?.into_iter().map(RuleDay::Date));
@@ -125,7 +129,8 @@ fn check_interactions(rules: &[OsmRule], context: &OsmContext) -> Result<Vec<Lin
                 RuleDay::Weekday(_) => evaluator.applies(rule, **c),
                 // Weekly rules are expected to be overridden on specific dates.
                 RuleDay::Date(date) => {
-                    evaluator.applies(rule, **c) && rule.days.by_date(context.holidays.contains(date))
+                    evaluator.applies(rule, **c)
+                        && rule.days.by_date(context.holidays.contains(date))
                 }
             };
             let cells = cells.iter().filter(applies).copied().collect();
@@ -162,7 +167,11 @@ fn check_interactions(rules: &[OsmRule], context: &OsmContext) -> Result<Vec<Lin
             let problem = "has no effect: later rules replace it on all its days";
             found.push(LintFinding::new(&earlier.rule.at, problem, "remove it"));
         }
-        found.extend(check_overridden_dates(&evaluator, earlier, &placed[i + 1..]));
+        found.extend(check_overridden_dates(
+            &evaluator,
+            earlier,
+            &placed[i + 1..],
+        ));
         found.extend(check_cut_night(earlier, &placed[i + 1..])?);
     }
     Ok(found)
@@ -181,7 +190,11 @@ fn check_always_open(rules: &[OsmRule]) -> Vec<LintFinding> {
     finding.into_iter().collect()
 }
 
-fn check_overlap(earlier: &RuleWithDays<'_>, later: &RuleWithDays<'_>, shared: &BTreeSet<RuleDay>) -> Option<LintFinding> {
+fn check_overlap(
+    earlier: &RuleWithDays<'_>,
+    later: &RuleWithDays<'_>,
+    shared: &BTreeSet<RuleDay>,
+) -> Option<LintFinding> {
     let meets = |t: &&Minutes| earlier.rule.times.iter().any(|e| t.0 < e.1 && e.0 < t.1);
     let times = later.rule.times.iter().find(meets)?;
     let problem = format!(
@@ -199,12 +212,18 @@ fn check_overlap(earlier: &RuleWithDays<'_>, later: &RuleWithDays<'_>, shared: &
 
 /// Reports hours that a rule after ';' drops from an earlier rule. Overriding only some days is
 /// normal, unless the hours are disjoint.
-fn check_lost_hours(earlier: &RuleWithDays<'_>, later: &RuleWithDays<'_>, shared: &BTreeSet<RuleDay>) -> Option<LintFinding> {
+fn check_lost_hours(
+    earlier: &RuleWithDays<'_>,
+    later: &RuleWithDays<'_>,
+    shared: &BTreeSet<RuleDay>,
+) -> Option<LintFinding> {
     let left = later
         .rule
         .times
         .iter()
-        .fold(earlier.rule.times.clone(), |left, t| subtract_range(&left, *t));
+        .fold(earlier.rule.times.clone(), |left, t| {
+            subtract_range(&left, *t)
+        });
     let apart = left == earlier.rule.times;
     let same_days = earlier.cells.is_subset(&later.cells);
     if left.is_empty() || !(apart || same_days) {
@@ -231,7 +250,11 @@ fn is_shadowed(rule: &RuleWithDays<'_>, later: &[RuleWithDays<'_>]) -> bool {
 }
 
 /// Reports a date rule that a later weekly rule overrides.
-fn check_overridden_dates(evaluator: &OsmEvaluator<'_>, rule: &RuleWithDays<'_>, later: &[RuleWithDays<'_>]) -> Option<LintFinding> {
+fn check_overridden_dates(
+    evaluator: &OsmEvaluator<'_>,
+    rule: &RuleWithDays<'_>,
+    later: &[RuleWithDays<'_>],
+) -> Option<LintFinding> {
     let weekly = |l: &&RuleWithDays<'_>| l.rule.open && l.rule.replaces();
     later.iter().filter(weekly).find_map(|later| {
         let undoes = |c: &&RuleDay| {
@@ -251,7 +274,10 @@ fn check_overridden_dates(evaluator: &OsmEvaluator<'_>, rule: &RuleWithDays<'_>,
 }
 
 /// Reports a night shift that runs into a day that a later rule replaces.
-fn check_cut_night(rule: &RuleWithDays<'_>, later: &[RuleWithDays<'_>]) -> Result<Option<LintFinding>, CalendarError> {
+fn check_cut_night(
+    rule: &RuleWithDays<'_>,
+    later: &[RuleWithDays<'_>],
+) -> Result<Option<LintFinding>, CalendarError> {
     let Some(night) = rule
         .rule
         .times

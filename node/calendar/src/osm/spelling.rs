@@ -92,7 +92,10 @@ fn suggest_spelling(part: &str) -> Option<(&'static str, String)> {
             0 => NOON,
             _ => SHIFT_USUAL_MAX,
         };
-        let words: Vec<_> = text.split(' ').map(|w| shift_to_afternoon(w, longest)).collect();
+        let words: Vec<_> = text
+            .split(' ')
+            .map(|w| shift_to_afternoon(w, longest))
+            .collect();
         let fixed = words.join(" ");
         if fixed != part && opening_hours_syntax::parse(&fixed).is_ok() {
             return Some((problem, fixed));
@@ -152,12 +155,14 @@ fn add_minutes(word: &str) -> String {
     }
 }
 
-/// Moves times to the afternoon if a night would be longer than `longest`: `09:00-17:00` for `09:00-05:00`.
+/// Moves times to the afternoon if a night would be longer than `longest`: `09:00-17:00` for
+/// `09:00-05:00`.
 fn shift_to_afternoon(word: &str, longest: i64) -> String {
     let mut last = 0;
     let ranges = word.split(',').map(|range| {
         let ends = range.split_once('-');
-        let Some((mut from, mut to)) = ends.and_then(|(f, t)| Some((parse_minutes(f)?, parse_minutes(t)?)))
+        let Some((mut from, mut to)) =
+            ends.and_then(|(f, t)| Some((parse_minutes(f)?, parse_minutes(t)?)))
         else {
             return range.to_owned();
         };

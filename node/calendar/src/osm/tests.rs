@@ -88,7 +88,11 @@ fn texts_round_trip() {
             "Mo 08:00-09:00; 2027 Jan 04 10:00-11:00; 2027 Jan 11 10:00-11:00; 2027 Jan 18 10:00-11:00; 2027 Jan 25 10:00-11:00",
         ),
     ] {
-        assert_eq!(import_plan(&export(&import_plan(text))), import_plan(same), "{text}");
+        assert_eq!(
+            import_plan(&export(&import_plan(text))),
+            import_plan(same),
+            "{text}"
+        );
     }
 }
 
@@ -390,7 +394,8 @@ fn both_hours_of_an_autumn_night_are_open() {
             "2026-11-01T06:30:00Z",
         ),
     ] {
-        let hours = WorkingHours::from(import("Mo-Su 22:00-06:00", zone, &context_with(&[])).unwrap());
+        let hours =
+            WorkingHours::from(import("Mo-Su 22:00-06:00", zone, &context_with(&[])).unwrap());
         for instant in [first, second] {
             let spans = hours.resolve(ms(instant) - 1, 1).unwrap();
             let night = spans

@@ -2,7 +2,7 @@
 
 use super::{daily, time};
 use crate::lint::lint;
-use crate::{ClosedPeriod, WorkingHours, WeeklyPlan, WeeklyShift};
+use crate::{ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours};
 use jiff::civil::{Date, Weekday};
 
 fn date(text: &str) -> Date {
@@ -23,8 +23,14 @@ fn london_hours(start: &str, end: &str) -> WorkingHours {
 
 #[test]
 fn a_plain_plan_is_clean() {
-    assert_eq!(lint_messages(&london_hours("09:00", "17:00"), "2026-11-25"), [""; 0]);
-    assert_eq!(lint_messages(&london_hours("00:00", "00:00"), "2026-11-25"), [""; 0]);
+    assert_eq!(
+        lint_messages(&london_hours("09:00", "17:00"), "2026-11-25"),
+        [""; 0]
+    );
+    assert_eq!(
+        lint_messages(&london_hours("00:00", "00:00"), "2026-11-25"),
+        [""; 0]
+    );
 }
 
 #[test]

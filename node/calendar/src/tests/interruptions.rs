@@ -2,7 +2,9 @@
 
 use super::{HOUR, at, daily, time};
 use crate::preview::{DayNote, preview_days, total_open_ms};
-use crate::{CLOSURES_MAX, ClosedPeriod, WorkingHours, WeeklyPlan, REASON_BYTES_MAX, Span, WeeklyShift};
+use crate::{
+    CLOSURES_MAX, ClosedPeriod, REASON_BYTES_MAX, Span, WeeklyPlan, WeeklyShift, WorkingHours,
+};
 use jiff::civil::Weekday;
 
 fn closure(from: &str, to: &str) -> ClosedPeriod {
@@ -167,13 +169,18 @@ fn wrong_interruptions_name_the_field() {
         error_after(&|h| h.breaks[0] = at("12:00", "12:00")),
         "breaks[0].to: ends at 12:00:00, no later than it begins; give a later end"
     );
-    assert!(error_after(&|h| h.breaks = vec![h.breaks[0]; 71]).starts_with("breaks: 71 is out of bounds"));
+    assert!(
+        error_after(&|h| h.breaks = vec![h.breaks[0]; 71])
+            .starts_with("breaks: 71 is out of bounds")
+    );
     assert_eq!(
         error_after(&|h| h.closures = vec![closure("2026-12-24T14:00", "2026-12-24T14:00")]),
         "closures[0].to: ends at 2026-12-24T14:00:00, no later than it begins; give a later end"
     );
     let many = vec![closure("2026-12-24T14:00", "2026-12-24T15:00"); CLOSURES_MAX + 1];
-    assert!(error_after(&|h| h.closures = many.clone()).starts_with("closures: 1001 is out of bounds"));
+    assert!(
+        error_after(&|h| h.closures = many.clone()).starts_with("closures: 1001 is out of bounds")
+    );
     let long = error_after(&|h| {
         h.closures = vec![closure("2026-12-24T14:00", "2026-12-24T15:00")];
         h.closures[0].reason = "x".repeat(REASON_BYTES_MAX + 1);

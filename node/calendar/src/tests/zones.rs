@@ -2,7 +2,7 @@
 
 use super::{at, daily};
 use crate::preview::{ClockChange, DayNote, clock_changes, preview_days, total_open_ms};
-use crate::{WorkingHours, WeeklyPlan, Span};
+use crate::{Span, WeeklyPlan, WorkingHours};
 use jiff::civil::Date;
 
 /// Returns the span that contains an instant, as text.
@@ -78,7 +78,11 @@ fn night_shifts_across_clock_changes() {
     ] {
         let plan = daily(zone, "22:00", "06:00");
         assert_eq!(span_containing(&plan, night[0]), night, "{zone}");
-        assert_eq!(span_containing(&plan, &minute_before(night[1])), night, "{zone}");
+        assert_eq!(
+            span_containing(&plan, &minute_before(night[1])),
+            night,
+            "{zone}"
+        );
         let half_hours = (at(night[1]) - at(night[0])) / 1_800_000;
         assert_eq!(half_hours, length, "{zone}");
     }

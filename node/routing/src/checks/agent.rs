@@ -4,7 +4,7 @@ use super::{CheckResult, PendingConfig, check_id, check_language, check_unique, 
 use crate::chat::unknown_object;
 use crate::limits::*;
 use crate::model::*;
-use crate::offer::{check_range, check_length};
+use crate::offer::{check_length, check_range};
 
 impl PendingConfig<'_> {
     pub(super) fn check_agent(&self, agent: &Agent, at: &str) -> CheckResult {

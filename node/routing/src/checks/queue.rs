@@ -6,7 +6,7 @@ use crate::chat::unknown_object;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
-use crate::offer::{check_range, check_length};
+use crate::offer::{check_length, check_range};
 
 impl PendingConfig<'_> {
     pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> CheckResult {

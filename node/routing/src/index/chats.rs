@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Deadline, Index, ChatGroupId};
+use super::{ChatGroupId, Deadline, Index};
 use crate::explain::TimelineEvent;
 use crate::ids::*;
 use crate::model::*;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Index, ChatGroupId};
+use super::{ChatGroupId, Index};
 use crate::eligibility::ChatGroup;
 use crate::state::QueueCounts;
 
@@ -13,9 +13,7 @@ impl Index {
             if same {
                 Ok(())
             } else {
-                Err(format!(
-                    "10: the index of {what} does not match the state"
-                ))
+                Err(format!("10: the index of {what} does not match the state"))
             }
         };
         let arrivals = |i: &Index| {
@@ -36,7 +34,10 @@ impl Index {
                 .collect::<BTreeMap<_, _>>()
         };
         let talks = |i: &Index| {
-            let some = i.conversations.iter().filter(|(_, minutes)| !minutes.is_empty());
+            let some = i
+                .conversations
+                .iter()
+                .filter(|(_, minutes)| !minutes.is_empty());
             some.map(|(q, minutes)| (q.clone(), minutes.clone()))
                 .collect::<BTreeMap<_, _>>()
         };
@@ -73,8 +74,11 @@ impl Index {
         };
         differ("chat groups", waiting(self) == waiting(other))?;
         let reach = |i: &Index| {
-            let names: BTreeMap<ChatGroupId, &ChatGroup> =
-                i.chat_group_ids.iter().map(|(key, id)| (*id, key)).collect();
+            let names: BTreeMap<ChatGroupId, &ChatGroup> = i
+                .chat_group_ids
+                .iter()
+                .map(|(key, id)| (*id, key))
+                .collect();
             let some = i.agent_groups.iter().filter(|b| !b.members.is_empty());
             let rows = some.map(|b| {
                 (
@@ -98,7 +102,10 @@ impl Index {
         let held = |i: &Index| {
             let names = i.chat_group_ids.iter().map(|(key, id)| (*id, key));
             let names: BTreeMap<ChatGroupId, &ChatGroup> = names.collect();
-            let some = i.held.iter().filter(|(_, chat_groups)| !chat_groups.is_empty());
+            let some = i
+                .held
+                .iter()
+                .filter(|(_, chat_groups)| !chat_groups.is_empty());
             let rows = some.map(|(agent, chat_groups)| {
                 let chat_groups = chat_groups.iter().map(|(l, s)| (names[l].clone(), *s));
                 (agent.clone(), chat_groups.collect::<BTreeSet<_>>())

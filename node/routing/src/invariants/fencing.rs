@@ -48,8 +48,15 @@ pub(super) fn check_assignment(id: &ChatId, before: u64, now: &Chat) -> Result<(
 }
 
 /// Checks that each new session of an agent has a higher epoch.
-pub(super) fn check_epoch(id: &AgentId, before: SessionSnapshot, state: &State) -> Result<(), String> {
-    let now = state.agents.get(id).map(|agent| SessionSnapshot::from_agent(agent));
+pub(super) fn check_epoch(
+    id: &AgentId,
+    before: SessionSnapshot,
+    state: &State,
+) -> Result<(), String> {
+    let now = state
+        .agents
+        .get(id)
+        .map(|agent| SessionSnapshot::from_agent(agent));
     let epoch = now.map_or(state.meta.epoch_floor, |now| now.epoch);
     let another = now.is_some_and(|now| now.live && (!before.live || before.node != now.node));
     if epoch < before.epoch || another && epoch == before.epoch {

@@ -108,14 +108,17 @@ impl TransitionChecker {
         self.version = state.meta.version;
         self.chats.retain(|id, _| state.chats.contains_key(id));
         for (id, chat) in &state.chats {
-            let known = self.chats.entry(id.clone()).or_insert_with(|| ChatSnapshot {
-                arrived: chat.arrived,
-                assignment: 0,
-                closed: None,
-                assist: chat.assist.as_ref().map(|(of, _)| of.clone()),
-                holders: Vec::new(),
-                turn: None,
-            });
+            let known = self
+                .chats
+                .entry(id.clone())
+                .or_insert_with(|| ChatSnapshot {
+                    arrived: chat.arrived,
+                    assignment: 0,
+                    closed: None,
+                    assist: chat.assist.as_ref().map(|(of, _)| of.clone()),
+                    holders: Vec::new(),
+                    turn: None,
+                });
             known.turn = WaitPosition::from_chat(state, chat);
             known.holders = chat.holders().to_vec();
             known.assignment = chat.assignment;

@@ -3,12 +3,15 @@
 use crate::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::ids::AgentId;
 use crate::index::ChatGroupId;
-use crate::model::{PageState, Phase, Presence, DeferralReason};
+use crate::model::{DeferralReason, PageState, Phase, Presence};
 use crate::state::{Chat, State};
 
 /// Checks up to `pairs_max` pairs of a chat and an agent, without the cached eligibility. Returns
 /// the examined and total numbers of waiting chats.
-pub(super) fn check_no_missed_match(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
+pub(super) fn check_no_missed_match(
+    state: &State,
+    pairs_max: usize,
+) -> Result<(usize, usize), String> {
     let chats_max = pairs_max / state.agents.len().max(1);
     let mut waiting = state.chats.values().filter(|c| needs_agent(state, c));
     let mut looked_at = 0;
@@ -56,7 +59,9 @@ pub(super) fn may_take(
     free: u32,
 ) -> bool {
     let agent = &state.agents[id];
-    let room = agent.config.load_limit_at(state.meta.now, chat.interrupting);
+    let room = agent
+        .config
+        .load_limit_at(state.meta.now, chat.interrupting);
     // Cheap checks first: this runs for every pair.
     if agent.presence != Presence::Available
         || state.load(id) + chat.weight > room + free
@@ -71,7 +76,10 @@ pub(super) fn may_take(
     let Ok(entries) = state.eligibilities(&state.chat_group_key(chat), stage, &agent_group) else {
         return false;
     };
-    let (conditions, full) = (state.evaluate_conditions(rows, at.1), state.full_queues(agent));
+    let (conditions, full) = (
+        state.evaluate_conditions(rows, at.1),
+        state.full_queues(agent),
+    );
     let allows = |e: &Eligibility| {
         let theirs = match &stage.tiers[usize::from(e.fit.tier)].only {
             HoldScope::Agent(only) => only == id,

@@ -8,15 +8,15 @@ mod counters;
 mod deadlines;
 mod fencing;
 mod history;
-mod monotonic;
 mod load;
 mod matched;
+mod monotonic;
+mod offer_order;
 mod order;
 mod owner;
 mod rejection;
 #[cfg(test)]
 mod tests;
-mod offer_order;
 
 use crate::state::State;
 

@@ -44,7 +44,8 @@ pub(super) fn check_not_overtaken<'a>(
     let place = (state.sort_key(chat), &chat.id);
     for (id, turn) in waited.filter(|(id, turn)| (turn.place, *id) < place) {
         let before = state.chats.get(id);
-        let before = before.filter(|c| WaitPosition::from_chat(state, c) == Some(turn) && is_comparable(c, chat));
+        let before = before
+            .filter(|c| WaitPosition::from_chat(state, c) == Some(turn) && is_comparable(c, chat));
         let Some(before) = before else { continue };
         let mut agents = chat.holders().iter();
         if let Some(agent) = agents.find(|a| could_have_taken(state, before, a, offered.at)) {

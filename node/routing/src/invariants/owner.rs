@@ -13,7 +13,10 @@ pub(super) fn check_assists(state: &State) -> Result<(), String> {
             continue;
         };
         let Some(Phase::Active { agent }) = state.chats.get(of).map(|c| &c.phase) else {
-            return Err(format!("1: assist '{}' is for a chat without an owner", chat.id));
+            return Err(format!(
+                "1: assist '{}' is for a chat without an owner",
+                chat.id
+            ));
         };
         if chat.holders().contains(agent) {
             return Err(format!("1: agent '{agent}' assists themselves in '{of}'"));

@@ -9,7 +9,8 @@ use crate::state::{EntityKey, State};
 /// Names the first entity that differs.
 pub fn check_unchanged_by_rejection(before: &State, after: &State) -> Result<(), String> {
     for key in before.keys().into_iter().chain(after.keys()) {
-        if !matches!(key, EntityKey::Meta | EntityKey::Request(_)) && before.entity(&key) != after.entity(&key)
+        if !matches!(key, EntityKey::Meta | EntityKey::Request(_))
+            && before.entity(&key) != after.entity(&key)
         {
             return Err(format!("a rejected command changed {key:?}"));
         }

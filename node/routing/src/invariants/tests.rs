@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{TransitionChecker, check_command_fencing, check, check_unchanged_by_rejection};
+use super::{TransitionChecker, check, check_command_fencing, check_unchanged_by_rejection};
 use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
 use crate::explain::EventKind;
 use crate::ids::*;
@@ -124,7 +124,9 @@ impl InvariantFixture {
         let done = self.state.apply(&stamped).result;
         done.expect("the command succeeds");
         check(&self.state).expect("the invariants hold");
-        self.seen.check_next(&self.state).expect("the transition is valid");
+        self.seen
+            .check_next(&self.state)
+            .expect("the transition is valid");
     }
 }
 
@@ -164,7 +166,11 @@ fn assert_violation(world: InvariantFixture, corrupt: impl FnOnce(&mut State), e
 
 /// Corrupts and reindexes the state, then asserts that the transition check reports `expected`.
 /// Tests both a checker that saw all states and one that saw only the last.
-fn assert_bad_transition(world: InvariantFixture, corrupt: impl FnOnce(&mut State), expected: &str) {
+fn assert_bad_transition(
+    world: InvariantFixture,
+    corrupt: impl FnOnce(&mut State),
+    expected: &str,
+) {
     let late = TransitionChecker::from_state(&world.state);
     let mut state = world.state;
     corrupt(&mut state);
@@ -222,9 +228,17 @@ fn loads() {
         chat_mut(state, "second").phase = active("anna");
         state.reindex();
     };
-    assert_violation(InvariantFixture::with_active_chat(), two, "2: agent 'anna' carries 2 of 1");
+    assert_violation(
+        InvariantFixture::with_active_chat(),
+        two,
+        "2: agent 'anna' carries 2 of 1",
+    );
     let gone = |state: &mut State| agent_mut(state, "anna").presence = Presence::Offline;
-    assert_violation(InvariantFixture::with_active_chat(), gone, "6: agent 'anna' is offline");
+    assert_violation(
+        InvariantFixture::with_active_chat(),
+        gone,
+        "6: agent 'anna' is offline",
+    );
     let miscounted = |state: &mut State| state.index.holdings.clear();
     assert_violation(
         InvariantFixture::with_active_chat(),
@@ -342,9 +356,17 @@ fn detects_an_offer_out_of_order() {
 #[test]
 fn counts() {
     let indexes = |state: &mut State| state.index.counts.clear();
-    assert_violation(InvariantFixture::with_active_chat(), indexes, "10: the index of counts");
+    assert_violation(
+        InvariantFixture::with_active_chat(),
+        indexes,
+        "10: the index of counts",
+    );
     let totals = |state: &mut State| state.meta.totals.accepted += 1;
-    assert_violation(InvariantFixture::with_active_chat(), totals, "10: 4 accepted");
+    assert_violation(
+        InvariantFixture::with_active_chat(),
+        totals,
+        "10: 4 accepted",
+    );
 }
 
 #[test]

@@ -96,7 +96,8 @@ fn skills(args: &Args<'_>) -> Vec<SkillLevel> {
     args.list("skills").into_iter().map(skill).collect()
 }
 
-/// `0s/fluent`, `30s/working/fallback/off2/less:billing/eu+us/near1/first:eu/want:billing:4/rank2/skip`.
+/// `0s/fluent`,
+/// `30s/working/fallback/off2/less:billing/eu+us/near1/first:eu/want:billing:4/rank2/skip`.
 fn parse_step(text: &str) -> RelaxationStep {
     let mut step = RelaxationStep::default();
     for (i, part) in text.split('/').enumerate() {
@@ -109,7 +110,9 @@ fn parse_step(text: &str) -> RelaxationStep {
             "far" => step.language_distance_max = 499,
             "script" => step.language_distance_max = 799,
             "skip" => step.skip_if_nobody = true,
-            "native" | "fluent" | "working" | "translated" => step.language_level = parse_level(part),
+            "native" | "fluent" | "working" | "translated" => {
+                step.language_level = parse_level(part)
+            }
             _ if let Some(w) = after("q").and_then(number) => step.language_weight_min = w,
             _ if let Some(off) = after("off").and_then(number) => step.skill_levels_off = off,
             _ if let Some(near) = after("near").and_then(number) => step.near = Some(near),
@@ -309,7 +312,11 @@ pub fn parse_agent(args: &Args<'_>) -> Command {
         schedule: args.named.get("schedule").map(|s| (*s).into()),
         languages: args.list("langs").iter().map(language).collect(),
         skills: skills(args),
-        queues: args.list("queues").into_iter().map(parse_queue_assignment).collect(),
+        queues: args
+            .list("queues")
+            .into_iter()
+            .map(parse_queue_assignment)
+            .collect(),
         capacity: args.number("cap", 1) as u32,
         extra: args.number("extra", 0) as u32,
         ramp_up: args.list("ramp").iter().map(ramp).collect(),
@@ -360,7 +367,11 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
             .iter()
             .filter_map(|l| resolve_language(l))
             .collect(),
-        languages: args.list("langs").iter().map(|l| parse_wanted_language(l)).collect(),
+        languages: args
+            .list("langs")
+            .iter()
+            .map(|l| parse_wanted_language(l))
+            .collect(),
         region: named("region").map(Into::into),
         visitor: named("visitor").unwrap_or_default().into(),
         skills: skills(args),

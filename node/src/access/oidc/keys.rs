@@ -91,8 +91,11 @@ impl JwksCache {
     pub(super) fn verify_token(&self, token: &str) -> Result<Claims, OidcError> {
         let header = decode_header(token).map_err(|_| OidcError::InvalidSignature)?;
         // Not verified yet: used only to explain a rejection.
-        let unverified: Claims = insecure_decode_claims(token).map_err(|_| OidcError::InvalidSignature)?;
-        let foreign_issuer = || OidcError::claim_mismatch("iss", unverified.get("iss"), &self.issuer, "--oidc-issuer");
+        let unverified: Claims =
+            insecure_decode_claims(token).map_err(|_| OidcError::InvalidSignature)?;
+        let foreign_issuer = || {
+            OidcError::claim_mismatch("iss", unverified.get("iss"), &self.issuer, "--oidc-issuer")
+        };
         if unverified
             .get("iss")
             .is_some_and(|issuer| *issuer != *self.issuer)
@@ -171,10 +174,13 @@ impl JwksCache {
 
     /// Replaces the cached keys.
     fn replace_keys(&self, set: &JwkSet) -> Result<(), String> {
-        let keys: Vec<_> = set.keys.iter().filter_map(|key| self.parse_jwk(key)).collect();
+        let keys: Vec<_> = set
+            .keys
+            .iter()
+            .filter_map(|key| self.parse_jwk(key))
+            .collect();
         if keys.is_empty() {
-            let why =
-                "no key that signs tokens; expected RSA, P-256, P-384 or Ed25519";
+            let why = "no key that signs tokens; expected RSA, P-256, P-384 or Ed25519";
             return Err(why.to_owned());
         }
         let since = Instant::now();
@@ -224,12 +230,18 @@ impl JwksCache {
         let metadata: ProviderMetadata = self.fetch_json(&client, &at).await?;
         if metadata.issuer != self.issuer {
             let name = metadata.issuer;
-            return Err(format!("{at} reports the issuer '{name}'; set --oidc-issuer to that value"));
+            return Err(format!(
+                "{at} reports the issuer '{name}'; set --oidc-issuer to that value"
+            ));
         }
         self.fetch_json(&client, &metadata.jwks_uri).await
     }
 
-    async fn fetch_json<T: DeserializeOwned>(&self, client: &Client, at: &str) -> Result<T, String> {
+    async fn fetch_json<T: DeserializeOwned>(
+        &self,
+        client: &Client,
+        at: &str,
+    ) -> Result<T, String> {
         if !self.is_secure_url(at) {
             return Err(format!("cannot fetch {at}: it is not https://"));
         }
@@ -241,7 +253,9 @@ impl JwksCache {
         while let Some(piece) = response.chunk().await.map_err(format_error_chain)? {
             text.extend_from_slice(&piece);
             if text.len() > RESPONSE_BYTES_MAX {
-                return Err(format!("{at} returned more than {RESPONSE_BYTES_MAX} bytes"));
+                return Err(format!(
+                    "{at} returned more than {RESPONSE_BYTES_MAX} bytes"
+                ));
             }
         }
         serde_json::from_slice(&text).map_err(|error| format!("{at}: {error}"))

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use self::keys::JwksCache;
 use super::settings::OidcSettings;
-use super::{Scope, AccessRole, Principal};
+use super::{AccessRole, Principal, Scope};
 use crate::env::Network;
 
 /// Allowed clock skew between the provider and the cluster, in seconds.
@@ -81,7 +81,12 @@ pub enum OidcError {
 }
 
 impl OidcError {
-    fn claim_mismatch(claim: &str, found: Option<&Value>, accepted: &str, setting: &'static str) -> Self {
+    fn claim_mismatch(
+        claim: &str,
+        found: Option<&Value>,
+        accepted: &str,
+        setting: &'static str,
+    ) -> Self {
         Self::ClaimMismatch {
             claim: claim.to_owned(),
             found: format_claim(found),

@@ -88,7 +88,11 @@ fn settings(more: &[&str]) -> Result<OidcSettings, clap::Error> {
 }
 
 /// Opens a provider as a node does.
-fn open_provider(issuer: &str, more: &[&str], require_auth: bool) -> Result<Option<Arc<OidcProvider>>, String> {
+fn open_provider(
+    issuer: &str,
+    more: &[&str],
+    require_auth: bool,
+) -> Result<Option<Arc<OidcProvider>>, String> {
     let base = ["--oidc-issuer", issuer, "--oidc-audience=chat"];
     let settings = settings(&[&base, more].concat()).expect("settings");
     OidcProvider::open(&settings, Environment::real().network, require_auth)
@@ -102,7 +106,10 @@ fn provider_with_keys(file: &NamedTempFile, more: &[&str]) -> Arc<OidcProvider> 
 
 #[test]
 fn maps_claims_to_a_principal() {
-    let (file, key) = (NamedTempFile::new().unwrap(), SigningKey::new(Algorithm::EdDSA));
+    let (file, key) = (
+        NamedTempFile::new().unwrap(),
+        SigningKey::new(Algorithm::EdDSA),
+    );
     publish(&file, vec![key.public_jwk()]);
     let company = provider_with_keys(
         &file,
@@ -120,7 +127,10 @@ fn maps_claims_to_a_principal() {
             groups(json!(["x", "team=leads", "helpers"])),
             AccessRole::Supervisor,
         ),
-        (json!({"aud": "chat", "exp": NOW / 1_000 - 10}), AccessRole::Agent),
+        (
+            json!({"aud": "chat", "exp": NOW / 1_000 - 10}),
+            AccessRole::Agent,
+        ),
     ] {
         let who = company.authenticate(&key.sign(&claims), NOW);
         let anna = Principal {
@@ -139,7 +149,11 @@ fn maps_claims_to_a_principal() {
         (json!({"exp": NOW / 1_000 - 60}), OidcError::OutsideValidity),
         (json!({"nbf": NOW / 1_000 + 60}), OidcError::OutsideValidity),
     ] {
-        assert_eq!(company.authenticate(&key.sign(&claims), NOW), Err(why), "{claims}");
+        assert_eq!(
+            company.authenticate(&key.sign(&claims), NOW),
+            Err(why),
+            "{claims}"
+        );
     }
     for (claims, parts) in [
         (
@@ -176,27 +190,43 @@ fn maps_claims_to_a_principal() {
             [r#"`email` is "anna""#, "--oidc-domain"],
         ),
     ] {
-        let refusal = company.authenticate(&key.sign(&claims), NOW).expect_err("refused");
+        let refusal = company
+            .authenticate(&key.sign(&claims), NOW)
+            .expect_err("refused");
         let message = refusal.to_string();
         assert!(parts.iter().all(|part| message.contains(part)), "{message}");
     }
     // A token of another issuer is reported as such, whatever its signature.
-    let other = SigningKey::new(Algorithm::EdDSA).sign(&json!({"iss": "https://login.example.org"}));
-    let other = company.authenticate(&other, NOW).expect_err("refused").to_string();
+    let other =
+        SigningKey::new(Algorithm::EdDSA).sign(&json!({"iss": "https://login.example.org"}));
+    let other = company
+        .authenticate(&other, NOW)
+        .expect_err("refused")
+        .to_string();
     assert!(other.contains("https://login.example.org"), "{other}");
     // By default role names map to themselves and user names are unchanged.
     let plain = provider_with_keys(&file, &[]);
     let who = plain.authenticate(&key.sign(&json!({"roles": ["visitor", "auditor"]})), NOW);
     let who = who.map(|who| (who.role, who.name));
-    assert_eq!(who, Ok((AccessRole::Auditor, "Anna@example.com".to_owned())));
+    assert_eq!(
+        who,
+        Ok((AccessRole::Auditor, "Anna@example.com".to_owned()))
+    );
 }
 
 #[test]
 fn groups_that_were_left_out_are_reported_as_too_many() {
-    let (file, key) = (NamedTempFile::new().unwrap(), SigningKey::new(Algorithm::EdDSA));
+    let (file, key) = (
+        NamedTempFile::new().unwrap(),
+        SigningKey::new(Algorithm::EdDSA),
+    );
     publish(&file, vec![key.public_jwk()]);
     let company = provider_with_keys(&file, &["--oidc-role-claim=groups"]);
-    let refusal = |claims: Value| company.authenticate(&key.sign(&claims), NOW).expect_err("refused");
+    let refusal = |claims: Value| {
+        company
+            .authenticate(&key.sign(&claims), NOW)
+            .expect_err("refused")
+    };
     for left_out in [
         json!({"_claim_names": {"groups": "src1"}, "_claim_sources": {"src1": {}}}),
         json!({"hasgroups": true}),
@@ -219,14 +249,21 @@ fn accepts_only_the_providers_signing_keys() {
     let company = provider_with_keys(&file, &["--oidc-role-claim=realm.groups"]);
     let operator = json!({"realm": {"groups": "operator"}});
     let believed = |token: &str| company.authenticate(token, NOW).map(|who| who.role);
-    assert_eq!(believed(&secret.sign(&operator)), Err(OidcError::InvalidSignature));
+    assert_eq!(
+        believed(&secret.sign(&operator)),
+        Err(OidcError::InvalidSignature)
+    );
     for key in &keys {
         let token = key.sign(&operator);
         assert_eq!(believed(&token), Ok(AccessRole::Operator), "{token}");
         let (said, _) = token.rsplit_once('.').expect("a signature");
         let (others, unsigned) = (SigningKey::new(key.0).sign(&operator), format!("{said}."));
         for forged in [others.as_str(), unsigned.as_str(), said, "", ".."] {
-            assert_eq!(believed(forged), Err(OidcError::InvalidSignature), "{forged}");
+            assert_eq!(
+                believed(forged),
+                Err(OidcError::InvalidSignature),
+                "{forged}"
+            );
         }
     }
     let mut encrypts = keys[1].public_jwk();
@@ -240,12 +277,17 @@ fn accepts_only_the_providers_signing_keys() {
 
 #[tokio::test(start_paused = true)]
 async fn reloads_keys_and_ignores_a_broken_file() {
-    let (file, former) = (NamedTempFile::new().unwrap(), SigningKey::new(Algorithm::EdDSA));
+    let (file, former) = (
+        NamedTempFile::new().unwrap(),
+        SigningKey::new(Algorithm::EdDSA),
+    );
     publish(&file, vec![former.public_jwk()]);
     let company = provider_with_keys(&file, &["--oidc-role-claim=realm.groups"]);
     let believes = |key: &SigningKey| {
         let agent = json!({"realm": {"groups": "agent"}});
-        company.authenticate(&key.sign(&agent), NOW).map(|who| who.role)
+        company
+            .authenticate(&key.sign(&agent), NOW)
+            .map(|who| who.role)
     };
     let follows = tokio::spawn(company.clone().run_key_refresh());
     let new = SigningKey::new(Algorithm::ES256);
@@ -253,7 +295,11 @@ async fn reloads_keys_and_ignores_a_broken_file() {
     std::fs::write(file.path(), "{").expect("written");
     sleep(REFRESH_INTERVAL_MIN * 2).await;
     assert_eq!(believes(&former), Ok(AccessRole::Agent));
-    assert_eq!(believes(&new), Err(OidcError::KeysUnavailable), "it may be new");
+    assert_eq!(
+        believes(&new),
+        Err(OidcError::KeysUnavailable),
+        "it may be new"
+    );
     publish(&file, vec![new.public_jwk()]);
     sleep(REFRESH_INTERVAL_MIN * 2).await;
     assert_eq!(believes(&new), Ok(AccessRole::Agent));
@@ -267,11 +313,7 @@ fn rejects_inconsistent_settings_with_a_fix() {
         (vec![url], "--oidc-audience"),
         (vec!["--oidc-role=leads=supervisor"], "--oidc-issuer <URL>"),
         (
-            vec![
-                url,
-                "--oidc-audience=chat",
-                "--oidc-role=page=visitor",
-            ],
+            vec![url, "--oidc-audience=chat", "--oidc-role=page=visitor"],
             "agent, auditor, supervisor or operator",
         ),
     ] {
@@ -283,7 +325,9 @@ fn rejects_inconsistent_settings_with_a_fix() {
         ("http://10.0.0.1", vec![], true, "--oidc-jwks"),
         (ISSUER, vec!["--oidc-jwks=/nothing"], true, "/nothing"),
     ] {
-        let refused = open_provider(issuer, &more, asks).map(drop).expect_err("refused");
+        let refused = open_provider(issuer, &more, asks)
+            .map(drop)
+            .expect_err("refused");
         assert!(refused.contains(fix), "{refused}");
     }
 }

@@ -6,7 +6,7 @@ use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::*;
 
-use super::{invalid, level_from_api, optional_id, skills_from_api, parse_tag};
+use super::{invalid, level_from_api, optional_id, parse_tag, skills_from_api};
 
 pub(super) fn agent_from_api(at: &str, a: &api::Agent) -> Result<Agent, Reject> {
     let mut languages = Vec::new();

@@ -8,7 +8,7 @@ use meridian_routing::limits::{self, LANGUAGE_WEIGHT_MAX};
 use meridian_routing::model::*;
 
 use super::agent::skills_to_api;
-use super::{invalid, level_from_api, optional_id, skills_from_api, parse_tags};
+use super::{invalid, level_from_api, optional_id, parse_tags, skills_from_api};
 
 /// The maximum language distance for each `LanguageReach`.
 const REACHES: [(api::LanguageReach, u32); 4] = [
@@ -70,7 +70,10 @@ fn step_from_api(at: &str, s: &api::RelaxationStep) -> Result<RelaxationStep, Re
         after_ms: s.after_ms,
         language_level: level_from_api(&format!("{at}.language_level"), s.language_level)?,
         language_distance_max: reach_from_api(&format!("{at}.language_reach"), s.language_reach)?,
-        language_weight_min: weight_min_from_api(&format!("{at}.language_weight"), s.language_weight)?,
+        language_weight_min: weight_min_from_api(
+            &format!("{at}.language_weight"),
+            s.language_weight,
+        )?,
         fallback_languages: s.fallback_languages,
         skill_levels_off: s.skill_levels_off,
         skills_off: s.skills_off.iter().cloned().map(SkillId::from).collect(),
@@ -103,7 +106,11 @@ pub(super) fn queue_from_api(at: &str, q: &api::Queue) -> Result<Queue, Reject> 
     Ok(Queue {
         id: QueueId::from(q.id.clone()),
         schedule: optional_id(&q.schedule, ScheduleId::from),
-        steps: if steps.is_empty() { defaults.steps } else { steps },
+        steps: if steps.is_empty() {
+            defaults.steps
+        } else {
+            steps
+        },
         offer_timeout_ms: or(q.offer_timeout_ms, defaults.offer_timeout_ms),
         offer_to: or(q.offer_to, defaults.offer_to),
         auto_accept: q.auto_accept,

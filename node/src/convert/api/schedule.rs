@@ -11,7 +11,7 @@ use meridian_routing::model::*;
 use prost::Message as _;
 
 use super::{HORIZON_DAYS, invalid};
-use crate::calendar::{self, CalendarError, ClosedPeriod, WorkingHours, WeeklyPlan, WeeklyShift};
+use crate::calendar::{self, CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours};
 
 pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
     let (field, rest) = error.field_and_problem();
@@ -110,7 +110,10 @@ fn check_timestamp(field: &str, at: Millis) -> Result<Millis, Reject> {
 
 /// Expands shifts or breaks to one item per day, in input order. Also returns each item's input
 /// index.
-fn expand_weekly(at: &str, list: &[api::WeeklyShift]) -> Result<(Vec<WeeklyShift>, Vec<usize>), Reject> {
+fn expand_weekly(
+    at: &str,
+    list: &[api::WeeklyShift],
+) -> Result<(Vec<WeeklyShift>, Vec<usize>), Reject> {
     let (mut week, mut entries) = (Vec::new(), Vec::new());
     for (i, shift) in list.iter().enumerate() {
         let at = format!("{at}[{i}]");
@@ -249,7 +252,12 @@ fn parse_date(field: &str, text: &str) -> Result<Date, Reject> {
 /// Parses a local date and time.
 fn parse_local_datetime(field: &str, text: &str) -> Result<DateTime, Reject> {
     let parts = text.split_once('T');
-    let both = parts.and_then(|(day, at)| Some((parse_date(field, day).ok()?, parse_time_of_day(field, at).ok()?)));
+    let both = parts.and_then(|(day, at)| {
+        Some((
+            parse_date(field, day).ok()?,
+            parse_time_of_day(field, at).ok()?,
+        ))
+    });
     both.map(|(day, at)| day.to_datetime(at)).ok_or_else(|| {
         let problem = format!("'{text}' is not a local time");
         invalid(

@@ -13,7 +13,8 @@ use tonic::Status as GrpcStatus;
 
 use super::Counter;
 use crate::raft::{
-    Connector, RaftGroup, GroupConfig, RaftNode, NodeId, PeerHandler, RaftRole, RaftStatus, Timing, peers,
+    Connector, GroupConfig, NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, Timing,
+    peers,
 };
 use crate::storage::RocksStorage;
 
@@ -103,7 +104,11 @@ impl RaftTestCluster {
 
     /// Starts `voters` uninitialized nodes. A node that lags by much more than `snapshot_every`
     /// receives a snapshot.
-    pub(super) async fn uninitialized(voters: u64, timing: Timing, snapshot_every: Option<u64>) -> Self {
+    pub(super) async fn uninitialized(
+        voters: u64,
+        timing: Timing,
+        snapshot_every: Option<u64>,
+    ) -> Self {
         let mut cluster = Self::empty(timing, snapshot_every);
         for id in 1..=voters {
             cluster.start(id).await;
@@ -134,7 +139,10 @@ impl RaftTestCluster {
     pub(super) async fn initialize(&self) {
         let members = self.running.keys().map(|id| (*id, self.node(*id)));
         let members = members.collect();
-        self.group(1).initialize(members, CLUSTER_UUID).await.unwrap();
+        self.group(1)
+            .initialize(members, CLUSTER_UUID)
+            .await
+            .unwrap();
         self.wait_leader().await;
     }
 
@@ -252,7 +260,12 @@ impl RaftTestCluster {
     }
 
     /// Waits until a node's status is as wanted.
-    pub(super) async fn wait_status(&self, id: NodeId, what: &str, wanted: impl Fn(&RaftStatus) -> bool) {
+    pub(super) async fn wait_status(
+        &self,
+        id: NodeId,
+        what: &str,
+        wanted: impl Fn(&RaftStatus) -> bool,
+    ) {
         let mut watch = self.group(id).watch_status();
         expect_soon(what, watch.wait_for(|status| wanted(status)))
             .await

@@ -13,7 +13,7 @@ use super::store::{append_and_apply, entry, open_store};
 use super::{Counter, add_command, decode_number};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::{StateMachineStore, StateReader};
-use crate::raft::{ApplyOutput, StateMachine, RaftRole, WriteSet};
+use crate::raft::{ApplyOutput, RaftRole, StateMachine, WriteSet};
 use crate::storage::{Db, RocksStorage};
 
 #[tokio::test]
@@ -93,7 +93,11 @@ async fn state_write_failure_is_permanent() {
     assert_eq!(reader.failure(), Some(&*first));
     let second = next(1_000..1_001).await;
     assert!(second.contains(&first), "{second}");
-    assert_eq!(reader.last_applied(), before, "the failed entries are not published");
+    assert_eq!(
+        reader.last_applied(),
+        before,
+        "the failed entries are not published"
+    );
 }
 
 #[tokio::test]

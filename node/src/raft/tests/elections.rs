@@ -87,7 +87,11 @@ async fn isolated_node_rejoins_without_an_election() {
         "it got no pre-vote, so its term must not grow"
     );
 
-    let (index, _) = cluster.group(leader).propose(add_command("a", 1)).await.unwrap();
+    let (index, _) = cluster
+        .group(leader)
+        .propose(add_command("a", 1))
+        .await
+        .unwrap();
     assert!(
         cluster.group(isolated).status().last_log < index,
         "it was alone"
@@ -105,7 +109,8 @@ async fn isolated_node_rejoins_without_an_election() {
 /// pass one run in sixteen.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn voters_agree_on_the_next_leader() {
-    let mut cluster = RaftTestCluster::uninitialized(3, Timing::derive(600, 50).unwrap(), None).await;
+    let mut cluster =
+        RaftTestCluster::uninitialized(3, Timing::derive(600, 50).unwrap(), None).await;
     cluster.initialize().await;
     for _ in 0..4 {
         let (index, _) = cluster.propose(&add_command("a", 1)).await;
@@ -200,7 +205,11 @@ async fn transfer_skips_unresponsive_voters() {
     assert_eq!(group.status().term, term, "nothing was done");
     group.propose(add_command("a", 1)).await.unwrap();
 
-    let successor = expect_soon("leadership is handed over", group.transfer_to_best_candidate(|_| true)).await;
+    let successor = expect_soon(
+        "leadership is handed over",
+        group.transfer_to_best_candidate(|_| true),
+    )
+    .await;
     assert_eq!(successor, Ok(Some(third)));
     network.isolate(silent, false);
     let (_, reply) = cluster.propose(&add_command("a", 1)).await;
@@ -229,7 +238,8 @@ async fn heartbeats_do_not_wake_status_watchers() {
         )
         .await;
     let group = cluster.group(leader);
-    let heard = |status: &RaftStatus| -> Vec<_> { status.members.values().map(|m| m.last_ack).collect() };
+    let heard =
+        |status: &RaftStatus| -> Vec<_> { status.members.values().map(|m| m.last_ack).collect() };
     let mut watch = group.watch_status();
     let beats = group.timing().heartbeat() * 5;
     // Remaining progress updates may still wake the watcher, but they stop.

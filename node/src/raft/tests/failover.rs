@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use super::cluster::{RaftTestCluster, expect_soon};
 use super::{Counter, add_command, decode_number};
-use crate::raft::{RaftGroup, ProposeError, StartError};
+use crate::raft::{ProposeError, RaftGroup, StartError};
 use crate::storage::{Batch, Db, RocksStorage, StorageError, keys};
 
 #[tokio::test]
@@ -139,7 +139,10 @@ async fn a_follower_points_to_the_leader_and_reads_after_it() {
     };
     assert_eq!(known, (leader, cluster.node(leader)));
 
-    let reply = group.forward_command(&known, add_command("a", 3)).await.unwrap();
+    let reply = group
+        .forward_command(&known, add_command("a", 3))
+        .await
+        .unwrap();
     assert_eq!(decode_number(&reply), 3);
     let index = group.remote_read_index(&known).await.unwrap();
     expect_soon("the read index is applied", group.wait_applied(index))
@@ -172,16 +175,24 @@ async fn every_forwarded_command_gets_a_response() {
     .await;
     let sums = (1..=100).map(|_| group.forward_command(&known, add_command("a", 1)));
     let sums = futures::future::join_all(sums).await;
-    let mut sums: Vec<_> = sums.iter().map(|r| decode_number(r.as_ref().unwrap())).collect();
+    let mut sums: Vec<_> = sums
+        .iter()
+        .map(|r| decode_number(r.as_ref().unwrap()))
+        .collect();
     sums.sort_unstable();
     assert_eq!(sums, (1..=100).collect::<Vec<_>>(), "each once");
 
-    let refused = group.forward_command(&wrong, add_command("a", 1)).await.unwrap_err();
+    let refused = group
+        .forward_command(&wrong, add_command("a", 1))
+        .await
+        .unwrap_err();
     assert_eq!(refused.code(), tonic::Code::FailedPrecondition);
     assert!(refused.message().contains("leader"), "{refused}");
 
     // Some commands are in flight when the leader dies.
-    let waits = |group: RaftGroup, known| async move { group.forward_command(&known, add_command("a", 1)).await };
+    let waits = |group: RaftGroup, known| async move {
+        group.forward_command(&known, add_command("a", 1)).await
+    };
     let pending: Vec<_> = (0..200)
         .map(|_| tokio::spawn(waits(group.clone(), known.clone())))
         .collect();

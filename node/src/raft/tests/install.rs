@@ -208,7 +208,9 @@ async fn snapshot_survives_power_loss() {
 
     // Lose everything that was not synced.
     let oldest = |choices: usize| 1.min(choices - 1);
-    memory.write_crash_image(dir.path(), left.path(), oldest).unwrap();
+    memory
+        .write_crash_image(dir.path(), left.path(), oldest)
+        .unwrap();
     let data_left = left.path().join("node");
     let found = snapshots(&data_left, FileSyncer::default()).open_newest();
     assert!(found.unwrap().is_some());

@@ -79,15 +79,21 @@ async fn learner_is_confirmed_after_commit() {
         leader_commit,
     };
     let membership_entry = Entry::new(at, EntryPayload::Membership(members));
-    let response = raft.append_entries(append(vec![membership_entry], None, None)).await;
+    let response = raft
+        .append_entries(append(vec![membership_entry], None, None))
+        .await;
     assert!(response.unwrap().is_success());
     let named = |status: &RaftStatus| status.members.contains_key(&1);
     cluster.wait_status(1, "it is named", named).await;
     assert!(!cluster.group(1).status().is_confirmed_member());
 
-    let response = raft.append_entries(append(vec![], Some(at), Some(at))).await;
+    let response = raft
+        .append_entries(append(vec![], Some(at), Some(at)))
+        .await;
     assert!(response.unwrap().is_success());
-    cluster.wait_status(1, "it belongs", RaftStatus::is_confirmed_member).await;
+    cluster
+        .wait_status(1, "it belongs", RaftStatus::is_confirmed_member)
+        .await;
     drop(raft);
     cluster.shutdown().await;
 }
@@ -144,10 +150,16 @@ async fn learner_replaces_a_lost_voter_and_quorum_is_protected() {
 
     cluster.kill(4).await;
     let error = group.remove_member(other).await.unwrap_err();
-    assert!(matches!(error, MemberError::WouldLoseQuorum { .. }), "{error}");
+    assert!(
+        matches!(error, MemberError::WouldLoseQuorum { .. }),
+        "{error}"
+    );
     let none = BTreeSet::new();
     group.check_quorum_without(&none).await.unwrap();
-    group.check_quorum_without(&BTreeSet::from([other])).await.unwrap_err();
+    group
+        .check_quorum_without(&BTreeSet::from([other]))
+        .await
+        .unwrap_err();
     drop(group);
     cluster.shutdown().await;
 }
@@ -172,7 +184,10 @@ async fn rejects_promoting_a_node_of_another_cluster() {
     let why = "this node belongs to another cluster";
     assert!(error.to_string().contains(why), "{error}");
     expect_soon("the same is known of it when it is invited", async {
-        while !matches!(group.check_promotable(2), Err(MemberError::WrongCluster { id: 2, .. })) {
+        while !matches!(
+            group.check_promotable(2),
+            Err(MemberError::WrongCluster { id: 2, .. })
+        ) {
             tokio::task::yield_now().await;
         }
     })

@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::cluster::expect_soon;
 use crate::raft::network::PeerNetwork;
 use crate::raft::peers::Peers;
-use crate::raft::types::{Config, Entry, LogId, RaftNode, Proposal, Vote};
+use crate::raft::types::{Config, Entry, LogId, Proposal, RaftNode, Vote};
 use crate::raft::{DirectConnector, Timing, convert};
 
 type AppendReplySender = mpsc::Sender<Result<pb::AppendReply, Status>>;
@@ -84,7 +84,8 @@ impl peer_server::Peer for MockFollower {
         not_mocked()
     }
 
-    type ForwardManyStream = Pin<Box<dyn Stream<Item = Result<pb::ForwardManyReply, Status>> + Send>>;
+    type ForwardManyStream =
+        Pin<Box<dyn Stream<Item = Result<pb::ForwardManyReply, Status>> + Send>>;
 
     async fn forward_many(
         &self,
@@ -167,7 +168,9 @@ async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
     assert!(matches!(answer, Err(RPCError::Timeout(_))), "{answer:?}");
     assert!(first.upgrade().is_none(), "it could still take requests");
     drop(replies);
-    let (unread, _) = expect_soon("the stream was opened", opened.recv()).await.unwrap();
+    let (unread, _) = expect_soon("the stream was opened", opened.recv())
+        .await
+        .unwrap();
 
     // Over a new connection: the old one holds what it cannot send.
     let (requests, second) = appends(20);
@@ -210,5 +213,9 @@ async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
     let both = async { tokio::join!(replies.next(), follower) };
     let (answer, (prev, ..)) = expect_soon("the last stream is answered", both).await;
     assert_eq!(answer.unwrap().unwrap(), Ok(Some(log_id_at(40))));
-    assert_eq!(prev, Some(log_id_at(39)), "it begins with its own first request");
+    assert_eq!(
+        prev,
+        Some(log_id_at(39)),
+        "it begins with its own first request"
+    );
 }

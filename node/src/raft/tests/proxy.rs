@@ -26,7 +26,11 @@ impl ProxyNetwork {
 
     /// Adds `delay` and limits each direction of a connection to `rate` bytes per second. Excess
     /// bytes queue in order.
-    pub(super) async fn with_bandwidth(cluster: &RaftTestCluster, delay: Duration, rate: u64) -> Self {
+    pub(super) async fn with_bandwidth(
+        cluster: &RaftTestCluster,
+        delay: Duration,
+        rate: u64,
+    ) -> Self {
         let ids: Vec<NodeId> = cluster.running.keys().copied().collect();
         let pairs = |from: &NodeId| {
             let from = *from;

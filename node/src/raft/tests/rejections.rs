@@ -26,7 +26,9 @@ async fn ping(
     cluster: &'static str,
     route: Option<pb::Route>,
 ) -> Code {
-    let answer = client.ping(request_from(cluster, pb::PingRequest { route })).await;
+    let answer = client
+        .ping(request_from(cluster, pb::PingRequest { route }))
+        .await;
     answer.map_or_else(|status| status.code(), |_| Code::Ok)
 }
 
@@ -83,7 +85,10 @@ async fn rejects_misaddressed_messages() {
         part: Some(pb::snapshot_request::Part::Start(start)),
     };
     let parts = futures::stream::iter([part]);
-    let refused = client.snapshot(request_from("test", parts)).await.unwrap_err();
+    let refused = client
+        .snapshot(request_from("test", parts))
+        .await
+        .unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
     assert!(refused.message().contains("group 2"), "{refused}");
 

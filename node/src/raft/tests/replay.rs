@@ -10,7 +10,7 @@ use super::store::{append, append_and_apply, entry, open_store};
 use super::{Counter, add_command};
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::StateMachine;
-use crate::raft::replay::{ReplayLog, ReplayError};
+use crate::raft::replay::{ReplayError, ReplayLog};
 use crate::raft::state_machine::StateMachineStore;
 use crate::storage::{Db, keys};
 
@@ -64,7 +64,10 @@ fn replayed_hash(past: &ReplayLog, index: u64) -> Result<u64, ReplayError> {
 fn expected_hash(indexes: std::ops::RangeInclusive<u64>, name: &str) -> u64 {
     let mut state = Counter::default();
     for index in indexes {
-        state.apply(index, &add_command(&format!("{name}{}", index % 100), index));
+        state.apply(
+            index,
+            &add_command(&format!("{name}{}", index % 100), index),
+        );
     }
     state.state_hash()
 }
@@ -79,10 +82,16 @@ async fn replays_every_index() {
         let past = reader.replay_log().unwrap();
         assert_eq!(past.oldest_index().unwrap(), Some(1));
         for index in [1, 7, 199, 200, 201, 399, 400, 401, 449] {
-            assert_eq!(replayed_hash(past, index).unwrap(), expected_hash(1..=index, "a"));
+            assert_eq!(
+                replayed_hash(past, index).unwrap(),
+                expected_hash(1..=index, "a")
+            );
         }
         let beyond = replayed_hash(past, 450);
-        assert!(matches!(beyond, Err(ReplayError::NotRetained(_))), "{beyond:?}");
+        assert!(
+            matches!(beyond, Err(ReplayError::NotRetained(_))),
+            "{beyond:?}"
+        );
         let (index, _) = past.first_command(150, 449).unwrap().unwrap();
         assert_eq!(index, 150);
     };
@@ -114,14 +123,28 @@ async fn prunes_oldest_checkpoints_first() {
     assert!((400..1200).contains(&oldest), "{oldest}");
     assert!(past.bytes().unwrap() <= whole / 2);
     assert_eq!(log.trimmed().unwrap(), oldest);
-    assert_eq!(replayed_hash(past, oldest).unwrap(), expected_hash(1..=oldest, "a"));
-    assert_eq!(replayed_hash(past, 1150).unwrap(), expected_hash(1..=1150, "a"));
+    assert_eq!(
+        replayed_hash(past, oldest).unwrap(),
+        expected_hash(1..=oldest, "a")
+    );
+    assert_eq!(
+        replayed_hash(past, 1150).unwrap(),
+        expected_hash(1..=1150, "a")
+    );
     let gone = replayed_hash(past, oldest - 1).unwrap_err();
     assert!(gone.to_string().contains(&oldest.to_string()), "{gone}");
     drop((db, machine, reader, log));
 
     let (_db, machine, log) = open_with_retention(dir.path(), 0);
-    assert_eq!(machine.reader().replay_log().unwrap().oldest_index().unwrap(), None);
+    assert_eq!(
+        machine
+            .reader()
+            .replay_log()
+            .unwrap()
+            .oldest_index()
+            .unwrap(),
+        None
+    );
     assert_eq!(log.trimmed().unwrap(), 1200);
     let left = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
     let left = left.filter(|f| f.as_ref().unwrap().path().extension().unwrap() == "past");
@@ -151,11 +174,17 @@ async fn never_replays_unapplied_entries() {
     let reader = machine.reader();
     let past = reader.replay_log().unwrap();
     assert_eq!(past.oldest_index().unwrap(), Some(500));
-    assert_eq!(replayed_hash(past, 500).unwrap(), expected_hash(1..=500, "b"));
+    assert_eq!(
+        replayed_hash(past, 500).unwrap(),
+        expected_hash(1..=500, "b")
+    );
     let lost = replayed_hash(past, 100);
     assert!(matches!(lost, Err(ReplayError::NotRetained(_))), "{lost:?}");
     append_and_apply(&db, &mut machine, 501..510, "b").await;
-    assert_eq!(replayed_hash(past, 505).unwrap(), expected_hash(1..=505, "b"));
+    assert_eq!(
+        replayed_hash(past, 505).unwrap(),
+        expected_hash(1..=505, "b")
+    );
 }
 
 #[tokio::test]
@@ -179,10 +208,16 @@ async fn damage_only_restarts_retention() {
     let past = reader.replay_log().unwrap();
     assert_eq!(past.oldest_index().unwrap(), Some(400));
     assert_eq!(log.trimmed().unwrap(), 400);
-    assert_eq!(replayed_hash(past, 400).unwrap(), expected_hash(1..=400, "a"));
+    assert_eq!(
+        replayed_hash(past, 400).unwrap(),
+        expected_hash(1..=400, "a")
+    );
     append_and_apply(&db, &mut machine, 401..601, "a").await;
     snapshot_and_purge(&mut machine, &mut log).await;
-    assert_eq!(replayed_hash(past, 555).unwrap(), expected_hash(1..=555, "a"));
+    assert_eq!(
+        replayed_hash(past, 555).unwrap(),
+        expected_hash(1..=555, "a")
+    );
     assert_eq!(bases().len(), 2);
 
     // A corrupt entry makes the next snapshot discard all replay data.

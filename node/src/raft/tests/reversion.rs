@@ -40,7 +40,11 @@ async fn wiped_voter_neither_stops_the_leader_nor_votes() {
         })
         .await;
     for sum in 7..=20 {
-        let (_, reply) = cluster.group(leader).propose(add_command("a", 1)).await.unwrap();
+        let (_, reply) = cluster
+            .group(leader)
+            .propose(add_command("a", 1))
+            .await
+            .unwrap();
         assert_eq!(decode_number(&reply), sum);
     }
     let status = cluster.group(leader).status();

@@ -10,7 +10,8 @@ use crate::raft::Timing;
 #[ignore = "a measurement, nothing can fail"]
 async fn speed_of_commits() {
     for nodes in [1, 3] {
-        let cluster = RaftTestCluster::uninitialized(nodes, Timing::derive(5, 50).unwrap(), None).await;
+        let cluster =
+            RaftTestCluster::uninitialized(nodes, Timing::derive(5, 50).unwrap(), None).await;
         cluster.initialize().await;
         cluster.propose(&add_command("a", 1)).await;
         let leader = cluster.wait_leader().await;

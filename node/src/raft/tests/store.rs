@@ -11,7 +11,7 @@ use openraft::{EntryPayload, Membership};
 use super::{Counter, add_command};
 use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::StateMachineStore;
-use crate::raft::types::{Entry, LogId, RaftNode, Proposal};
+use crate::raft::types::{Entry, LogId, Proposal, RaftNode};
 use crate::storage::{Db, RocksStorage, StorageError};
 
 /// Opens the database and state machine as a node does.

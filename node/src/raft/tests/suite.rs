@@ -18,7 +18,8 @@ impl<S: Storage> StoreBuilder<Config, LogStore, StateMachineStore, TempDir> for 
         let db = Db::open(&self.0, dir.path()).unwrap();
         let snapshots = dir.path().join("snapshots");
         let machine =
-            StateMachineStore::open(db.clone(), 1, snapshots, Box::new(Counter::default())).unwrap();
+            StateMachineStore::open(db.clone(), 1, snapshots, Box::new(Counter::default()))
+                .unwrap();
         Ok((dir, LogStore::new(db, 1), machine))
     }
 }
@@ -30,5 +31,7 @@ async fn the_store_passes_openrafts_suite() {
 
 #[tokio::test]
 async fn the_store_in_memory_passes_openrafts_suite() {
-    Suite::test_all(Builder(MemoryStorage::new())).await.unwrap();
+    Suite::test_all(Builder(MemoryStorage::new()))
+        .await
+        .unwrap();
 }

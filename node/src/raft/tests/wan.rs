@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::cluster::{RaftTestCluster, expect_soon};
 use super::proxy::ProxyNetwork;
-use super::{add_command, large_command, decode_number};
+use super::{add_command, decode_number, large_command};
 use crate::raft::group::COMMAND_BYTES_MAX;
 use crate::raft::{MemberError, RaftRole, Timing};
 
@@ -26,7 +26,11 @@ async fn commits_take_one_round_trip_are_pipelined_and_fail_over_in_time() {
     let mut times = Vec::new();
     for _ in 0..5 {
         let start = Instant::now();
-        cluster.group(leader).propose(add_command("a", 1)).await.unwrap();
+        cluster
+            .group(leader)
+            .propose(add_command("a", 1))
+            .await
+            .unwrap();
         times.push(start.elapsed());
     }
     times.sort();
@@ -107,9 +111,12 @@ async fn next_leader_replicates_the_largest_command() {
     );
     assert_eq!(decode_number(&reply), 2);
     let successor = (1..=3).find(|id| *id != old && *id != lacking).unwrap();
-    expect_soon("the successor applies it", cluster.group(successor).wait_applied(index))
-        .await
-        .unwrap();
+    expect_soon(
+        "the successor applies it",
+        cluster.group(successor).wait_applied(index),
+    )
+    .await
+    .unwrap();
 
     cluster.kill(old).await;
     cluster.start(lacking).await;
@@ -239,7 +246,11 @@ async fn follower_that_cannot_send_causes_no_election() {
     let disturbed = watch.wait_for(|status| status.term > term || status.role != RaftRole::Leader);
     let waited = tokio::time::timeout(bound * 2, disturbed).await.is_err();
     assert!(waited, "the leader was disturbed");
-    cluster.group(leader).propose(add_command("a", 1)).await.unwrap();
+    cluster
+        .group(leader)
+        .propose(add_command("a", 1))
+        .await
+        .unwrap();
 
     for other in (1..=3).filter(|id| *id != mute) {
         network.cut_link(mute, other, false);

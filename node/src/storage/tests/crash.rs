@@ -95,7 +95,10 @@ fn truncates_an_unsynced_torn_tail() {
         std::fs::write(log, bytes).unwrap();
         let found = term(&Db::open(&RocksStorage, dir.path()).unwrap()).unwrap();
         // Reopening succeeds too.
-        assert_eq!(term(&Db::open(&RocksStorage, dir.path()).unwrap()), Some(found));
+        assert_eq!(
+            term(&Db::open(&RocksStorage, dir.path()).unwrap()),
+            Some(found)
+        );
         found
     };
     assert_eq!(image(&|_, _| {}), 6);
@@ -131,7 +134,10 @@ fn flushed_memtables_do_not_count_as_lost() {
         db.flush_memtables().unwrap();
         drop(db);
         // The log is empty, because all data is in table files.
-        assert_eq!(term(&Db::open(&RocksStorage, dir.path()).unwrap()), Some(round));
+        assert_eq!(
+            term(&Db::open(&RocksStorage, dir.path()).unwrap()),
+            Some(round)
+        );
     }
 }
 

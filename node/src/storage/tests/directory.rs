@@ -117,7 +117,10 @@ fn another_programs_database_is_left_as_it_is() {
     create_foreign_db(&db);
     let before = content(&db);
     let error = open_error(dir.path());
-    assert!(matches!(error, StorageError::NotADatabase { .. }), "{error}");
+    assert!(
+        matches!(error, StorageError::NotADatabase { .. }),
+        "{error}"
+    );
     assert_eq!(content(&db), before);
     assert_eq!(content(dir.path()), BTreeMap::new());
 
@@ -127,7 +130,10 @@ fn another_programs_database_is_left_as_it_is() {
     create_foreign_db(&db);
     let before = content(&db);
     let error = open_error(dir.path());
-    assert!(matches!(error, StorageError::NotADatabase { .. }), "{error}");
+    assert!(
+        matches!(error, StorageError::NotADatabase { .. }),
+        "{error}"
+    );
     assert_eq!(content(&db), before);
 }
 
@@ -136,7 +142,10 @@ fn reports_an_interrupted_restore() {
     let dir = TempDir::new().unwrap();
     std::fs::write(dir.path().join(RESTORE_MARKER), "").unwrap();
     let error = open_error(dir.path());
-    assert!(matches!(error, StorageError::RestoreInterrupted { .. }), "{error}");
+    assert!(
+        matches!(error, StorageError::RestoreInterrupted { .. }),
+        "{error}"
+    );
 }
 
 #[test]
@@ -182,7 +191,9 @@ fn rejects_data_of_another_build() {
     };
     let sealed = record::seal(b"IDENTITY", &other.encode_to_vec());
     std::fs::write(dir.path().join("IDENTITY"), sealed).unwrap();
-    let error = Db::open(&RocksStorage, dir.path()).err().expect("it is refused");
+    let error = Db::open(&RocksStorage, dir.path())
+        .err()
+        .expect("it is refused");
     assert!(matches!(error, StorageError::OtherBuild { .. }), "{error}");
     assert!(error.to_string().contains("To start over"), "{error}");
 }

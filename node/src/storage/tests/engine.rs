@@ -7,7 +7,9 @@ use tempfile::TempDir;
 
 use super::{identity, put_vote, term};
 use crate::storage::keys::{self, LOG, META, STATE};
-use crate::storage::{Batch, Db, Engine, MemoryStorage, Records, RocksStorage, Storage, StorageError};
+use crate::storage::{
+    Batch, Db, Engine, MemoryStorage, Records, RocksStorage, Storage, StorageError,
+};
 
 /// Runs `test` on each storage backend with a new directory.
 fn on_both_engines(test: impl Fn(&dyn Storage, &Path)) {

@@ -1,9 +1,10 @@
 //! What one decision of the routing core costs: time, and instructions, which repeat exactly.
 //!
-//! A process a size builds the world and carries the commands out. For the time it looks at the clock around each; for
-//! the instructions the same program runs under callgrind, which counts while [`carry_out`] runs and at no other time.
-//! So the very build that everything else is measured with is counted, with no second build of the core and no crate for
-//! it, and what needs `unsafe` (to tell valgrind from within when to count) is left to a flag of valgrind's.
+//! A process a size builds the world and carries the commands out. For the time it looks at the
+//! clock around each; for the instructions the same program runs under callgrind, which counts
+//! while [`carry_out`] runs and at no other time. So the very build that everything else is
+//! measured with is counted, with no second build of the core and no crate for it, and what needs
+//! `unsafe` (to tell valgrind from within when to count) is left to a flag of valgrind's.
 
 #[path = "../../../../node/routing/benches/support/mod.rs"]
 pub mod support;
@@ -257,7 +258,8 @@ fn total(path: &Path) -> anyhow::Result<u64> {
     Ok(total)
 }
 
-/// This tool of valgrind's. Nothing of the environment is handed on, so that the same is run everywhere.
+/// This tool of valgrind's. Nothing of the environment is handed on, so that the same is run
+/// everywhere.
 pub fn valgrind(tool: &str) -> tokio::process::Command {
     let mut command = tokio::process::Command::new("valgrind");
     command.env_clear();

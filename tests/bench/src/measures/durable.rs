@@ -1,4 +1,5 @@
-//! Durable commands a second, beside etcd: three nodes each, everything synced before it is answered.
+//! Durable commands a second, beside etcd: three nodes each, everything synced before it is
+//! answered.
 
 use prost::Message as _;
 

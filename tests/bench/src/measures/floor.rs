@@ -1,7 +1,7 @@
 //! One client alone: how long a commit takes beside what no replicated log can go below.
 //!
-//! The floor is made of the same parts: a call from the client to one server, in it a call from that to another, which
-//! writes what it was given and has it on disk before it answers.
+//! The floor is made of the same parts: a call from the client to one server, in it a call from
+//! that to another, which writes what it was given and has it on disk before it answers.
 
 use std::fs::File;
 use std::io::Write as _;

@@ -179,7 +179,8 @@ impl Open {
     }
 }
 
-/// Visitors who come at such a rate of requests, if each makes two. Returns how many were made a second as well.
+/// Visitors who come at such a rate of requests, if each makes two. Returns how many were made a
+/// second as well.
 async fn open_loop(
     bench: &Bench,
     channels: Vec<Channel>,

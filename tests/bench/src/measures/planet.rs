@@ -1,4 +1,5 @@
-//! Commits over a planet: how long they take beside what distance alone takes, and what is gained by following the sun.
+//! Commits over a planet: how long they take beside what distance alone takes, and what is gained
+//! by following the sun.
 
 use std::time::Duration;
 
@@ -190,24 +191,26 @@ fn is_first(n: usize) -> bool {
 /// Hands leadership to a node.
 async fn lead(cluster: &mut Cluster, leader: usize) -> anyhow::Result<()> {
     let what = format!("leadership in {}", SEATS[leader]);
-    let led = cluster.nodes.wait_until(&what, LEADS_WITHIN, async |nodes| {
-        let mut admin = AdminServiceClient::new(nodes[leader].channel(0));
-        let node_id = nodes[leader].id;
-        let asked = admin.transfer_leader(api::TransferLeaderRequest { node_id });
-        asked.await.map_err(|status| status.message().to_owned())?;
-        for node in nodes {
-            let known = node.status().await?.leader_id;
-            if known != node_id {
-                return Err(format!("node {} takes {known} for the leader", node.id));
+    let led = cluster
+        .nodes
+        .wait_until(&what, LEADS_WITHIN, async |nodes| {
+            let mut admin = AdminServiceClient::new(nodes[leader].channel(0));
+            let node_id = nodes[leader].id;
+            let asked = admin.transfer_leader(api::TransferLeaderRequest { node_id });
+            asked.await.map_err(|status| status.message().to_owned())?;
+            for node in nodes {
+                let known = node.status().await?.leader_id;
+                if known != node_id {
+                    return Err(format!("node {} takes {known} for the leader", node.id));
+                }
             }
-        }
-        Ok(())
-    });
+            Ok(())
+        });
     led.await.context("to place the leader")
 }
 
-/// What distance alone takes: from the node to the leader and back, and from the leader to the voter that completes a
-/// majority and back.
+/// What distance alone takes: from the node to the leader and back, and from the leader to the
+/// voter that completes a majority and back.
 ///
 /// # Errors
 /// The geography does not know a region.

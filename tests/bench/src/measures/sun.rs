@@ -1,5 +1,6 @@
-//! A simulated day of the world's visitors, with leadership that follows the sun and leadership that stays. The program
-//! `sun` lives through it: its clock and its chance are the simulation's, which a process has throughout or not at all.
+//! A simulated day of the world's visitors, with leadership that follows the sun and leadership
+//! that stays. The program `sun` lives through it: its clock and its chance are the simulation's,
+//! which a process has throughout or not at all.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -147,7 +148,8 @@ impl Bound {
         let geography = Geography::default();
         let seat = |region: &str| SEATS.iter().position(|seat| *seat == region);
         let (mut writes, mut sum_ms) = (0, 0.0);
-        // Hour by hour, for each leader: how long the writes of each region take, and how many there are.
+        // Hour by hour, for each leader: how long the writes of each region take, and how many
+        // there are.
         let mut choices: Vec<Vec<Vec<(f64, usize)>>> = Vec::new();
         for hour in hours {
             let mut leaders = Vec::new();

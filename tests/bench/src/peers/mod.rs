@@ -1,4 +1,5 @@
-//! Others, from Debian's packages, as they are measured beside Meridian: three nodes each, synced to the same disk.
+//! Others, from Debian's packages, as they are measured beside Meridian: three nodes each, synced
+//! to the same disk.
 
 pub mod etcd;
 pub mod postgres;
@@ -47,7 +48,8 @@ impl Drop for Running {
     fn drop(&mut self) {
         // Nothing can be done about what will not die.
         let _ = self.end();
-        // Its directory is deleted next, and it would still write there. Nothing can be awaited here.
+        // Its directory is deleted next, and it would still write there. Nothing can be awaited
+        // here.
         let began = Instant::now();
         while matches!(self.child.try_wait(), Ok(None)) && began.elapsed() < ENDS_WITHIN {
             std::thread::park_timeout(LOOK);

@@ -1,5 +1,6 @@
-//! PostgreSQL, as Debian packages it: a table of chats, agents who take the next with `FOR UPDATE SKIP LOCKED`, and two
-//! standbys, of which one must have each commit on disk before it is answered: a majority of three, as with the others.
+//! PostgreSQL, as Debian packages it: a table of chats, agents who take the next with
+//! `FOR UPDATE SKIP LOCKED`, and two standbys, of which one must have each commit on disk before it
+//! is answered: a majority of three, as with the others.
 
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -137,7 +138,8 @@ impl Postgres {
         }
         let log = data.with_extension("log");
         let mut process = spawn(&mut command, &log)?;
-        // It ends at once, after its children, which lead groups of their own, and gives shared memory back.
+        // It ends at once, after its children, which lead groups of their own, and gives shared
+        // memory back.
         process.by = Signal::QUIT;
         self.processes.push(process);
         Ok(())

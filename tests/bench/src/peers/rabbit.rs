@@ -1,7 +1,8 @@
 //! RabbitMQ with quorum queues, as Debian packages it.
 //!
-//! A chat is a message that goes through three queues, each kept by all three nodes: who waits, who talks, who is done.
-//! Into each it goes by a publish that the queue confirms once a majority has it on disk.
+//! A chat is a message that goes through three queues, each kept by all three nodes: who waits, who
+//! talks, who is done. Into each it goes by a publish that the queue confirms once a majority has
+//! it on disk.
 
 use std::path::Path;
 use std::sync::Arc;

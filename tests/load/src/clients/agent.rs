@@ -16,8 +16,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
 use super::ClientBehavior;
-use super::recorder::{ClientOperation, OperationAck, ChatHold, HoldId, ClientRecorder};
-use super::connection::{CALL_TIMEOUT, RunEnd, RETRY_DELAY, NodeChannels};
+use super::connection::{CALL_TIMEOUT, NodeChannels, RETRY_DELAY, RunEnd};
+use super::recorder::{ChatHold, ClientOperation, ClientRecorder, HoldId, OperationAck};
 
 /// Separates the agents' random streams from all others.
 const STREAM: u64 = 1 << 32;
@@ -127,7 +127,8 @@ impl<N: ClientRecorder> ShiftSession<N> {
             _ => None,
         };
         if let Some((act, chat)) = act {
-            self.in_flight.insert(request_id.clone(), (act, chat, scheduled));
+            self.in_flight
+                .insert(request_id.clone(), (act, chat, scheduled));
         }
         api::AgentMessage {
             request_id,
@@ -168,7 +169,10 @@ impl<N: ClientRecorder> ShiftSession<N> {
         let mut stream = stream.into_inner();
         loop {
             // Without anything to do the branch is never polled; any instant will do.
-            let due = self.due.first_key_value().map_or(self.shift_end, |(at, _)| *at);
+            let due = self
+                .due
+                .first_key_value()
+                .map_or(self.shift_end, |(at, _)| *at);
             let mut scheduled = Instant::now();
             let actions = tokio::select! {
                 () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
@@ -243,7 +247,9 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     phase: api::ChatPhase::Offered.into(),
                     ..chat.clone()
                 });
-                let look = self.behavior.sample_duration(&mut self.draw, self.behavior.accept_delay);
+                let look = self
+                    .behavior
+                    .sample_duration(&mut self.draw, self.behavior.accept_delay);
                 let accept = Action::AcceptOffer(api::AcceptOffer {
                     chat_id: chat.chat_id,
                     assignment: offer.assignment,
@@ -322,12 +328,16 @@ impl<N: ClientRecorder> ShiftSession<N> {
             api::ChatPhase::Active => {
                 let specified = self.recorder.talk_ms(&id);
                 let specified = specified.map(|ms| self.behavior.scale_ms(ms.into()));
-                let talk =
-                    specified.unwrap_or_else(|| self.behavior.sample_duration(&mut self.draw, self.behavior.talk));
+                let talk = specified.unwrap_or_else(|| {
+                    self.behavior
+                        .sample_duration(&mut self.draw, self.behavior.talk)
+                });
                 self.schedule_action(talk, Action::EndChat(api::EndChat { chat_id: id }));
             }
             api::ChatPhase::WrapUp => {
-                let write_up = self.behavior.sample_duration(&mut self.draw, self.behavior.wrap_up);
+                let write_up = self
+                    .behavior
+                    .sample_duration(&mut self.draw, self.behavior.wrap_up);
                 let finish = api::FinishWrapUp { chat_id: id };
                 self.schedule_action(write_up, Action::FinishWrapUp(finish));
             }

@@ -28,7 +28,13 @@ impl RunEnd {
     /// Creates the signal and the sender that stops all clients.
     pub fn new(home: Instant) -> (watch::Sender<bool>, Self) {
         let (sender, stop) = watch::channel(false);
-        (sender, Self { leave_at: home, stop })
+        (
+            sender,
+            Self {
+                leave_at: home,
+                stop,
+            },
+        )
     }
     /// Waits for the stop signal.
     pub async fn stopped(&mut self) {
@@ -64,7 +70,9 @@ where
         };
         match answer {
             Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(status)) if !is_retryable(&status) => return Err(ClientCallError::Rejected(status)),
+            Ok(Err(status)) if !is_retryable(&status) => {
+                return Err(ClientCallError::Rejected(status));
+            }
             Ok(Err(_)) | Err(_) => {}
         }
         tokio::select! {

@@ -1,9 +1,9 @@
 //! Simulated visitors and agents that use the public API.
 
 pub mod agent;
+pub mod connection;
 pub mod recorder;
 pub mod visitor;
-pub mod connection;
 
 use std::time::Duration;
 

@@ -10,8 +10,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::StreamExt as _;
 
 use super::ClientBehavior;
-use super::recorder::{ClientOperation, ArrivalTime, OperationAck, ClientRecorder};
-use super::connection::{CALL_TIMEOUT, RunEnd, ClientCallError, RETRY_DELAY, NodeChannels, call_with_retry};
+use super::connection::{
+    CALL_TIMEOUT, ClientCallError, NodeChannels, RETRY_DELAY, RunEnd, call_with_retry,
+};
+use super::recorder::{ArrivalTime, ClientOperation, ClientRecorder, OperationAck};
 use crate::configure::convert_skills;
 
 /// A simulated visitor with one chat.
@@ -93,7 +95,10 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 () = self.run_end.stopped() => return,
             };
             if let Ok(Ok(watched)) = opened {
-                match self.watch_chat(&chat, watched.into_inner(), &mut visit).await {
+                match self
+                    .watch_chat(&chat, watched.into_inner(), &mut visit)
+                    .await
+                {
                     WatchStreamEnd::Closed(how) => {
                         closed = how;
                         break;

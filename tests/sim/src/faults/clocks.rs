@@ -96,7 +96,9 @@ impl SimNemesis {
         // A drifting clock gains at most 200 ms per second.
         let most = TIME_OFF_MAX + self.environment.calendar.day_length / 5;
         for machine in &self.nodes {
-            let Some(time) = machine.cluster_time() else { continue };
+            let Some(time) = machine.cluster_time() else {
+                continue;
+            };
             let off = time - right;
             ensure!(
                 (least..=most.as_millis() as i64).contains(&off),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use meridian_people::operator::OPERATOR;
 use meridian_people::harness::{ClientHost, ClusterChannels as _};
+use meridian_people::operator::OPERATOR;
 use meridian_proto::livechat::v1::LeaveChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use rand::RngExt as _;
@@ -18,7 +18,9 @@ impl SimNemesis {
     /// Returns the term and index of the node that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<(u64, usize)> {
         let machines = self.nodes.iter().enumerate();
-        machines.filter_map(|(n, m)| Some((m.leader_term()?, n))).max()
+        machines
+            .filter_map(|(n, m)| Some((m.leader_term()?, n)))
+            .max()
     }
 
     /// Deposes the leader in a way that exposes votes or log entries that are not durable.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_people::operator;
 use meridian_people::fixture::region_name;
+use meridian_people::operator;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -134,7 +134,11 @@ impl SimNemesis {
     }
 
     /// Stops or kills the drained nodes, and restarts them after a while.
-    async fn restart_drained(&mut self, what: Target, chance: &mut ChaCha8Rng) -> anyhow::Result<()> {
+    async fn restart_drained(
+        &mut self,
+        what: Target,
+        chance: &mut ChaCha8Rng,
+    ) -> anyhow::Result<()> {
         let drained = |machine: &&SimNode| match &what {
             Target::NodeId(id) => machine.id == *id,
             Target::RegionId(region) => region_name(machine.region) == *region,
@@ -156,7 +160,10 @@ impl SimNemesis {
         }
         sleep(Duration::from_millis(chance.random_range(100..5_000))).await;
         for id in ids {
-            if let Some(one) = self.index_of(id).filter(|one| !self.nodes[*one].is_running()) {
+            if let Some(one) = self
+                .index_of(id)
+                .filter(|one| !self.nodes[*one].is_running())
+            {
                 self.start_or_replace(one).await?;
             }
         }
@@ -168,8 +175,18 @@ impl SimNemesis {
 
     /// Drains nodes, or undoes the drain if `within_ms` is `None`. Returns true if that succeeded
     /// in time.
-    async fn request_drain(&self, what: &Target, within_ms: Option<u32>, chance: &mut ChaCha8Rng) -> bool {
-        let asked = operator::drain_nodes(self.harness.clone(), what.clone(), within_ms, chance.random());
+    async fn request_drain(
+        &self,
+        what: &Target,
+        within_ms: Option<u32>,
+        chance: &mut ChaCha8Rng,
+    ) -> bool {
+        let asked = operator::drain_nodes(
+            self.harness.clone(),
+            what.clone(),
+            within_ms,
+            chance.random(),
+        );
         timeout(DRAIN_TIMEOUT, asked).await.unwrap_or(false)
     }
 

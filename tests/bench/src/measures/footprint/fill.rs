@@ -28,7 +28,8 @@ pub enum Asked {
     ChatsLeft,
 }
 
-/// So many clients make so many commands together, each one after the other. Returns the bytes of their requests.
+/// So many clients make so many commands together, each one after the other. Returns the bytes of
+/// their requests.
 ///
 /// # Errors
 /// Something was refused, and not only for now.
@@ -113,7 +114,8 @@ pub fn written(cluster: &Cluster) -> anyhow::Result<u64> {
     told(&format!("/proc/{pid}/io"), "write_bytes")
 }
 
-/// Bytes of all files in and below a directory whose names the filter lets through. Files that go meanwhile count nothing.
+/// Bytes of all files in and below a directory whose names the filter lets through. Files that go
+/// meanwhile count nothing.
 ///
 /// # Errors
 /// The directory cannot be read.

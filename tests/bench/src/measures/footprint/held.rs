@@ -1,6 +1,6 @@
-//! What the core holds of an agent and of a chat: a world with many of them less an empty one, as valgrind's DHAT counts
-//! what is allocated when the process ends. That is exact and repeats; resident memory, from the same processes without
-//! valgrind, has what the allocator adds.
+//! What the core holds of an agent and of a chat: a world with many of them less an empty one, as
+//! valgrind's DHAT counts what is allocated when the process ends. That is exact and repeats;
+//! resident memory, from the same processes without valgrind, has what the allocator adds.
 
 use anyhow::Context as _;
 use clap::Args;

@@ -1,4 +1,5 @@
-//! What is kept in memory and on disk for what there is, and how long that takes to write and to read again.
+//! What is kept in memory and on disk for what there is, and how long that takes to write and to
+//! read again.
 
 mod fill;
 pub mod held;
