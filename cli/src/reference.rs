@@ -81,5 +81,5 @@ fn every_command_is_documented() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli.md");
     let text = std::fs::read_to_string(path).expect("the page");
     assert!(text.contains(exit::HELP), "the exit codes");
-    meridian_cluster::assert_doc_section("cli.md", "commands", &render_reference());
+    meridian_local_cluster::assert_doc_section("cli.md", "commands", &render_reference());
 }

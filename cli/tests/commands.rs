@@ -4,8 +4,8 @@ mod support;
 
 use std::io::BufRead as _;
 
+use meridian_mock_node::{MockNode, Script, dead_url, single_node_status};
 use meridian_proto::livechat::v1::*;
-use meridian_stand_in::{MockNode, Script, dead_url, single_node_status};
 use serde_json::Value;
 use support::{command, err, meridian, out, test_config_path};
 

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use meridian_cluster::shell_blocks;
+use meridian_local_cluster::shell_blocks;
 use rustix::process::{Pid, Signal, kill_process_group};
 use support::real::{RealNode, node_binary};
 use support::{err, meridian, out, test_config_path};
@@ -202,7 +202,7 @@ impl PageHarness {
             "-q",
         ];
         let chat = harness.run_cli(&start).await.trim().to_owned();
-        std::fs::copy(test_config_path(), harness.dir.path().join("world.yaml")).unwrap();
+        std::fs::copy(test_config_path(), harness.dir.path().join("config.yaml")).unwrap();
         let holidays = "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:1\r\nDTSTART;VALUE=DATE:20261225\r\nSUMMARY:Natal\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n";
         std::fs::write(harness.dir.path().join("holidays.ics"), holidays).unwrap();
         if !extract_commands(text)

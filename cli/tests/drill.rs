@@ -178,7 +178,7 @@ async fn rejects_unsafe_drills() {
     assert_eq!(rejected.status.code(), Some(4), "{}", out(&rejected));
     assert!(err(&rejected).contains("actor"), "{}", err(&rejected));
 
-    let dead = meridian_stand_in::dead_url().await;
+    let dead = meridian_mock_node::dead_url().await;
     let endpoints = format!("--endpoint={},{dead}", cluster.urls[..2].join(","));
     let rejected = meridian(&["drill", "leader", "--yes", "--timeout=30s", &endpoints]).await;
     assert_eq!(rejected.status.code(), Some(1), "{}", err(&rejected));

@@ -49,7 +49,7 @@ async fn lint_names_line_problem_and_fix() {
     );
 
     let (_dir, path) = temp_file(
-        "world.yaml",
+        "config.yaml",
         "\
 schedules:
   - id: night
@@ -300,7 +300,7 @@ async fn import_writes_a_config_file() {
     );
     let closure = "  closures:\n  - from: 2026-12-24T14:00\n    to: 2026-12-25T00:00\n    reason: Christmas Eve\n";
     assert!(out(&output).contains(closure), "{}", out(&output));
-    let (_dir, path) = temp_file("world.yaml", &out(&output));
+    let (_dir, path) = temp_file("config.yaml", &out(&output));
     let shown = meridian(&[
         "hours",
         "preview",

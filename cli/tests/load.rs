@@ -209,7 +209,7 @@ async fn rejects_a_configured_cluster() {
 
 #[tokio::test]
 async fn validates_arguments_before_connecting() {
-    let dead = meridian_stand_in::dead_url().await;
+    let dead = meridian_mock_node::dead_url().await;
     let load =
         async |args: &[&str]| meridian(&[&["load"], args, &["--endpoint", &dead]].concat()).await;
     for (args, code, expected) in [

@@ -7,7 +7,7 @@ mod support;
 
 use std::path::Path;
 
-use meridian_stand_in::{MockNode, fixture_cluster};
+use meridian_mock_node::{MockNode, fixture_cluster};
 use support::{command, err, golden, out, run};
 
 /// Returns the path of libfaketime, which freezes the clock so that relative times are stable.

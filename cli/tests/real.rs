@@ -278,7 +278,7 @@ async fn shipped_examples_apply() {
     let url = node.url();
     let member = format!("1=eu-west@{}", node.peer);
     let example = |name: &str| format!("{}/../deploy/examples/{name}", env!("CARGO_MANIFEST_DIR"));
-    let (world, policy) = (example("world.yaml"), example("policy.yaml"));
+    let (world, policy) = (example("config.yaml"), example("policy.yaml"));
     for args in [
         &["cluster", "init", "--member", &member][..],
         &["apply", "-f", &world],
@@ -321,7 +321,7 @@ async fn support_bundle_has_no_personal_data() {
     cli(&["keys", "create", "early", "--role", "visitor"]).await;
 
     // Put names, messages and addresses everywhere that they can be stored.
-    let world = dir.path().join("world.yaml");
+    let world = dir.path().join("config.yaml");
     let text = std::fs::read_to_string(test_config_path()).unwrap();
     let text = text.replace("id: ana", "id: zelda.quux");
     let text = text.replace("Ana Sousa", "Zelda Quuxfeather");
@@ -404,7 +404,7 @@ async fn support_bundle_has_no_personal_data() {
     assert_eq!(again.status.code(), Some(1), "{}", err(&again));
 
     // A part that could not be fetched records each endpoint's error.
-    let dead = meridian_stand_in::dead_url().await;
+    let dead = meridian_mock_node::dead_url().await;
     let file = dir.path().join("dead.tar.gz");
     let named = file.display().to_string();
     let written = meridian(&["support-bundle", &named, "--endpoint", &dead]).await;
@@ -420,7 +420,7 @@ async fn support_bundle_has_no_personal_data() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_init_respects_the_timeout() {
-    let dead = meridian_stand_in::dead_url().await;
+    let dead = meridian_mock_node::dead_url().await;
     let init = ["cluster", "init", "--member", "1=eu@127.0.0.1:7101"];
     let began = std::time::Instant::now();
     let args = [&init[..], &["--endpoint", &dead, "--timeout", "700ms"]].concat();
@@ -435,7 +435,7 @@ async fn cluster_init_respects_the_timeout() {
 async fn cluster_has_a_leader_after_init() {
     let dir = tempfile::tempdir().unwrap();
     let first = RealNode::start();
-    let other = meridian_cluster::free_ports(2).unwrap();
+    let other = meridian_local_cluster::free_ports(2).unwrap();
     let members = [
         format!("--member=1=eu-west@{}", first.peer),
         format!("--member=2=us@{}", other[1]),

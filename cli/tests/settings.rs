@@ -4,8 +4,8 @@ mod support;
 
 use std::path::Path;
 
+use meridian_mock_node::{MockNode, Script, dead_url};
 use meridian_proto::livechat::v1::*;
-use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
 use support::{command, err, meridian, out, run};
 

@@ -6,9 +6,9 @@ mod support;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use meridian_mock_node::store::{BUCKET, KEY_ID, MockS3, SECRET, set_s3_env};
+use meridian_mock_node::{MockNode, Script, dead_url};
 use meridian_proto::livechat::v1::BackupHead;
-use meridian_stand_in::store::{BUCKET, KEY_ID, MockS3, SECRET, set_s3_env};
-use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
 use support::real::{RealNode, node_binary};
 use support::{command, err, out, run};

@@ -4,7 +4,7 @@ mod support;
 
 use std::collections::BTreeSet;
 
-use meridian_stand_in::{MockNode, Script};
+use meridian_mock_node::{MockNode, Script};
 use serde_json::Value;
 use support::{err, meridian, out, test_config_path};
 
@@ -37,7 +37,7 @@ agents:
         agent("ida", "eu", "", "da"),
     );
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("world.yaml");
+    let path = dir.path().join("config.yaml");
     std::fs::write(&path, text).unwrap();
     let path = path.to_str().unwrap().to_owned();
     (dir, path)
@@ -146,7 +146,7 @@ async fn exits_0_without_gaps_even_if_thin() {
 #[tokio::test(flavor = "multi_thread")]
 async fn shipped_example_always_covers_english() {
     let project = env!("CARGO_MANIFEST_DIR");
-    let world = format!("{project}/../deploy/examples/world.yaml");
+    let world = format!("{project}/../deploy/examples/config.yaml");
     let gaps = ["sun", "gaps", "--file", &world, "-o", "json"];
     let year = ["--from", "2026-01-01", "--days", "366"];
     let output = meridian(&[&gaps[..], &year].concat()).await;
@@ -217,7 +217,7 @@ async fn rejects_unknown_queue_and_invalid_time() {
 async fn queries_the_cluster_without_a_file() {
     let (_dir, world) = two_regions("18:00");
     let text = std::fs::read_to_string(&world).unwrap();
-    let configuration = meridian_cli::config_file::ConfigFile::parse("world.yaml", &text)
+    let configuration = meridian_cli::config_file::ConfigFile::parse("config.yaml", &text)
         .unwrap()
         .configuration;
     let node = MockNode::start(Script {

@@ -119,7 +119,7 @@ struct TlsTestNode {
 impl TlsTestNode {
     fn start(id: u64, arguments: &[&str]) -> Self {
         let data = tempfile::tempdir().unwrap();
-        let ports = meridian_cluster::free_ports(2).unwrap();
+        let ports = meridian_local_cluster::free_ports(2).unwrap();
         let mut child = Command::new(node_binary())
             .args(["--node-id", &id.to_string(), "--region", "eu-west"])
             .args(["--listen", &ports[0].to_string()])
@@ -208,7 +208,7 @@ impl TlsTestNode {
         let mut request = tonic::Request::new(PingRequest { route });
         request
             .metadata_mut()
-            .insert("meridian-cluster", "meridian".parse().unwrap());
+            .insert("meridian-local-cluster", "meridian".parse().unwrap());
         PeerClient::new(channel).ping(request).await.map(drop)
     }
 }

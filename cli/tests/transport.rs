@@ -4,8 +4,8 @@ mod support;
 
 use std::time::{Duration, Instant};
 
+use meridian_mock_node::{MockNode, Script, dead_url};
 use meridian_proto::livechat::v1::*;
-use meridian_stand_in::{MockNode, Script, dead_url};
 use serde_json::Value;
 use support::{command, err, meridian, out, run, test_config_path};
 use tonic::{Code, Status};
@@ -183,7 +183,7 @@ async fn usage_errors_exit_2() {
         &["agents", "--timeout", "0s"],
         &["agents", "--timeout", "2h"],
         &["nonsense"],
-        &["apply", "-f", "/nowhere/world.yaml"],
+        &["apply", "-f", "/nowhere/config.yaml"],
         &["cluster", "members", "remove", "3"],
     ] {
         assert_eq!(meridian(args).await.status.code(), Some(2), "{args:?}");

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
-use meridian_places::{BackupStoreError, download, is_s3_url};
+use meridian_backup_store::{BackupStoreError, download, is_s3_url};
 use meridian_proto::log::v1 as log;
 use meridian_routing::ids::Millis;
 use meridian_routing::limits;

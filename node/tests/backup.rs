@@ -120,7 +120,7 @@ fn output_text(output: &Output) -> String {
 
 /// Creates node `id` of a new cluster with the subcommand in `how`, and starts it.
 fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketAddr) {
-    let ports = meridian_cluster::free_ports(2).expect("ports");
+    let ports = meridian_local_cluster::free_ports(2).expect("ports");
     let data = dir.join(id.to_string()).display().to_string();
     let (id_given, peers) = (id.to_string(), ports[1].to_string());
     let first = [
@@ -233,7 +233,7 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     // The new cluster accepts chats and new members, but no member of the original cluster.
     let next = start_chat(std::slice::from_ref(&one), "next").await;
     assert_eq!(next.position, 3);
-    let ports = meridian_cluster::free_ports(2).expect("ports");
+    let ports = meridian_local_cluster::free_ports(2).expect("ports");
     let three = spawn_node(dir, 13, ports[0], ports[1], &[]);
     let add = async |id: u64, address: SocketAddr| {
         let member = Member {

@@ -89,7 +89,7 @@ async fn documented_examples_work() {
     );
 
     let page = std::fs::read_to_string(project("docs/web.md")).expect("the page");
-    let blocks = meridian_cluster::shell_blocks(&page);
+    let blocks = meridian_local_cluster::shell_blocks(&page);
     let script: String = blocks.filter(|block| block.contains("$NODE")).collect();
     let output = shell(dir.path(), &script.replace("127.0.0.1:7001", &address)).await;
     for expected in [

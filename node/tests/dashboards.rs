@@ -137,7 +137,7 @@ async fn generate_traffic(nodes: Vec<Channel>, mut anna: Desktop) {
 #[tokio::test(flavor = "multi_thread")]
 async fn panels_and_alerts_query_existing_metrics() {
     let dir = tempfile::tempdir().expect("a directory");
-    let ports = meridian_cluster::free_ports(4).expect("ports");
+    let ports = meridian_local_cluster::free_ports(4).expect("ports");
     let metrics = |id: u64| {
         vec![
             "--metrics-listen".to_owned(),
@@ -295,7 +295,7 @@ async fn scrape_catalog(
         "instance",
         "job",
         "le",
-        "meridian_cluster",
+        "meridian_local_cluster",
         "meridian_node",
         "meridian_region",
     ];

@@ -21,7 +21,7 @@ use meridian_proto::log::v1 as log;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::peer_client::PeerClient;
 use meridian_proto::peer::v1::snapshot_request::Part;
-use meridian_wan::{Cut, LinkId, LinkSpec, Shape, Wan};
+use meridian_wan_proxy::{Cut, LinkId, LinkSpec, Shape, Wan};
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
@@ -583,7 +583,9 @@ async fn check_dead_peer(node: &Process, snapshots: &Path) {
     let parts = tokio_stream::iter(parts).chain(tokio_stream::pending());
     let mut request = tonic::Request::new(parts);
     let cluster = "meridian".parse().expect("a name");
-    request.metadata_mut().insert("meridian-cluster", cluster);
+    request
+        .metadata_mut()
+        .insert("meridian-local-cluster", cluster);
     let mut client = PeerClient::new(link.channel.clone());
     let sending = tokio::spawn(async move { client.snapshot(request).await });
     wait_until("the snapshot transfer starts", async || unfinished() == 1).await;

@@ -232,7 +232,7 @@ async fn invited_node_keeps_its_id_until_removed() {
     apply_anna_config(&nodes).await;
     let channels: Vec<Channel> = nodes.iter().map(|node| node.channel.clone()).collect();
     invite(&channels, 4, 0).await;
-    let ports = meridian_cluster::free_ports(4).expect("ports");
+    let ports = meridian_local_cluster::free_ports(4).expect("ports");
     let joining = join_arguments(&nodes);
     let joining: Vec<&str> = joining.iter().map(String::as_str).collect();
     let invited = spawn_node(dir.path(), 4, ports[0], ports[1], &joining);

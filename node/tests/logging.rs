@@ -30,7 +30,7 @@ async fn set_filter(
 #[tokio::test]
 async fn log_filter_changes_at_runtime_and_reverts() {
     let dir = tempfile::tempdir().expect("a directory");
-    let ports = meridian_cluster::free_ports(2).expect("ports");
+    let ports = meridian_local_cluster::free_ports(2).expect("ports");
     let node = spawn_node(dir.path(), 1, ports[0], ports[1], &[]);
     let admin = AdminServiceClient::new(node.channel.clone());
     let now = async || {

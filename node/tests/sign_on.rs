@@ -94,7 +94,7 @@ async fn oidc_token_is_the_only_credential_needed() {
     let (publish, published) = watch::channel(first.jwks());
     let url = start_provider(published).await;
     let dir = tempfile::tempdir().expect("a directory");
-    let ports = meridian_cluster::free_ports(2).expect("ports");
+    let ports = meridian_local_cluster::free_ports(2).expect("ports");
     let more = [
         "--require-auth",
         "--oidc-issuer",

@@ -167,7 +167,7 @@ fn with_token<T>(message: T, token: &str) -> Request<T> {
 async fn no_secret_is_logged_or_sent_to_a_collector() {
     let collector = Collector::start(None).await;
     let dir = tempfile::tempdir().expect("a directory");
-    let ports = meridian_cluster::free_ports(2).expect("ports");
+    let ports = meridian_local_cluster::free_ports(2).expect("ports");
     let more = ["--otlp", &collector.address];
     let mut node = cluster::spawn_node(dir.path(), 1, ports[0], ports[1], &more);
     let channels = [node.channel.clone()];

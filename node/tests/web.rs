@@ -272,7 +272,7 @@ async fn only_allowed_origins_may_call() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_request_gets_a_response() {
     let dir = tempfile::tempdir().expect("a directory");
-    let ports = meridian_cluster::free_ports(2).expect("ports");
+    let ports = meridian_local_cluster::free_ports(2).expect("ports");
     let node = spawn_node(dir.path(), 1, ports[0], ports[1], &[]);
     wait_until("the node answers", async || node.status().await.is_some()).await;
     let message = json!({"requestId": "x".repeat(30_000)});

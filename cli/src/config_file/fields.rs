@@ -30,7 +30,7 @@ fn reference_and_example_cover_every_field() {
         text: String::new(),
     };
     reference.write_section("", &whole.unwrap());
-    meridian_cluster::assert_doc_section("settings.md", "world", &reference.text);
+    meridian_local_cluster::assert_doc_section("settings.md", "world", &reference.text);
 }
 
 struct Reference {

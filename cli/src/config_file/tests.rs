@@ -4,10 +4,10 @@ use meridian_proto::livechat::v1 as api;
 
 use super::*;
 
-const CONFIG: &str = include_str!("../../testdata/world.yaml");
+const CONFIG: &str = include_str!("../../testdata/config.yaml");
 
 fn error_messages(text: &str) -> Vec<String> {
-    let read = ConfigFile::parse("world.yaml", text).and_then(|f| f.reject_dangling(None));
+    let read = ConfigFile::parse("config.yaml", text).and_then(|f| f.reject_dangling(None));
     match read {
         Ok(()) => Vec::new(),
         Err(CliError::Invalid { violations, .. }) => {
@@ -29,13 +29,13 @@ fn assert_error(from: &str, to: &str, complaint: &str) {
     let text = marked.replace('«', "");
     assert_eq!(
         error_messages(&text),
-        [format!("world.yaml:{line}:{column}: {complaint}")]
+        [format!("config.yaml:{line}:{column}: {complaint}")]
     );
 }
 
 #[test]
 fn parses_a_valid_file() {
-    let file = ConfigFile::parse("world.yaml", CONFIG).unwrap();
+    let file = ConfigFile::parse("config.yaml", CONFIG).unwrap();
     file.reject_dangling(None).unwrap();
     let c = file.configuration;
     assert_eq!(
@@ -70,7 +70,7 @@ fn parses_a_valid_file() {
 
 #[test]
 fn shown_config_round_trips() {
-    let file = ConfigFile::parse("world.yaml", CONFIG).unwrap();
+    let file = ConfigFile::parse("config.yaml", CONFIG).unwrap();
     let shown = crate::output::encode_yaml(&ConfigYaml::from(file.configuration.clone())).unwrap();
     let again =
         ConfigFile::parse("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
@@ -479,12 +479,12 @@ fn reports_all_problems_in_file_order() {
 #[test]
 fn broken_yaml_names_the_line() {
     let errors = error_messages("agents:\n  - id: a\n   name: b\n");
-    assert!(errors[0].starts_with("world.yaml:3:"), "{errors:?}");
+    assert!(errors[0].starts_with("config.yaml:3:"), "{errors:?}");
 }
 
 #[test]
 fn locates_server_violations_in_the_file() {
-    let file = ConfigFile::parse("world.yaml", CONFIG).unwrap();
+    let file = ConfigFile::parse("config.yaml", CONFIG).unwrap();
     let details = tonic_types::ErrorDetails::with_bad_request(vec![
         tonic_types::FieldViolation::new("put.agents[0].languages[1]", "is not served"),
         tonic_types::FieldViolation::new("actor", "is too long"),
@@ -500,7 +500,7 @@ fn locates_server_violations_in_the_file() {
     assert_eq!(
         errors,
         [
-            "world.yaml:51:9: agents[0].languages[1]: is not served",
+            "config.yaml:51:9: agents[0].languages[1]: is not served",
             "actor: is too long"
         ]
     );

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_cluster::LocalCluster;
-use meridian_load::clients::agent::SimulatedAgent;
-use meridian_load::clients::connection::{NodeChannels, RunEnd};
-use meridian_load::clients::recorder::ClientRecorder as _;
-use meridian_load::clients::visitor::SimulatedVisitor;
-use meridian_load::time_scale::TimeScale;
+use meridian_loadgen::clients::agent::SimulatedAgent;
+use meridian_loadgen::clients::connection::{NodeChannels, RunEnd};
+use meridian_loadgen::clients::recorder::ClientRecorder as _;
+use meridian_loadgen::clients::visitor::SimulatedVisitor;
+use meridian_loadgen::time_scale::TimeScale;
+use meridian_local_cluster::LocalCluster;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tokio::task::{JoinError, JoinSet};

@@ -1,7 +1,7 @@
 //! Shows the demo's progress on stderr.
 
 use indicatif::ProgressBar;
-use meridian_load::time_scale::TimeScale;
+use meridian_loadgen::time_scale::TimeScale;
 
 use super::history::{DemoChatCounts, DemoHistory, DemoProgress};
 use crate::output::{Output, TableCell, Tone, render_table};

@@ -1,6 +1,6 @@
 //! Errors of the demo.
 
-use meridian_cluster::ClusterError;
+use meridian_local_cluster::ClusterError;
 
 use crate::error::CliError;
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use meridian_cluster::{ClusterError, LocalCluster, LocalNode};
+use meridian_local_cluster::{ClusterError, LocalCluster, LocalNode};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_cluster::{ClusterError, LocalCluster};
+use meridian_local_cluster::{ClusterError, LocalCluster};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tokio::time::{Instant, sleep};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_load::clients::recorder::{
+use meridian_loadgen::clients::recorder::{
     ArrivalTime, ChatHold, ClientOperation, ClientRecorder, HoldId, OperationAck,
 };
 use meridian_proto::livechat::v1 as api;

@@ -19,7 +19,7 @@ mod report;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use meridian_cluster::{Distance, LocalCluster, NodePlacement};
+use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use tempfile::TempDir;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use meridian_wan::Geography;
+use meridian_wan_proxy::Geography;
 
 use super::error::DemoError;
 use super::plan::DemoPlan;

@@ -9,9 +9,9 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use meridian_load::clients::ClientBehavior;
-use meridian_load::configure;
-use meridian_load::time_scale::TimeScale;
+use meridian_loadgen::clients::ClientBehavior;
+use meridian_loadgen::configure;
+use meridian_loadgen::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::{Arrival, Arrivals, LogNormal, Parameters, TALK};
 use meridian_traffic::generate;

@@ -50,7 +50,7 @@ pub fn err(output: &Output) -> String {
 /// Returns the path of the test configuration, which the unit tests also read.
 pub fn test_config_path() -> String {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("testdata/world.yaml")
+        .join("testdata/config.yaml")
         .display()
         .to_string()
 }

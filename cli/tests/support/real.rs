@@ -42,7 +42,7 @@ impl RealNode {
 
     /// Starts a node on a data directory that the caller owns.
     pub fn start_on(id: u64, region: &str, data: &Path) -> Self {
-        let ports = meridian_cluster::free_ports(2).unwrap();
+        let ports = meridian_local_cluster::free_ports(2).unwrap();
         Self::start_at(id, region, data, (ports[0], ports[1]))
     }
 

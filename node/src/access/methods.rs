@@ -215,6 +215,6 @@ mod tests {
                 table += &format!("| {service}.{method} | {} |\n", marks.join(" | "));
             }
         }
-        meridian_cluster::assert_doc_section("security.md", "methods", &table);
+        meridian_local_cluster::assert_doc_section("security.md", "methods", &table);
     }
 }

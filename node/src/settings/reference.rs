@@ -26,5 +26,5 @@ fn every_setting_is_documented() {
         }
         table += &format!("| `--{option}` | `{variable}` | {default_text} | {help} |\n");
     }
-    meridian_cluster::assert_doc_section("settings.md", "node", &table);
+    meridian_local_cluster::assert_doc_section("settings.md", "node", &table);
 }

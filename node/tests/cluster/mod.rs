@@ -196,7 +196,7 @@ pub async fn start_cluster_with_each(
     dir: &Path,
     more: impl Fn(u64) -> Vec<String>,
 ) -> Vec<Process> {
-    let ports = meridian_cluster::free_ports(6).expect("ports");
+    let ports = meridian_local_cluster::free_ports(6).expect("ports");
     let mut nodes = Vec::new();
     for id in 1..=3_u64 {
         let at = id as usize - 1;

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use meridian_load::measure::{LatencyHistogram, new_histogram};
+use meridian_loadgen::measure::{LatencyHistogram, new_histogram};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use meridian_load::page::plot::{Plot, PlotLine, Scale};
-use meridian_load::page::{STYLE, escape_html};
+use meridian_loadgen::page::plot::{Plot, PlotLine, Scale};
+use meridian_loadgen::page::{STYLE, escape_html};
 
 use crate::report::{Report, Section, figure};
 

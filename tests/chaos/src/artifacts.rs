@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{Seek as _, SeekFrom};
 use std::path::Path;
 
-use meridian_people::trace::Trace;
+use meridian_workload::trace::Trace;
 
 /// The file name of the trace.
 const TRACE: &str = "trace.log";

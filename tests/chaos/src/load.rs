@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_people::harness::{ClientHost, RESPONSE_TIMEOUT, WorkloadHarness};
 use meridian_proto::livechat::v1::LeaveChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_workload::harness::{ClientHost, RESPONSE_TIMEOUT, WorkloadHarness};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};

@@ -22,7 +22,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, ensure};
 use clap::{Parser, ValueEnum as _};
-use meridian_people::trace::Trace;
+use meridian_workload::trace::Trace;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::fault::ChaosFault;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_node::driver::isolation_rejection_bound;
-use meridian_people::damage;
-use meridian_people::harness::WorkloadHarness;
-use meridian_people::operator;
 use meridian_proto::livechat::v1::ClusterStatusResponse;
+use meridian_workload::damage;
+use meridian_workload::harness::WorkloadHarness;
+use meridian_workload::operator;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
@@ -267,7 +267,7 @@ impl ChaosNemesis {
     pub async fn wait_converged(&mut self) -> anyhow::Result<u64> {
         let began = Instant::now();
         loop {
-            meridian_people::audit::check_no_violation(&self.harness.checker)?;
+            meridian_workload::audit::check_no_violation(&self.harness.checker)?;
             let statuses = self.statuses().await;
             let known: Vec<_> = statuses.iter().flatten().collect();
             for status in &known {

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use meridian_node::raft::{Timing, TimingError};
-use meridian_people::fixture::region_name;
-use meridian_people::harness::{ClientHost, ClusterChannels as _};
-use meridian_people::operator::OPERATOR;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_workload::fixture::region_name;
+use meridian_workload::harness::{ClientHost, ClusterChannels as _};
+use meridian_workload::operator::OPERATOR;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 

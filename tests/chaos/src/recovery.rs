@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_people::fixture::QUEUES;
-use meridian_people::harness::{ClientHost, WorkloadHarness};
-use meridian_people::visitors;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_workload::fixture::QUEUES;
+use meridian_workload::harness::{ClientHost, WorkloadHarness};
+use meridian_workload::visitors;
 use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};

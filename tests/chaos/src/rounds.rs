@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use meridian_people::fixture::RunCalendar;
-use meridian_people::harness::{ClientResults, RunPhase, WorkloadHarness};
-use meridian_people::history_checker::HistoryChecker;
-use meridian_people::trace::Trace;
-use meridian_people::{agents, audit, observers, operator, visitors};
 use meridian_proto::livechat::v1::ClusterStatusResponse;
+use meridian_workload::fixture::RunCalendar;
+use meridian_workload::harness::{ClientResults, RunPhase, WorkloadHarness};
+use meridian_workload::history_checker::HistoryChecker;
+use meridian_workload::trace::Trace;
+use meridian_workload::{agents, audit, observers, operator, visitors};
 use parking_lot::Mutex;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};

@@ -13,13 +13,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_people::harness::{ClientHost, ClusterChannels};
-use meridian_people::observers::SUPERVISOR;
 use meridian_tls::ClientConfig;
 use meridian_tls::ca::{CA_DAYS, CLIENT_DAYS, CertificateAuthority, NODE_DAYS};
 use meridian_tls::config::client_config;
 use meridian_tls::dial::Dialler;
 use meridian_tls::files::Pem;
+use meridian_workload::harness::{ClientHost, ClusterChannels};
+use meridian_workload::observers::SUPERVISOR;
 use serde::Serialize;
 use tonic::transport::{Channel, Endpoint};
 

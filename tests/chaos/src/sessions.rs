@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
-use meridian_people::harness::{ClientHost, WorkloadHarness, await_response};
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_workload::harness::{ClientHost, WorkloadHarness, await_response};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 use tonic::Status;

@@ -10,8 +10,8 @@ use meridian_node::apply_observer::ApplyTraceRecord;
 use meridian_node::raft::StateMachine as _;
 use meridian_node::replica::RoutingStateMachine;
 use meridian_node::subscriptions::Subscriptions;
-use meridian_people::history_checker::HistoryChecker;
 use meridian_routing::feature_level;
+use meridian_workload::history_checker::HistoryChecker;
 use parking_lot::Mutex;
 
 /// Feeds apply traces to a history checker.

@@ -23,7 +23,7 @@ pub fn config(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else {
         return;
     };
-    let file = match ConfigFile::parse("world.yaml", text) {
+    let file = match ConfigFile::parse("config.yaml", text) {
         Ok(file) => file,
         Err(CliError::Invalid { violations, .. }) => {
             assert!(!violations.is_empty(), "rejected without a violation");

@@ -20,10 +20,10 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
 
-use meridian_people::damage;
-use meridian_people::fixture::{RunCalendar, region_name};
-use meridian_people::harness::{ClientHost, ClusterChannels};
-use meridian_people::history_checker::HistoryChecker;
+use meridian_workload::damage;
+use meridian_workload::fixture::{RunCalendar, region_name};
+use meridian_workload::harness::{ClientHost, ClusterChannels};
+use meridian_workload::history_checker::HistoryChecker;
 
 use crate::net::{FIRST_CLIENT_HOST, Host, HostNetwork, PEER_PORT, SimNetwork};
 

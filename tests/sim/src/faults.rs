@@ -7,12 +7,12 @@ mod members;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_people::fixture::region_name;
-use meridian_people::harness::{ClientHost, ClusterChannels as _, WorkloadHarness};
-use meridian_people::operator::OPERATOR;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
+use meridian_workload::fixture::region_name;
+use meridian_workload::harness::{ClientHost, ClusterChannels as _, WorkloadHarness};
+use meridian_workload::operator::OPERATOR;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinHandle;

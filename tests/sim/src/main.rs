@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum as _};
-use meridian_people::trace::Trace;
 use meridian_sim::batch::{self, BatchConfig};
 use meridian_sim::plan::{SimFault, SimPlan, SimReport};
 use meridian_sim::run::run_simulation;
 use meridian_sim::runtime::run_deterministic;
+use meridian_workload::trace::Trace;
 
 #[global_allocator]
 static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;

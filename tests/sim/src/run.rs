@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_node::settings::NodeSettings;
-use meridian_people::fixture::{AGENTS, RunCalendar};
-use meridian_people::harness::{ClientResults, RunPhase, WorkloadHarness};
-use meridian_people::history_checker::HistoryChecker;
-use meridian_people::trace::Trace;
-use meridian_people::{agents, audit, observers, operator, visitors};
+use meridian_workload::fixture::{AGENTS, RunCalendar};
+use meridian_workload::harness::{ClientResults, RunPhase, WorkloadHarness};
+use meridian_workload::history_checker::HistoryChecker;
+use meridian_workload::trace::Trace;
+use meridian_workload::{agents, audit, observers, operator, visitors};
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;

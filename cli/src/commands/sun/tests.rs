@@ -32,7 +32,9 @@ agents:
 "#;
 
 fn parse_config(text: &str) -> api::Configuration {
-    ConfigFile::parse("world.yaml", text).unwrap().configuration
+    ConfigFile::parse("config.yaml", text)
+        .unwrap()
+        .configuration
 }
 
 fn ms(text: &str) -> Millis {

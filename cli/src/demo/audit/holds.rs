@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1 as api;
 
 use super::{Audit, is_cut_off};
 use crate::demo::final_state::FinalChat;
-use meridian_load::clients::recorder::ClientOperation;
+use meridian_loadgen::clients::recorder::ClientOperation;
 
 /// Log indices from the first to before the last.
 type Span = (u64, u64);

@@ -7,8 +7,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_load::clients::recorder::ClientOperation;
-use meridian_load::time_scale::TimeScale;
+use meridian_loadgen::clients::recorder::ClientOperation;
+use meridian_loadgen::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::format::Level;
 

@@ -7,7 +7,7 @@ use meridian_traffic::format::Level;
 
 use super::*;
 use crate::demo::history::DemoChatRequest;
-use meridian_load::clients::recorder::{ChatHold, ClientOperation, OperationAck};
+use meridian_loadgen::clients::recorder::{ChatHold, ClientOperation, OperationAck};
 
 const REST_MS: i64 = 1_000_000;
 

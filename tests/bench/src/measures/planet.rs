@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_cluster::{Distance, NodePlacement};
+use meridian_local_cluster::{Distance, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_wan::Geography;
+use meridian_wan_proxy::Geography;
 use tokio::task::JoinSet;
 
 use super::visitor::{TOPIC_BYTES, Visitor};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
-use meridian_wan::Geography;
+use meridian_wan_proxy::Geography;
 use serde::Deserialize;
 use tokio::process::Command;
 

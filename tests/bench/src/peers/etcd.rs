@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::Context as _;
-use meridian_cluster::free_ports;
+use meridian_local_cluster::free_ports;
 use tempfile::TempDir;
 use tokio::process::Command;
 use tonic::transport::Channel;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
-use meridian_cluster::free_ports;
+use meridian_local_cluster::free_ports;
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::process::Command;

@@ -15,7 +15,7 @@ use lapin::options::{
 };
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Confirmation, Connection, ConnectionProperties};
-use meridian_cluster::free_ports;
+use meridian_local_cluster::free_ports;
 use tempfile::TempDir;
 use tokio::process::Command;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use meridian_people::harness::{ClientHost, ClusterChannels as _};
-use meridian_people::operator::OPERATOR;
 use meridian_proto::livechat::v1::LeaveChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_workload::harness::{ClientHost, ClusterChannels as _};
+use meridian_workload::operator::OPERATOR;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};

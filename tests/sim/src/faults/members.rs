@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_people::fixture::region_name;
-use meridian_people::operator;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
+use meridian_workload::fixture::region_name;
+use meridian_workload::operator;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};

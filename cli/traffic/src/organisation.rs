@@ -1,4 +1,4 @@
-//! The organisation: what `meridian apply -f world.yaml` reads.
+//! The organisation: what `meridian apply -f config.yaml` reads.
 //!
 //! [`Organisation::to_yaml`] writes the file and [`Organisation::from_yaml`] reads it; unknown
 //! fields are refused. Optional fields may be left out. [`crate::generate::generate`] makes one

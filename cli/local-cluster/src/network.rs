@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use meridian_wan::{LinkId, LinkSpec, Wan};
+use meridian_wan_proxy::{LinkId, LinkSpec, Wan};
 use tokio::sync::oneshot;
 
 use crate::error::ClusterError;
@@ -85,8 +85,8 @@ fn run_links(
             let addresses = wan
                 .ids()
                 .map(|id| Ok((id.clone(), wan.address(id)?)))
-                .collect::<Result<_, meridian_wan::WanError>>()?;
-            Ok::<_, meridian_wan::WanError>((wan, addresses))
+                .collect::<Result<_, meridian_wan_proxy::WanError>>()?;
+            Ok::<_, meridian_wan_proxy::WanError>((wan, addresses))
         };
         match opened.await {
             Ok((wan, addresses)) => {

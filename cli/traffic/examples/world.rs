@@ -1,5 +1,5 @@
 //! Writes an organisation as the file of `meridian apply -f`: `cargo run -p meridian-traffic
-//! --example world -- 300 1 > world.yaml` (agents, seed). Languages with hours in the coming week
+//! --example world -- 300 1 > config.yaml` (agents, seed). Languages with hours in the coming week
 //! of 2026-11-23 in which nobody fluent is on shift are reported on standard error.
 
 use meridian_traffic::coverage::coverage;

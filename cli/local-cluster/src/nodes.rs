@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_wan::{Geography, Place};
+use meridian_wan_proxy::{Geography, Place};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
@@ -109,7 +109,7 @@ impl LocalCluster {
                 };
                 let places: Vec<Place> = placements.iter().zip(peers).map(place).collect();
                 let unknown =
-                    |e: meridian_wan::GeographyError| ClusterError::Network(e.to_string());
+                    |e: meridian_wan_proxy::GeographyError| ClusterError::Network(e.to_string());
                 let links = geography.links(&places).map_err(unknown)?;
                 Some(WanThread::start(links, seed).await?)
             }

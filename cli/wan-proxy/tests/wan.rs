@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
-use meridian_wan::{Cut, Geography, LinkId, LinkSpec, Place, Shape, WINDOW_BYTES, Wan, WanError};
+use meridian_wan_proxy::{
+    Cut, Geography, LinkId, LinkSpec, Place, Shape, WINDOW_BYTES, Wan, WanError,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
