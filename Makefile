@@ -30,7 +30,7 @@ test: setup ## format check, protos, lints, all tests
 
 test-observe: setup ## dashboards, alerts and the table of metrics against real nodes and a real Prometheus; REWRITE=1 writes the table
 	@bash deploy/prometheus.sh
-	cargo test --workspace --locked --test dashboards
+	cargo test --workspace --locked --test integration dashboards
 
 # Programs of another build are taken as they are: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)

@@ -583,9 +583,7 @@ async fn check_dead_peer(node: &Process, snapshots: &Path) {
     let parts = tokio_stream::iter(parts).chain(tokio_stream::pending());
     let mut request = tonic::Request::new(parts);
     let cluster = "meridian".parse().expect("a name");
-    request
-        .metadata_mut()
-        .insert("meridian-local-cluster", cluster);
+    request.metadata_mut().insert("meridian-cluster", cluster);
     let mut client = PeerClient::new(link.channel.clone());
     let sending = tokio::spawn(async move { client.snapshot(request).await });
     wait_until("the snapshot transfer starts", async || unfinished() == 1).await;

@@ -209,7 +209,7 @@ async fn exports_the_metrics_that_dashboards_use() {
     );
     let page = fixture.http_get("/metrics").await;
     // Every series has labels that identify the node.
-    let node_labels = r#"meridian_local_cluster="test",meridian_node="1",meridian_region="eu"}"#;
+    let node_labels = r#"meridian_cluster="test",meridian_node="1",meridian_region="eu"}"#;
     for line in [
         r#"meridian_chats{phase="waiting",queue="q",} 1"#,
         r#"meridian_chats{phase="tracked",queue="q",} 0"#,

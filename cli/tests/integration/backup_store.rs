@@ -1,0 +1,364 @@
+//! Tests backup and restore with an S3-compatible store on loopback. A mock node injects the
+//! faults.
+
+use std::path::Path;
+use std::process::{Command, Output};
+
+use meridian_mock_node::store::{BUCKET, KEY_ID, MockS3, SECRET, set_s3_env};
+use meridian_mock_node::{MockNode, Script, dead_url};
+use meridian_proto::livechat::v1::BackupHead;
+use serde_json::Value;
+
+use crate::support;
+use crate::support::real::{RealNode, node_binary};
+use crate::support::{command, err, out, run};
+
+fn parse_json(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
+}
+
+/// Runs `meridian` with the store's credentials.
+async fn meridian(store: &MockS3, args: &[&str]) -> Output {
+    let mut command = command(args);
+    store.configure_command(&mut command);
+    run(command).await
+}
+
+/// Runs `meridian-node` with the store's credentials. Downloads go to `temporary`.
+async fn run_node_binary(store: &MockS3, temporary: &Path, args: &[&str]) -> Output {
+    let mut command = Command::new(node_binary());
+    command.args(args).env("TMPDIR", temporary);
+    store.configure_command(&mut command);
+    run(command).await
+}
+
+fn count_files(dir: &Path) -> usize {
+    std::fs::read_dir(dir).unwrap().count()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restores_a_cluster_from_s3() {
+    let (store, dir) = (MockS3::start(), tempfile::tempdir().unwrap());
+    let temporary = tempfile::tempdir().unwrap();
+    let node = RealNode::start();
+    let url = node.url();
+    let member = format!("1=eu-west@{}", node.peer);
+    for args in [
+        &["cluster", "init", "--member", &member][..],
+        &["apply", "-f", &support::test_config_path()],
+        &["chats", "start", "--queue", "support", "--language", "en"],
+    ] {
+        let common = ["--endpoint", &url, "--timeout", "30s"];
+        let done = meridian(&store, &[args, &common].concat()).await;
+        assert_eq!(done.status.code(), Some(0), "{}", err(&done));
+    }
+
+    let place = format!("s3://{BUCKET}/eu/daily");
+    let create = ["backup", "create", &place, "--endpoint", &url, "-o", "json"];
+    let created = meridian(&store, &create).await;
+    assert_eq!(created.status.code(), Some(0), "{}", err(&created));
+    let created = parse_json(&out(&created));
+    let file = created["file"].as_str().unwrap();
+    assert!(file.starts_with(&format!("{place}/meridian-0")), "{file}");
+    assert_eq!(store.lock_state().objects.len(), 1);
+
+    let listed = parse_json(&out(&meridian(
+        &store,
+        &["backup", "list", &place, "-o", "json"],
+    )
+    .await));
+    let first = &listed.as_array().unwrap()[0];
+    for field in ["file", "bytes", "log_index"] {
+        assert_eq!(first[field], created[field], "{field}");
+    }
+    assert_eq!(first["written_at"], "2026-11-25T14:30:00.000Z");
+    // Only backups directly under the prefix are listed.
+    let above = format!("s3://{BUCKET}/eu");
+    let above = meridian(&store, &["backup", "list", &above, "-o", "json"]).await;
+    assert_eq!(out(&above), "[]\n", "{}", err(&above));
+
+    let verified = run_node_binary(&store, temporary.path(), &["verify", file]).await;
+    assert!(verified.status.success(), "{}", err(&verified));
+    let hash = created["state_hash"].as_str().unwrap();
+    assert!(out(&verified).contains(hash), "{}", out(&verified));
+    assert!(out(&verified).starts_with(file), "{}", out(&verified));
+
+    let data = dir.path().join("2");
+    let data_given = data.display().to_string();
+    let first = [
+        "--data",
+        &data_given,
+        "--node-id",
+        "2",
+        "--region",
+        "eu-west",
+    ];
+    let first = [&first[..], &["--peer-address", "127.0.0.1:1"]].concat();
+    let restore = [&["restore", "--from", file], &first[..]].concat();
+    let restored = run_node_binary(&store, temporary.path(), &restore).await;
+    assert!(restored.status.success(), "{}", err(&restored));
+    assert_eq!(
+        (count_files(dir.path()), count_files(temporary.path())),
+        (1, 0),
+        "the download was not removed"
+    );
+    let again = run_node_binary(&store, temporary.path(), &restore).await;
+    assert!(err(&again).contains("is not empty"), "{}", err(&again));
+
+    let restored = RealNode::start_on(2, "eu-west", &data);
+    let url = restored.url();
+    let list = ["chats", "list", "--fresh", "-o", "json", "--endpoint", &url];
+    // Wait for the node to start and elect itself.
+    let mut shown = meridian(&store, &list).await;
+    for _ in 0..300 {
+        if shown.status.code() == Some(0) {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        shown = meridian(&store, &list).await;
+    }
+    assert_eq!(shown.status.code(), Some(0), "{}", err(&shown));
+    let chats = parse_json(&out(&shown));
+    assert_eq!(chats.as_array().map(Vec::len), Some(1), "{chats}");
+
+    let status = meridian(&store, &["cluster", "status", "--endpoint", &url]).await;
+    let expected = format!("from {file}: cluster 'meridian'");
+    assert!(out(&status).contains(&expected), "{}", out(&status));
+
+    // A flipped bit is detected, and nothing is restored.
+    let key = file.strip_prefix(&format!("s3://{BUCKET}/")).unwrap();
+    let mut bytes = store.lock_state().objects[key].to_vec();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    // Cover every name that the next backup may get, because the node may have appended entries.
+    let index = created["log_index"].as_u64().unwrap();
+    for later in index..index + 100 {
+        let key = key.replace(&format!("{index:012}"), &format!("{later:012}"));
+        store.lock_state().objects.insert(key, bytes.clone().into());
+    }
+    let third = dir.path().join("3").display().to_string();
+    let mut restore = restore.clone();
+    restore[4] = &third;
+    for args in [&["verify", file][..], &restore] {
+        let rejected = run_node_binary(&store, temporary.path(), args).await;
+        assert!(!rejected.status.success());
+        assert!(err(&rejected).contains(file), "{}", err(&rejected));
+    }
+    // The object is not overwritten: another backup with that name is rejected.
+    let differs = meridian(&store, &create).await;
+    assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
+    assert!(
+        err(&differs).contains("already exists and differs"),
+        "{}",
+        err(&differs)
+    );
+    let missing = run_node_binary(
+        &store,
+        temporary.path(),
+        &["verify", &format!("{place}/none.backup")],
+    )
+    .await;
+    assert!(
+        err(&missing).contains("does not exist"),
+        "{}",
+        err(&missing)
+    );
+    assert_eq!(
+        (count_files(dir.path()), count_files(temporary.path())),
+        (1, 0)
+    );
+}
+
+/// Returns data that needs more than two upload parts.
+fn multipart_data() -> Vec<u8> {
+    (0..20u32 << 18)
+        .flat_map(|n| n.wrapping_mul(2_654_435_761).to_le_bytes())
+        .collect()
+}
+
+/// Starts a mock node that serves this backup.
+async fn mock_with_backup(data: Vec<u8>, change: impl FnOnce(&mut Script)) -> MockNode {
+    let mut script = Script {
+        backup: BackupHead {
+            cluster_id: "meridian".to_owned(),
+            log_index: 7,
+            bytes: data.len() as u64,
+            crc32c: crc32c::crc32c(&data),
+            ..Default::default()
+        },
+        backup_data: data,
+        ..Default::default()
+    };
+    change(&mut script);
+    MockNode::start(script).await
+}
+
+const KEY: &str = "p/meridian-000000000007.backup";
+
+async fn create_backup(store: &MockS3, node: &MockNode) -> Output {
+    let place = format!("s3://{BUCKET}/p/");
+    meridian(
+        store,
+        &["backup", "create", &place, "--endpoint", &node.url()],
+    )
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn multipart_backup_is_written_once() {
+    let store = MockS3::start();
+    let node = mock_with_backup(multipart_data(), |_| {}).await;
+    // The upload completes, but the response is lost.
+    store.lock_state().swallow_completion = true;
+    let created = create_backup(&store, &node).await;
+    assert_eq!(created.status.code(), Some(0), "{}", err(&created));
+    assert_eq!(store.lock_state().objects[KEY], multipart_data());
+    let again = create_backup(&store, &node).await;
+    assert_eq!(again.status.code(), Some(0), "{}", err(&again));
+    assert!(
+        out(&again).contains("already exists and is identical"),
+        "{}",
+        out(&again)
+    );
+    {
+        let holds = store.lock_state();
+        assert_eq!((holds.uploads_started, holds.uploads.len()), (1, 0));
+    }
+
+    let mut other = multipart_data();
+    other[0] ^= 1;
+    let other = mock_with_backup(other, |_| {}).await;
+    let differs = create_backup(&store, &other).await;
+    assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
+    let named = format!("s3://{BUCKET}/{KEY} already exists and differs");
+    assert!(err(&differs).contains(&named), "{}", err(&differs));
+    assert_eq!(store.lock_state().objects[KEY], multipart_data());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn incomplete_backup_leaves_nothing() {
+    let store = MockS3::start();
+    let lost = tonic::Status::unavailable("the node is gone");
+    type Change = Box<dyn FnOnce(&mut Script)>;
+    let changes: [(&str, Change); 4] = [
+        (
+            "is incomplete or corrupt",
+            Box::new(|s| s.backup.crc32c ^= 1),
+        ),
+        (
+            "is incomplete or corrupt",
+            Box::new(|s| s.backup.bytes += 1),
+        ),
+        (
+            "is incomplete or corrupt",
+            Box::new(|s| s.backup.bytes -= 1),
+        ),
+        ("the node is gone", Box::new(|s| s.backup_end = Some(lost))),
+    ];
+    for (expected, change) in changes {
+        let node = mock_with_backup(multipart_data(), change).await;
+        let failed = create_backup(&store, &node).await;
+        assert_ne!(failed.status.code(), Some(0), "{expected}");
+        assert!(err(&failed).contains(expected), "{}", err(&failed));
+    }
+    // Interrupt the upload.
+    let node = mock_with_backup(multipart_data(), |script| script.backup_hangs = true).await;
+    let place = format!("s3://{BUCKET}/p");
+    let mut stopped = command(&["backup", "create", &place, "--endpoint", &node.url()]);
+    store.configure_command(&mut stopped);
+    let mut stopped = stopped.spawn().unwrap();
+    let before = store.parts_received();
+    store.wait_for_parts(before + 2).await;
+    let pid = stopped.id().to_string();
+    assert!(
+        Command::new("kill")
+            .args(["-INT", &pid])
+            .status()
+            .unwrap()
+            .success()
+    );
+    let status = tokio::task::spawn_blocking(move || stopped.wait().unwrap())
+        .await
+        .unwrap();
+    assert_eq!(status.code(), Some(130));
+    let holds = store.lock_state();
+    assert_eq!(
+        (
+            holds.uploads_started,
+            holds.uploads.len(),
+            holds.objects.len()
+        ),
+        (5, 0, 0)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn store_errors_name_the_fix() {
+    let store = MockS3::start();
+    let node = mock_with_backup(multipart_data(), |_| {}).await;
+    let (url, dead) = (store.url(), dead_url().await);
+    let (there, https) = (format!("s3://{BUCKET}/p"), url.replace("http:", "https:"));
+    let none = "there is no bucket 'nowhere'";
+    for (place, endpoint, key_id, secret, exit, expected) in [
+        (&there[..], &url, "nobody", SECRET, 1, "InvalidAccessKeyId"),
+        (&there, &url, KEY_ID, "wrong", 1, "SignatureDoesNotMatch"),
+        (
+            &there,
+            &url,
+            KEY_ID,
+            "",
+            2,
+            "AWS_SECRET_ACCESS_KEY is not set",
+        ),
+        ("s3://nowhere/p", &url, KEY_ID, SECRET, 1, none),
+        (&there, &dead, KEY_ID, SECRET, 1, "cannot be reached"),
+        // An HTTPS URL does not fall back to plain HTTP.
+        (&there, &https, KEY_ID, SECRET, 1, "cannot be reached"),
+        (
+            &there,
+            &"store:1".to_owned(),
+            KEY_ID,
+            SECRET,
+            2,
+            "AWS_ENDPOINT_URL is not a URL",
+        ),
+        ("s3://", &url, KEY_ID, SECRET, 2, "names no bucket"),
+        (
+            "s3://kept/a//b",
+            &url,
+            KEY_ID,
+            SECRET,
+            2,
+            "give s3://BUCKET/PREFIX",
+        ),
+    ] {
+        for verb in ["create", "list"] {
+            let mut cli = command(&["backup", verb, place, "--endpoint", &node.url()]);
+            set_s3_env(&mut cli, endpoint, key_id, secret);
+            let rejected = run(cli).await;
+            let why = err(&rejected);
+            assert_eq!(rejected.status.code(), Some(exit), "{why}");
+            assert!(why.contains(expected) && !why.contains(SECRET), "{why}");
+        }
+    }
+    assert_eq!(
+        node.script().requests,
+        0,
+        "no request should reach the node"
+    );
+
+    // The store disappears during the upload. The error mentions the parts that may remain.
+    let mut cli = command(&["backup", "create", &there, "--endpoint", &node.url()]);
+    store.configure_command(&mut cli);
+    store.lock_state().silent = true;
+    let running = tokio::spawn(run(cli));
+    store.wait_for_parts(1).await;
+    store.crash();
+    let failed = running.await.unwrap();
+    assert_eq!(failed.status.code(), Some(1), "{}", out(&failed));
+    let why = err(&failed);
+    assert!(
+        why.contains("cannot be reached") && why.contains("left in the store"),
+        "{why}"
+    );
+}

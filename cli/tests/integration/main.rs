@@ -1,0 +1,21 @@
+//! Tests of the `meridian` program.
+//!
+//! They share one test program, which compiles faster than many. Tests that need the machine or
+//! the process to themselves have their own programs.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod backup_store;
+mod commands;
+mod docs;
+mod hours;
+mod load;
+mod output;
+mod real_nodes;
+mod restore;
+mod settings;
+mod sun;
+mod tls;
+mod top;
+mod transport;

@@ -1,0 +1,216 @@
+//! Tests recovering a cluster from a data directory and restoring one from a backup.
+
+use std::io::Write as _;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+use serde_json::Value;
+
+use crate::support;
+use crate::support::real::{RealNode, node_binary};
+use crate::support::{command, err, meridian, out, test_config_path};
+
+fn parse_json(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
+}
+
+async fn run_cli(node: &RealNode, args: &[&str]) -> Output {
+    let url = node.url();
+    let done = meridian(&[args, &["--endpoint", &url, "--timeout", "30s"]].concat()).await;
+    assert_eq!(done.status.code(), Some(0), "{}", err(&done));
+    done
+}
+
+/// Starts a node, creates a chat and a backup, and kills the node. Returns the chat id and backup
+/// path.
+async fn back_up_and_kill(dir: &Path, old: &Path) -> (String, String) {
+    let node = RealNode::start_on(1, "eu-west", old);
+    let member = format!("1=eu-west@{}", node.peer);
+    run_cli(&node, &["cluster", "init", "--member", &member]).await;
+    run_cli(&node, &["apply", "-f", &test_config_path()]).await;
+    let start = [
+        "chats",
+        "start",
+        "--queue",
+        "support",
+        "--language",
+        "en",
+        "-q",
+    ];
+    let chat = out(&run_cli(&node, &start).await).trim().to_owned();
+    let backup_dir = dir.join("backups").display().to_string();
+    let backup = run_cli(&node, &["backup", "create", &backup_dir, "-o", "json"]).await;
+    let backup = parse_json(&out(&backup))["file"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    (chat, backup)
+}
+
+/// Starts a node on `data`, asserts that it has the chat, and returns the cluster status.
+async fn recovered_status(id: u64, data: &Path, chat: &str) -> Value {
+    let node = RealNode::start_on(id, "eu-west", data);
+    // The cluster already exists; this waits for a leader.
+    let member = format!("{id}=eu-west@127.0.0.1:7101");
+    run_cli(&node, &["cluster", "init", "--member", &member]).await;
+    let status = run_cli(&node, &["cluster", "status", "-o", "json"]).await;
+    let timeline = run_cli(&node, &["chats", "explain", chat, "--fresh", "-o", "json"]).await;
+    assert_eq!(parse_json(&out(&timeline))["events"][0]["kind"], "arrived");
+    parse_json(&out(&status))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recovery_needs_confirmation_and_keeps_chats() {
+    let dir = tempfile::tempdir().unwrap();
+    let [old, new, second] = ["old", "new", "second"].map(|name| dir.path().join(name));
+    let (chat, backup) = back_up_and_kill(dir.path(), &old).await;
+    let (from, to) = (old.display().to_string(), new.display().to_string());
+    let recover = [
+        ["cluster", "recover"],
+        ["--from", &from],
+        ["--data", &to],
+        ["--node-id", "7"],
+        ["--region", "eu-west"],
+        ["--peer-address", "127.0.0.1:7101"],
+    ];
+    let recover = recover.as_flattened();
+    let assert_rejected = async |more: &[&str], code: i32, why: &str| {
+        let rejected = meridian(&[recover, more].concat()).await;
+        assert_eq!(rejected.status.code(), Some(code), "{}", err(&rejected));
+        let printed = err(&rejected);
+        assert!(
+            printed.starts_with("error: ") && printed.contains(why),
+            "{printed}"
+        );
+        assert!(!new.exists(), "nothing is made");
+    };
+
+    // Data loss must be accepted explicitly, with or without a terminal.
+    assert_rejected(&[], 1, "--accept-loss is missing").await;
+    assert_rejected(&["--yes"], 1, "start those nodes instead").await;
+    assert_rejected(
+        &["--accept-loss"],
+        2,
+        "Cannot prompt without a terminal; give --yes",
+    )
+    .await;
+    let nowhere = ["--accept-loss", "--yes", "--node-binary", "/nowhere"];
+    assert_rejected(&nowhere, 2, "--node-binary: /nowhere does not exist").await;
+    // The node binary's error and exit code are passed through.
+    let actor = ["--accept-loss", "--yes", "--actor", ""];
+    assert_rejected(&actor, 1, "--actor: must be 1 to 119 bytes").await;
+
+    // On a terminal the old cluster must be named.
+    let prompted = run_on_terminal(&[recover, &["--accept-loss"]].concat(), "meridian-2\n").await;
+    let printed = out(&prompted);
+    assert_eq!(prompted.status.code(), Some(1), "{printed}");
+    assert!(
+        printed.contains("cluster 'meridian' up to log index"),
+        "{printed}"
+    );
+    assert!(printed.contains("start them instead"), "{printed}");
+    assert!(
+        printed.contains("nothing was changed") && !new.exists(),
+        "{printed}"
+    );
+    let named = run_on_terminal(&[recover, &["--accept-loss"]].concat(), "meridian\n").await;
+    let printed = out(&named);
+    assert_eq!(named.status.code(), Some(0), "{printed}");
+    assert!(
+        printed.contains("holds node 7 of the new cluster 'meridian'"),
+        "{printed}"
+    );
+
+    let made = &recovered_status(7, &new, &chat).await["origins"][0];
+    assert_eq!(made["actor"], "operator:tester", "{made}");
+    assert_eq!(
+        (&made["from"], &made["loss_accepted"]),
+        (&from.as_str().into(), &true.into())
+    );
+    let again = meridian(&[recover, &["--accept-loss", "--yes"]].concat()).await;
+    assert_eq!(again.status.code(), Some(1), "{}", out(&again));
+    assert!(err(&again).contains("is not empty"), "{}", err(&again));
+
+    let to = second.display().to_string();
+    let restore = [
+        ["cluster", "restore"],
+        ["--from", &backup],
+        ["--data", &to],
+        ["--node-id", "8"],
+        ["--region", "eu-west"],
+        ["--peer-address", "127.0.0.1:7101"],
+        ["--cluster", "second"],
+        ["--actor", "ann"],
+        ["-o", "json"],
+    ];
+    let restored = meridian(restore.as_flattened()).await;
+    assert_eq!(restored.status.code(), Some(0), "{}", err(&restored));
+    let printed = parse_json(&out(&restored));
+    assert_eq!(
+        (&printed["node_id"], &printed["data"]),
+        (&8.into(), &to.into()),
+        "{printed}"
+    );
+    assert!(
+        printed["told"]
+            .as_str()
+            .unwrap()
+            .contains("new cluster 'second'"),
+        "{printed}"
+    );
+}
+
+/// Runs the command on a terminal and types `answer` at the prompt. All its output goes to stdout.
+async fn run_on_terminal(args: &[&str], answer: &str) -> Output {
+    let plain = command(args);
+    let words = std::iter::once(plain.get_program()).chain(plain.get_args());
+    let words: Vec<&str> = words.map(|word| word.to_str().unwrap()).collect();
+    let line = shlex::try_join(words).unwrap();
+    let answer = answer.to_owned();
+    let run = move || {
+        let mut terminal = Command::new("script");
+        terminal.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
+        terminal.env("USER", "tester").env("SHELL", "/bin/sh");
+        let terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut terminal = terminal.spawn().unwrap();
+        terminal
+            .stdin
+            .take()
+            .unwrap()
+            .write_all(answer.as_bytes())
+            .unwrap();
+        terminal.wait_with_output().unwrap()
+    };
+    tokio::task::spawn_blocking(run).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn verifies_backups_and_data_directories() {
+    let dir = tempfile::tempdir().unwrap();
+    let old = dir.path().join("old");
+    let (_, backup) = back_up_and_kill(dir.path(), &old).await;
+    let temporary = tempfile::tempdir().unwrap();
+    for what in [backup, old.display().to_string()] {
+        let mut verify = Command::new(node_binary());
+        let printed = support::run({
+            verify.env("TMPDIR", temporary.path());
+            verify.args(["verify", &what]).stdout(Stdio::piped());
+            verify
+        });
+        let printed = printed.await;
+        let whole = format!("{what} is intact: cluster 'meridian' up to log index ");
+        assert!(
+            out(&printed).starts_with(&whole),
+            "{}{}",
+            out(&printed),
+            err(&printed)
+        );
+        assert!(
+            out(&printed).contains("written by node 1"),
+            "{}",
+            out(&printed)
+        );
+        let mut copies = temporary.path().read_dir().unwrap();
+        assert!(copies.next().is_none(), "a copy of {what} is left");
+    }
+}

@@ -1,0 +1,109 @@
+//! Runs the examples of docs/web.md and docs/clients verbatim against a real node.
+
+use std::path::{Path, PathBuf};
+
+use meridian_proto::livechat::v1::Queue;
+use tokio::process::Command;
+
+use crate::cluster::world::{always_open, apply_config, support_agent};
+use crate::cluster::{Process, start_cluster};
+
+fn project(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}
+
+/// Returns a path in the tools directory that deploy/clients.sh installs.
+fn tools(path: &str) -> PathBuf {
+    let target = Path::new(env!("CARGO_BIN_EXE_meridian-node"))
+        .ancestors()
+        .nth(2);
+    let tools = target.expect("a target directory").join("tools/clients");
+    assert!(
+        tools.join("brought").is_file(),
+        "{} is missing: run `bash deploy/clients.sh` first, as `make test` does",
+        tools.display()
+    );
+    tools.join(path)
+}
+
+/// Runs a script in `dir` and returns its standard output.
+async fn shell(dir: &Path, script: &str) -> String {
+    let mut shell = Command::new("bash");
+    let ran = shell
+        .args(["-euo", "pipefail", "-c", script])
+        .current_dir(dir);
+    let ran = ran.kill_on_drop(true).output().await.expect("bash");
+    let [out, err] =
+        [&ran.stdout, &ran.stderr].map(|output| String::from_utf8_lossy(output).into_owned());
+    assert!(ran.status.success(), "{script}\n{out}{err}");
+    out
+}
+
+/// Starts a cluster with offline agents who speak the language of the examples.
+async fn start_example_cluster(dir: &Path) -> Vec<Process> {
+    let nodes = start_cluster(dir).await;
+    let agents = ["anna", "bruno"].map(|id| support_agent(id, "r1", "pt-BR", 1));
+    apply_config(&nodes, always_open(Queue::default(), agents.into())).await;
+    nodes
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn documented_examples_work() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_example_cluster(dir.path()).await;
+    let address = nodes[0].listen.to_string();
+    let (protos, python) = (project("proto"), tools("python/bin/python"));
+    let (protos, python) = (protos.display(), python.display());
+
+    let examples = project("docs/clients/python").display().to_string();
+    let script = format!(
+        "{python} -m grpc_tools.protoc -I {protos}/proto --python_out . --grpc_python_out . {protos}/proto/livechat/v1/*.proto
+         PYTHONPATH=. {python} {examples}/visitor.py {address}"
+    );
+    let output = shell(dir.path(), &script).await;
+    assert!(
+        output.starts_with("CHAT_PHASE_WAITING place 1\n"),
+        "{output}"
+    );
+    assert!(
+        output.ends_with("somebody will write to ana@example.com\n"),
+        "{output}"
+    );
+
+    let examples = project("docs/clients/typescript").display().to_string();
+    let packages = tools("typescript/node_modules").display().to_string();
+    let script = format!(
+        "mkdir typescript && cd typescript
+         cp {examples}/*.* . && ln -s {packages} .
+         export PATH=$PWD/node_modules/.bin:$PATH
+         buf generate {protos} --path {protos}/proto/livechat && tsc
+         node visitor.js http://{address}"
+    );
+    let output = shell(dir.path(), &script).await;
+    assert!(output.starts_with("WAITING place "), "{output}");
+    assert!(
+        output.ends_with("somebody will write to ana@example.com\n"),
+        "{output}"
+    );
+
+    let page = std::fs::read_to_string(project("docs/web.md")).expect("the page");
+    let blocks = meridian_local_cluster::shell_blocks(&page);
+    let script: String = blocks.filter(|block| block.contains("$NODE")).collect();
+    let output = shell(dir.path(), &script.replace("127.0.0.1:7001", &address)).await;
+    for expected in [
+        r#""availability":"AVAILABILITY_"#,
+        r#""phase":"CHAT_PHASE_WAITING""#,
+        r#""phase":"CHAT_PHASE_CLOSED""#,
+        "event: end",
+        r#""code":"invalid_argument""#,
+        r#""presence":"PRESENCE_OFFLINE""#,
+    ] {
+        assert!(output.contains(expected), "{expected} is not in:\n{output}");
+    }
+
+    let script = format!(
+        "curl -sSf http://{address}/openapi.json > openapi.json
+         {python} -m openapi_spec_validator openapi.json"
+    );
+    shell(dir.path(), &script).await;
+}

@@ -1,0 +1,26 @@
+//! Tests of real node processes.
+//!
+//! They share one test program, which compiles faster than many. Tests that need the machine or
+//! the process to themselves have their own programs.
+
+#[path = "../cluster/mod.rs"]
+mod cluster;
+mod collector;
+mod curl;
+mod prometheus;
+
+mod access;
+mod backup;
+mod clients;
+mod dashboards;
+mod isolation;
+mod kill;
+mod leadership;
+mod lifecycle;
+mod logging;
+mod oidc;
+mod replay;
+mod sessions;
+mod trace;
+mod visitors;
+mod web;

@@ -1,0 +1,279 @@
+//! Tests agent sessions on real processes whose node freezes, is isolated, or shuts down
+//! gracefully.
+
+use std::time::Duration;
+
+use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::server_message::Event;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::livechat::v1::*;
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use tonic::Code;
+use tonic_types::StatusExt as _;
+
+use crate::cluster::desktop::{Desktop, start_chat};
+use crate::cluster::world::{
+    agent_state, always_open, anna_state, apply_anna_config, apply_config, leader_index,
+    support_agent, waiting_chats,
+};
+use crate::cluster::{start_cluster, wait_until};
+
+#[tokio::test]
+async fn sessions_of_a_frozen_node_resume_elsewhere() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    let frozen = (leader_index(&nodes).await + 1) % 3;
+    let mut there = Desktop::open(&nodes[frozen], 0).await.expect("a session");
+    let chat = there.start_and_accept_chat(&nodes[frozen]).await;
+
+    nodes[frozen].signal("STOP");
+    let other = &nodes[(frozen + 1) % 3];
+    wait_until("the session is declared lost", async || {
+        anna_state(other).await.presence == i32::from(Presence::Lost)
+    })
+    .await;
+    let here = Desktop::open(other, there.epoch).await.expect("resumed");
+    assert_eq!(here.epoch, there.epoch + 1);
+    let held: Vec<_> = here.chats.iter().map(|c| c.chat_id.as_str()).collect();
+    assert_eq!(
+        held,
+        [chat.as_str()],
+        "within the grace nothing is taken away"
+    );
+
+    nodes[frozen].signal("CONT");
+    // The node first sees either its loss or the newer session. Both end the old stream.
+    let response = there.next_event(|event| match event {
+        Event::Fenced(fenced) => Some(fenced.epoch),
+        _ => None,
+    });
+    match response.await {
+        Ok(epoch) => assert_eq!(epoch, here.epoch),
+        Err(ended) => assert_eq!(ended.code(), Code::Unavailable, "{ended}"),
+    }
+    assert_eq!(
+        anna_state(other).await.presence,
+        i32::from(Presence::Available)
+    );
+}
+
+#[tokio::test]
+async fn region_loss_keeps_resumed_chats_and_requeues_the_rest() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut nodes = start_cluster(dir.path()).await;
+    let queue = Queue {
+        offer_timeout_ms: 600_000,
+        ..Default::default()
+    };
+    let agents = [("anna", 2), ("bela", 2), ("carl", 1)];
+    let agents = agents.map(|(id, capacity)| support_agent(id, "r1", "en", capacity));
+    apply_config(&nodes, always_open(queue, agents.into())).await;
+    // Lose the leader's region, so that the leader and the agents fail over together.
+    let lost = leader_index(&nodes).await;
+    let (here, there) = ((lost + 1) % 3, (lost + 2) % 3);
+
+    // Each agent has a chat and an open offer. Later chats find no free agent.
+    let channel = nodes[lost].channel.clone();
+    let mut anna_was = Desktop::open(&nodes[lost], 0).await.expect("a session");
+    let mut bela_was = Desktop::open_as("bela", &channel, 0, 2_000)
+        .await
+        .expect("a session");
+    let mut chats = Vec::new();
+    for (n, desktop) in [&mut anna_was, &mut bela_was].into_iter().enumerate() {
+        desktop.set_available().await;
+        chats.push(start_chat(&nodes[here], &format!("held-{n}")).await);
+        assert_eq!(desktop.accept_next().await, chats[2 * n].chat_id);
+        chats.push(start_chat(&nodes[here], &format!("offered-{n}")).await);
+        let offered = desktop.next_event(|event| match event {
+            Event::Offer(offer) => offer.chat.clone(),
+            _ => None,
+        });
+        let offered = offered.await.expect("an offer").chat_id;
+        assert_eq!(offered, chats[2 * n + 1].chat_id);
+    }
+    for n in 0..2 {
+        chats.push(start_chat(&nodes[here], &format!("late-{n}")).await);
+    }
+    let place = |n: usize| (chats[n].chat_id.clone(), chats[n].arrived_ms);
+    assert_eq!(waiting_chats(&nodes[here]).await, [4, 5].map(place));
+
+    nodes[lost].kill();
+    wait_until("their sessions are lost", async || {
+        agent_state(&nodes[here], "anna").await.presence == i32::from(Presence::Lost)
+    })
+    .await;
+    // Anna resumes in time and keeps her chat. The chat she was offered is first in the queue
+    // again.
+    let mut anna_is = Desktop::open(&nodes[here], anna_was.epoch)
+        .await
+        .expect("resumed");
+    assert_eq!(anna_is.epoch, anna_was.epoch + 1);
+    let held: Vec<_> = anna_is.chats.iter().map(|c| &c.chat_id).collect();
+    assert_eq!(held, [&chats[0].chat_id]);
+    assert_eq!(anna_is.accept_next().await, chats[1].chat_id);
+    // Bela does not.
+    wait_until("bela's grace period expires", async || {
+        agent_state(&nodes[here], "bela").await.presence == i32::from(Presence::Offline)
+    })
+    .await;
+    assert_eq!(waiting_chats(&nodes[here]).await, [2, 3, 4, 5].map(place));
+    let channel = nodes[there].channel.clone();
+    let mut carl = Desktop::open_as("carl", &channel, 0, 20_000)
+        .await
+        .expect("a session");
+    carl.set_available().await;
+    assert_eq!(carl.accept_next().await, chats[2].chat_id);
+
+    // The node restarts and reports its sessions lost. Bela tries to resume the old session.
+    nodes[lost].restart();
+    let channel = nodes[lost].channel.clone();
+    let again = Mutex::new(None);
+    wait_until("the region accepts agents again", async || {
+        let open = Desktop::open_as("bela", &channel, bela_was.epoch, 20_000).await;
+        open.is_ok_and(|open| again.lock().replace(open).is_none())
+    })
+    .await;
+    let mut bela_is = again.into_inner().expect("a session");
+    assert!(bela_is.chats.is_empty(), "the chat has been reassigned");
+    bela_is.send_action(end_chat_action(&chats[2])).await;
+    assert_ne!(bela_is.reply().await.code, 0, "bela must not end the chat");
+    assert_eq!(waiting_chats(&nodes[here]).await, [3, 4, 5].map(place));
+    let (anna_now, carl_now) = (
+        anna_state(&nodes[here]).await,
+        agent_state(&nodes[here], "carl").await,
+    );
+    assert_eq!((anna_now.load, carl_now.load), (2, 1));
+    for (desktop, chat) in [(&mut anna_is, &chats[0]), (&mut carl, &chats[2])] {
+        desktop.send_action(end_chat_action(chat)).await;
+        assert_eq!(desktop.reply().await.code, 0, "the session goes on");
+    }
+}
+
+fn end_chat_action(chat: &VisitorChat) -> Action {
+    Action::EndChat(EndChat {
+        chat_id: chat.chat_id.clone(),
+    })
+}
+
+#[tokio::test]
+async fn isolated_node_disconnects_agents_until_it_rejoins() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    let alone = (leader_index(&nodes).await + 1) % 3;
+    let mut desktop = Desktop::open(&nodes[alone], 0).await.expect("a session");
+    let chat = desktop.start_and_accept_chat(&nodes[alone]).await;
+    // The majority will consider the visitor gone, so the visitor must reconnect to another node.
+    let live = StartChatRequest {
+        request_id: "live".into(),
+        visitor_id: "live".into(),
+        queue_id: "support".into(),
+        languages: vec!["en".into()],
+        lease_ms: 60_000,
+        ..Default::default()
+    };
+    let mut visitor = VisitorServiceClient::new(nodes[alone].channel.clone());
+    let live = visitor.start_chat(live).await.expect("a chat").into_inner();
+    let chat_id = live.chat.expect("named").chat_id;
+    let watch = WatchChatRequest { chat_id };
+    let page = visitor.watch_chat(watch.clone()).await;
+    let mut page = page.expect("a page").into_inner();
+
+    for other in [(alone + 1) % 3, (alone + 2) % 3] {
+        nodes[other].kill();
+    }
+    let response = desktop
+        .next_event(|_| None::<()>)
+        .await
+        .expect_err("redirected");
+    assert_eq!(response.code(), Code::Unavailable, "{response}");
+    let details = response.get_error_details();
+    assert_eq!(
+        details.error_info().map(|i| i.reason.as_str()),
+        Some("STREAM_ENDED")
+    );
+    assert!(
+        details.retry_info().is_some(),
+        "the error has a retry delay"
+    );
+    let rejected = Desktop::open(&nodes[alone], desktop.epoch).await;
+    assert!(rejected.is_err(), "an isolated node rejects sessions");
+    let response = async {
+        loop {
+            if let Err(response) = page.message().await {
+                return response;
+            }
+        }
+    };
+    let response = timeout(Duration::from_secs(30), response).await;
+    assert_eq!(
+        response.expect("the page is sent away").code(),
+        Code::Unavailable
+    );
+    let rejected = visitor.watch_chat(watch).await;
+    assert_eq!(
+        rejected.map(drop).expect_err("not here").code(),
+        Code::Unavailable
+    );
+
+    for other in [(alone + 1) % 3, (alone + 2) % 3] {
+        nodes[other].restart();
+    }
+    let back = Desktop::open_on_any(&nodes[alone..=alone], desktop.epoch).await;
+    let held: Vec<_> = back.chats.iter().map(|c| c.chat_id.as_str()).collect();
+    assert_eq!(
+        held,
+        [chat.as_str()],
+        "the outage did not count against the grace"
+    );
+}
+
+#[tokio::test]
+async fn graceful_shutdown_moves_agents_and_leadership() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    let stops = leader_index(&nodes).await;
+    let mut desktop = Desktop::open(&nodes[stops], 0).await.expect("a session");
+    let chat = desktop.start_and_accept_chat(&nodes[stops]).await;
+
+    nodes[stops].signal("TERM");
+    let response = desktop
+        .next_event(|_| None::<()>)
+        .await
+        .expect_err("redirected");
+    assert_eq!(response.code(), Code::Unavailable, "{response}");
+    let other = (stops + 1) % 3;
+    let mut here = Desktop::open_on_any(&nodes[other..=other], desktop.epoch).await;
+    assert_eq!(here.chats.len(), 1, "the chat stays with its agent");
+    here.send_action(Action::EndChat(EndChat { chat_id: chat }))
+        .await;
+    assert_eq!(here.reply().await.code, 0);
+    assert!(
+        nodes[stops].exit().await.success(),
+        "the node exits cleanly"
+    );
+    let now = nodes[other].status().await.expect("a status").leader_id;
+    assert_ne!(now, nodes[stops].id, "another leads");
+}
+
+#[tokio::test]
+async fn disconnect_during_hello_leaks_no_session() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    for _ in 0..20 {
+        // Cancel at some point between the first byte and the welcome.
+        let opening = Desktop::open(&nodes[0], 0);
+        let _ = timeout(Duration::from_millis(1), opening).await;
+    }
+    wait_until("every session is over", async || {
+        let now = anna_state(&nodes[1]).await.presence;
+        [Presence::Lost, Presence::Offline]
+            .map(i32::from)
+            .contains(&now)
+    })
+    .await;
+}

@@ -1,0 +1,290 @@
+//! Tests OTLP export from real nodes, and that no secret reaches the collector or the logs.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use meridian_node::env::Environment;
+use meridian_node::node::Node;
+use meridian_node::settings::NodeSettings;
+use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::livechat::v1::*;
+use meridian_tls::ca::CertificateAuthority;
+use meridian_tls::config;
+use meridian_tls::files::Pem;
+use sha2::{Digest as _, Sha256};
+use tokio::time::timeout;
+use tonic::{Code, Request};
+
+use crate::cluster;
+use crate::cluster::desktop::{Desktop, start_chat};
+use crate::cluster::world::{apply_anna_config, leader_index};
+use crate::cluster::{retry_on_nodes, wait_until};
+use crate::collector::{Collector, hex, nodes_reporting, otlp, spans};
+use crate::curl::curl;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The trace id of the visitor's page. `PAGE` is its span id.
+const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
+const PAGE: &str = "b7ad6b7169203331";
+
+/// Renders the descendants of `parent` as an indented tree, one span per line.
+fn render_span_tree(spans: &[(&str, otlp::OtlpSpan)], parent: &str, depth: usize) -> String {
+    let beneath = spans.iter().filter(|(_, span)| hex(&span.parent) == parent);
+    let lines = beneath.map(|(region, span)| {
+        let command = otlp::value(&span.attributes, "command");
+        let command = command.map(|c| format!(" {}", c.text)).unwrap_or_default();
+        let label = format!("{}{}{command}", "  ".repeat(depth), span.name);
+        let rest = render_span_tree(spans, &hex(&span.id), depth + 1);
+        format!("{label:<38}{region}\n{rest}")
+    });
+    lines.collect()
+}
+
+/// Returns the span tree shown in docs/observability.md.
+fn documented_tree() -> &'static str {
+    let page = include_str!("../../../docs/observability.md");
+    let (_, rest) = page.split_once("<!-- trace -->\n```\n").expect("a trace");
+    let (shown, _) = rest
+        .split_once("```\n<!-- end of trace -->\n")
+        .expect("its end");
+    shown
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exports_metrics_and_one_trace_per_chat() {
+    let mut collector = Collector::start(None).await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = cluster::start_cluster_with(dir.path(), &["--otlp", &collector.address]).await;
+    apply_anna_config(&nodes).await;
+    let leads = leader_index(&nodes).await;
+    let (visitor_node, agent_node) = ((leads + 1) % 3, (leads + 2) % 3);
+    let mut anna = Desktop::open_on_any(&nodes[agent_node..=agent_node], 0).await;
+    anna.set_available().await;
+
+    let mut request = Request::new(StartChatRequest {
+        request_id: "traced".into(),
+        visitor_id: "traced".into(),
+        queue_id: "support".into(),
+        languages: vec!["en".into()],
+        ..Default::default()
+    });
+    let parent = format!("00-{TRACE}-{PAGE}-01");
+    let headers = request.metadata_mut();
+    headers.insert("traceparent", parent.parse().expect("a header"));
+    headers.insert("tracestate", "vendor=1".parse().expect("a header"));
+    let mut visitor = VisitorServiceClient::new(nodes[visitor_node].channel.clone());
+    visitor.start_chat(request).await.expect("a chat");
+    anna.accept_next().await;
+
+    let regions = BTreeMap::from([
+        (nodes[visitor_node].id as i64, "eu"),
+        (nodes[leads].id as i64, "us"),
+        (nodes[agent_node].id as i64, "ap"),
+    ]);
+    let shown = |exports: &[Vec<u8>]| {
+        let found = spans(exports, TRACE).into_iter();
+        let mut found: Vec<_> = found.map(|(node, span)| (regions[&node], span)).collect();
+        found.sort_by_key(|(region, _)| *region);
+        render_span_tree(&found, PAGE, 0)
+    };
+    let whole = collector
+        .traces
+        .wait_for(|exports| shown(exports) == documented_tree());
+    // On timeout, the assertion below shows the missing spans.
+    drop(timeout(TIMEOUT, whole).await);
+    let exports = collector.traces.borrow().clone();
+    println!("{}", shown(&exports));
+    assert_eq!(shown(&exports), documented_tree());
+    let found = spans(&exports, TRACE);
+    assert!(found.iter().all(|(_, span)| span.state == "vendor=1"));
+
+    // Nodes flush their telemetry on shutdown.
+    nodes.iter().for_each(|node| node.signal("TERM"));
+    let all = collector
+        .metrics
+        .wait_for(|exports| nodes_reporting(exports, "meridian.apply.duration") == [1, 2, 3]);
+    let all = timeout(TIMEOUT, all).await;
+    all.expect("metrics from all three nodes")
+        .expect("the collector");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exports_over_mutual_tls() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (authority, own) = CertificateAuthority::new("meridian", 1).expect("a CA");
+    own.write_files(dir.path(), "ca", false).expect("written");
+    let own = authority
+        .issue_node(("meridian", 1), &[], 1)
+        .expect("its own");
+    own.write_files(dir.path(), "node", false).expect("written");
+    let files = ["ca.pem", "node.pem", "node.key"].map(|file| dir.path().join(file));
+    let [ca, cert, key] = files
+        .each_ref()
+        .map(|file| Pem::read(file).expect("a file"));
+    // The collector requires a client certificate from the cluster's CA.
+    let own = cert.with_key(&key).expect("a certificate");
+    let tls = config::server_config(own, ca.root_store().expect("one"), true, &["h2"]);
+    let collector = Collector::start(Some(tls.expect("TLS"))).await;
+
+    let [ca, cert, key] = files.map(Some);
+    let settings = NodeSettings {
+        data: dir.path().join("data"),
+        listen: "127.0.0.1:0".parse().expect("an address"),
+        peer_listen: "127.0.0.1:0".parse().expect("an address"),
+        ca,
+        cert,
+        key,
+        otlp: collector.address.clone(),
+        ..<NodeSettings as clap::Parser>::parse_from(["meridian-node", "--node-id=1", "--data=."])
+    };
+    let node = Node::start(&settings, Environment::real()).await;
+    node.expect("a node").stop().await;
+    let senders = nodes_reporting(&collector.metrics.borrow(), "process.uptime");
+    assert_eq!(senders, [1]);
+}
+
+/// Equivalent to `RUST_LOG=trace`, including crates that log less by default.
+const EVERYTHING: &str = "trace,openraft=trace,h2=trace,hyper=trace,tower=trace";
+const KEY: &str = "s3cret0fTheWebsite";
+const MISTYPED: &str = "s3cret0fTheWebsit3";
+const INVITATION: &str = "s3cret0fTheNewNode";
+
+fn with_token<T>(message: T, token: &str) -> Request<T> {
+    let mut request = Request::new(message);
+    let value = format!("Bearer {token}").parse().expect("a header");
+    request.metadata_mut().insert("authorization", value);
+    request
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_secret_is_logged_or_sent_to_a_collector() {
+    let collector = Collector::start(None).await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let ports = meridian_local_cluster::free_ports(2).expect("ports");
+    let more = ["--otlp", &collector.address];
+    let mut node = cluster::spawn_node(dir.path(), 1, ports[0], ports[1], &more);
+    let channels = [node.channel.clone()];
+    let mut admin = AdminServiceClient::new(node.channel.clone());
+    let member = |node_id, peer_address: String| Member {
+        node_id,
+        region_id: "r1".into(),
+        peer_address,
+        ..Default::default()
+    };
+    let members = vec![member(1, ports[1].to_string())];
+    wait_until("there is a cluster", async || {
+        let members = members.clone();
+        let request = InitializeClusterRequest { members };
+        admin.clone().initialize_cluster(request).await.is_ok()
+    })
+    .await;
+    apply_anna_config(std::slice::from_ref(&node)).await;
+    let chat_id = start_chat(&node, "chat").await.chat_id;
+    let create = CreateApiKeyRequest {
+        request_id: "key".into(),
+        api_key: Some(ApiKey {
+            api_key_id: "site".into(),
+            role: "operator".into(),
+            ..Default::default()
+        }),
+        secret_sha256: Sha256::digest(KEY).to_vec(),
+        ..Default::default()
+    };
+    wait_until("keys can be made", async || {
+        let mut access = AccessServiceClient::new(node.channel.clone());
+        access.create_api_key(create.clone()).await.is_ok()
+    })
+    .await;
+    // The first key can only be created while authentication is off.
+    node.kill();
+    node.arguments.push("--require-auth".into());
+    node.restart();
+
+    let site = format!("mkey.site.{KEY}");
+    wait_until("everything is logged", async || {
+        let filter = EVERYTHING.into();
+        let request = SetLogFilterRequest { filter, for_ms: 0 };
+        let set = admin
+            .clone()
+            .set_log_filter(with_token(request, &site))
+            .await;
+        set.is_ok()
+    })
+    .await;
+    let issued = retry_on_nodes(&channels, 0, async |channel| {
+        let chat_id = chat_id.clone();
+        let request = with_token(IssueTokenRequest { chat_id }, &site);
+        VisitorServiceClient::new(channel)
+            .issue_token(request)
+            .await
+    });
+    let token = issued.await.expect("a token").into_inner().token;
+    let leave = LeaveChatRequest {
+        request_id: "leave".into(),
+        chat_id: chat_id.clone(),
+    };
+    let left = retry_on_nodes(&channels, 0, async |channel| {
+        let request = with_token(leave.clone(), &token);
+        VisitorServiceClient::new(channel).leave_chat(request).await
+    });
+    left.await.expect("it is theirs");
+    let mistyped = format!("mkey.site.{MISTYPED}");
+    wait_until("an invalid key is rejected", async || {
+        let request = with_token(leave.clone(), &mistyped);
+        let mut visitor = VisitorServiceClient::new(node.channel.clone());
+        let rejected = visitor.leave_chat(request).await;
+        rejected.is_err_and(|status| status.code() == Code::Unauthenticated)
+    })
+    .await;
+    // Watch the chat as a browser does.
+    let address = format!(
+        "http://{}/livechat.v1.VisitorService/WatchChat?access_token={token}",
+        node.listen
+    );
+    let message = format!("message={{\"chatId\":\"{chat_id}\"}}");
+    let followed = curl(&["-G", "--data-urlencode", &message, &address]).await;
+    assert_eq!(followed.status, 200, "{followed:?}");
+    let clock_ms = jiff::Timestamp::now().as_millisecond();
+    let invite = InviteNodeRequest {
+        request_id: "invite".into(),
+        node_id: 4,
+        until_ms: clock_ms + 600_000,
+        secret_sha256: Sha256::digest(INVITATION).to_vec(),
+        ..Default::default()
+    };
+    let invited = admin.invite_node(with_token(invite, &site)).await;
+    invited.expect("invited");
+    let join = JoinRequest {
+        member: Some(member(4, "127.0.0.1:4".into())),
+        clock_ms,
+        cluster_id: "meridian".to_owned(),
+    };
+    let invitation = format!("mjoin.4.{INVITATION}");
+    let joined = admin.join(with_token(join, &invitation)).await;
+    joined.expect("it is invited");
+
+    // The node flushes its telemetry on shutdown.
+    node.signal("TERM");
+    let ended = node.exit().await;
+    assert!(ended.success(), "{}", node.log_tail());
+    let sent = |exports: &[Vec<u8>]| String::from_utf8_lossy(&exports.concat()).into_owned();
+    let log = node.log();
+    let (traces, metrics) = (
+        sent(&collector.traces.borrow()),
+        sent(&collector.metrics.borrow()),
+    );
+    // Make sure that there is output to search.
+    assert!(log.contains("h2::codec"), "{}", node.log_tail());
+    for export in [&traces, &metrics] {
+        assert!(export.contains("livechat.v1.AdminService/Join"));
+    }
+    let signature = token.rsplit('.').next().expect("its end");
+    for secret in [KEY, MISTYPED, INVITATION, signature] {
+        for (place, text) in [("log", &log), ("traces", &traces), ("metrics", &metrics)] {
+            assert!(!text.contains(secret), "{secret} is in the {place}");
+        }
+    }
+}
