@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""Measures the rules of CONTRIBUTING.md that a program can check.
+
+    tests/style.py            measure the working tree; fail if a figure exceeds its limit
+    tests/style.py --list     also list every finding
+    tests/style.py REVISION   print the figures of a git revision beside today's
+"""
+
+import argparse
+import io
+import re
+import subprocess
+import sys
+import tarfile
+from collections import defaultdict
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+SUFFIXES = (".rs", ".proto")
+
+
+def run_git(*args):
+    return subprocess.check_output(["git", "-C", ROOT, *args])
+
+
+def read_working_tree():
+    paths = (p for top in ("proto", "node", "cli", "tests") for p in (ROOT / top).rglob("*"))
+    paths = (p.relative_to(ROOT) for p in paths if p.suffix in SUFFIXES)
+    return {str(p): (ROOT / p).read_text("utf-8") for p in paths if "target" not in p.parts}
+
+
+def read_revision(revision):
+    with tarfile.open(fileobj=io.BytesIO(run_git("archive", revision))) as tar:
+        members = (m for m in tar if m.name.endswith(SUFFIXES))
+        return {m.name: tar.extractfile(m).read().decode() for m in members}
+
+
+def select_product(sources):
+    """Returns the code that ships, without its tests and comments."""
+    return {
+        path: re.sub(r"^\s*//.*", "", text.split("#[cfg(test)]\nmod tests {")[0], flags=re.M)
+        for path, text in sources.items()
+        if not re.search(r"(^|/)(tests|benches|examples)/|tests\.rs$", path)
+    }
+
+
+def list_doc_comments(rust):
+    """Yields the file and first line of each doc comment."""
+    for path, text in rust.items():
+        for block in re.finditer(r"^ *//[/!] ?(.*)\n(?: *//[/!].*\n)*", text, re.M):
+            yield path, block[1]
+
+
+def find_repeated_types(rust):
+    """Finds type names that three or more files define."""
+    files = defaultdict(set)
+    definition = r"^(?:pub(?:\(\w+\))? )?(?:struct|enum|trait|type) (\w+)"
+    for path, text in rust.items():
+        for name in re.findall(definition, text, re.M):
+            files[name].add(path)
+    return [f"{name}: {' '.join(sorted(paths))}" for name, paths in files.items() if len(paths) > 2]
+
+
+def list_imports(text, depth):
+    """Yields the top-level modules that a file names. The file is `depth` modules deep."""
+    for match in re.finditer(rf"(?<![:\w])(?:crate::|(?:super::){{{depth}}})(\w+|{{[^;]*)", text):
+        group = match[1].lstrip("{")
+        while (flat := re.sub(r"{[^{}]*}", "", group)) != group:
+            group = flat
+        yield from re.findall(r"(?:^|,)\s*(\w+)", group)
+
+
+def find_import_cycles(product):
+    """Finds the top-level modules of each crate that import themselves through others."""
+    imports = defaultdict(set)
+    for path, text in product.items():
+        crate, in_src, module = path.removesuffix(".rs").removesuffix("/mod").partition("/src/")
+        if in_src:
+            top = module.split("/")[0]
+            names = list_imports(text, module.count("/") + 1)
+            imports[crate, top] |= {(crate, name) for name in names if name != top}
+
+    def find_reachable(start):
+        reached, pending = set(), [start]
+        while pending:
+            new = imports.get(pending.pop(), set()) - reached
+            reached |= new
+            pending += new
+        return reached
+
+    findings = []
+    for module, targets in imports.items():
+        if back := sorted(target[1] for target in targets if module in find_reachable(target)):
+            findings.append(f"{'/src/'.join(module)} imports {', '.join(back)}")
+    return findings
+
+
+def measure(sources):
+    """Returns rows of title, figure, limit and findings."""
+    rust = {path: text for path, text in sources.items() if path.endswith(".rs")}
+    product = select_product(sources)
+    docs = list(list_doc_comments(rust))
+    opening = r"(What(ever)?|Who(ever|m|se)?|Where|How|Whether|So many|That)\b"
+    questions = [f"{path}: {line}" for path, line in docs if re.match(opening, line)]
+    wide = [
+        f"{path}: {line.strip()}"
+        for path, text in sources.items()
+        for line in text.splitlines()
+        # Tables and links cannot be wrapped.
+        if len(line) > 100 and re.match(r" *//(?![/!]? \||.*://)", line)
+    ]
+    setting = [path for path, text in product.items() if "auto_accept" in text]
+    counted = [
+        ("comment lines over 100 columns", 0, wide),
+        ("type names in three or more files", 30, find_repeated_types(rust)),
+        ("product modules in import cycles", 0, find_import_cycles(product)),
+        ("product files with auto_accept", 3, setting),
+    ]
+    percent = round(100 * len(questions) / len(docs), 1)
+    return [
+        ("doc comments that begin with What, Who, Where, How (%)", percent, 1, questions),
+        *((title, len(findings), limit, findings) for title, limit, findings in counted),
+        ("lines of Rust", sum(text.count("\n") for text in rust.values()), None, []),
+    ]
+
+
+def main():
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("revision", nargs="?")
+    parser.add_argument("--list", action="store_true")
+    args = parser.parse_args()
+    before = dict(row[:2] for row in measure(read_revision(args.revision))) if args.revision else {}
+    failed = False
+    print(f"{'':56}{'before' if before else '':>8}{'now':>8}{'limit':>8}")
+    for title, figure, limit, findings in measure(read_working_tree()):
+        print(f"{title:56}{before.get(title, ''):>8}{figure:>8}{'' if limit is None else limit:>8}")
+        exceeded = limit is not None and figure > limit
+        failed |= exceeded
+        if exceeded or args.list:
+            for finding in sorted(findings):
+                print(f"    {finding}")
+    if failed:
+        sys.exit("style: a figure exceeds its limit; see CONTRIBUTING.md")
+
+
+if __name__ == "__main__":
+    main()
