@@ -68,7 +68,7 @@ fn main() -> ExitCode {
     let config = || BatchConfig::new(options.minutes, options.faults());
     #[cfg(feature = "mutants")]
     if let Some(most) = options.mutants {
-        return meridian_sim::mutation::catch_mutants(seed, most, &days());
+        return meridian_sim::mutation::catch_mutants(seed, most, &config());
     }
     #[cfg(feature = "mutants")]
     if let Some(mutant) = options.mutant {

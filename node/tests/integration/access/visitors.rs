@@ -17,7 +17,7 @@ async fn reused_request_id_does_not_expose_a_chat() {
     let fixture = AuthFixture::new(&["--allow-anonymous-visitors"]).await;
     // Test anonymously, and with a website's key but no visitor id.
     for key in [None, Some("visitor")] {
-        let authorize = |request: StartChatRequest| shows(request, key);
+        let authorize = |request: StartChatRequest| (request, key);
         let name = key.unwrap_or("stranger");
         let mut visitor = fixture.visitor();
         let guessed = StartChatRequest {
@@ -30,9 +30,9 @@ async fn reused_request_id_does_not_expose_a_chat() {
         assert_eq!(field(&rejected), "request_id");
         assert!(rejected.message().contains("crypto.randomUUID()"));
 
-        let first = visitor.start_chat(authorize(chat(name))).await;
+        let first = visitor.start_chat(authorize((name))).await;
         let first = first.expect("a chat").into_inner();
-        let again = visitor.start_chat(authorize(chat(name))).await;
+        let again = visitor.start_chat(authorize((name))).await;
         assert_eq!(first.token, again.expect("a retry").into_inner().token);
         let others = [
             StartChatRequest {
@@ -70,7 +70,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
         ..chat("outdated")
     };
     for _retry in 0..2 {
-        let started = visitor.start_chat(shows(outdated.clone(), Some("visitor")));
+        let started = visitor.start_chat((outdated.clone(), Some("visitor")));
         let started = started.await.expect("a chat").into_inner();
         let ignored = started.ignored.iter().map(|i| (&*i.field, &*i.value));
         assert_eq!(
@@ -87,7 +87,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
         queue_id: "no-such-queue".into(),
         ..chat("wrong")
     };
-    let rejected = visitor.start_chat(shows(wrong, Some("visitor"))).await;
+    let rejected = visitor.start_chat((wrong, Some("visitor"))).await;
     assert_eq!(rejected.expect_err("a mistake").code(), Code::NotFound);
 
     // A wait estimate writes nothing, even for new languages.
@@ -108,20 +108,20 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     assert!(state() < before + 12, "each estimate caused a write");
 
     // One address gets two slots. A retry needs none, and leaving frees one.
-    let first = visitor.start_chat(chat("a")).await.expect("a place");
-    visitor.start_chat(chat("b")).await.expect("a place");
-    let full = visitor.start_chat(chat("c")).await.expect_err("no place");
+    let first = visitor.start_chat(("a")).await.expect("a place");
+    visitor.start_chat(("b")).await.expect("a place");
+    let full = visitor.start_chat(("c")).await.expect_err("no place");
     assert_eq!(full.code(), Code::ResourceExhausted);
     assert!(full.message().contains("--anonymous-waiting-max"), "{full}");
-    visitor.start_chat(chat("b")).await.expect("a retry");
+    visitor.start_chat(("b")).await.expect("a retry");
     let first = first.into_inner();
     let leave = LeaveChatRequest {
         request_id: "leave".into(),
         chat_id: first.chat.expect("present").chat_id,
     };
-    let left = visitor.leave_chat(shows(leave, Some(&first.token))).await;
+    let left = visitor.leave_chat((leave, Some(&first.token))).await;
     left.expect("it is theirs");
-    visitor.start_chat(chat("c")).await.expect("a place");
+    visitor.start_chat(("c")).await.expect("a place");
 
     // A token is invalid once its chat has left the state.
     let gone =
@@ -129,7 +129,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     let watch = WatchChatRequest {
         chat_id: "gone".into(),
     };
-    let rejected = visitor.watch_chat(shows(watch, Some(&gone))).await;
+    let rejected = visitor.watch_chat((watch, Some(&gone))).await;
     assert_eq!(
         rejected.map(drop).expect_err("it is over").code(),
         Code::Unauthenticated
@@ -151,7 +151,7 @@ async fn next_chat(desk: &mut Streaming<ServerMessage>) -> Chat {
             }
         }
     };
-    timeout(PATIENCE, response)
+    timeout(TIMEOUT, response)
         .await
         .expect("the agent receives the chat")
 }
@@ -173,7 +173,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         }),
         ..Default::default()
     };
-    let applied = admin.apply(shows(apply, Some("operator"))).await;
+    let applied = admin.apply((apply, Some("operator"))).await;
     applied.expect("applied");
     let mut agents = AgentServiceClient::new(fixture.channel.clone());
     let hello = |resume_epoch| Hello {
@@ -181,7 +181,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         resume_epoch,
         ..Default::default()
     };
-    let desk = agents.subscribe(shows(hello(0), Some("of-anna"))).await;
+    let desk = agents.subscribe((hello(0), Some("of-anna"))).await;
     let mut desk = desk.expect("a session").into_inner();
     let welcome = desk
         .message()
@@ -202,9 +202,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
             })),
         }),
     };
-    let done = agents
-        .perform_action(shows(available, Some("of-anna")))
-        .await;
+    let done = agents.perform_action((available, Some("of-anna"))).await;
     done.expect("available");
     let request = StartChatRequest {
         topic: "My order has not come".into(),
@@ -212,7 +210,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     };
     let started = fixture
         .visitor()
-        .start_chat(shows(request, Some("visitor")))
+        .start_chat((request, Some("visitor")))
         .await;
     let chat_id = started
         .expect("a chat")
@@ -235,16 +233,16 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         note: "she has waited long".into(),
     };
     let mut supervisor = SupervisorServiceClient::new(fixture.channel.clone());
-    let moved = supervisor.move_chat(shows(moved, Some("supervisor"))).await;
+    let moved = supervisor.move_chat((moved, Some("supervisor"))).await;
     moved.expect("moved");
     let noted = async { while next_chat(&mut desk).await.note != "she has waited long" {} };
-    timeout(PATIENCE, noted)
+    timeout(TIMEOUT, noted)
         .await
         .expect("the agent receives the note");
 
     // Simulate a page reload.
     drop(desk);
-    let desk = agents.subscribe(shows(hello(epoch), Some("of-anna"))).await;
+    let desk = agents.subscribe((hello(epoch), Some("of-anna"))).await;
     let response = next_chat(&mut desk.expect("resumed").into_inner()).await;
     assert_eq!(
         (
