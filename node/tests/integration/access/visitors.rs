@@ -17,7 +17,7 @@ async fn reused_request_id_does_not_expose_a_chat() {
     let fixture = AuthFixture::new(&["--allow-anonymous-visitors"]).await;
     // Test anonymously, and with a website's key but no visitor id.
     for key in [None, Some("visitor")] {
-        let authorize = |request: StartChatRequest| (request, key);
+        let authorize = |request: StartChatRequest| with_token(request, key);
         let name = key.unwrap_or("stranger");
         let mut visitor = fixture.visitor();
         let guessed = StartChatRequest {
@@ -30,9 +30,9 @@ async fn reused_request_id_does_not_expose_a_chat() {
         assert_eq!(field(&rejected), "request_id");
         assert!(rejected.message().contains("crypto.randomUUID()"));
 
-        let first = visitor.start_chat(authorize((name))).await;
+        let first = visitor.start_chat(authorize(chat_request(name))).await;
         let first = first.expect("a chat").into_inner();
-        let again = visitor.start_chat(authorize((name))).await;
+        let again = visitor.start_chat(authorize(chat_request(name))).await;
         assert_eq!(first.token, again.expect("a retry").into_inner().token);
         let others = [
             StartChatRequest {
@@ -70,7 +70,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
         ..chat("outdated")
     };
     for _retry in 0..2 {
-        let started = visitor.start_chat((outdated.clone(), Some("visitor")));
+        let started = visitor.start_chat(with_token(outdated.clone(), Some("visitor")));
         let started = started.await.expect("a chat").into_inner();
         let ignored = started.ignored.iter().map(|i| (&*i.field, &*i.value));
         assert_eq!(
@@ -87,7 +87,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
         queue_id: "no-such-queue".into(),
         ..chat("wrong")
     };
-    let rejected = visitor.start_chat((wrong, Some("visitor"))).await;
+    let rejected = visitor.start_chat(with_token(wrong, Some("visitor"))).await;
     assert_eq!(rejected.expect_err("a mistake").code(), Code::NotFound);
 
     // A wait estimate writes nothing, even for new languages.
@@ -108,20 +108,37 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     assert!(state() < before + 12, "each estimate caused a write");
 
     // One address gets two slots. A retry needs none, and leaving frees one.
-    let first = visitor.start_chat(("a")).await.expect("a place");
-    visitor.start_chat(("b")).await.expect("a place");
-    let full = visitor.start_chat(("c")).await.expect_err("no place");
+    let first = visitor
+        .start_chat(chat_request("a"))
+        .await
+        .expect("a place");
+    visitor
+        .start_chat(chat_request("b"))
+        .await
+        .expect("a place");
+    let full = visitor
+        .start_chat(chat_request("c"))
+        .await
+        .expect_err("no place");
     assert_eq!(full.code(), Code::ResourceExhausted);
     assert!(full.message().contains("--anonymous-waiting-max"), "{full}");
-    visitor.start_chat(("b")).await.expect("a retry");
+    visitor
+        .start_chat(chat_request("b"))
+        .await
+        .expect("a retry");
     let first = first.into_inner();
     let leave = LeaveChatRequest {
         request_id: "leave".into(),
         chat_id: first.chat.expect("present").chat_id,
     };
-    let left = visitor.leave_chat((leave, Some(&first.token))).await;
+    let left = visitor
+        .leave_chat(with_token(leave, Some(&first.token)))
+        .await;
     left.expect("it is theirs");
-    visitor.start_chat(("c")).await.expect("a place");
+    visitor
+        .start_chat(chat_request("c"))
+        .await
+        .expect("a place");
 
     // A token is invalid once its chat has left the state.
     let gone =
@@ -129,7 +146,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     let watch = WatchChatRequest {
         chat_id: "gone".into(),
     };
-    let rejected = visitor.watch_chat((watch, Some(&gone))).await;
+    let rejected = visitor.watch_chat(with_token(watch, Some(&gone))).await;
     assert_eq!(
         rejected.map(drop).expect_err("it is over").code(),
         Code::Unauthenticated
@@ -173,7 +190,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         }),
         ..Default::default()
     };
-    let applied = admin.apply((apply, Some("operator"))).await;
+    let applied = admin.apply(with_token(apply, Some("operator"))).await;
     applied.expect("applied");
     let mut agents = AgentServiceClient::new(fixture.channel.clone());
     let hello = |resume_epoch| Hello {
@@ -181,7 +198,9 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         resume_epoch,
         ..Default::default()
     };
-    let desk = agents.subscribe((hello(0), Some("of-anna"))).await;
+    let desk = agents
+        .subscribe(with_token(hello(0), Some("of-anna")))
+        .await;
     let mut desk = desk.expect("a session").into_inner();
     let welcome = desk
         .message()
@@ -202,7 +221,9 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
             })),
         }),
     };
-    let done = agents.perform_action((available, Some("of-anna"))).await;
+    let done = agents
+        .perform_action(with_token(available, Some("of-anna")))
+        .await;
     done.expect("available");
     let request = StartChatRequest {
         topic: "My order has not come".into(),
@@ -210,7 +231,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     };
     let started = fixture
         .visitor()
-        .start_chat((request, Some("visitor")))
+        .start_chat(with_token(request, Some("visitor")))
         .await;
     let chat_id = started
         .expect("a chat")
@@ -233,7 +254,9 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         note: "she has waited long".into(),
     };
     let mut supervisor = SupervisorServiceClient::new(fixture.channel.clone());
-    let moved = supervisor.move_chat((moved, Some("supervisor"))).await;
+    let moved = supervisor
+        .move_chat(with_token(moved, Some("supervisor")))
+        .await;
     moved.expect("moved");
     let noted = async { while next_chat(&mut desk).await.note != "she has waited long" {} };
     timeout(TIMEOUT, noted)
@@ -242,7 +265,9 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
 
     // Simulate a page reload.
     drop(desk);
-    let desk = agents.subscribe((hello(epoch), Some("of-anna"))).await;
+    let desk = agents
+        .subscribe(with_token(hello(epoch), Some("of-anna")))
+        .await;
     let response = next_chat(&mut desk.expect("resumed").into_inner()).await;
     assert_eq!(
         (
