@@ -22,7 +22,7 @@ async fn reused_request_id_does_not_expose_a_chat() {
         let mut visitor = fixture.visitor();
         let guessed = StartChatRequest {
             request_id: "first".into(),
-            ..chat(name)
+            ..chat_request(name)
         };
         let rejected = visitor.start_chat(authorize(guessed)).await;
         let rejected = rejected.expect_err("the request id is guessable");
@@ -37,11 +37,11 @@ async fn reused_request_id_does_not_expose_a_chat() {
         let others = [
             StartChatRequest {
                 topic: "something else".into(),
-                ..chat(name)
+                ..chat_request(name)
             },
             StartChatRequest {
                 languages: vec!["de".into()],
-                ..chat(name)
+                ..chat_request(name)
             },
         ];
         for other in others {
@@ -67,7 +67,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
             level: 3,
         }],
         languages: vec!["en".into(), "C.UTF-8".into()],
-        ..chat("outdated")
+        ..chat_request("outdated")
     };
     for _retry in 0..2 {
         let started = visitor.start_chat(with_token(outdated.clone(), Some("visitor")));
@@ -85,7 +85,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     }
     let wrong = StartChatRequest {
         queue_id: "no-such-queue".into(),
-        ..chat("wrong")
+        ..chat_request("wrong")
     };
     let rejected = visitor.start_chat(with_token(wrong, Some("visitor"))).await;
     assert_eq!(rejected.expect_err("a mistake").code(), Code::NotFound);
@@ -99,7 +99,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
         let request = EstimateWaitRequest {
             chat: Some(StartChatRequest {
                 languages: vec![tag.into()],
-                ..chat(tag)
+                ..chat_request(tag)
             }),
             ..Default::default()
         };
@@ -227,7 +227,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     done.expect("available");
     let request = StartChatRequest {
         topic: "My order has not come".into(),
-        ..chat("a")
+        ..chat_request("a")
     };
     let started = fixture
         .visitor()
