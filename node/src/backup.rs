@@ -4,20 +4,23 @@
 use std::path::{Path, PathBuf};
 
 use meridian_proto::log::v1 as log;
+use meridian_raft::ReplayError;
+use meridian_raft::backup::{
+    self, OfflineStore, ReplayedState, RestoreError, SeedNode, StateRecord,
+};
 use meridian_routing::feature_level;
 use meridian_routing::ids::Millis;
 use meridian_routing::state::State;
+use meridian_storage::Storage;
+use meridian_storage::snapshot::{SnapshotFile, TempFile};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::convert::{command, entity, history};
 use crate::driver::Driver;
-use crate::raft::ReplayError;
-pub use crate::raft::backup::ensure_empty;
-use crate::raft::backup::{self, OfflineStore, ReplayedState, RestoreError, SeedNode, StateRecord};
 use crate::replay::{ReplayPoint, state_at};
 use crate::replica::{self, encode_records};
-use crate::storage::Storage;
-use crate::storage::snapshot::{SnapshotFile, TempFile};
+
+pub use meridian_raft::backup::ensure_empty;
 
 #[cfg(test)]
 mod tests;

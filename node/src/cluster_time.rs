@@ -1,21 +1,18 @@
 //! Cluster time, which the leader stamps on commands.
 //!
 //! It continues from the last command in the log at the pace of the monotonic clock. Wall clocks
-//! count only as far as a majority of the voters agrees; see [`clocks`].
+//! count only as far as a majority of the voters agrees; see [`meridian_raft::clocks`].
 //!
 //! Time never runs backwards by itself. If the clocks are behind, it runs 10% slower. If they are
 //! ahead, it runs 10% faster. It steps forward for a new leader, or after the machines were
 //! suspended.
 
-pub mod clocks;
-
 use std::time::Duration;
 
+use meridian_raft::clocks::ClockReading;
 use meridian_routing::ids::Millis;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-
-use clocks::ClockReading;
 
 /// A new leader steps forward immediately during this period, because some voters report late.
 const SETTLE_PERIOD: Duration = Duration::from_secs(30);

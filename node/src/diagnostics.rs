@@ -5,16 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::{Finding, Severity};
+use meridian_raft::{PingFailure, RaftGroup, Timing};
 use meridian_routing::command::{CloseTarget, Command, NewChat};
 use meridian_routing::ids::{Millis, NodeId, QueueId};
 use meridian_routing::invariants;
 use meridian_routing::model::{Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
 
-use crate::raft::{PingFailure, RaftGroup, Timing};
+use crate::language;
+use crate::metrics;
 use crate::replay::ReplayCheck;
 use crate::timers::days_left;
-use crate::{language, metrics};
 
 mod time;
 

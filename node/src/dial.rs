@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use meridian_raft::{Connector, NodeId, RaftNode};
 use tokio::net::TcpStream;
 use tonic::codegen::http;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::env::Network;
-use crate::raft::{Connector, NodeId, RaftNode};
 use crate::tls::Tls;
 
 /// Timeout for connecting to another node's client port.

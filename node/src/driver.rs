@@ -10,11 +10,17 @@ use std::time::Duration;
 
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
+use meridian_raft::clocks::ClockReading;
+use meridian_raft::{
+    MemberError, NodeId as Peer, PeerHandler, ProposeError, RaftGroup, RaftNode, RaftRole,
+    ReadError, Timing,
+};
 use meridian_routing::command::Command;
 use meridian_routing::effect::{Answer, Reject};
 use meridian_routing::ids::*;
 use meridian_routing::mutants::{self, Mutant};
 use meridian_routing::state::State;
+use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLockReadGuard;
 use prost::Message as _;
 use tokio::sync::{OwnedMutexGuard, watch};
@@ -22,8 +28,6 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::Status;
 use tracing::{Instrument as _, Span};
 
-use crate::blocking::block_in_place;
-use crate::cluster_time::clocks::ClockReading;
 use crate::cluster_time::{ClusterTime, LogTime};
 use crate::convert::command::{self, RequestKey};
 use crate::env::Environment;
@@ -33,10 +37,6 @@ use crate::language;
 use crate::leadership::LeadershipTracker;
 use crate::membership;
 use crate::metrics;
-use crate::raft::{
-    MemberError, NodeId as Peer, PeerHandler, ProposeError, RaftGroup, RaftNode, RaftRole,
-    ReadError, Timing,
-};
 use crate::replica::{ReplicaProgress, SharedState};
 use crate::sessions::{self, Sessions};
 use crate::subscriptions::Subscriptions;

@@ -8,28 +8,18 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
-use meridian_routing::ids::Millis;
+use meridian_runtime::clock::{Clock, WallClock};
+use meridian_storage::Storage;
 use meridian_tls::Identity;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
-
-#[cfg(feature = "rocks")]
-use crate::storage::RocksStorage;
-use crate::storage::Storage;
-
-/// A wall clock.
-pub trait Clock: Send + Sync + 'static {
-    /// UTC milliseconds since 1970.
-    fn now(&self) -> Millis;
-}
 
 /// A source of random numbers, either unpredictable or seeded.
 pub trait Random: Send + Sync + 'static {
@@ -191,7 +181,7 @@ impl Environment {
     /// Returns the production environment.
     #[cfg(feature = "rocks")]
     pub fn real() -> Self {
-        Self::with_storage(Arc::new(RocksStorage))
+        Self::with_storage(Arc::new(meridian_storage::RocksStorage))
     }
 
     /// Returns the production environment with the given storage engine.
@@ -219,17 +209,6 @@ impl Environment {
             .rev()
             .map(|i| LETTERS[((bits >> (5 * i)) & 31) as usize] as char)
             .collect()
-    }
-}
-
-/// The clock of this machine.
-pub struct WallClock;
-impl Clock for WallClock {
-    fn now(&self) -> Millis {
-        let since = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        Millis::try_from(since.as_millis()).unwrap_or(Millis::MAX)
     }
 }
 
@@ -297,6 +276,8 @@ impl Random for SeededRandom {
 
 #[cfg(test)]
 mod tests {
+    use meridian_routing::ids::Millis;
+
     use super::*;
 
     #[test]
@@ -342,7 +323,7 @@ mod tests {
                 clock: Arc::new(FixedClock(now)),
                 random: Arc::new(SeededRandom::new(seed)),
                 network: Arc::new(Tcp),
-                storage: Arc::new(RocksStorage),
+                storage: Arc::new(meridian_storage::RocksStorage),
                 apply_observer: None,
             }
             .new_id()

@@ -12,6 +12,7 @@ use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServe
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::supervisor_service_server::{self, SupervisorServiceServer};
 use meridian_proto::livechat::v1::visitor_service_server::{self, VisitorServiceServer};
+use meridian_raft::{GroupConfig, NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError};
 use meridian_routing::command::Command;
 use meridian_tls::TlsError;
 use tokio::task::JoinHandle;
@@ -37,9 +38,6 @@ use crate::leadership::{self, LeadershipTracker};
 use crate::membership::{self, JoinClient};
 use crate::metrics::{self, METRICS_CONNECTIONS_MAX};
 use crate::otlp;
-use crate::raft::{
-    self, GroupConfig, NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError,
-};
 use crate::replica::RoutingStateMachine;
 use crate::services::{
     self, ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, admin, agent, supervisor, visitor,
@@ -235,11 +233,12 @@ impl Node {
         config.supported_feature_level = settings.supported_feature_level;
         config.clock = clock;
         config.replay_bytes = settings.replay_retention_mib.saturating_mul(1 << 20);
+        meridian_storage::set_sync_observer(metrics::observe_sync);
         let group = RaftGroup::start(config, machine).await?;
         driver.attach_group(group.clone());
 
         let mut tasks = Tasks::default();
-        let peer_server = raft::peers::server()
+        let peer_server = meridian_raft::peers::server()
             .add_service(group.peer_service(Arc::new(ForwardHandler(driver.clone()))));
         // Runs until aborted after Raft stops, so that forwarded writes in flight can finish.
         let peers = connection_limiter::accept_peers(peers, tls.clone());

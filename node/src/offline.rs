@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Parser};
 use meridian_backup_store::{BackupStoreError, download, is_s3_url};
 use meridian_proto::log::v1 as log;
+use meridian_raft::RaftNode;
+use meridian_raft::backup::{RestoreError, SeedNode};
 use meridian_routing::ids::Millis;
 use meridian_routing::limits;
+use meridian_runtime::blocking::spawn_blocking;
+use meridian_storage::Storage;
 use meridian_tls::address::parse_address;
 use tempfile::TempDir;
 
 use crate::backup::{self, RestoreAudit, VerifiedBackup, last_applied_index};
-use crate::blocking::spawn_blocking;
 use crate::env::Environment;
-use crate::raft::RaftNode;
-use crate::raft::backup::{RestoreError, SeedNode};
-use crate::storage::Storage;
 
 /// Maximum length of an operator's name, as elsewhere in the audit log.
 const ACTOR_BYTES_MAX: usize = limits::NAME_BYTES_MAX - "operator:".len();

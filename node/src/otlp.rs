@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_runtime::blocking::block_in_place;
 use meridian_tls::config::{client_config, system_roots};
 use meridian_tls::dial::Dialler;
 use meridian_tls::files::Pem;
@@ -15,7 +16,6 @@ use meridian_tls::{ClientConfig, TlsError};
 use parking_lot::Mutex;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::blocking::block_in_place;
 use crate::env::Network;
 use crate::settings::NodeSettings;
 

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meridian_proto::log::v1 as log;
+use meridian_raft::ReplayError;
+use meridian_raft::replay::ReplayLog;
 use meridian_routing::audit::AuditEntry;
 use meridian_routing::command::StampedCommand;
 use meridian_routing::ids::*;
@@ -15,8 +17,6 @@ use meridian_routing::version::ConfigVersion;
 
 use crate::convert::{command, entity, history};
 use crate::driver::{Driver, WriteError};
-use crate::raft::ReplayError;
-use crate::raft::replay::ReplayLog;
 use crate::replica::{encode_records, hash_records};
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::borrow::Borrow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use meridian_raft::{ApplyOutput, StateMachine, WriteSet};
 use meridian_routing::command::Command;
 use meridian_routing::effect::Effect;
 use meridian_routing::mutants::{self, Mutant};
@@ -16,7 +17,6 @@ use tokio::time::Instant;
 use crate::cluster_time::LogTime;
 use crate::convert::{command, entity, history};
 use crate::env::{ApplyEvent, ApplyObserver};
-use crate::raft::{ApplyOutput, StateMachine, WriteSet};
 use crate::subscriptions::Subscriptions;
 
 /// The state that services read. Only the state machine writes it.

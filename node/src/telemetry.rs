@@ -92,11 +92,13 @@ impl Telemetry {
         };
         let spans = traces
             .as_ref()
-            // Trace this crate regardless of the log filter, and never the exporter.
+            // Trace the node's crates regardless of the log filter, and never the exporter.
             .map(|t| {
                 tracing_opentelemetry::layer()
                     .with_tracer(t.tracer("meridian"))
-                    .with_filter(EnvFilter::new("off,meridian_node=info"))
+                    .with_filter(EnvFilter::new(
+                        "off,meridian_node=info,meridian_raft=info,meridian_storage=info",
+                    ))
             });
         tracing_subscriber::registry()
             .with(lines.with_filter(logging::init_filter()))

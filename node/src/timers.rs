@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_proto::livechat::v1 as pb;
+use meridian_raft::{RaftMember, RaftRole};
 use meridian_routing::access::Secret;
 use meridian_routing::command::{Command, ConfigChange};
 use meridian_routing::effect::Reject;
@@ -17,7 +18,6 @@ use crate::calendar;
 use crate::convert::{api, command};
 use crate::driver::Driver;
 use crate::language;
-use crate::raft::{RaftMember, RaftRole};
 
 /// Interval for checking whether every member supports a newer feature level.
 const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(2);

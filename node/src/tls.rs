@@ -2,12 +2,13 @@
 //!
 //! Without certificates a node uses plaintext, and only on the local machine.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use meridian_runtime::blocking::spawn_blocking;
+use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::config::{
     add_public_certificate, check_node_certificate, client_config, server_config,
 };
@@ -16,13 +17,12 @@ use meridian_tls::files::Pem;
 use meridian_tls::identity::node_name;
 use meridian_tls::x509::CertificateInfo;
 use meridian_tls::{ClientConfig, Identity, ServerConfig, ServerName, TlsAcceptor, TlsError};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
 
-use crate::blocking::spawn_blocking;
 use crate::env::{IncomingConnection, client_prefix};
 use crate::metrics;
 use crate::settings::NodeSettings;
@@ -33,10 +33,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval between warnings about an expiring certificate.
 const EXPIRY_WARNING_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
-/// A throttled message is logged once in this period.
-const THROTTLE_PERIOD: Duration = Duration::from_secs(60);
-/// Maximum number of distinct messages in one [`THROTTLE_PERIOD`].
-const THROTTLE_KEYS_MAX: usize = 100;
 
 /// The port that accepted a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -362,22 +358,5 @@ impl Validity {
     fn expires_soon(&self) -> bool {
         let last_tenth = self.from.duration_until(self.until) / 10;
         Timestamp::now().duration_until(self.until) < last_tenth
-    }
-}
-
-/// Keeps repeated messages from flooding the log.
-#[derive(Default)]
-pub struct LogThrottle(Mutex<BTreeMap<String, Instant>>);
-
-impl LogThrottle {
-    /// Returns true at most once a minute for each key.
-    pub fn should_log(&self, key: String) -> bool {
-        let mut logged = self.0.lock();
-        logged.retain(|_, at| at.elapsed() < THROTTLE_PERIOD);
-        let is_new = logged.len() < THROTTLE_KEYS_MAX && !logged.contains_key(&key);
-        if is_new {
-            logged.insert(key, Instant::now());
-        }
-        is_new
     }
 }

@@ -21,6 +21,7 @@ use governor::clock::MonotonicClock;
 use governor::state::keyed::HashMapStateStore;
 use governor::{Quota, RateLimiter};
 use meridian_routing::ids::{ChatId, NodeId};
+use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::Identity;
 use tonic::Status;
 use tonic::body::Body;
@@ -37,7 +38,6 @@ use crate::metrics;
 use crate::services::{
     overloaded, permission_denied, starting, starting_with_message, unauthenticated,
 };
-use crate::tls::LogThrottle;
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
 const GATEWAY_RATE_FACTOR: u32 = 100;

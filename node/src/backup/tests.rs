@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_routing::command::Command;
 use meridian_routing::feature_level;
+use meridian_storage::{Db, RocksStorage};
 
 use super::*;
 use crate::replay::tests::{put_queue, start_chat, write_log};
-use crate::storage::{Db, RocksStorage};
 
 /// Returns commands that add every kind of history record.
 fn commands() -> Vec<Command> {

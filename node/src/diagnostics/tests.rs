@@ -1,5 +1,6 @@
 //! Tests that each finding appears with its problem and disappears with its fix.
 
+use meridian_raft::peers::PingError;
 use meridian_routing::access::ApiKey;
 use meridian_routing::command::{Command, ConfigChange, NewChat, StampedCommand};
 use meridian_routing::model::{
@@ -8,7 +9,6 @@ use meridian_routing::model::{
 use meridian_routing::state::{Entity, State};
 
 use super::*;
-use crate::raft::peers::PingError;
 
 const NOW: Millis = 1_800_000_000_000;
 const DAY_MS: Millis = 24 * HOUR_MS;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use meridian_proto::livechat::v1::{Finding, Severity};
+use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_routing::ids::{Millis, NodeId};
 
 use super::add_findings;
-use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 
 /// Cluster time that is this far ahead does not correct itself within minutes.
 const CRITICAL_OFFSET_MS: Millis = 60_000;
@@ -109,7 +109,7 @@ fn format_minute(clock: &ClockReading) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster_time::clocks::majority_time;
+    use meridian_raft::clocks::majority_time;
 
     const HOUR: Millis = 3_600_000;
     const NOW: Millis = 1_767_600_000_000;

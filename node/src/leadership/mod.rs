@@ -14,15 +14,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_proto::peer::v1 as peer;
+use meridian_raft::{NodeId, RaftGroup, RaftMember, RaftRole, RaftStatus};
 use meridian_routing::pin::LeadershipPin;
 use parking_lot::Mutex;
+use policy::{Hysteresis, PlacementView, TransferCooldown, Voter};
 use tokio::time::{Instant, sleep};
+use writes::WriteCounts;
 
 use crate::driver::Driver;
 use crate::metrics;
-use crate::raft::{NodeId, RaftGroup, RaftMember, RaftRole, RaftStatus};
-use policy::{Hysteresis, PlacementView, TransferCooldown, Voter};
-use writes::WriteCounts;
 
 /// Interval between placement checks. Round trips are measured at the same interval.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::raft::{NodeId, Timing};
+use meridian_raft::{NodeId, Timing};
 
 /// Minimum number of recent writes for a decision. Fewer mean less than one write per second.
 pub(super) const WRITES_MIN: u64 = 50;

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_raft::NodeId;
 use tokio::time::Instant;
-
-use crate::raft::NodeId;
 
 /// Fixed-point weight of a new write. Keeps rounding errors small.
 const ONE: u64 = 1 << 10;

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{JoinRequest, Member};
+use meridian_raft;
+use meridian_runtime::log_throttle::LogThrottle;
 use tokio::time::{sleep, timeout};
 use tonic::Request;
 use tonic::transport::Channel;
@@ -14,9 +16,7 @@ use super::CHECK_INTERVAL;
 use super::settings::JoinToken;
 use crate::dial::PeerDialer;
 use crate::driver::Driver;
-use crate::raft;
 use crate::settings::NodeSettings;
-use crate::tls::LogThrottle;
 
 /// Timeout for one join request.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);

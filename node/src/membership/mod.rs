@@ -12,15 +12,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_raft::{NodeId, RaftGroup, RaftMember, RaftRole, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
 use meridian_routing::nodes::Invitation;
 use tokio::time::sleep;
 
-pub use self::join_request::JoinClient;
 use self::policy::{MemberView, MembershipView};
 use crate::driver::Driver;
-use crate::raft::{NodeId, RaftGroup, RaftMember, RaftRole, RaftStatus};
+
+pub use self::join_request::JoinClient;
 
 /// Interval at which the leader checks invitations and joining nodes poll their status.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::raft::NodeId;
+use meridian_raft::NodeId;
 
 /// A member, as the leader sees it.
 #[derive(Clone, Debug)]

@@ -4,12 +4,12 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_raft::{NodeId, RaftMember, RaftRole, RaftStatus};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 
 use super::{MetricInfo, register_gauge};
 use crate::driver::Driver;
-use crate::raft::{NodeId, RaftMember, RaftRole, RaftStatus};
 
 /// A member that has not responded to the leader for this long counts as down.
 const RESPONSIVE_WITHIN: Duration = Duration::from_secs(5);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_storage::EngineStats;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use rustix::time::{ClockId, clock_gettime};
@@ -10,7 +11,6 @@ use tokio::time::Instant;
 
 use super::{MetricReader, register_counter, register_gauge};
 use crate::driver::Driver;
-use crate::storage::EngineStats;
 
 /// Number of hash bits to export. Prometheus values are exact up to 53 bits.
 const HASH_BITS: u32 = 48;

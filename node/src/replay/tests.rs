@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
+use meridian_raft::log_store::LogStore;
+use meridian_raft::types::{Entry, LogId, Proposal};
 use meridian_routing::command::{Command, ConfigChange, NewChat};
 use meridian_routing::model::{Queue, WantedLanguage};
 use meridian_routing::state::EntityKey;
+use meridian_storage::{Db, RocksStorage};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
 
 use super::*;
-use crate::raft::log_store::LogStore;
-use crate::raft::types::{Entry, LogId, Proposal};
-use crate::storage::{Db, RocksStorage};
 
 /// Returns a command that creates a queue.
 pub(crate) fn put_queue(id: &str) -> Command {

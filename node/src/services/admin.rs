@@ -6,36 +6,34 @@ use std::time::{Duration, Instant};
 use meridian_proto::livechat::v1::admin_service_server::AdminService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1::forwarded_request;
+use meridian_raft::{self, SnapshotError};
 use meridian_routing::command::{CloseTarget, Command};
 use meridian_routing::ids::{NodeId, QueueId, RegionId};
 use meridian_routing::limits;
 use meridian_routing::state::State;
+use meridian_runtime::blocking::{block_in_place, spawn_blocking};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::backup;
-use super::leadership;
-use super::members;
-use super::nodes;
 use super::pagination::{self, Paginator};
 use super::plan::ApplyPlan;
 use super::status::{
     StatusReason, conflict, driver_status, invalid, not_found, reject_status, status_with_reason,
 };
-use super::time;
-use super::{audit_actor, is_linearizable, origin_of, principal_of, request_key};
+use super::{
+    audit_actor, backup, is_linearizable, leadership, members, nodes, origin_of, principal_of,
+    request_key, time,
+};
 use crate::access::Principal;
-use crate::blocking::{block_in_place, spawn_blocking};
 use crate::convert::{api, view};
 use crate::diagnostics::{NodeFacts, TimeFacts, diagnose};
 use crate::dial::PeerDialer;
 use crate::driver::{Driver, WriteError, WriteOrigin};
 use crate::logging::{self, LogError};
 use crate::membership;
-use crate::raft::{self, SnapshotError};
 use crate::replay::ReplayPoint;
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use meridian_proto::livechat::v1::*;
+use meridian_runtime::blocking::spawn_blocking;
 use tokio::sync::mpsc::{self, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::status::{StatusReason, replay_status, status_with_reason};
 use crate::backup::Backup;
-use crate::blocking::spawn_blocking;
 use crate::driver::Driver;
 use crate::replay::ReplayPoint;
 

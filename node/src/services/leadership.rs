@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
+use meridian_raft;
 use meridian_routing::command::Command;
 use meridian_routing::ids::{NodeId, RegionId};
 use meridian_routing::pin::LeadershipPin;
@@ -12,7 +13,6 @@ use tonic::Status;
 
 use super::status::{driver_status, invalid};
 use crate::driver::Driver;
-use crate::raft;
 
 /// Returns the leader and its placement statistics, as reported by the leader.
 ///
@@ -181,7 +181,7 @@ pub(super) fn check_removable(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{RaftMember, RaftNode, RaftRole};
+    use meridian_raft::{RaftMember, RaftNode, RaftRole};
     use meridian_routing::nodes::NodeDrain;
 
     /// Returns a status with leader 1 in eu, voter 2 in us and learner 3 in ap.

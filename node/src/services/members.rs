@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::*;
+use meridian_raft::{self, MemberError, RaftGroup, RaftNode};
 use meridian_routing::ids::NodeId;
 use meridian_tls::address::parse_address;
 use tokio::time::{Instant, timeout_at};
@@ -13,7 +14,6 @@ use super::status::{StatusReason, conflict, driver_status, invalid, status_with_
 use crate::convert::view;
 use crate::dial::PeerDialer;
 use crate::driver::{Driver, WriteError};
-use crate::raft::{self, MemberError, RaftGroup, RaftNode};
 use crate::replica;
 
 /// Maximum wait for a leader, regardless of the caller's deadline.

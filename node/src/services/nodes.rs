@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
+use meridian_raft;
+use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_routing::command::Command;
 use meridian_routing::ids::NodeId;
 use meridian_routing::nodes::Invitation as Terms;
@@ -14,10 +16,8 @@ use super::members::{self, validate_member};
 use super::status::{conflict, driver_status, invalid, not_found, reject_status};
 use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
 use crate::access::Principal;
-use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use crate::dial::PeerDialer;
 use crate::driver::Driver;
-use crate::raft;
 
 /// Default duration of a drain, in ms.
 const DEFAULT_DRAIN_MS: u32 = 300_000;

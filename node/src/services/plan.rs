@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_proto::livechat::v1::*;
+use meridian_raft::group::COMMAND_BYTES_MAX;
 use meridian_routing::command::{Command, ConfigChange};
 use meridian_routing::ids::*;
 use meridian_routing::model;
@@ -13,7 +14,6 @@ use super::diff;
 use super::status::{invalid, reject_status};
 use crate::convert::api;
 use crate::convert::command::{self, RequestKey};
-use crate::raft::group::COMMAND_BYTES_MAX;
 
 /// A validated `Apply` request.
 pub struct ApplyPlan {

@@ -6,12 +6,12 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use meridian_raft::ReplayError;
 use meridian_routing::effect::Reject;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::driver::WriteError;
-use crate::raft::ReplayError;
 
 const DOMAIN: &str = "meridian";
 

@@ -532,7 +532,7 @@ impl SupervisorService for SupervisorHandler {
         let copy = self.driver.state().clone();
         let capacity = copy.agents().get(&agent).map_or(0, |a| a.config.capacity);
         // The query copies the state again and applies commands, which is slow for a large state.
-        let response = crate::blocking::spawn_blocking(move || {
+        let response = meridian_runtime::blocking::spawn_blocking(move || {
             let what = copy.what_if(&agent, ask.overtime, REFUSALS_MAX)?;
             let refusal = |(chat, c): &(ChatId, Weighed)| IneligibleChat {
                 chat_id: chat.to_string(),

@@ -1,12 +1,12 @@
 //! Corrects the cluster's time.
 
 use meridian_proto::livechat::v1::SetTimeRequest;
+use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
 use tonic::Status;
 
 use super::status::{conflict, invalid};
-use crate::cluster_time::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 
 /// Builds the command that corrects the time. `clocks` is the time that a majority of voters agrees
 /// on.

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_node::raft::{Timing, TimingError};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_raft::{Timing, TimingError};
 use meridian_workload::fixture::region_name;
 use meridian_workload::harness::{ClientHost, ClusterChannels as _};
 use meridian_workload::operator::OPERATOR;

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use meridian_node::apply_observer::ApplyTraceRecord;
-use meridian_node::raft::StateMachine as _;
 use meridian_node::replica::RoutingStateMachine;
 use meridian_node::subscriptions::Subscriptions;
+use meridian_raft::StateMachine as _;
 use meridian_routing::feature_level;
 use meridian_workload::history_checker::HistoryChecker;
 use parking_lot::Mutex;

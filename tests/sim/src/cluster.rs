@@ -6,24 +6,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::env::{ApplyObserver, Clock, Environment, Network as _, SeededRandom};
+use meridian_node::env::{ApplyObserver, Environment, Network as _, SeededRandom};
 use meridian_node::membership::settings::JoinSettings;
 use meridian_node::node::Node;
-use meridian_node::raft::{RaftRole, RaftStatus};
 use meridian_node::settings::NodeSettings;
-use meridian_node::storage::MemoryStorage;
 use meridian_proto::livechat::v1::*;
+use meridian_raft::{RaftRole, RaftStatus};
 use meridian_routing::feature_level;
+use meridian_runtime::clock::Clock;
+use meridian_storage::MemoryStorage;
+use meridian_workload::damage;
+use meridian_workload::fixture::{RunCalendar, region_name};
+use meridian_workload::harness::{ClientHost, ClusterChannels};
+use meridian_workload::history_checker::HistoryChecker;
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
-
-use meridian_workload::damage;
-use meridian_workload::fixture::{RunCalendar, region_name};
-use meridian_workload::harness::{ClientHost, ClusterChannels};
-use meridian_workload::history_checker::HistoryChecker;
 
 use crate::net::{FIRST_CLIENT_HOST, Host, HostNetwork, PEER_PORT, SimNetwork};
 

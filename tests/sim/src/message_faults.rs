@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt as _, BodyStream, Full, StreamBody};
 use meridian_node::env::{IncomingConnection, Network as _};
-use meridian_node::raft::peers;
+use meridian_raft::peers;
 use parking_lot::Mutex;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_node::raft::Timing;
 use meridian_node::settings::NodeSettings;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_raft::Timing;
 use meridian_routing::feature_level;
 use meridian_sim::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
 use meridian_sim::net::SimNetwork;

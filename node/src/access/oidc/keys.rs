@@ -11,6 +11,7 @@ use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, JwkSet, KeyAlgorithm, PublicKeyUse};
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
+use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLock;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
@@ -20,7 +21,6 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Claims, OidcError};
-use crate::blocking::block_in_place;
 use crate::env::Network;
 
 /// Interval between regular fetches.

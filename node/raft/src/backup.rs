@@ -1,0 +1,361 @@
+//! Writes, verifies and restores backups. A backup is one checksummed file with the state and its
+//! history. Restoring it creates the data directory of a new cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use meridian_proto::log::v1 as pb;
+use meridian_storage::keys::MetaKey;
+use meridian_storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
+use meridian_storage::{Batch, Db, RESTORE_MARKER, ReadView, Storage, StorageError};
+use openraft::EntryPayload;
+
+use crate::convert;
+use crate::log_store::LogStore;
+use crate::snapshots::{self, SnapshotDir};
+use crate::types::{LogId, Membership, NodeId, RaftNode, StoredMembership, Vote};
+
+/// Every cluster currently has this one Raft group.
+const GROUP: u32 = 1;
+
+/// A key and value of the state machine.
+pub type StateRecord = (Vec<u8>, Vec<u8>);
+
+/// Maps a history record to its value at an earlier time, or to `None` if it did not exist yet.
+pub type HistoryFilter = Box<dyn Fn(&[u8], &[u8]) -> Option<Vec<u8>> + Send + Sync>;
+
+/// A state rebuilt by replay, older or newer than the state on disk.
+pub struct ReplayedState {
+    /// The last entry in it.
+    pub last_applied: LogId,
+    /// Every record of the state.
+    pub state: Vec<StateRecord>,
+    /// Its hash.
+    pub hash: u64,
+    /// Selects the history on disk that existed at that point.
+    pub history_filter: HistoryFilter,
+    /// History records that are not on disk.
+    pub history: Vec<StateRecord>,
+}
+
+/// The database view that a backup is written from.
+pub(crate) struct BackupView<'a> {
+    pub db: &'a Db,
+    pub view: &'a dyn ReadView,
+    pub group: u32,
+    pub last_applied: Option<LogId>,
+    pub membership: Option<pb::StoredMembership>,
+    pub hash: u64,
+}
+
+/// An error while restoring a backup or recovering a data directory.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The directory is in use.
+    #[error("{} is not empty: give a directory that is new, or clear this one", .0.display())]
+    NotEmpty(PathBuf),
+    /// The file is a snapshot, not a backup.
+    #[error("{} is not a backup: use a file written by `meridian backup create`", .0.display())]
+    NotABackup(PathBuf),
+    /// The directory holds no state.
+    #[error("{} holds nothing to recover: no entry was ever applied there", .0.display())]
+    NoState(PathBuf),
+    /// The data is corrupt, or I/O failed.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The state or membership is invalid.
+    #[error("{}: {what}", path.display())]
+    Invalid {
+        /// The file or directory.
+        path: PathBuf,
+        /// The problem.
+        what: String,
+    },
+}
+
+/// Writes a backup under `temporary`.
+pub(crate) fn write_backup(
+    source: &BackupView,
+    replayed: Option<&ReplayedState>,
+    backup: pb::Backup,
+    temporary: TempFile,
+) -> Result<SnapshotFile, StorageError> {
+    let (last_applied, state_hash) = match replayed {
+        Some(replayed) => (Some(replayed.last_applied), replayed.hash),
+        None => (source.last_applied, source.hash),
+    };
+    let header = pb::SnapshotHeader {
+        group: source.group,
+        last_applied: convert::encode_log_id_opt(last_applied.as_ref()),
+        membership: source.membership.clone(),
+        log_bytes: 0,
+        backup: Some(pb::Backup {
+            state_hash,
+            ..backup
+        }),
+    };
+    let target = temporary.path().with_extension("backup.tmp");
+    let mut writer = SnapshotWriter::create(&target, temporary, &header)?;
+    let BackupView {
+        db, view, group, ..
+    } = source;
+    for (key, value) in replayed.iter().flat_map(|f| &f.state) {
+        writer.add_record(pb::Family::State, key, value)?;
+    }
+    snapshots::visit_records(
+        db,
+        *view,
+        *group,
+        &mut |family, key, value| match (replayed, family) {
+            (Some(_), pb::Family::State) => Ok(()),
+            (Some(replayed), _) => match (replayed.history_filter)(key, value) {
+                Some(value) => writer.add_record(family, key, &value),
+                None => Ok(()),
+            },
+            (None, _) => writer.add_record(family, key, value),
+        },
+    )?;
+    for (key, value) in replayed.iter().flat_map(|f| &f.history) {
+        writer.add_record(pb::Family::History, key, value)?;
+    }
+    writer.finish()?;
+    SnapshotFile::open_temporary(TempFile::new(target))
+}
+
+/// The first node of a restored cluster.
+#[derive(Clone, Debug)]
+pub struct SeedNode {
+    /// The cluster's name.
+    pub cluster_id: String,
+    /// The node's number.
+    pub node_id: NodeId,
+    /// The node's address, region and cluster UUID.
+    pub node: RaftNode,
+}
+
+/// Reads and verifies an entire backup. `hash` computes the hash of the state records. `history` is
+/// called with each history key.
+///
+/// # Errors
+/// [`RestoreError`].
+pub fn verify_backup(
+    path: &Path,
+    hash: impl FnOnce(&[StateRecord]) -> Result<u64, String>,
+    history: &mut dyn FnMut(&[u8]),
+) -> Result<(SnapshotFile, pb::Backup), RestoreError> {
+    let file = SnapshotFile::open(path)?;
+    let no_backup = || RestoreError::NotABackup(path.to_owned());
+    let backup = file.header().backup.clone().ok_or_else(no_backup)?;
+    let invalid = |what: String| RestoreError::Invalid {
+        path: path.to_owned(),
+        what,
+    };
+    let mut state = Vec::new();
+    file.read_records(|records| {
+        match records.family() {
+            pb::Family::State => {
+                state.extend(records.records.into_iter().map(|r| (r.key, r.value)))
+            }
+            _ => records.records.iter().for_each(|r| history(&r.key)),
+        }
+        Ok(())
+    })?;
+    let found = hash(&state).map_err(invalid)?;
+    if found != backup.state_hash {
+        return Err(invalid(format!(
+            "its state has the hash {found:016x}, but its header records {:016x}",
+            backup.state_hash
+        )));
+    }
+    Ok((file, backup))
+}
+
+/// Creates the seed node's data directory from a verified backup, and adds one history record.
+/// Other nodes join as usual.
+///
+/// # Errors
+/// [`RestoreError`]. The partial directory is then unusable, and no node starts on it.
+pub fn restore_backup(
+    storage: &dyn Storage,
+    backup: &SnapshotFile,
+    data_dir: &Path,
+    seed: &SeedNode,
+    (key, value): &StateRecord,
+) -> Result<(), RestoreError> {
+    ensure_empty(data_dir)?;
+    let last_applied = backup.header().last_applied;
+    let membership = Membership::new(
+        vec![BTreeSet::from([seed.node_id])],
+        BTreeMap::from([(seed.node_id, seed.node.clone())]),
+    );
+    let membership = membership.map_err(|error| RestoreError::Invalid {
+        path: data_dir.to_owned(),
+        what: error.to_string(),
+    })?;
+    let log_id = convert::decode_log_id_opt(last_applied.as_ref());
+    let stored = StoredMembership::new(log_id, membership);
+    let header = pb::SnapshotHeader {
+        group: GROUP,
+        last_applied,
+        membership: Some(convert::encode_stored_membership(&stored)),
+        log_bytes: 0,
+        backup: None,
+    };
+    let db = Db::open(storage, data_dir)?;
+    let dir = SnapshotDir::new(data_dir.join("snapshots"), GROUP, db.files().clone());
+    // This marker keeps nodes from starting on an incomplete directory.
+    let unfinished = data_dir.join(RESTORE_MARKER);
+    std::fs::File::create(&unfinished).map_err(StorageError::io(&unfinished))?;
+    // The marker is empty, so syncing the directory is enough.
+    db.files().sync_dir(data_dir)?;
+    db.files().make_dir(dir.path())?;
+    let target = dir.snapshot_path(last_applied.map_or(0, |id| id.index));
+    let mut writer = SnapshotWriter::create(&target, dir.temp_file(), &header)?;
+    backup.read_records(|records| {
+        let family = records.family();
+        for record in &records.records {
+            writer.add_record(family, &record.key, &record.value)?;
+        }
+        Ok(())
+    })?;
+    writer.add_record(pb::Family::History, key, value)?;
+    let file = writer.finish()?;
+    snapshots::load_generation(&db, &file, GROUP, 1)?;
+    // Its first term must come after that of the last entry.
+    let vote = Vote::new(last_applied.map_or(0, |id| id.term), seed.node_id);
+    let mut batch = Batch::default();
+    db.put_meta(
+        &mut batch,
+        GROUP,
+        MetaKey::Vote,
+        &convert::encode_vote(&vote),
+    );
+    db.write(batch)?;
+    snapshots::switch_generation(&db, &file, GROUP, 1)?;
+    let identity = pb::Identity {
+        cluster_id: seed.cluster_id.clone(),
+        node_id: seed.node_id,
+        group: GROUP,
+    };
+    db.claim(&identity)?;
+    std::fs::remove_file(&unfinished).map_err(StorageError::io(&unfinished))?;
+    Ok(db.files().sync_dir(data_dir)?)
+}
+
+/// Rejects a non-empty directory. Ignores the `lost+found` of a mounted file system.
+///
+/// # Errors
+/// [`RestoreError::NotEmpty`].
+pub fn ensure_empty(data_dir: &Path) -> Result<(), RestoreError> {
+    let Ok(files) = std::fs::read_dir(data_dir) else {
+        return Ok(());
+    };
+    let mut names = files.flatten().map(|file| file.file_name());
+    match names.any(|name| name != "lost+found") {
+        true => Err(RestoreError::NotEmpty(data_dir.to_owned())),
+        false => Ok(()),
+    }
+}
+
+/// The state and log of a stopped node, including uncommitted entries.
+pub struct OfflineStore {
+    db: std::sync::Arc<Db>,
+    identity: pb::Identity,
+    applied: pb::Applied,
+    end: LogId,
+}
+
+impl OfflineStore {
+    /// Opens a stopped node's data directory and checks its log.
+    ///
+    /// # Errors
+    /// [`RestoreError`].
+    pub fn open(storage: &dyn Storage, data_dir: &Path) -> Result<Self, RestoreError> {
+        let nothing = || RestoreError::NoState(data_dir.to_owned());
+        let db = Db::open_existing(storage, data_dir)?.ok_or_else(nothing)?;
+        let identity = db.owner()?.ok_or_else(nothing)?;
+        let applied: pb::Applied = db.get_meta(GROUP, MetaKey::Applied)?.unwrap_or_default();
+        let last = convert::decode_log_id_opt(applied.last_applied.as_ref());
+        let checked = LogStore::new(db.clone(), GROUP).check_integrity(last)?;
+        let end = checked.last.max(last).ok_or_else(nothing)?;
+        Ok(Self {
+            db,
+            identity,
+            applied,
+            end,
+        })
+    }
+
+    /// The last entry.
+    pub fn last_log_id(&self) -> LogId {
+        self.end
+    }
+
+    /// Returns the owner of the directory.
+    pub fn identity(&self) -> &pb::Identity {
+        &self.identity
+    }
+
+    /// Returns the cluster UUID.
+    pub fn cluster_uuid(&self) -> String {
+        let stored = self.applied.membership.as_ref();
+        let members = stored.and_then(|s| s.membership.as_ref());
+        let mut nodes = members.into_iter().flat_map(|m| m.nodes.values());
+        nodes
+            .next()
+            .map_or(String::new(), |n| n.cluster_uuid.clone())
+    }
+
+    /// Returns the state records on disk.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if a record is damaged.
+    pub fn read_state(&self) -> Result<Vec<StateRecord>, StorageError> {
+        let mut state = Vec::new();
+        let view = self.db.view();
+        snapshots::visit_records(&self.db, &*view, GROUP, &mut |family, key, value| {
+            if family == pb::Family::State {
+                state.push((key.to_vec(), value.to_vec()));
+            }
+            Ok(())
+        })?;
+        Ok(state)
+    }
+
+    /// Calls `each`, in order, for every logged command that the state on disk lacks.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if an entry is damaged.
+    pub fn visit_unapplied(&self, each: &mut dyn FnMut(u64, &[u8])) -> Result<(), StorageError> {
+        let from = self.applied.last_applied.map_or(0, |id| id.index + 1);
+        let log = LogStore::new(self.db.clone(), GROUP);
+        log.visit_entries(from, self.end.index, &mut |entry, _| {
+            if let EntryPayload::Normal(command) = &entry.payload {
+                each(entry.log_id.index, &command.0);
+            }
+            true
+        })
+    }
+
+    /// Writes a backup of the replayed state and this node's history.
+    ///
+    /// # Errors
+    /// [`StorageError`].
+    pub fn write_backup(
+        &self,
+        replayed: ReplayedState,
+        backup: pb::Backup,
+        temporary: TempFile,
+    ) -> Result<SnapshotFile, StorageError> {
+        let view = self.db.view();
+        let source = BackupView {
+            db: &self.db,
+            view: &*view,
+            group: GROUP,
+            last_applied: None,
+            membership: self.applied.membership.clone(),
+            hash: 0,
+        };
+        write_backup(&source, Some(&replayed), backup, temporary)
+    }
+}

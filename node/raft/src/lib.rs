@@ -1,0 +1,44 @@
+//! Raft: a group of nodes that agree on one log of commands.
+//!
+//! openraft implements the protocol. This crate adds storage ([`meridian_storage`]), a gRPC
+//! transport and timeouts for wide-area networks. The caller supplies a [`StateMachine`] and drives
+//! a [`RaftGroup`].
+
+mod applied_index;
+pub mod backup;
+mod campaign;
+pub mod chunks;
+pub mod clocks;
+pub mod convert;
+pub mod error;
+mod forwarder;
+pub mod group;
+mod log_cache;
+pub mod log_store;
+pub mod machine;
+pub mod network;
+pub mod peers;
+mod probe;
+mod progress;
+pub mod replay;
+mod response_stream;
+pub mod service;
+pub mod snapshots;
+pub mod state_machine;
+pub mod status;
+pub mod timing;
+pub mod types;
+pub mod wire;
+
+#[cfg(test)]
+mod tests;
+
+pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
+pub use group::{GroupConfig, RaftGroup};
+pub use machine::{ApplyOutput, StateMachine, WriteSet};
+pub use peers::{Connector, DirectConnector, PingFailure};
+pub use replay::ReplayError;
+pub use service::PeerHandler;
+pub use status::{RaftMember, RaftRole, RaftStatus};
+pub use timing::{Timing, TimingError};
+pub use types::{NodeId, RaftNode};

@@ -1,0 +1,395 @@
+//! Implements openraft's network interface over gRPC.
+//!
+//! openraft expects this layer to time calls out at three quarters of their hard limit
+//! (`soft_ttl`). Failed calls are reported as unreachable, which makes openraft back off.
+
+mod pipeline;
+
+use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use meridian_proto::peer::v1 as pb;
+use meridian_proto::peer::v1::peer_client::PeerClient;
+use meridian_storage::snapshot::SnapshotFile;
+use openraft::OptionalSend;
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{
+    NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
+};
+use openraft::network::{
+    RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential,
+};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use tokio::time::Instant;
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+use self::pipeline::Pipeline;
+use crate::convert::{self, MalformedMessage};
+use crate::peers::{Lane, Peers};
+use crate::types::{Config, LogId, NodeId, RaftNode, StoredSnapshot, Vote};
+use crate::wire;
+
+/// Bytes of a snapshot in one message.
+const CHUNK_BYTES: usize = 256 << 10;
+/// An append stream stalls after this multiple of the hard limit, plus the transfer time of its
+/// pending bytes.
+const STALL_FACTOR: u32 = 3;
+
+pub(crate) type RpcError = RPCError<Config>;
+
+/// Makes the clients openraft asks for.
+pub struct PeerNetwork(pub Peers);
+
+impl RaftNetworkFactory<Config> for PeerNetwork {
+    type Network = Peer;
+
+    async fn new_client(&mut self, target: NodeId, node: &RaftNode) -> Peer {
+        Peer::new(&self.0, target, node, Lane::Bulk)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &RaftNode) -> Peer {
+        Peer::new(&self.0, target, node, Lane::Control)
+    }
+}
+
+/// One peer, as openraft sees it.
+pub struct Peer {
+    pub(crate) peers: Peers,
+    pub(crate) target: NodeId,
+    node: RaftNode,
+    lane: Lane,
+}
+
+impl Peer {
+    fn new(peers: &Peers, target: NodeId, node: &RaftNode, lane: Lane) -> Self {
+        Self {
+            peers: peers.clone(),
+            target,
+            node: node.clone(),
+            lane,
+        }
+    }
+
+    fn client(&self, lane: Lane) -> Result<PeerClient<Channel>, RpcError> {
+        self.peers
+            .client(self.target, &self.node, lane)
+            .map_err(|what| Unreachable::from_string(what).into())
+    }
+
+    /// A client for log entries.
+    pub(crate) fn bulk_client(&self) -> Result<PeerClient<Channel>, RpcError> {
+        self.client(Lane::Bulk)
+    }
+
+    fn paused_error(&self) -> RpcError {
+        Unreachable::from_string(
+            "no majority responds: replication is paused so that another node can be elected",
+        )
+        .into()
+    }
+
+    pub(crate) fn timeout_error(&self, action: RPCTypes, after: Duration) -> Timeout<Config> {
+        Timeout {
+            action,
+            id: self.peers.node_id(),
+            target: self.target,
+            timeout: after,
+        }
+    }
+
+    /// Awaits `call` for at most `limit`.
+    async fn call_with_timeout<T>(
+        &self,
+        action: RPCTypes,
+        limit: Duration,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, RpcError> {
+        match tokio::time::timeout(limit, call).await {
+            Ok(Ok(response)) => Ok(response.into_inner()),
+            Ok(Err(status)) => Err(self.unreachable_error(action, &status)),
+            Err(_) => Err(self.timeout_error(action, limit).into()),
+        }
+    }
+
+    /// Answers a log-matching probe without a round trip, if the result is known.
+    ///
+    /// A new leader bisects to find where a follower's log matches, at one round trip per step. On
+    /// a wide-area network that takes longer than the election. But every leader has all committed
+    /// entries, and followers report their commit index when they vote.
+    ///
+    /// Only `prev_log_id` is acknowledged. openraft would count an acknowledged entry of the
+    /// request as proof that the follower is alive.
+    fn answer_probe_locally(&self, request: &AppendEntriesRequest<Config>) -> Option<LogId> {
+        let before = request.prev_log_id?;
+        let term = request.vote.leader_id.term;
+        // A request is not a probe if it is empty or continues from the matched position.
+        let answer = !request.entries.is_empty()
+            && Some(before) > self.peers.matched(self.target, term)
+            && Some(before) <= self.peers.reported_committed(self.target, term);
+        answer.then(|| {
+            self.peers.record_match(self.target, term, before);
+            before
+        })
+    }
+
+    /// Records an append result, and fails if the follower has lost acknowledged entries. openraft
+    /// would treat that loss as its own bug and stop this node. Such a follower counts neither as
+    /// alive nor towards a majority.
+    pub(crate) fn check_append_result(
+        &self,
+        term: u64,
+        result: StreamAppendResult<Config>,
+    ) -> Result<StreamAppendResult<Config>, RpcError> {
+        match &result {
+            Ok(Some(matched)) => self.peers.record_match(self.target, term, *matched),
+            Err(StreamAppendError::Conflict(lacking)) => {
+                let matched = self.peers.matched(self.target, term);
+                if let Some(matched) = matched.filter(|matched| lacking.index <= matched.index) {
+                    if self.peers.mark_reverted(self.target, term) {
+                        tracing::error!(
+                            node = self.target,
+                            acknowledged = matched.index,
+                            lacking = lacking.index,
+                            "node {} has lost log entries it had acknowledged: its data directory was emptied or rolled back. Remove it from the cluster, clear its directory, and add it again under a new id",
+                            self.target
+                        );
+                    }
+                    let what = format!("node {} has lost acknowledged entries", self.target);
+                    return Err(Unreachable::from_string(what).into());
+                }
+            }
+            Ok(None) | Err(StreamAppendError::HigherVote(_)) => {}
+        }
+        Ok(result)
+    }
+
+    /// Maps any error status to `Unreachable`, so that openraft backs off. It retries most other
+    /// errors immediately, which would cause a busy loop.
+    pub(crate) fn unreachable_error(&self, action: RPCTypes, status: &Status) -> RpcError {
+        tracing::debug!(target = self.target, ?action, %status, "peer is unreachable");
+        Unreachable::new(status).into()
+    }
+}
+
+pub(crate) fn malformed(error: MalformedMessage) -> RpcError {
+    NetworkError::new(&error).into()
+}
+
+impl RaftNetworkV2<Config> for Peer {
+    type SnapshotData = SnapshotFile;
+
+    // Unary appends carry heartbeats, so they always use the control lane.
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Config>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Config>, RpcError> {
+        let last = wire::last_log_id(&request);
+        let term = request.vote.leader_id.term;
+        let message = wire::encode_append(self.peers.route(self.target), request);
+        let mut client = self.client(Lane::Control)?;
+        let call = client.heartbeat(self.peers.request(message));
+        let reply = self
+            .call_with_timeout(RPCTypes::AppendEntries, option.soft_ttl(), call)
+            .await?;
+        let result = wire::decode_append_reply(&reply).map_err(malformed)?;
+        Ok(match self.check_append_result(term, result)? {
+            Ok(matched) if matched != last => AppendEntriesResponse::PartialSuccess(matched),
+            result => result.into(),
+        })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        mut input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Config>, RpcError>>, RpcError>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Config>> + OptionalSend + Unpin + 'static,
+    {
+        if self.lane == Lane::Control {
+            return stream_append_sequential(self, input, option);
+        }
+        Box::pin(async move {
+            // openraft backs off while producing a request. Take one before dialling, or a failing
+            // dial is retried without pause.
+            let Some(first) = input.next().await else {
+                return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
+            };
+            if let Some(known) = self.answer_probe_locally(&first) {
+                let answer = futures::stream::once(async move { Ok(Ok(Some(known))) });
+                return Ok(Box::pin(answer) as BoxStream<'s, _>);
+            }
+            if self.peers.is_paused() {
+                return Err(self.paused_error());
+            }
+            let stall = option.hard_ttl() * STALL_FACTOR;
+            // The previous stream must drain before this one sends.
+            let drained = self.peers.wait_append_stream_closed(self.target);
+            if tokio::time::timeout(stall, drained).await.is_err() {
+                return Err(self.timeout_error(RPCTypes::AppendEntries, stall).into());
+            }
+            let pipeline = Pipeline::start(self, first, input, stall)?;
+            let results = futures::stream::unfold(Some(pipeline), |pipeline| async move {
+                let mut pipeline = pipeline?;
+                let item = pipeline.next().await.transpose()?;
+                let has_more = matches!(item, Ok(Ok(_)));
+                Some((item, has_more.then_some(pipeline)))
+            });
+            Ok(Box::pin(results) as BoxStream<'s, _>)
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Config>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Config>, RpcError> {
+        let term = request.vote.leader_id.term;
+        let message = wire::encode_vote_request(self.peers.route(self.target), &request);
+        let mut client = self.client(Lane::Control)?;
+        let sent = Instant::now();
+        let call = client.vote(self.peers.request(message));
+        let reply = self
+            .call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call)
+            .await?;
+        self.peers.record_clock(self.target, reply.clock_ms, sent);
+        let committed = convert::decode_log_id_opt(reply.committed.as_ref());
+        self.peers.record_committed(self.target, term, committed);
+        wire::decode_vote_reply(&reply).map_err(malformed)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Config>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Config>, RpcError> {
+        self.peers.mark_campaigning(option.hard_ttl());
+        let term = request.vote.leader_id.term;
+        let message = wire::encode_vote_request(self.peers.route(self.target), &request);
+        let mut client = self.client(Lane::Control)?;
+        let sent = Instant::now();
+        let call = client.pre_vote(self.peers.request(message));
+        let reply = self
+            .call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call)
+            .await?;
+        self.peers.record_clock(self.target, reply.clock_ms, sent);
+        let committed = convert::decode_log_id_opt(reply.committed.as_ref());
+        self.peers.record_committed(self.target, term, committed);
+        wire::decode_vote_reply(&reply).map_err(malformed)
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Config>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Config>, RpcError> {
+        let message = wire::encode_transfer(self.peers.route(self.target), &request);
+        let mut client = self.client(Lane::Control)?;
+        let call = client.transfer_leader(self.peers.request(message));
+        let reply = self
+            .call_with_timeout(RPCTypes::TransferLeader, option.soft_ttl(), call)
+            .await?;
+        wire::decode_transfer_reply(&reply).map_err(malformed)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: StoredSnapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<Config>, StreamingError<Config>> {
+        if self.peers.is_paused() {
+            return Err(self.paused_error().into());
+        }
+        let start = pb::SnapshotStart {
+            route: self.peers.route(self.target),
+            vote: Some(convert::encode_vote(&vote)),
+            header: Some(snapshot.snapshot.header().clone()),
+            length: snapshot.snapshot.length(),
+        };
+        let (term, covered) = (vote.leader_id.term, snapshot.meta.last_log_id);
+        let progress = Arc::new(AtomicU64::new(0));
+        let parts = snapshot_parts(start, snapshot.snapshot, progress.clone());
+        let mut client = self.client(Lane::Bulk)?;
+        let call = client.snapshot(self.peers.request(parts));
+        tokio::pin!(call, cancel);
+
+        // A large snapshot may take long, so time out only without progress.
+        let limit = option.soft_ttl();
+        let mut seen = 0;
+        loop {
+            tokio::select! {
+                closed = &mut cancel => return Err(closed.into()),
+                result = &mut call => {
+                    let reply = result
+                        .map_err(|status| self.unreachable_error(RPCTypes::InstallSnapshot, &status))?
+                        .into_inner();
+                    let answer = convert::decode_vote(reply.vote.as_ref()).map_err(malformed)?;
+                    if let Some(covered) = covered.filter(|_| answer == vote) {
+                        self.peers.record_match(self.target, term, covered);
+                    }
+                    let vote = answer;
+                    return Ok(SnapshotResponse::new(vote));
+                }
+                () = tokio::time::sleep(limit) => {
+                    let now = progress.load(Ordering::Relaxed);
+                    if now == seen {
+                        return Err(self.timeout_error(RPCTypes::InstallSnapshot, limit).into());
+                    }
+                    seen = now;
+                }
+            }
+        }
+    }
+}
+
+/// Returns the message stream of a snapshot. A read error ends it early, and the receiver rejects
+/// the truncated snapshot.
+fn snapshot_parts(
+    start: pb::SnapshotStart,
+    file: SnapshotFile,
+    progress: Arc<AtomicU64>,
+) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
+    use pb::snapshot_request::Part;
+    let chunks = futures::stream::unfold(0, move |offset| {
+        let (file, progress) = (file.clone(), progress.clone());
+        async move {
+            if offset >= file.length() {
+                return None;
+            }
+            let read = meridian_runtime::blocking::spawn_blocking(move || {
+                file.read_at(offset, CHUNK_BYTES)
+            })
+            .await;
+            let data = match read {
+                Ok(Ok(data)) => data,
+                Ok(Err(error)) => {
+                    tracing::error!(%error, "a snapshot cannot be read for sending");
+                    return None;
+                }
+                Err(_) => return None,
+            };
+            let next = offset + data.len() as u64;
+            progress.store(next, Ordering::Relaxed);
+            let crc32c = crc32c::crc32c(&data);
+            let chunk = pb::SnapshotChunk {
+                offset,
+                data,
+                crc32c,
+            };
+            Some((Part::Chunk(chunk), next))
+        }
+    });
+    futures::stream::once(async { Part::Start(start) })
+        .chain(chunks)
+        .map(|part| pb::SnapshotRequest { part: Some(part) })
+}

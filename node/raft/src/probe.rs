@@ -1,0 +1,107 @@
+//! Pings every member, measures round trips, and logs unreachable or distant members.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::peers::{Peers, PingError, PingFailure};
+use crate::status::{RaftMember, RaftRole, RaftStatus};
+use crate::timing::Timing;
+use crate::types::NodeId;
+
+/// Pause between two rounds of pings.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// Shortest time to wait for an answer.
+const PING_FLOOR: Duration = Duration::from_secs(1);
+/// Failed pings in a row before the log reports a member. One alone is usual while a cluster
+/// starts.
+const FAILURES_REPORTED: u32 = 2;
+
+/// Keeps connections to all members open, so that an election does not first have to make them.
+/// Ends with the group.
+pub(crate) async fn probe_members(
+    peers: Peers,
+    mut status: watch::Receiver<RaftStatus>,
+    timing: Timing,
+) {
+    let time_limit = timing.election_max().max(PING_FLOOR);
+    let (mut failures, mut far) = (BTreeMap::new(), BTreeSet::new());
+    loop {
+        let (own, members) = {
+            let status = status.borrow_and_update();
+            (status.node_id, status.members.clone())
+        };
+        let others = || members.iter().filter(|(id, _)| **id != own);
+        let pings = others().map(|(id, member)| peers.ping(*id, &member.node, time_limit));
+        let answers = futures::future::join_all(pings).await;
+        for ((&id, member), answer) in others().zip(answers) {
+            let failure = answer.err().map(|error| PingFailure {
+                address: peers.dial_address(id, &member.node),
+                error,
+            });
+            log_reachability(id, failure.as_ref(), &mut failures);
+            peers.set_ping_failure(id, failure);
+        }
+        let max = timing.round_trip_max();
+        for (id, _) in others().filter(|(_, member)| member.voter) {
+            let Some(measured) = peers.round_trip(*id) else {
+                continue;
+            };
+            if measured <= max {
+                if far.remove(id) {
+                    tracing::info!(
+                        node = id,
+                        ?measured,
+                        ?max,
+                        "a voter's round trip is within the limit again"
+                    );
+                }
+            } else if far.insert(*id) {
+                tracing::warn!(
+                    node = id,
+                    ?measured,
+                    ?max,
+                    "a voter's round trip exceeds the limit, which causes needless elections: \
+                     place it closer, or raise round-trip-ms on every node"
+                );
+            }
+        }
+        let changed = status.wait_for(|status| {
+            status.role == RaftRole::Stopped || !same_nodes(&status.members, &members)
+        });
+        match tokio::time::timeout(PING_INTERVAL, changed).await {
+            Ok(Ok(status)) if status.role != RaftRole::Stopped => {}
+            Ok(_) => return,
+            Err(_) => {}
+        }
+    }
+}
+
+/// Logs that a member stopped answering, or answers again. `failures` counts its failed pings in a
+/// row.
+fn log_reachability(
+    id: NodeId,
+    failure: Option<&PingFailure>,
+    failures: &mut BTreeMap<NodeId, u32>,
+) {
+    let Some(PingFailure { address, error }) = failure else {
+        if failures.remove(&id) >= Some(FAILURES_REPORTED) {
+            tracing::info!(node = id, "a member answers again");
+        }
+        return;
+    };
+    let count = failures.entry(id).or_default();
+    *count = count.saturating_add(1);
+    if *count == FAILURES_REPORTED {
+        tracing::warn!(node = id, address, %error, "a member does not answer");
+    }
+}
+
+/// True if both have the same members at the same addresses.
+fn same_nodes(one: &BTreeMap<NodeId, RaftMember>, other: &BTreeMap<NodeId, RaftMember>) -> bool {
+    one.len() == other.len()
+        && one
+            .iter()
+            .all(|(id, member)| other.get(id).is_some_and(|m| m.node == member.node))
+}

@@ -1,0 +1,118 @@
+//! Tracks the log position and round-trip time of each peer.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::types::LogId;
+
+/// Number of samples kept. At one every five seconds, they span under two minutes.
+const SAMPLES_MAX: usize = 20;
+/// Minimum number of samples for a percentile.
+pub(crate) const SAMPLES_MIN: usize = 3;
+
+/// The known state of a peer's log. Each field is valid for one term.
+#[derive(Default)]
+pub(crate) struct PeerProgress {
+    /// The last committed and durable entry that the peer reported in an election.
+    pub(crate) committed: Option<(u64, LogId)>,
+    /// The furthest position it acknowledged to this node as its leader.
+    pub(crate) matched: Option<(u64, LogId)>,
+    /// The term in which the peer was found to have lost acknowledged entries.
+    pub(crate) reverted: Option<u64>,
+}
+
+impl PeerProgress {
+    /// Advances `matched`. A new term resets it.
+    pub(crate) fn record_match(&mut self, term: u64, position: LogId) {
+        let before = self.matched.filter(|(of, _)| *of == term);
+        let furthest = before.map_or(position, |(_, before)| before.max(position));
+        self.matched = Some((term, furthest));
+    }
+}
+
+/// Returns the position if it was recorded in `term`.
+pub(crate) fn in_term(known: Option<(u64, LogId)>, term: u64) -> Option<LogId> {
+    known.and_then(|(of, position)| (of == term).then_some(position))
+}
+
+/// Recent round-trip times to one peer. Percentiles are cached, because reads far outnumber
+/// samples.
+#[derive(Default)]
+pub(crate) struct RoundTrips {
+    last: VecDeque<Duration>,
+    p90: Option<Duration>,
+    median: Option<Duration>,
+}
+
+impl RoundTrips {
+    pub(crate) fn add_sample(&mut self, measured: Duration) {
+        if self.last.len() == SAMPLES_MAX {
+            self.last.pop_front();
+        }
+        self.last.push_back(measured);
+        if self.has_enough_samples() {
+            let mut sorted: Vec<_> = self.last.iter().copied().collect();
+            sorted.sort_unstable();
+            let tenths = |tenths| sorted.get((sorted.len() - 1) * tenths / 10).copied();
+            (self.p90, self.median) = (tenths(9), tenths(5));
+        }
+    }
+
+    pub(crate) fn has_enough_samples(&self) -> bool {
+        self.last.len() >= SAMPLES_MIN
+    }
+
+    /// Returns the 90th percentile, which ignores a single outlier. `None` with too few samples.
+    pub(crate) fn p90(&self) -> Option<Duration> {
+        self.p90
+    }
+
+    /// Returns the median, so that an often busy machine does not look distant. `None` with too few
+    /// samples.
+    pub(crate) fn median(&self) -> Option<Duration> {
+        self.median
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn p90_ignores_an_outlier_and_old_samples() {
+        let ms = Duration::from_millis;
+        let mut trips = RoundTrips::default();
+        trips.add_sample(ms(900));
+        trips.add_sample(ms(10));
+        assert_eq!(trips.p90(), None, "too few");
+        trips.add_sample(ms(11));
+        assert_eq!(trips.p90(), Some(ms(11)));
+        assert_eq!(trips.median(), Some(ms(11)));
+        for _ in 0..SAMPLES_MAX {
+            trips.add_sample(ms(200));
+        }
+        assert_eq!(trips.p90(), Some(ms(200)));
+        trips.add_sample(ms(999));
+        assert_eq!(trips.p90(), Some(ms(200)));
+        for n in 0..SAMPLES_MAX {
+            trips.add_sample(ms(if n % 3 == 0 { 80 } else { 5 }));
+        }
+        assert_eq!((trips.p90(), trips.median()), (Some(ms(80)), Some(ms(5))));
+        for _ in 0..SAMPLES_MAX {
+            trips.add_sample(ms(5));
+        }
+        assert_eq!(trips.p90(), Some(ms(5)));
+    }
+
+    #[test]
+    fn matched_grows_within_a_term_and_resets_after_it() {
+        let at = |term: u64, index| LogId::new(term.into(), index);
+        let mut log = PeerProgress::default();
+        log.record_match(3, at(3, 9));
+        log.record_match(3, at(2, 7));
+        assert_eq!(in_term(log.matched, 3), Some(at(3, 9)));
+        assert_eq!(in_term(log.matched, 4), None);
+        log.record_match(4, at(2, 7));
+        assert_eq!(in_term(log.matched, 4), Some(at(2, 7)));
+    }
+}

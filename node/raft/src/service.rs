@@ -1,0 +1,463 @@
+//! The gRPC service other nodes call.
+
+use std::io::Write as _;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use futures::{Stream, StreamExt};
+use meridian_proto::peer::v1 as pb;
+use meridian_proto::peer::v1::forward_many_reply::Outcome;
+use meridian_proto::peer::v1::peer_server;
+use meridian_runtime::clock::Clock;
+use meridian_runtime::log_throttle::LogThrottle;
+use meridian_storage::StorageError;
+use meridian_storage::snapshot::{SnapshotFile, TempFile};
+use meridian_tls::Identity;
+use openraft::Raft;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::{StreamAppendError, StreamAppendResult, VoteRequest, VoteResponse};
+use parking_lot::Mutex;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::campaign::LeaderContact;
+use crate::chunks::SnapshotReceiver;
+use crate::convert;
+use crate::peers::{CLUSTER_HEADER, CLUSTER_UUID_HEADER, Peers};
+use crate::state_machine::{StateMachineStore, StateReader, run_blocking_io};
+use crate::types::{Config, LogId, NodeId, Vote};
+use crate::wire;
+
+/// Maximum number of commands in flight per forwarding stream. Further ones wait in the stream.
+const FORWARDED_MAX: usize = 4_096;
+
+/// Handles peer requests that are not part of the Raft protocol.
+#[tonic::async_trait]
+pub trait PeerHandler: Send + Sync + 'static {
+    /// Handles a command forwarded by a node that considers this one the leader.
+    ///
+    /// # Errors
+    /// A status for the forwarding node to return or act on.
+    async fn forward(&self, group: u32, from: NodeId, command: Vec<u8>) -> Result<Vec<u8>, Status>;
+
+    /// Returns the index that a peer's linearizable read must wait for.
+    ///
+    /// # Errors
+    /// A status for the peer to return or act on.
+    async fn read_index(&self, group: u32, from: NodeId) -> Result<u64, Status>;
+}
+
+/// The identity in a peer's certificate. `None` without TLS, where all local callers are trusted.
+type PeerIdentity = Option<Arc<Identity>>;
+
+/// The service of one group.
+#[derive(Clone)]
+pub struct PeerService {
+    pub(crate) raft: Raft<Config, StateMachineStore>,
+    pub(crate) cluster: String,
+    pub(crate) peers: Peers,
+    pub(crate) reader: StateReader,
+    pub(crate) handler: Arc<dyn PeerHandler>,
+    pub(crate) leader_contact: LeaderContact,
+    /// The newest feature level that this node supports.
+    pub(crate) supported_feature_level: u32,
+    /// The clock reported to peers.
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) log_throttle: Arc<LogThrottle>,
+}
+
+impl PeerService {
+    /// Rejects requests from other clusters. Returns the caller's identity.
+    fn check_cluster<T>(&self, request: &Request<T>) -> Result<PeerIdentity, Status> {
+        let cluster = request.metadata().get(CLUSTER_HEADER);
+        if cluster.is_some_and(|cluster| cluster.as_bytes() == self.cluster.as_bytes()) {
+            let theirs = request.metadata().get(CLUSTER_UUID_HEADER);
+            return match (self.peers.cluster_uuid(), theirs) {
+                (Some(own), Some(theirs)) if own != *theirs => Err(Status::permission_denied(
+                    "this node belongs to another cluster of that name: one of the two was \
+                     restored or recovered; stop the nodes of the obsolete one",
+                )),
+                _ => {
+                    let identity = request.extensions().get::<PeerIdentity>();
+                    Ok(identity.cloned().flatten())
+                }
+            };
+        }
+        Err(Status::permission_denied(format!(
+            "this node belongs to cluster \"{}\"",
+            self.cluster
+        )))
+    }
+
+    /// Checks that a message is for this node and that its sender matches the certificate. Returns
+    /// the sender.
+    fn check_route(
+        &self,
+        identity: &PeerIdentity,
+        route: Option<&pb::Route>,
+    ) -> Result<NodeId, Status> {
+        let route = route.ok_or_else(|| Status::invalid_argument("the route is missing"))?;
+        if route.group != self.peers.group() {
+            return Err(Status::not_found(format!(
+                "group {} is not on this node",
+                route.group
+            )));
+        }
+        if route.to != self.peers.node_id() {
+            return Err(Status::failed_precondition(format!(
+                "this is node {}, not node {}",
+                self.peers.node_id(),
+                route.to
+            )));
+        }
+        if let Some(identity) = identity
+            && identity.node != Some(route.from)
+        {
+            let why = format!(
+                "the certificate belongs to {identity}, but the caller claims to be node {}",
+                route.from
+            );
+            if self.log_throttle.should_log(why.clone()) {
+                tracing::warn!(why, "rejected a node");
+            }
+            return Err(Status::permission_denied(why));
+        }
+        Ok(route.from)
+    }
+
+    fn vote_reply(
+        &self,
+        response: &VoteResponse<Config>,
+        committed: Option<LogId>,
+    ) -> Response<pb::VoteReply> {
+        let reply = wire::encode_vote_reply(response, committed, self.clock.now());
+        Response::new(reply)
+    }
+
+    /// Records leader contact when a request arrives, because no response is produced if the leader
+    /// dies first.
+    fn record_leader_request(&self, vote: &Vote) {
+        if *vote >= self.current_vote() {
+            self.leader_contact.record_contact();
+        }
+    }
+
+    fn current_vote(&self) -> Vote {
+        self.raft.metrics().borrow_watched().vote
+    }
+
+    /// Denies a vote if this node's log is empty and the candidate's is not new.
+    ///
+    /// This may be a voter that lost its data, so the election would ignore entries it once
+    /// acknowledged. New nodes do not vote before they catch up. Only a cluster's first election
+    /// legitimately has voters with empty logs.
+    fn deny_if_log_empty(&self, request: &VoteRequest<Config>) -> Option<VoteResponse<Config>> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let first_election = request.last_log_id.is_none_or(|last| last.index == 0);
+        if metrics.last_log_index.is_some() || first_election {
+            return None;
+        }
+        tracing::error!(
+            candidate = request.vote.leader_id.voted_for,
+            "this node's log is empty, so it denies its vote in a cluster that has one: if it was a voter, remove it, clear its directory, and add it again under a new id"
+        );
+        Some(VoteResponse::new(metrics.vote, None, false))
+    }
+
+    /// Receives a snapshot into a temporary file, which is removed on failure.
+    async fn receive_snapshot(
+        &self,
+        length: u64,
+        mut parts: Streaming<pb::SnapshotRequest>,
+    ) -> Result<TempFile, Status> {
+        let failed = |error: std::io::Error| Status::internal(error.to_string());
+        let incoming = self.reader.incoming_snapshot();
+        let made = run_blocking_io(move || incoming.create().map(|file| (incoming, file)));
+        let (mut incoming, mut file) = made.await.map_err(failed)?;
+        let mut receiver = SnapshotReceiver::new(length);
+        while let Some(part) = parts.message().await? {
+            let data = receiver.accept_chunk(part)?;
+            let written = run_blocking_io(move || {
+                file.write_all(&data)
+                    .map_err(StorageError::io(incoming.path()))?;
+                Ok((incoming, file))
+            });
+            (incoming, file) = written.await.map_err(failed)?;
+        }
+        receiver.finish()?;
+        let synced = run_blocking_io(move || incoming.sync(&file).map(|()| incoming));
+        synced.await.map_err(failed)
+    }
+}
+
+/// Records leader contact, unless the sender has been deposed.
+fn record_leader_contact(leader_contact: &LeaderContact, answer: &StreamAppendResult<Config>) {
+    if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
+        leader_contact.record_contact();
+    }
+}
+
+fn malformed(error: convert::MalformedMessage) -> Status {
+    Status::invalid_argument(error.to_string())
+}
+
+fn stopped_status(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(format!("Raft has stopped on this node: {error}"))
+}
+
+#[tonic::async_trait]
+impl peer_server::Peer for PeerService {
+    type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendReply, Status>> + Send>>;
+
+    async fn append(
+        &self,
+        request: Request<Streaming<pb::AppendRequest>>,
+    ) -> Result<Response<Self::AppendStream>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let service = self.clone();
+        // openraft's request stream cannot carry errors. The first one ends the stream and is
+        // reported after the earlier responses.
+        let first_error = Arc::new(Mutex::new(None));
+        let error_slot = first_error.clone();
+        let requests = request
+            .into_inner()
+            .map(move |message| {
+                let message = message?;
+                service.check_route(&identity, message.route.as_ref())?;
+                let request = wire::decode_append(message).map_err(malformed)?;
+                service.record_leader_request(&request.vote);
+                Ok(request)
+            })
+            .scan((), move |(), request| {
+                let request = request
+                    .map_err(|status: Status| *error_slot.lock() = Some(status))
+                    .ok();
+                std::future::ready(request)
+            });
+        let leader_contact = self.leader_contact.clone();
+        let answers = self
+            .raft
+            .stream_append(requests)
+            .map(move |answer| match answer {
+                Ok(result) => {
+                    record_leader_contact(&leader_contact, &result);
+                    Ok(wire::encode_append_reply(result))
+                }
+                Err(fatal) => Err(stopped_status(fatal)),
+            });
+        let end = futures::stream::once(async move { first_error.lock().take() })
+            .filter_map(|status| std::future::ready(status.map(Err)));
+        Ok(Response::new(Box::pin(answers.chain(end))))
+    }
+
+    async fn heartbeat(
+        &self,
+        request: Request<pb::AppendRequest>,
+    ) -> Result<Response<pb::AppendReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let message = request.into_inner();
+        self.check_route(&identity, message.route.as_ref())?;
+        let request = wire::decode_append(message).map_err(malformed)?;
+        self.record_leader_request(&request.vote);
+        let (prev, last) = (request.prev_log_id, wire::last_log_id(&request));
+        let response = self
+            .raft
+            .append_entries(request)
+            .await
+            .map_err(stopped_status)?;
+        let result = response.into_stream_result(prev, last);
+        record_leader_contact(&self.leader_contact, &result);
+        Ok(Response::new(wire::encode_append_reply(result)))
+    }
+
+    async fn vote(
+        &self,
+        request: Request<pb::VoteRequest>,
+    ) -> Result<Response<pb::VoteReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let message = request.into_inner();
+        self.check_route(&identity, message.route.as_ref())?;
+        let request = wire::decode_vote_request(&message).map_err(malformed)?;
+        if let Some(denied) = self.deny_if_log_empty(&request) {
+            return Ok(self.vote_reply(&denied, None));
+        }
+        let (applied, before) = (self.reader.last_applied(), self.current_vote());
+        let vote = request.vote;
+        let response = self.raft.vote(request).await.map_err(stopped_status)?;
+        // Granting a new vote has already synced all earlier writes. A second fsync would double
+        // the response time.
+        let committed = if response.vote_granted && before != vote {
+            applied
+        } else {
+            self.reader.sync_applied().await
+        };
+        Ok(self.vote_reply(&response, committed))
+    }
+
+    async fn pre_vote(
+        &self,
+        request: Request<pb::VoteRequest>,
+    ) -> Result<Response<pb::VoteReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let message = request.into_inner();
+        let from = self.check_route(&identity, message.route.as_ref())?;
+        let request = wire::decode_vote_request(&message).map_err(malformed)?;
+        if let Some(denied) = self.deny_if_log_empty(&request) {
+            return Ok(self.vote_reply(&denied, None));
+        }
+        let candidate_log = request.last_log_id;
+        let (response, committed) =
+            tokio::join!(self.raft.pre_vote(request), self.reader.sync_applied());
+        let mut response = response.map_err(stopped_status)?;
+        // Two nodes that campaign within half a round trip would grant each other's pre-vote, then
+        // split the vote. With equal logs, the higher ID proceeds. Denying a pre-vote is always
+        // safe, and this lasts only during our own campaign.
+        let rivals = self.peers.is_campaigning() && self.peers.node_id() > from;
+        if rivals && response.last_log_id == candidate_log {
+            response.vote_granted = false;
+        }
+        Ok(self.vote_reply(&response, committed))
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<pb::TransferLeaderRequest>,
+    ) -> Result<Response<pb::TransferLeaderReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let message = request.into_inner();
+        self.check_route(&identity, message.route.as_ref())?;
+        let request = wire::decode_transfer(&message).map_err(malformed)?;
+        let response = self
+            .raft
+            .handle_transfer_leader(request)
+            .await
+            .map_err(stopped_status)?;
+        Ok(Response::new(wire::encode_transfer_reply(response)))
+    }
+
+    async fn snapshot(
+        &self,
+        request: Request<Streaming<pb::SnapshotRequest>>,
+    ) -> Result<Response<pb::SnapshotReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let mut parts = request.into_inner();
+        let first = parts.message().await?.and_then(|first| first.part);
+        let Some(pb::snapshot_request::Part::Start(start)) = first else {
+            return Err(Status::invalid_argument("a start was expected"));
+        };
+        self.check_route(&identity, start.route.as_ref())?;
+        let vote = convert::decode_vote(start.vote.as_ref()).map_err(malformed)?;
+        let header = start.header.clone().unwrap_or_default();
+        if header.group != self.peers.group() {
+            return Err(Status::invalid_argument(format!(
+                "the snapshot is of group {}, its route names group {}",
+                header.group,
+                self.peers.group()
+            )));
+        }
+        let meta = convert::decode_snapshot_meta(header).map_err(malformed)?;
+
+        let incoming = self.receive_snapshot(start.length, parts).await?;
+        let file = run_blocking_io(move || SnapshotFile::open_temporary(incoming))
+            .await
+            .map_err(|error| Status::data_loss(error.to_string()))?;
+        if Some(file.header()) != start.header.as_ref() {
+            return Err(Status::data_loss(
+                "the snapshot file does not match the announced header",
+            ));
+        }
+        // Verify the whole file first. Raft treats a failed install as a disk failure and stops
+        // this node.
+        let checked = file.clone();
+        run_blocking_io(move || checked.read_records(|_| Ok(())))
+            .await
+            .map_err(|error| Status::data_loss(error.to_string()))?;
+        let snapshot = openraft::Snapshot {
+            meta,
+            snapshot: file,
+        };
+        let response = self
+            .raft
+            .install_full_snapshot(vote, snapshot)
+            .await
+            .map_err(stopped_status)?;
+        Ok(Response::new(pb::SnapshotReply {
+            vote: Some(convert::encode_vote(&response.vote)),
+        }))
+    }
+
+    async fn forward(
+        &self,
+        request: Request<pb::ForwardRequest>,
+    ) -> Result<Response<pb::ForwardReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let message = request.into_inner();
+        let from = self.check_route(&identity, message.route.as_ref())?;
+        let reply = self
+            .handler
+            .forward(self.peers.group(), from, message.command)
+            .await?;
+        Ok(Response::new(pb::ForwardReply { reply }))
+    }
+
+    type ForwardManyStream =
+        Pin<Box<dyn Stream<Item = Result<pb::ForwardManyReply, Status>> + Send>>;
+
+    async fn forward_many(
+        &self,
+        request: Request<Streaming<pb::ForwardManyRequest>>,
+    ) -> Result<Response<Self::ForwardManyStream>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let service = self.clone();
+        let answers = request.into_inner().map(move |part| {
+            let (service, identity) = (service.clone(), identity.clone());
+            async move {
+                let part = part?;
+                let from = service.check_route(&identity, part.route.as_ref())?;
+                let (group, handler) = (service.peers.group(), &service.handler);
+                let done = handler.forward(group, from, part.command).await;
+                Ok(pb::ForwardManyReply {
+                    number: part.number,
+                    outcome: Some(match done {
+                        Ok(reply) => Outcome::Reply(reply),
+                        Err(status) => Outcome::Error(wire::encode_status(&status)),
+                    }),
+                })
+            }
+        });
+        let answers = answers.buffer_unordered(FORWARDED_MAX);
+        Ok(Response::new(Box::pin(answers)))
+    }
+
+    async fn read_index(
+        &self,
+        request: Request<pb::ReadIndexRequest>,
+    ) -> Result<Response<pb::ReadIndexReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let message = request.into_inner();
+        let from = self.check_route(&identity, message.route.as_ref())?;
+        let index = self.handler.read_index(self.peers.group(), from).await?;
+        Ok(Response::new(pb::ReadIndexReply { index }))
+    }
+
+    async fn ping(
+        &self,
+        request: Request<pb::PingRequest>,
+    ) -> Result<Response<pb::PingReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        self.check_route(&identity, request.into_inner().route.as_ref())?;
+        let last_log = self.raft.metrics().borrow_watched().last_log_index;
+        let ago = self
+            .leader_contact
+            .last_contact()
+            .map(|at| at.elapsed().as_millis());
+        Ok(Response::new(pb::PingReply {
+            supported_feature_level: self.supported_feature_level,
+            last_log: last_log.unwrap_or(0),
+            led_ms_ago: ago.and_then(|ago| ago.try_into().ok()),
+            round_trips: self.peers.median_round_trips(),
+            forwards_many: true,
+            clock_ms: self.clock.now(),
+        }))
+    }
+}

@@ -1,0 +1,620 @@
+//! Adapts the caller's state machine to openraft: applies batches, persists the state and takes
+//! snapshots.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::{FutureExt, Stream, StreamExt};
+use meridian_proto::log::v1 as pb;
+use meridian_routing::mutants::{self, Mutant};
+use meridian_runtime::blocking::{block_in_place, spawn_blocking};
+use meridian_storage::keys::{self, MetaKey};
+use meridian_storage::snapshot::{SnapshotFile, TempFile};
+use meridian_storage::{Batch, Db, StorageError, record};
+use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
+use openraft::{EntryPayload, OptionalSend};
+use parking_lot::Mutex;
+use tokio::sync::{oneshot, watch};
+
+use crate::applied_index::AppliedIndex;
+use crate::backup::{self, BackupView, ReplayedState};
+use crate::convert::{self, MalformedMessage};
+use crate::log_cache::command_bytes;
+use crate::log_store::LogStore;
+use crate::machine::{StateMachine, WriteSet};
+use crate::replay::ReplayLog;
+use crate::snapshots::{self, SnapshotBuilder, SnapshotDir};
+use crate::types::{
+    Config, Entry, LogId, NodeId, RaftNode, Reply, SnapshotMeta, StoredMembership, StoredSnapshot,
+};
+
+/// Limits on the lag of the state on disk, in entries and in bytes of commands and history. A key
+/// that changes repeatedly within them is written once. A restart reapplies the unflushed entries.
+const UNFLUSHED_ENTRIES_MAX: usize = 512;
+const UNFLUSHED_BYTES_MAX: usize = 1 << 20;
+
+/// Approximate size limit of an apply batch. The thread may do other work between batches.
+const BATCH_BYTES_MAX: usize = 256 << 10;
+
+/// The state machine and its position. Its lock is held throughout an apply or restore, so ordinary
+/// reads must avoid it.
+struct LiveState {
+    machine: Box<dyn StateMachine>,
+    last_applied: Option<LogId>,
+    membership: StoredMembership,
+    /// The live key generation on disk. Each installed snapshot increments it.
+    generation: u64,
+    unflushed: FlushBacklog,
+}
+
+/// Applied changes that are not written to the database yet.
+#[derive(Default)]
+struct FlushBacklog {
+    entries: usize,
+    bytes: usize,
+    members: bool,
+}
+
+impl FlushBacklog {
+    /// True if a flush is due. Membership is flushed at once, because offline commands read it from
+    /// the directory.
+    fn needs_flush(&self) -> bool {
+        self.members || self.entries >= UNFLUSHED_ENTRIES_MAX || self.bytes >= UNFLUSHED_BYTES_MAX
+    }
+}
+
+/// State shared by the store and its readers.
+struct StoreInner {
+    db: Arc<Db>,
+    group: u32,
+    dir: SnapshotDir,
+    live: Mutex<LiveState>,
+    /// A copy of the position in `live`, so that readers never wait for the state machine.
+    last_applied: Mutex<Option<LogId>>,
+    /// History that is not on disk yet.
+    history: Mutex<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
+    /// The first write failure. No entry is applied after it.
+    failure: OnceLock<String>,
+    current: Mutex<Option<SnapshotFile>>,
+    /// The error of the last failed snapshot.
+    snapshot_failure: watch::Sender<String>,
+    applied: AppliedIndex,
+    replay_log: OnceLock<ReplayLog>,
+}
+
+/// The state of one group, as openraft drives it.
+pub struct StateMachineStore {
+    shared: Arc<StoreInner>,
+}
+
+/// A view into the state for reading; holds neither Raft nor the database open for writing.
+#[derive(Clone)]
+pub struct StateReader(Arc<StoreInner>);
+
+impl StateReader {
+    /// Returns the applied index and the state hash at it. Blocks while entries are being applied.
+    pub fn state_hash(&self) -> (u64, u64) {
+        let mut live = self.0.live.lock();
+        let index = live.last_applied.map_or(0, |id| id.index);
+        (index, live.machine.state_hash())
+    }
+
+    /// Subscribes to the errors of failed snapshots.
+    pub fn snapshot_failure(&self) -> watch::Receiver<String> {
+        self.0.snapshot_failure.subscribe()
+    }
+
+    /// Returns the last applied log ID.
+    pub fn last_applied(&self) -> Option<LogId> {
+        *self.0.last_applied.lock()
+    }
+
+    /// Syncs the log and returns the position applied before the call, which is committed and
+    /// durable. Returns `None` if nothing is applied or the fsync fails.
+    pub async fn sync_applied(&self) -> Option<LogId> {
+        let last_applied = self.last_applied()?;
+        self.0.db.wait_synced().await.ok()?;
+        Some(last_applied)
+    }
+
+    /// Subscribes to the applied index, which starts at 0.
+    pub fn watch_applied(&self) -> watch::Receiver<u64> {
+        self.0.applied.subscribe()
+    }
+
+    /// Waits until `index` is applied.
+    pub async fn wait_applied(&self, index: u64) {
+        self.0.applied.wait_for(index).await;
+    }
+
+    /// Returns the age of the newest snapshot, if any.
+    pub fn snapshot_age(&self) -> Option<Duration> {
+        let path = self.0.current.lock().as_ref()?.path().to_owned();
+        let written = std::fs::metadata(path).and_then(|file| file.modified());
+        // The age is zero if the clock was set back.
+        Some(written.ok()?.elapsed().unwrap_or_default())
+    }
+
+    /// The database that the state is in.
+    pub fn db(&self) -> &Db {
+        &self.0.db
+    }
+
+    /// Returns the write failure, if any. openraft receives the same error and stops.
+    pub fn failure(&self) -> Option<&str> {
+        self.0.failure.get().map(String::as_str)
+    }
+
+    /// Reads one history record. May block on the disk.
+    ///
+    /// # Errors
+    /// [`StorageError`] if it is corrupt or unreadable.
+    pub fn read_history(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        // Check the buffer first: a record leaves it only after it is written to the database.
+        if let Some(value) = self.0.history.lock().get(key) {
+            return Ok(value.clone());
+        }
+        let StoreInner { db, group, .. } = &*self.0;
+        // One view: an install between two reads would make the old generation vanish under us.
+        let view = db.view();
+        let generation = snapshots::read_applied(db, &*view, *group)?.generation;
+        let db_key = keys::data(*group, generation, key);
+        db.get_in(&*view, keys::HISTORY, &db_key, key)
+    }
+
+    /// Returns the replay log, or `None` if replay was never enabled.
+    pub fn replay_log(&self) -> Option<&ReplayLog> {
+        self.0.replay_log.get()
+    }
+
+    /// Writes a backup of the current or a replayed state. Blocks until done. Returns `None` while
+    /// a snapshot install makes disk and memory differ.
+    ///
+    /// # Errors
+    /// [`StorageError`]. No partial file remains.
+    pub fn write_backup(
+        &self,
+        replayed: Option<&ReplayedState>,
+        backup: pb::Backup,
+    ) -> Result<Option<SnapshotFile>, StorageError> {
+        let StoreInner { db, group, .. } = &*self.0;
+        let (view, last_applied, hash) = {
+            let mut live = self.0.live.lock();
+            self.0.flush_state(&mut live)?;
+            (db.view(), live.last_applied, live.machine.state_hash())
+        };
+        let applied = snapshots::read_applied(db, &*view, *group)?;
+        if convert::decode_log_id_opt(applied.last_applied.as_ref()) != last_applied {
+            return Ok(None);
+        }
+        let membership = applied.membership;
+        let source = BackupView {
+            db,
+            view: &*view,
+            group: *group,
+            last_applied,
+            membership,
+            hash,
+        };
+        backup::write_backup(&source, replayed, backup, self.0.dir.temp_file()).map(Some)
+    }
+
+    /// Returns the applied membership.
+    pub fn members(&self) -> BTreeMap<NodeId, RaftNode> {
+        let live = self.0.live.lock();
+        let nodes = live.membership.membership().nodes();
+        nodes.map(|(id, node)| (*id, node.clone())).collect()
+    }
+
+    /// Returns a unique temporary file for an incoming snapshot.
+    pub fn incoming_snapshot(&self) -> TempFile {
+        self.0.dir.temp_file()
+    }
+}
+
+impl StateMachineStore {
+    /// Loads the state of `group` into `machine`. Blocks until done.
+    ///
+    /// # Errors
+    /// [`StorageError`] if the data is corrupt or the state machine rejects it.
+    pub fn open(
+        db: Arc<Db>,
+        group: u32,
+        snapshot_dir: PathBuf,
+        machine: Box<dyn StateMachine>,
+    ) -> Result<Self, StorageError> {
+        let applied: pb::Applied = db.get_meta(group, MetaKey::Applied)?.unwrap_or_default();
+        let corrupt = |what: String| StorageError::Corrupt {
+            place: db.describe_record(&MetaKey::Applied.key(group), MetaKey::Applied.name()),
+            what,
+        };
+        let membership = convert::decode_stored_membership(applied.membership)
+            .map_err(|MalformedMessage(what)| corrupt(what))?;
+        let last_applied = convert::decode_log_id_opt(applied.last_applied.as_ref());
+        let dir = SnapshotDir::new(snapshot_dir, group, db.files().clone());
+        let current = dir.open_newest()?;
+        let summary = LogStore::new(db.clone(), group).check_integrity(last_applied)?;
+        let end = summary.last;
+        // The state is ahead of the log only between a snapshot install and the following purge.
+        let installed = current.as_ref().map(|file| file.header().last_applied);
+        if last_applied.map(|id| id.index) > end.map(|id| id.index)
+            && installed != Some(applied.last_applied)
+        {
+            return Err(corrupt(format!(
+                "the applied index is {}, but the log ends at {}",
+                last_applied.map_or(0, |id| id.index),
+                end.map_or(0, |id| id.index),
+            )));
+        }
+        let shared = Arc::new(StoreInner {
+            live: Mutex::new(LiveState {
+                machine,
+                last_applied: None,
+                membership: StoredMembership::default(),
+                generation: applied.generation,
+                unflushed: FlushBacklog::default(),
+            }),
+            last_applied: Mutex::default(),
+            history: Mutex::default(),
+            failure: OnceLock::new(),
+            current: Mutex::new(current),
+            snapshot_failure: watch::Sender::default(),
+            applied: AppliedIndex::default(),
+            replay_log: OnceLock::new(),
+            dir,
+            db,
+            group,
+        });
+        let generation = applied.generation;
+        // Clean up after an install that a crash interrupted.
+        snapshots::delete_other_generations(&shared.db, group, generation)?;
+        shared.restore_generation(generation, last_applied, membership)?;
+        shared.check_state(summary.last_command)?;
+        Ok(Self { shared })
+    }
+
+    /// Retains up to `bytes_max` of checkpoints and purged entries for replay. 0 retains nothing.
+    pub fn enable_replay(&self, log: &LogStore, bytes_max: u64) {
+        let shared = &self.shared;
+        let replay_log = ReplayLog::open(log.clone(), shared.group, shared.dir.path(), bytes_max);
+        let current = shared.current.lock().clone();
+        if let Some(current) = current {
+            replay_log.retain_snapshot(&current, &shared.dir);
+        }
+        drop(shared.replay_log.set(replay_log));
+    }
+
+    /// A view for readers outside Raft.
+    pub fn reader(&self) -> StateReader {
+        StateReader(self.shared.clone())
+    }
+
+    /// Writes all applied changes to the database.
+    #[cfg(test)]
+    pub(crate) fn flush_state(&self) -> Result<(), StorageError> {
+        self.shared.flush_state(&mut self.shared.live.lock())
+    }
+
+    /// Starts writing a snapshot of the current state.
+    async fn start_snapshot(&self, needed: bool) -> SnapshotBuilder {
+        let shared = self.shared.clone();
+        let dir = shared.dir.path().to_owned();
+        let (taken, view_taken) = oneshot::channel();
+        // Wait only until the thread has taken its view. It then writes the file while further
+        // entries are applied.
+        let file = spawn_blocking(move || {
+            let written = shared.write_snapshot(taken);
+            written.inspect_err(|error| {
+                shared.snapshot_failure.send_replace(error.to_string());
+            })
+        });
+        // An error here means that the thread failed, which the builder will report.
+        let _ = view_taken.await;
+        SnapshotBuilder::new(file, needed, dir)
+    }
+
+    /// Applies a batch of entries, then sends their responses.
+    fn apply_batch(&self, entries: Vec<EntryResponder<Config>>) -> Result<(), StorageError> {
+        let shared = &self.shared;
+        let mut live = shared.live.lock();
+        let mut answers = Vec::new();
+        for (entry, responder) in entries {
+            let reply = shared.apply_entry(&mut live, entry);
+            if let Some(responder) = responder {
+                answers.push((responder, reply));
+            }
+            if live.unflushed.needs_flush() {
+                shared.flush_state(&mut live)?;
+            }
+        }
+        live.machine.publish_effects();
+        shared.publish_position(&live);
+        drop(live);
+        for (responder, reply) in answers {
+            responder.send(Reply(reply));
+        }
+        Ok(())
+    }
+}
+
+impl StoreInner {
+    fn apply_entry(&self, live: &mut LiveState, entry: Entry) -> Vec<u8> {
+        live.unflushed.entries += 1;
+        live.unflushed.bytes += command_bytes(&entry);
+        live.last_applied = Some(entry.log_id);
+        match entry.payload {
+            EntryPayload::Blank => Vec::new(),
+            EntryPayload::Normal(proposal) => {
+                let applied = live.machine.apply(entry.log_id.index, &proposal.0);
+                if !applied.history.is_empty() {
+                    let bytes = applied.history.iter().map(|(key, value)| {
+                        let value = value.as_ref().map_or(0, Vec::len);
+                        key.len() + value
+                    });
+                    live.unflushed.bytes += bytes.sum::<usize>();
+                    self.history.lock().extend(applied.history);
+                }
+                applied.reply
+            }
+            EntryPayload::Membership(membership) => {
+                live.unflushed.members = true;
+                live.membership = StoredMembership::new(Some(entry.log_id), membership);
+                Vec::new()
+            }
+        }
+    }
+
+    /// Writes all applied changes in one batch, durable after the next fsync. A failure is
+    /// permanent.
+    fn flush_state(&self, live: &mut LiveState) -> Result<(), StorageError> {
+        let Some(last) = live.last_applied.filter(|_| live.unflushed.entries > 0) else {
+            return Ok(());
+        };
+        let history: WriteSet = {
+            let history = self.history.lock();
+            let all = history.iter();
+            all.map(|(key, value)| (key.clone(), value.clone()))
+                .collect()
+        };
+        let mut batch = Batch::default();
+        let families = [
+            (keys::STATE, live.machine.take_changes()),
+            (keys::HISTORY, history),
+        ];
+        for (family, writes) in families {
+            for (data_key, value) in writes {
+                let key = keys::data(self.group, live.generation, &data_key);
+                match value {
+                    // Sealed under the machine's key: the generation may change.
+                    Some(value) => batch.put(family, key, record::seal(&data_key, &value)),
+                    None => batch.delete(family, key),
+                }
+            }
+        }
+        let applied = pb::Applied {
+            last_applied: Some(convert::encode_log_id(&last)),
+            membership: Some(convert::encode_stored_membership(&live.membership)),
+            generation: live.generation,
+        };
+        if live.unflushed.members || !mutants::is(Mutant::AppliedTwice) {
+            self.db
+                .put_meta(&mut batch, self.group, MetaKey::Applied, &applied);
+        }
+        let written = self.db.write(batch);
+        written.inspect_err(|error| self.record_failure(&error.to_string()))?;
+        self.db.flush_to_os();
+        self.history.lock().clear();
+        live.unflushed = FlushBacklog::default();
+        Ok(())
+    }
+
+    /// Writes a snapshot of the current state. Signals `taken` once later writes cannot affect it.
+    fn write_snapshot(&self, taken: oneshot::Sender<()>) -> Result<StoredSnapshot, StorageError> {
+        let view = {
+            let mut live = self.live.lock();
+            self.flush_state(&mut live)?;
+            self.db.view()
+        };
+        let _ = taken.send(());
+        let file = snapshots::write_snapshot(&self.db, &*view, &self.dir)?;
+        self.publish_snapshot(&file);
+        self.wrap_snapshot(file)
+    }
+
+    /// Loads `generation`, the state at `last_applied`, into the state machine.
+    fn restore_generation(
+        &self,
+        generation: u64,
+        last_applied: Option<LogId>,
+        membership: StoredMembership,
+    ) -> Result<(), StorageError> {
+        let from = keys::generation(self.group, generation);
+        let to = keys::generation(self.group, generation + 1);
+        let mut entries = Vec::new();
+        for item in self.db.range(keys::STATE, &from, &to) {
+            let (key, value) = item?;
+            let data_key = keys::data_key(&key).to_vec();
+            let value = record::unseal(&data_key, &value, || {
+                self.db.describe_record(&key, "the state")
+            })?
+            .to_vec();
+            entries.push((data_key, value));
+        }
+        let mut live = self.live.lock();
+        live.machine
+            .restore(entries)
+            .map_err(|what| StorageError::Corrupt {
+                place: format!("the state in {}", self.db.dir().display()),
+                what,
+            })?;
+        live.machine.publish_effects();
+        live.last_applied = last_applied;
+        live.membership = membership;
+        live.generation = generation;
+        live.unflushed = FlushBacklog::default();
+        self.publish_position(&live);
+        Ok(())
+    }
+
+    /// Checks that the restored state contains exactly the commands through the applied index.
+    /// `command` is the last of them that is still in the log.
+    fn check_state(&self, command: Option<u64>) -> Result<(), StorageError> {
+        let live = self.live.lock();
+        let Some(seen) = live.machine.last_index() else {
+            return Ok(());
+        };
+        let applied = live.last_applied.map_or(0, |id| id.index);
+        // Let the mutant pass this check, to show that the tests detect its effects.
+        if mutants::is(Mutant::AppliedTwice) {
+            return Ok(());
+        }
+        if seen <= applied && command.is_none_or(|command| command <= seen) {
+            return Ok(());
+        }
+        Err(StorageError::Corrupt {
+            place: format!("the state in {}", self.db.dir().display()),
+            what: format!("the applied index is {applied}, but its last command is {seen}"),
+        })
+    }
+
+    /// Records a permanent failure, which stops all further applies.
+    fn record_failure(&self, what: &str) {
+        tracing::error!(what, "the state cannot be written; this node stops");
+        // Keep the first failure.
+        let _ = self.failure.set(what.to_owned());
+    }
+
+    fn publish_position(&self, live: &LiveState) {
+        *self.last_applied.lock() = live.last_applied;
+        let index = live.last_applied.map_or(0, |id| id.index);
+        self.applied.advance_to(index);
+    }
+
+    fn wrap_snapshot(&self, file: SnapshotFile) -> Result<StoredSnapshot, StorageError> {
+        Ok(Snapshot {
+            meta: meta_of(&file)?,
+            snapshot: file,
+        })
+    }
+
+    /// Makes `file` the current snapshot, unless a newer one exists.
+    fn publish_snapshot(&self, file: &SnapshotFile) {
+        if let Some(replay_log) = self.replay_log.get() {
+            replay_log.retain_snapshot(file, &self.dir);
+        }
+        let mut current = self.current.lock();
+        let index = |file: &SnapshotFile| file.header().last_applied.map_or(0, |id| id.index);
+        if current.as_ref().is_some_and(|c| index(c) > index(file)) {
+            return;
+        }
+        *current = Some(file.clone());
+        if let Err(error) = self.dir.delete_older(index(file)) {
+            tracing::warn!(%error, "an old snapshot stays until the next one");
+        }
+    }
+}
+
+fn meta_of(file: &SnapshotFile) -> Result<SnapshotMeta, StorageError> {
+    convert::decode_snapshot_meta(file.header().clone()).map_err(|MalformedMessage(what)| {
+        StorageError::CorruptSnapshot {
+            path: file.path().to_owned(),
+            what,
+        }
+    })
+}
+
+/// Runs storage work on a blocking thread.
+pub(crate) async fn run_blocking_io<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
+) -> io::Result<T> {
+    Ok(spawn_blocking(work).await.map_err(io::Error::other)??)
+}
+
+impl RaftStateMachine<Config> for StateMachineStore {
+    type SnapshotData = SnapshotFile;
+    type SnapshotBuilder = SnapshotBuilder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        let live = self.shared.live.lock();
+        Ok((live.last_applied, live.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, entries: Strm) -> io::Result<()>
+    where
+        Strm: Stream<Item = io::Result<EntryResponder<Config>>> + Unpin + OptionalSend,
+    {
+        if let Some(what) = self.shared.failure.get() {
+            return Err(StorageError::WriteFailed { what: what.clone() }.into());
+        }
+        let mut entries = entries.fuse();
+        while let Some(first) = entries.next().await {
+            let first = first?;
+            let mut bytes = command_bytes(&first.0);
+            let mut batch = vec![first];
+            // Batch only the entries that are ready.
+            while bytes < BATCH_BYTES_MAX
+                && let Some(Some(next)) = entries.next().now_or_never()
+            {
+                let next = next?;
+                bytes += command_bytes(&next.0);
+                batch.push(next);
+            }
+            block_in_place(|| self.apply_batch(batch))?;
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        self.start_snapshot(true).await
+    }
+
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
+        Some(self.start_snapshot(force).await)
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        file: SnapshotFile,
+    ) -> io::Result<()> {
+        let shared = self.shared.clone();
+        let meta = meta.clone();
+        run_blocking_io(move || {
+            if meta_of(&file)? != meta {
+                return Err(StorageError::CorruptSnapshot {
+                    path: file.path().to_owned(),
+                    what: "it does not match the leader's snapshot metadata".to_owned(),
+                });
+            }
+            let next = {
+                // Flush first, so that no pending write can overwrite the snapshot's data.
+                let mut live = shared.live.lock();
+                shared.flush_state(&mut live)?;
+                live.generation + 1
+            };
+            if mutants::is(Mutant::InstalledInPieces) {
+                snapshots::switch_generation(&shared.db, &file, shared.group, next)?;
+            }
+            // Loading verifies the whole file before it gets its final name.
+            snapshots::load_generation(&shared.db, &file, shared.group, next)?;
+            let file = shared.dir.persist_file(&file)?;
+            snapshots::switch_generation(&shared.db, &file, shared.group, next)?;
+            shared.restore_generation(next, meta.last_log_id, meta.last_membership)?;
+            snapshots::delete_other_generations(&shared.db, shared.group, next)?;
+            shared.publish_snapshot(&file);
+            Ok(())
+        })
+        .await
+        .inspect_err(|error| self.shared.record_failure(&error.to_string()))
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<StoredSnapshot>> {
+        let current = self.shared.current.lock().clone();
+        Ok(current
+            .map(|file| self.shared.wrap_snapshot(file))
+            .transpose()?)
+    }
+}

@@ -1,0 +1,99 @@
+//! Tests lost data directories and crashes of the Raft core.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::VoteRequest;
+
+use super::cluster::{RaftTestCluster, expect_soon};
+use super::{add_command, decode_number};
+use crate::DirectConnector;
+use crate::RaftRole;
+use crate::Timing;
+use crate::network::PeerNetwork;
+use crate::peers::Peers;
+use crate::types::{LogId, Vote};
+
+#[tokio::test]
+async fn wiped_voter_neither_stops_the_leader_nor_votes() {
+    let mut cluster = RaftTestCluster::new(3).await;
+    for _ in 0..5 {
+        cluster.propose(&add_command("a", 1)).await;
+    }
+    let leader = cluster.wait_leader().await;
+    let term = cluster.group(leader).status().term;
+    let emptied = (1..=3).find(|id| *id != leader).unwrap();
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    // The leader must know that it had them.
+    cluster
+        .wait_status(leader, "the follower acknowledged", |status| {
+            let member = status.members.get(&emptied);
+            member.is_some_and(|member| member.matched >= Some(index))
+        })
+        .await;
+
+    cluster.kill(emptied).await;
+    cluster.empty_directory(emptied);
+    cluster.start(emptied).await;
+    cluster
+        .wait_status(emptied, "the leader reached it", |status| {
+            status.leader == Some(leader)
+        })
+        .await;
+    for sum in 7..=20 {
+        let (_, reply) = cluster
+            .group(leader)
+            .propose(add_command("a", 1))
+            .await
+            .unwrap();
+        assert_eq!(decode_number(&reply), sum);
+    }
+    let status = cluster.group(leader).status();
+    assert_eq!((status.role, status.term), (RaftRole::Leader, term));
+    assert_eq!(cluster.group(emptied).status().last_log, 0);
+
+    // An up-to-date candidate requests a vote as part of a leadership transfer.
+    let asker = (1..=3).find(|id| *id != leader && *id != emptied).unwrap();
+    let connector = Arc::new(DirectConnector);
+    let peers = Peers::new("test", 1, asker, connector, Timing::derive(5, 50).unwrap()).unwrap();
+    let node = cluster.node(emptied);
+    let mut peer = PeerNetwork(peers).new_client(emptied, &node).await;
+    let whole = Some(LogId::new(term.into(), status.last_log));
+    let mut request = VoteRequest::new(Vote::new(term + 1, asker), whole);
+    request.leadership_transfer = true;
+    let option = RPCOption::new(Duration::from_secs(2));
+    let answer = peer.vote(request.clone(), option.clone()).await.unwrap();
+    assert!(!answer.vote_granted, "it may have acknowledged more");
+    assert_eq!(cluster.group(emptied).status().term, term);
+    let answer = peer.pre_vote(request, option).await.unwrap();
+    assert!(!answer.vote_granted, "nor would it vote");
+
+    // Apply the fix that the error message suggests.
+    cluster.group(leader).remove_member(emptied).await.unwrap();
+    cluster.kill(emptied).await;
+    cluster.start(4).await;
+    let group = cluster.group(leader).clone();
+    group.add_learner(4, cluster.node(4)).await.unwrap();
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
+    drop(group);
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn crashed_core_is_reported_as_stopped() {
+    let cluster = RaftTestCluster::new(1).await;
+    cluster.propose(&add_command("a", 1)).await;
+    let group = cluster.group(1);
+    assert_eq!(group.status().role, RaftRole::Leader);
+    let died = group.raft.with_raft_state(|_| panic!("as a bug would"));
+    assert!(died.await.is_err());
+    let failure = expect_soon("it is said to have stopped", group.wait_stopped()).await;
+    assert!(failure.contains("ended"), "{failure}");
+    let status = group.status();
+    assert_eq!((status.role, status.leader), (RaftRole::Stopped, None));
+    assert_eq!(status.failure, Some(failure));
+    assert!(group.wait_applied(u64::MAX).await.is_err());
+    cluster.shutdown().await;
+}

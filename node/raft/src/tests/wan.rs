@@ -1,0 +1,266 @@
+//! Tests Raft with wide-area latency between the nodes.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::cluster::{RaftTestCluster, expect_soon};
+use super::proxy::ProxyNetwork;
+use super::{add_command, decode_number, large_command};
+use crate::MemberError;
+use crate::RaftRole;
+use crate::Timing;
+use crate::group::COMMAND_BYTES_MAX;
+
+const ROUND_TRIP: Duration = Duration::from_millis(220);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commits_take_one_round_trip_are_pipelined_and_fail_over_in_time() {
+    let timing = Timing::derive(ROUND_TRIP.as_millis() as u64, 50).unwrap();
+    let bound = timing.failover_bound();
+    let mut cluster = RaftTestCluster::uninitialized(3, timing, None).await;
+    let _network = ProxyNetwork::with_delay(&cluster, ROUND_TRIP / 2).await;
+    cluster.initialize().await;
+    cluster.propose(&add_command("a", 1)).await;
+    let leader = cluster.wait_leader().await;
+    let term = cluster.group(leader).status().term;
+
+    let mut times = Vec::new();
+    for _ in 0..5 {
+        let start = Instant::now();
+        cluster
+            .group(leader)
+            .propose(add_command("a", 1))
+            .await
+            .unwrap();
+        times.push(start.elapsed());
+    }
+    times.sort();
+    assert!(
+        times[2] < ROUND_TRIP + Duration::from_millis(60),
+        "{times:?}"
+    );
+
+    let status = cluster.group(leader).status();
+    for (id, member) in status.members.iter().filter(|(id, _)| **id != leader) {
+        let measured = member.round_trip.expect("measured by now");
+        assert!(measured >= ROUND_TRIP, "node {id}: {measured:?}");
+        assert!(!member.too_far, "node {id}: {measured:?}");
+    }
+
+    // Ten full batches: one after the other they would take ten round trips.
+    let start = Instant::now();
+    let many = (0..3_000).map(|_| cluster.group(leader).propose(add_command("a", 1)));
+    for done in futures::future::join_all(many).await {
+        done.unwrap();
+    }
+    assert!(start.elapsed() < ROUND_TRIP * 6, "{:?}", start.elapsed());
+    assert_eq!(
+        cluster.group(leader).status().term,
+        term,
+        "heartbeats got through all the time"
+    );
+
+    let (index, _) = cluster.propose(&add_command("a", 0)).await;
+    cluster.assert_converged(index).await;
+    let to = (1..=3).find(|id| *id != leader).unwrap();
+    let start = Instant::now();
+    cluster.group(leader).transfer_leader(to).await.unwrap();
+    let (index, _) = cluster.propose(&add_command("a", 0)).await;
+    let handed_over = start.elapsed();
+    assert!(handed_over < ROUND_TRIP * 7, "{handed_over:?}");
+    // Followers whose votes arrived after the win must also skip log matching over the network.
+    cluster.assert_converged(index).await;
+    let everywhere = start.elapsed();
+    assert!(everywhere < ROUND_TRIP * 9, "{everywhere:?}");
+
+    let leader = cluster.wait_leader().await;
+    cluster.kill(leader).await;
+    let died = Instant::now();
+    let (_, reply) = cluster.propose(&add_command("a", 0)).await;
+    assert_eq!(decode_number(&reply), 3_006);
+    assert!(bound < Duration::from_secs(4));
+    // A second for the machine, which is shared with other tests.
+    let slack = Duration::from_secs(1);
+    assert!(died.elapsed() < bound + slack, "{:?}", died.elapsed());
+    println!(
+        "commits {times:?}, hand-over {handed_over:?}, everywhere {everywhere:?}, fail-over {:?}, bound {bound:?}",
+        died.elapsed()
+    );
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn next_leader_replicates_the_largest_command() {
+    let timing = Timing::derive(ROUND_TRIP.as_millis() as u64, 50).unwrap();
+    let mut cluster = RaftTestCluster::uninitialized(3, timing, None).await;
+    let _network = ProxyNetwork::with_delay(&cluster, ROUND_TRIP / 2).await;
+    cluster.initialize().await;
+    cluster.propose(&add_command("a", 1)).await;
+    let old = cluster.wait_leader().await;
+    let lacking = (1..=3).find(|id| *id != old).unwrap();
+
+    // One follower misses the entry, so that the next leader has to send it.
+    cluster.kill(lacking).await;
+    let start = Instant::now();
+    let command = large_command("a", 1, COMMAND_BYTES_MAX);
+    let (index, reply) = expect_soon("it commits", cluster.group(old).propose(command))
+        .await
+        .unwrap();
+    println!(
+        "{COMMAND_BYTES_MAX} bytes committed in {:?}",
+        start.elapsed()
+    );
+    assert_eq!(decode_number(&reply), 2);
+    let successor = (1..=3).find(|id| *id != old && *id != lacking).unwrap();
+    expect_soon(
+        "the successor applies it",
+        cluster.group(successor).wait_applied(index),
+    )
+    .await
+    .unwrap();
+
+    cluster.kill(old).await;
+    cluster.start(lacking).await;
+    assert_eq!(cluster.wait_leader().await, successor);
+    let (index, reply) = cluster.propose(&add_command("a", 1)).await;
+    assert_eq!(decode_number(&reply), 3);
+    cluster.assert_converged(index).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn largest_command_commits_over_a_slow_link() {
+    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let rate = COMMAND_BYTES_MAX as u64 / 4;
+    let _network = ProxyNetwork::with_bandwidth(&cluster, Duration::ZERO, rate).await;
+    cluster.initialize().await;
+    cluster.propose(&add_command("a", 1)).await;
+    let leader = cluster.wait_leader().await;
+    let term = cluster.group(leader).status().term;
+    let start = Instant::now();
+    let command = large_command("a", 1, COMMAND_BYTES_MAX);
+    let (_, reply) = expect_soon("it commits", cluster.group(leader).propose(command))
+        .await
+        .unwrap();
+    let took = start.elapsed();
+    println!("{COMMAND_BYTES_MAX} bytes at {rate} a second committed in {took:?}");
+    assert_eq!(decode_number(&reply), 2);
+    assert!(
+        took > Duration::from_secs(4),
+        "the link is not slow: {took:?}"
+    );
+    let status = cluster.group(leader).status();
+    assert_eq!(status.term, term, "heartbeats got through");
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_node_too_far_away_gets_no_vote() {
+    let mut cluster = RaftTestCluster::new(3).await;
+    cluster.propose(&add_command("a", 1)).await;
+    let leader = cluster.wait_leader().await;
+    cluster.start(4).await;
+    let max = cluster.group(leader).timing().round_trip_max();
+    let _network = ProxyNetwork::with_delay(&cluster, max).await;
+    let group = cluster.group(leader).clone();
+    group.add_learner(4, cluster.node(4)).await.unwrap();
+    let error = expect_soon("it is measured and refused", async {
+        loop {
+            match group.promote(4).await {
+                Err(MemberError::Lagging { .. }) => tokio::task::yield_now().await,
+                Err(error) => return error,
+                Ok(()) => panic!("it was given a vote"),
+            }
+        }
+    })
+    .await;
+    assert!(
+        matches!(error, MemberError::TooFar { id: 4, .. }),
+        "{error}"
+    );
+    assert!(group.status().members[&4].too_far);
+    assert!(!group.status().members[&4].voter);
+    drop(group);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_cannot_receive_is_replaced_in_time() {
+    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
+    cluster.initialize().await;
+    cluster.propose(&add_command("a", 1)).await;
+    let deaf = cluster.wait_leader().await;
+    let others: Vec<u64> = (1..=3).filter(|id| *id != deaf).collect();
+    let timing = cluster.group(deaf).timing().clone();
+    let term = cluster.group(deaf).status().term;
+
+    let start = Instant::now();
+    for other in &others {
+        network.cut_link(*other, deaf, true);
+    }
+    for other in &others {
+        cluster
+            .wait_status(*other, "the others follow one of themselves", |status| {
+                status.term > term && status.leader.is_some_and(|leader| leader != deaf)
+            })
+            .await;
+    }
+    let took = start.elapsed();
+    // Its own lease runs out first, then it is quiet, then the others' fail-over begins. A second
+    // for the machine, which is shared with other tests.
+    let bound = timing.election_max() + timing.failover_bound() + Duration::from_secs(1);
+    println!("a deaf leader was replaced after {took:?}, bound {bound:?}");
+    assert!(took < bound, "{took:?}");
+
+    for other in &others {
+        network.cut_link(*other, deaf, false);
+    }
+    cluster
+        .wait_status(deaf, "it follows", |status| {
+            status.role == RaftRole::Follower && status.term > term && status.leader.is_some()
+        })
+        .await;
+    let (index, reply) = cluster.propose(&add_command("a", 1)).await;
+    assert_eq!(decode_number(&reply), 2);
+    cluster.assert_converged(index).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_cannot_send_causes_no_election() {
+    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
+    cluster.initialize().await;
+    cluster.propose(&add_command("a", 1)).await;
+    let leader = cluster.wait_leader().await;
+    let mute = (1..=3).find(|id| *id != leader).unwrap();
+    let (term, bound) = {
+        let group = cluster.group(leader);
+        (group.status().term, group.timing().failover_bound())
+    };
+
+    for other in (1..=3).filter(|id| *id != mute) {
+        network.cut_link(mute, other, true);
+    }
+    let mut watch = cluster.group(leader).watch_status();
+    let disturbed = watch.wait_for(|status| status.term > term || status.role != RaftRole::Leader);
+    let waited = tokio::time::timeout(bound * 2, disturbed).await.is_err();
+    assert!(waited, "the leader was disturbed");
+    cluster
+        .group(leader)
+        .propose(add_command("a", 1))
+        .await
+        .unwrap();
+
+    for other in (1..=3).filter(|id| *id != mute) {
+        network.cut_link(mute, other, false);
+    }
+    let (index, reply) = cluster.propose(&add_command("a", 1)).await;
+    assert_eq!(decode_number(&reply), 3);
+    cluster.assert_converged(index).await;
+    let status = cluster.group(leader).status();
+    assert_eq!((status.role, status.term), (RaftRole::Leader, term));
+    cluster.shutdown().await;
+}

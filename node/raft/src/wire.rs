@@ -1,0 +1,278 @@
+//! Converts between openraft's requests and responses and the messages of `peer.proto`.
+
+use meridian_proto::peer::v1 as pb;
+use openraft::raft::{
+    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+
+use tonic::metadata::{AsciiMetadataKey, KeyAndValueRef};
+use tonic::{Code, Status};
+
+use crate::convert::{
+    MalformedMessage, decode_entry, decode_log_id, decode_log_id_opt, decode_vote, encode_entry,
+    encode_log_id, encode_log_id_opt, encode_vote,
+};
+use crate::types::{Config, LogId};
+
+/// Encodes an append request.
+pub fn encode_append(
+    route: Option<pb::Route>,
+    request: AppendEntriesRequest<Config>,
+) -> pb::AppendRequest {
+    pb::AppendRequest {
+        route,
+        vote: Some(encode_vote(&request.vote)),
+        prev: encode_log_id_opt(request.prev_log_id.as_ref()),
+        entries: request.entries.into_iter().map(encode_entry).collect(),
+        commit: encode_log_id_opt(request.leader_commit.as_ref()),
+    }
+}
+
+/// Decodes an append request.
+///
+/// # Errors
+/// [`MalformedMessage`].
+pub fn decode_append(
+    message: pb::AppendRequest,
+) -> Result<AppendEntriesRequest<Config>, MalformedMessage> {
+    Ok(AppendEntriesRequest {
+        vote: decode_vote(message.vote.as_ref())?,
+        prev_log_id: decode_log_id_opt(message.prev.as_ref()),
+        entries: message
+            .entries
+            .into_iter()
+            .map(decode_entry)
+            .collect::<Result<_, _>>()?,
+        leader_commit: decode_log_id_opt(message.commit.as_ref()),
+    })
+}
+
+/// Returns the log ID that a fully successful append acknowledges.
+pub fn last_log_id(request: &AppendEntriesRequest<Config>) -> Option<LogId> {
+    request
+        .entries
+        .last()
+        .map(|entry| entry.log_id)
+        .or(request.prev_log_id)
+}
+
+/// Encodes an append response.
+pub fn encode_append_reply(result: StreamAppendResult<Config>) -> pb::AppendReply {
+    use pb::append_reply::Outcome;
+    pb::AppendReply {
+        outcome: Some(match result {
+            Ok(matched) => Outcome::Matched(pb::Matched {
+                log_id: encode_log_id_opt(matched.as_ref()),
+            }),
+            Err(StreamAppendError::Conflict(id)) => Outcome::Conflict(encode_log_id(&id)),
+            Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(encode_vote(&vote)),
+        }),
+    }
+}
+
+/// Decodes an append response.
+///
+/// # Errors
+/// [`MalformedMessage`].
+pub fn decode_append_reply(
+    message: &pb::AppendReply,
+) -> Result<StreamAppendResult<Config>, MalformedMessage> {
+    use pb::append_reply::Outcome;
+    Ok(match &message.outcome {
+        Some(Outcome::Matched(matched)) => Ok(decode_log_id_opt(matched.log_id.as_ref())),
+        Some(Outcome::Conflict(id)) => Err(StreamAppendError::Conflict(decode_log_id(id))),
+        Some(Outcome::HigherVote(vote)) => {
+            Err(StreamAppendError::HigherVote(decode_vote(Some(vote))?))
+        }
+        None => {
+            return Err(MalformedMessage(
+                "the outcome of an append is missing".to_owned(),
+            ));
+        }
+    })
+}
+
+/// Prefix of the metadata keys that are forwarded with a status.
+const METADATA_PREFIX: &str = "meridian-";
+
+/// Encodes the code, message and Meridian metadata of a status.
+pub fn encode_status(status: &Status) -> pb::ForwardError {
+    let marks = status.metadata().iter().filter_map(|pair| match pair {
+        KeyAndValueRef::Ascii(key, value) if key.as_str().starts_with(METADATA_PREFIX) => {
+            Some((key.as_str().to_owned(), value.to_str().ok()?.to_owned()))
+        }
+        _ => None,
+    });
+    pb::ForwardError {
+        code: status.code() as i32,
+        message: status.message().to_owned(),
+        metadata: marks.collect(),
+    }
+}
+
+/// Decodes a status, skipping invalid metadata.
+pub fn decode_status(refusal: pb::ForwardError) -> Status {
+    let mut status = Status::new(Code::from_i32(refusal.code), refusal.message);
+    for (key, value) in refusal.metadata {
+        if let (Ok(key), Ok(value)) = (key.parse::<AsciiMetadataKey>(), value.parse()) {
+            status.metadata_mut().insert(key, value);
+        }
+    }
+    status
+}
+
+/// Encodes a vote request.
+pub fn encode_vote_request(
+    route: Option<pb::Route>,
+    request: &VoteRequest<Config>,
+) -> pb::VoteRequest {
+    pb::VoteRequest {
+        route,
+        vote: Some(encode_vote(&request.vote)),
+        last_log_id: encode_log_id_opt(request.last_log_id.as_ref()),
+        leadership_transfer: request.leadership_transfer,
+    }
+}
+
+/// Decodes a vote request.
+///
+/// # Errors
+/// [`MalformedMessage`].
+pub fn decode_vote_request(
+    message: &pb::VoteRequest,
+) -> Result<VoteRequest<Config>, MalformedMessage> {
+    let mut request = VoteRequest::new(
+        decode_vote(message.vote.as_ref())?,
+        decode_log_id_opt(message.last_log_id.as_ref()),
+    );
+    request.leadership_transfer = message.leadership_transfer;
+    Ok(request)
+}
+
+/// Encodes a vote response. `committed` is this node's last committed and durable entry. `clock_ms`
+/// is its wall-clock time.
+pub fn encode_vote_reply(
+    response: &VoteResponse<Config>,
+    committed: Option<LogId>,
+    clock_ms: i64,
+) -> pb::VoteReply {
+    pb::VoteReply {
+        vote: Some(encode_vote(&response.vote)),
+        granted: response.vote_granted,
+        last_log_id: encode_log_id_opt(response.last_log_id.as_ref()),
+        committed: encode_log_id_opt(committed.as_ref()),
+        clock_ms,
+    }
+}
+
+/// Decodes a vote response.
+///
+/// # Errors
+/// [`MalformedMessage`].
+pub fn decode_vote_reply(
+    message: &pb::VoteReply,
+) -> Result<VoteResponse<Config>, MalformedMessage> {
+    Ok(VoteResponse::new(
+        decode_vote(message.vote.as_ref())?,
+        decode_log_id_opt(message.last_log_id.as_ref()),
+        message.granted,
+    ))
+}
+
+/// Encodes a leadership transfer request.
+pub fn encode_transfer(
+    route: Option<pb::Route>,
+    request: &TransferLeaderRequest<Config>,
+) -> pb::TransferLeaderRequest {
+    pb::TransferLeaderRequest {
+        route,
+        from_leader: Some(encode_vote(request.from_leader())),
+        to_node_id: *request.to_node_id(),
+        last_log_id: encode_log_id_opt(request.last_log_id()),
+    }
+}
+
+/// Decodes a leadership transfer request.
+///
+/// # Errors
+/// [`MalformedMessage`].
+pub fn decode_transfer(
+    message: &pb::TransferLeaderRequest,
+) -> Result<TransferLeaderRequest<Config>, MalformedMessage> {
+    Ok(TransferLeaderRequest::new(
+        decode_vote(message.from_leader.as_ref())?,
+        message.to_node_id,
+        decode_log_id_opt(message.last_log_id.as_ref()),
+    ))
+}
+
+/// Encodes a leadership transfer response.
+pub fn encode_transfer_reply(response: TransferLeaderResponse<Config>) -> pb::TransferLeaderReply {
+    use pb::transfer_leader_reply::{NotFlushed, Rejection, VoteChanged};
+    pb::TransferLeaderReply {
+        rejection: response.err().map(|error| match error {
+            TransferLeaderError::VoteChanged { expected, actual } => {
+                Rejection::VoteChanged(VoteChanged {
+                    expected: Some(encode_vote(&expected)),
+                    actual: Some(encode_vote(&actual)),
+                })
+            }
+            TransferLeaderError::LogNotFlushed { expected, actual } => {
+                Rejection::NotFlushed(NotFlushed {
+                    expected: encode_log_id_opt(expected.as_ref()),
+                    actual: encode_log_id_opt(actual.as_ref()),
+                })
+            }
+        }),
+    }
+}
+
+/// Decodes a leadership transfer response.
+///
+/// # Errors
+/// [`MalformedMessage`].
+pub fn decode_transfer_reply(
+    message: &pb::TransferLeaderReply,
+) -> Result<TransferLeaderResponse<Config>, MalformedMessage> {
+    use pb::transfer_leader_reply::Rejection;
+    Ok(match &message.rejection {
+        None => Ok(()),
+        Some(Rejection::VoteChanged(changed)) => Err(TransferLeaderError::VoteChanged {
+            expected: decode_vote(changed.expected.as_ref())?,
+            actual: decode_vote(changed.actual.as_ref())?,
+        }),
+        Some(Rejection::NotFlushed(not)) => Err(TransferLeaderError::LogNotFlushed {
+            expected: decode_log_id_opt(not.expected.as_ref()),
+            actual: decode_log_id_opt(not.actual.as_ref()),
+        }),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_round_trips_with_only_meridian_metadata() {
+        let mut status = Status::failed_precondition("another leads");
+        let marks = [("meridian-leader", "3"), ("other", "x")];
+        for (key, value) in marks {
+            let value = value.parse().expect("a value");
+            status.metadata_mut().insert(key, value);
+        }
+        let back = decode_status(encode_status(&status));
+        assert_eq!(
+            (back.code(), back.message()),
+            (Code::FailedPrecondition, "another leads")
+        );
+        let mark = |key| back.metadata().get(key).and_then(|v| v.to_str().ok());
+        assert_eq!((mark("meridian-leader"), mark("other")), (Some("3"), None));
+        let strange = pb::ForwardError {
+            code: 999,
+            message: String::new(),
+            metadata: [("meridian-\n".to_owned(), "\n".to_owned())].into(),
+        };
+        assert_eq!(decode_status(strange).code(), Code::Unknown);
+    }
+}

@@ -1,0 +1,365 @@
+//! Opening the database and reading and writing its records.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use meridian_proto::log::v1 as pb;
+use prost::Message;
+use tokio::sync::watch;
+
+use crate::engine::{Batch, Engine, EngineStats, RawRecord, ReadView, Storage};
+use crate::error::{EngineError, StorageError};
+use crate::files::FileSyncer;
+use crate::flusher::{Flusher, OnSynced};
+use crate::identity::{self, DirectoryState};
+use crate::keys::{self, MetaKey};
+use crate::record;
+use crate::watermark::SyncWatermark;
+
+/// An open database. Dropping the last reference syncs and closes it.
+pub struct Db {
+    // Drop order matters: the flusher stops first, then the engine closes. Only then does `closed`
+    // signal that the directory is free.
+    flusher: Option<Flusher>,
+    engine: Arc<dyn Engine>,
+    data_dir: PathBuf,
+    dir: PathBuf,
+    files: FileSyncer,
+    closed: watch::Sender<()>,
+}
+
+impl Db {
+    /// Opens the database in `data_dir/db`, creating it only in a new directory. A torn, unsynced
+    /// log tail is truncated without error.
+    ///
+    /// # Errors
+    /// - [`StorageError::Locked`] if another process has it open
+    /// - [`StorageError::NotADatabase`] if the directory holds other data
+    /// - [`StorageError::Incomplete`] or [`StorageError::Lost`] if part or all of it is missing
+    /// - [`StorageError::Corrupt`] if synced writes are missing
+    /// - [`StorageError::Database`] if the engine cannot recover it
+    pub fn open(storage: &dyn Storage, data_dir: &Path) -> Result<Arc<Self>, StorageError> {
+        let dir = data_dir.join("db");
+        let state = identity::check_directory(storage, data_dir)?;
+        let files = storage.files();
+        files.make_dir(&dir)?;
+        if state == DirectoryState::New {
+            identity::write_owner(&files, data_dir, None)?;
+        }
+        let synced = match SyncWatermark::open(data_dir)? {
+            Some(synced) => synced,
+            None => SyncWatermark::create(&files, data_dir)?,
+        };
+        // Recovery deletes the log files, so list them now for the error message.
+        let logs = storage.wal_files(&dir)?;
+        let engine = storage.open(&dir, !matches!(state, DirectoryState::Claimed(_)))?;
+        let recovered = engine.sequence();
+        if recovered < synced.sequence() {
+            return Err(StorageError::Corrupt {
+                place: format!(
+                    "the write-ahead log ({}) in {}",
+                    logs.join(", "),
+                    dir.display()
+                ),
+                what: format!(
+                    "it can be read up to write {recovered}, but {} were on disk",
+                    synced.sequence()
+                ),
+            });
+        }
+        let flusher = Flusher::start(engine.clone(), synced, storage.sync_latency());
+        let flusher = flusher.map_err(StorageError::io(&dir))?;
+        Ok(Arc::new(Self {
+            flusher: Some(flusher),
+            engine,
+            data_dir: data_dir.to_owned(),
+            dir,
+            files,
+            closed: watch::Sender::new(()),
+        }))
+    }
+
+    /// Opens the database of a directory that has one; `None` where none was ever made.
+    ///
+    /// # Errors
+    /// As for [`Db::open`].
+    pub fn open_existing(
+        storage: &dyn Storage,
+        data_dir: &Path,
+    ) -> Result<Option<Arc<Self>>, StorageError> {
+        match identity::check_directory(storage, data_dir)? {
+            DirectoryState::Claimed(_) => Self::open(storage, data_dir).map(Some),
+            DirectoryState::New | DirectoryState::Creating => Ok(None),
+        }
+    }
+
+    /// Checks that the directory belongs to `expected`. Records the owner at the first start.
+    ///
+    /// # Errors
+    /// [`StorageError::WrongOwner`] for another owner. [`StorageError::Incomplete`] if the database
+    /// lacks its identity record.
+    pub fn claim(&self, expected: &pb::Identity) -> Result<(), StorageError> {
+        let check = |found: &pb::Identity| {
+            if found == expected {
+                return Ok(());
+            }
+            Err(StorageError::WrongOwner {
+                dir: self.dir.clone(),
+                found: describe(found),
+                expected: describe(expected),
+            })
+        };
+        let state = identity::read_state(&self.data_dir)?;
+        if let DirectoryState::Claimed(owner) = &state {
+            check(owner)?;
+        }
+        match (self.owner()?, state) {
+            (Some(owner), DirectoryState::Claimed(_)) => check(&owner),
+            // The node crashed between writing the record and the file.
+            (Some(owner), _) => {
+                check(&owner)?;
+                identity::write_owner(&self.files, &self.data_dir, Some(expected))
+            }
+            (None, DirectoryState::Claimed(_)) => Err(StorageError::Incomplete {
+                dir: self.dir.clone(),
+                missing: "identity record",
+            }),
+            (None, _) => {
+                let mut batch = Batch::default();
+                self.put_meta(&mut batch, expected.group, MetaKey::Identity, expected);
+                self.write(batch)?;
+                self.sync_blocking()?;
+                identity::write_owner(&self.files, &self.data_dir, Some(expected))
+            }
+        }
+    }
+
+    /// Returns the owner recorded in the database. A directory holds one group, so the first record
+    /// counts.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if the record is damaged.
+    pub fn owner(&self) -> Result<Option<pb::Identity>, StorageError> {
+        // To the end of the family: no record's name begins with 0xff.
+        for item in self.range(keys::META, &[], &keys::log_end(u32::MAX)) {
+            let (key, value) = item?;
+            if key.ends_with(MetaKey::Identity.name().as_bytes()) {
+                return self.decode_record(&key, &value, "the identity").map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the syncer for files outside the database.
+    pub fn files(&self) -> &FileSyncer {
+        &self.files
+    }
+
+    /// The database directory.
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Returns engine statistics, or `None` for in-memory storage.
+    pub fn stats(&self) -> Option<EngineStats> {
+        self.engine.stats()
+    }
+
+    /// Returns a channel that closes when the database has released its directory.
+    pub fn closed(&self) -> watch::Receiver<()> {
+        self.closed.subscribe()
+    }
+
+    /// Writes a batch: atomic, visible at once, durable after the next fsync.
+    ///
+    /// # Errors
+    /// Any engine error.
+    pub fn write(&self, batch: Batch) -> Result<(), StorageError> {
+        self.engine.write(batch).map_err(|e| self.engine_error(e))
+    }
+
+    /// Calls back when everything written before this call is on disk; calls are answered in
+    /// order, many share one sync.
+    pub fn on_synced(&self, on_synced: OnSynced) {
+        if let Some(flusher) = &self.flusher {
+            flusher.request_sync(on_synced);
+        }
+    }
+
+    /// Waits until everything written before this call is on disk.
+    ///
+    /// # Errors
+    /// [`StorageError::SyncFailed`], for good: the node must stop.
+    pub async fn wait_synced(&self) -> Result<(), StorageError> {
+        let (done, synced) = tokio::sync::oneshot::channel();
+        self.on_synced(Box::new(move |result| {
+            let _ = done.send(result);
+        }));
+        synced.await.unwrap_or_else(|_| Err(flusher_ended()))
+    }
+
+    /// Blocking version of [`Db::wait_synced`].
+    ///
+    /// # Errors
+    /// See [`Db::wait_synced`].
+    pub fn sync_blocking(&self) -> Result<(), StorageError> {
+        let (done, synced) = std::sync::mpsc::sync_channel(1);
+        self.on_synced(Box::new(move |result| {
+            let _ = done.send(result);
+        }));
+        if let Some(flusher) = &self.flusher {
+            flusher.sync_inline();
+        }
+        synced.recv().unwrap_or_else(|_| Err(flusher_ended()))
+    }
+
+    /// Schedules a flush to the operating system, without waiting. Flushed writes survive a process
+    /// crash, but not a power loss.
+    pub fn flush_to_os(&self) {
+        if let Some(flusher) = &self.flusher {
+            flusher.flush_to_os();
+        }
+    }
+
+    /// Adds a record of `raft_meta` to a batch.
+    pub fn put_meta(&self, batch: &mut Batch, group: u32, meta: MetaKey, value: &impl Message) {
+        let key = meta.key(group);
+        let sealed = record::seal(&key, &value.encode_to_vec());
+        batch.put(keys::META, key, sealed);
+    }
+
+    /// Reads a record of `raft_meta`; `None` if it was never written.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`], [`StorageError::NewerFormat`], or what the engine reports.
+    pub fn get_meta<M: Message + Default>(
+        &self,
+        group: u32,
+        meta: MetaKey,
+    ) -> Result<Option<M>, StorageError> {
+        let key = meta.key(group);
+        let value = self.engine.get(keys::META, &key);
+        value
+            .map_err(|e| self.engine_error(e))?
+            .map(|value| self.decode_record(&key, &value, meta.name()))
+            .transpose()
+    }
+
+    /// Writes the memtables out, which the engine otherwise does when they are full.
+    ///
+    /// # Errors
+    /// [`StorageError`] if the engine cannot write.
+    pub fn flush_memtables(&self) -> Result<(), StorageError> {
+        self.engine
+            .flush_memtables()
+            .map_err(|e| self.engine_error(e))
+    }
+
+    /// A consistent view of the database as it is now.
+    pub fn view(&self) -> Box<dyn ReadView + '_> {
+        self.engine.view()
+    }
+
+    /// The raw records of `family` from `from` up to, not including, `to`, in key order.
+    pub fn range(
+        &self,
+        family: &str,
+        from: &[u8],
+        to: &[u8],
+    ) -> impl Iterator<Item = Result<RawRecord, StorageError>> {
+        self.engine
+            .range(family, from, to)
+            .map(|item| item.map_err(|e| self.engine_error(e)))
+    }
+
+    /// Returns the last raw record of `family` in `from..to`.
+    ///
+    /// # Errors
+    /// Any engine error.
+    pub fn last(
+        &self,
+        family: &str,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<Option<RawRecord>, StorageError> {
+        self.engine
+            .last(family, from, to)
+            .map_err(|e| self.engine_error(e))
+    }
+
+    /// Reads and verifies a value from `view`. `sealed` is the part of the key that the checksum
+    /// covers, which excludes the generation.
+    ///
+    /// # Errors
+    /// See [`Db::get_meta`].
+    pub fn get_in(
+        &self,
+        view: &dyn ReadView,
+        family: &str,
+        key: &[u8],
+        sealed: &[u8],
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        let value = view.get(family, key);
+        value
+            .map_err(|e| self.engine_error(e))?
+            .map(|value| {
+                record::unseal(sealed, &value, || self.describe_record(key, family))
+                    .map(<[u8]>::to_vec)
+            })
+            .transpose()
+    }
+
+    /// Unwraps and decodes a value; `what` names it in an error.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] or [`StorageError::NewerFormat`].
+    pub fn decode_record<M: Message + Default>(
+        &self,
+        key: &[u8],
+        value: &[u8],
+        what: &str,
+    ) -> Result<M, StorageError> {
+        let payload = record::unseal(key, value, || self.describe_record(key, what))?;
+        M::decode(payload).map_err(|error| StorageError::Corrupt {
+            place: self.describe_record(key, what),
+            what: error.to_string(),
+        })
+    }
+
+    /// Names a record in an error.
+    pub fn describe_record(&self, key: &[u8], what: &str) -> String {
+        format!("{what} (key {}) in {}", hex(key), self.dir.display())
+    }
+
+    /// Adds the database directory to an engine error.
+    pub fn engine_error(&self, source: EngineError) -> StorageError {
+        StorageError::Database {
+            dir: self.dir.clone(),
+            source,
+        }
+    }
+}
+
+impl Drop for Db {
+    fn drop(&mut self) {
+        // Syncs once more.
+        self.flusher = None;
+    }
+}
+
+fn flusher_ended() -> StorageError {
+    StorageError::SyncFailed {
+        what: "the flush thread has ended".to_owned(),
+    }
+}
+
+fn describe(identity: &pb::Identity) -> String {
+    format!(
+        "node {} of cluster \"{}\", group {}",
+        identity.node_id, identity.cluster_id, identity.group
+    )
+}
+
+fn hex(key: &[u8]) -> String {
+    key.iter().map(|byte| format!("{byte:02x}")).collect()
+}

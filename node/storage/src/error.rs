@@ -1,0 +1,172 @@
+//! Storage errors and their fixes.
+
+use std::error::Error;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The fix for a node whose data cannot be trusted.
+const REPAIR: &str = "To repair: remove this node from the cluster, move its data directory away, and add it again as a learner with an empty directory and a new node id";
+
+/// An error of the storage layer. Each names the path and, if possible, the fix.
+///
+/// A node never continues with untrusted data. Rejoining empty costs one snapshot, whereas an
+/// undetected gap can lose acknowledged writes.
+#[derive(Debug, thiserror::Error)]
+pub enum StorageError {
+    /// The data directory holds something that is not Meridian's.
+    #[error(
+        "{} is not Meridian's: give the node an empty data directory of its own",
+        file.display()
+    )]
+    NotADatabase {
+        /// The unexpected file or directory.
+        file: PathBuf,
+    },
+    /// A restore or recovery was interrupted.
+    #[error(
+        "{} was left incomplete by an interrupted `restore` or `recover`: empty it and run the \
+         command again",
+        dir.display()
+    )]
+    RestoreInterrupted {
+        /// The data directory.
+        dir: PathBuf,
+    },
+    /// Another process holds the directory.
+    #[error(
+        "{dir} is in use by another process (RocksDB LOCK): stop that process, or give this node a directory of its own"
+    )]
+    Locked {
+        /// The database directory.
+        dir: PathBuf,
+    },
+    /// A required file or record is missing.
+    #[error(
+        "{dir} holds a database but no {missing}: it is incomplete. {}",
+        REPAIR
+    )]
+    Incomplete {
+        /// The incomplete directory.
+        dir: PathBuf,
+        /// The missing file or record.
+        missing: &'static str,
+    },
+    /// The database is gone, including the vote, so the node must not continue as the same voter.
+    #[error(
+        "{dir} is empty, but {left} is there: the database was lost. Restore it whole, or else: {}",
+        REPAIR
+    )]
+    Lost {
+        /// The database directory.
+        dir: PathBuf,
+        /// A remaining file that proves that the database existed.
+        left: PathBuf,
+    },
+    /// The directory belongs to another node, group or cluster.
+    #[error(
+        "{dir} belongs to {found}, this is {expected}: correct the configuration, or rejoin as a learner with an empty directory and a new node id"
+    )]
+    WrongOwner {
+        /// The database directory.
+        dir: PathBuf,
+        /// The recorded owner.
+        found: String,
+        /// The node that opened the directory.
+        expected: String,
+    },
+    /// A record is damaged.
+    #[error("{place} is corrupt: {what}. {}", REPAIR)]
+    Corrupt {
+        /// The file, or the directory and the record in it.
+        place: String,
+        /// The problem.
+        what: String,
+    },
+    /// A snapshot file is damaged.
+    #[error(
+        "snapshot {path} is corrupt: {what}. If it is a backup, keep it and use another one. If it is a snapshot of a node, remove it: the node writes a new one"
+    )]
+    CorruptSnapshot {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        what: String,
+    },
+    /// Written by a newer version of this program.
+    #[error(
+        "{place} has format {found}, this version reads up to {supported}: start a version that knows format {found}, or rejoin as a learner with an empty directory and a new node id"
+    )]
+    NewerFormat {
+        /// The file, or the directory and the record in it.
+        place: String,
+        /// The format found.
+        found: u8,
+        /// The newest format this version reads.
+        supported: u8,
+    },
+    /// Written by a build with a different storage schema.
+    #[error(
+        "{} was written by another build of Meridian, and no data is migrated before release 0.1. \
+         To start over: save the configuration with `meridian config show` of that build, give \
+         every node an empty data directory, form the cluster, and `meridian apply` the file",
+        place.display()
+    )]
+    OtherBuild {
+        /// The data directory, or the file of a snapshot or backup.
+        place: PathBuf,
+    },
+    /// A file operation failed.
+    #[error("{path}: {source}")]
+    Io {
+        /// The file or directory.
+        path: PathBuf,
+        /// The reason.
+        source: io::Error,
+    },
+    /// An engine operation failed.
+    #[error("database {dir}: {source}")]
+    Database {
+        /// The database directory.
+        dir: PathBuf,
+        /// The reason.
+        source: EngineError,
+    },
+    /// An earlier write of the state failed: what is in memory is ahead of the disk.
+    #[error("an earlier write of the state failed ({what}): check the disk and restart the node")]
+    WriteFailed {
+        /// The first failure.
+        what: String,
+    },
+    /// An earlier sync failed; nothing written since can be relied on.
+    #[error("an earlier sync to disk failed ({what}): check the disk and restart the node")]
+    SyncFailed {
+        /// The first failure.
+        what: String,
+    },
+}
+
+impl StorageError {
+    /// Wraps an error of the operating system with the path it concerns.
+    pub fn io(path: impl AsRef<Path>) -> impl FnOnce(io::Error) -> Self {
+        let path = path.as_ref().to_owned();
+        move |source| Self::Io { path, source }
+    }
+}
+
+impl From<StorageError> for io::Error {
+    fn from(error: StorageError) -> Self {
+        io::Error::other(error)
+    }
+}
+
+/// An engine-specific error.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct EngineError(Box<dyn Error + Send + Sync>);
+
+impl EngineError {
+    /// Wraps the engine's own error.
+    pub fn new(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+        Self(source.into())
+    }
+}

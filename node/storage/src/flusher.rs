@@ -1,0 +1,255 @@
+//! Group commit: one thread syncs the write-ahead log.
+//!
+//! Writers put a batch into the engine's buffer, then queue a callback. The thread drains the
+//! queue, syncs once, and runs the callbacks in order. One fsync covers them all, because each
+//! batch is written before its callback is queued. Raft relies on this order for votes and log
+//! entries.
+//!
+//! A simulated disk uses a task instead, which sleeps for the fsync latency on the runtime's clock.
+
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, OnceLock};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use meridian_routing::mutants::{self, Mutant};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::engine::{Engine, SyncLatency};
+use crate::error::StorageError;
+use crate::watermark::SyncWatermark;
+
+/// A callback that runs once all earlier writes are durable, or the fsync has failed.
+pub type OnSynced = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
+
+pub(crate) enum FlushJob {
+    /// Sync, then report.
+    Sync(OnSynced),
+    /// Flush to the operating system, without an fsync.
+    FlushToOs,
+}
+
+/// The fsync queue and its worker. Dropping it drains the queue and syncs once more.
+pub(crate) enum Flusher {
+    /// A thread of its own.
+    Thread {
+        queue: Option<Sender<FlushJob>>,
+        thread: Option<JoinHandle<()>>,
+    },
+    /// A task that applies a simulated disk's latency.
+    Task {
+        disk: Arc<Mutex<SimulatedFlushQueue>>,
+        wake: Arc<Notify>,
+        task: tokio::task::JoinHandle<()>,
+    },
+}
+
+impl Flusher {
+    pub(crate) fn start(
+        engine: Arc<dyn Engine>,
+        synced: SyncWatermark,
+        sync_latency: Option<SyncLatency>,
+    ) -> std::io::Result<Self> {
+        let syncer = WalSyncer::new(engine, synced);
+        let Some(latency) = sync_latency else {
+            let (queue, jobs) = channel();
+            let thread = std::thread::Builder::new()
+                .name("meridian-flush".to_owned())
+                .spawn(move || run_flush_thread(syncer, &jobs))?;
+            return Ok(Self::Thread {
+                queue: Some(queue),
+                thread: Some(thread),
+            });
+        };
+        let disk = Arc::new(Mutex::new(SimulatedFlushQueue {
+            syncer,
+            queue: Vec::new(),
+        }));
+        let wake = Arc::new(Notify::new());
+        let (task_disk, woken) = (disk.clone(), wake.clone());
+        let task = tokio::spawn(async move {
+            loop {
+                woken.notified().await;
+                tokio::time::sleep(latency.get()).await;
+                flush_queue(&task_disk);
+            }
+        });
+        Ok(Self::Task { disk, wake, task })
+    }
+
+    pub(crate) fn request_sync(&self, on_synced: OnSynced) {
+        match self {
+            Self::Thread { queue, .. } => {
+                if let Some(Err(unsent)) = queue.as_ref().map(|q| q.send(FlushJob::Sync(on_synced)))
+                    && let FlushJob::Sync(on_synced) = unsent.0
+                {
+                    on_synced(Err(sync_error("the flush thread has ended")));
+                }
+            }
+            Self::Task { disk, wake, .. } => {
+                disk.lock().queue.push(on_synced);
+                wake.notify_one();
+            }
+        }
+    }
+
+    /// Drains a simulated disk's queue immediately, for callers that are about to block.
+    pub(crate) fn sync_inline(&self) {
+        if let Self::Task { disk, .. } = self {
+            // The task cannot run while this thread blocks.
+            flush_queue(disk);
+        }
+    }
+
+    pub(crate) fn flush_to_os(&self) {
+        match self {
+            Self::Thread { queue, .. } => {
+                if let Some(queue) = queue {
+                    // The thread outlives the sender unless it panicked, and then the next sync
+                    // says so.
+                    let _ = queue.send(FlushJob::FlushToOs);
+                }
+            }
+            Self::Task { disk, .. } => disk.lock().syncer.flush_to_os(),
+        }
+    }
+}
+
+impl Drop for Flusher {
+    fn drop(&mut self) {
+        match self {
+            Self::Thread { queue, thread } => {
+                *queue = None;
+                if let Some(thread) = thread.take() {
+                    let _ = thread.join();
+                }
+            }
+            Self::Task { disk, task, .. } => {
+                task.abort();
+                flush_queue(disk);
+                disk.lock().syncer.final_sync();
+            }
+        }
+    }
+}
+
+/// The fsync queue of a simulated disk.
+pub(crate) struct SimulatedFlushQueue {
+    syncer: WalSyncer,
+    queue: Vec<OnSynced>,
+}
+
+/// Syncs, then runs the callbacks without the lock, because they may queue more.
+fn flush_queue(disk: &Mutex<SimulatedFlushQueue>) {
+    let mut state = disk.lock();
+    let waiting = std::mem::take(&mut state.queue);
+    if waiting.is_empty() {
+        return;
+    }
+    state.syncer.try_flush(sync_wal);
+    let failure = state.syncer.failure.clone();
+    drop(state);
+    notify_waiters(waiting, failure.as_deref());
+}
+
+fn notify_waiters(waiting: Vec<OnSynced>, failure: Option<&str>) {
+    let failure = failure.filter(|_| !mutants::is(Mutant::SyncFailureIgnored));
+    for on_synced in waiting {
+        on_synced(failure.map_or(Ok(()), |what| Err(sync_error(what))));
+    }
+}
+
+/// Syncs the write-ahead log until the first failure.
+struct WalSyncer {
+    engine: Arc<dyn Engine>,
+    synced: SyncWatermark,
+    /// After a failed sync the kernel may have dropped the pages: a later success would prove
+    /// nothing about them, so the first failure is final.
+    failure: Option<String>,
+}
+
+fn sync_error(what: &str) -> StorageError {
+    StorageError::SyncFailed {
+        what: what.to_owned(),
+    }
+}
+
+impl WalSyncer {
+    fn new(engine: Arc<dyn Engine>, synced: SyncWatermark) -> Self {
+        Self {
+            engine,
+            synced,
+            failure: None,
+        }
+    }
+
+    fn sync_and_notify(&mut self, waiting: Vec<OnSynced>) {
+        self.try_flush(sync_wal);
+        notify_waiters(waiting, self.failure.as_deref());
+    }
+
+    fn flush_to_os(&mut self) {
+        self.try_flush(|engine, _| engine.flush_to_os().map_err(|error| error.to_string()));
+    }
+
+    fn try_flush(
+        &mut self,
+        flush: impl FnOnce(&dyn Engine, &mut SyncWatermark) -> Result<(), String>,
+    ) {
+        if self.failure.is_none() {
+            self.failure = flush(&*self.engine, &mut self.synced)
+                .inspect_err(|error| tracing::error!(%error, "the log cannot be written"))
+                .err();
+        }
+    }
+
+    /// Syncs one last time before the database closes.
+    fn final_sync(&mut self) {
+        if self.failure.is_none()
+            && let Err(error) = sync_wal(&*self.engine, &mut self.synced)
+        {
+            tracing::error!(%error, "the last sync failed");
+        }
+    }
+}
+
+fn run_flush_thread(mut syncer: WalSyncer, jobs: &Receiver<FlushJob>) {
+    while let Ok(first) = jobs.recv() {
+        let mut waiting = Vec::new();
+        for job in std::iter::once(first).chain(jobs.try_iter()) {
+            if let FlushJob::Sync(on_synced) = job {
+                waiting.push(on_synced);
+            }
+        }
+        if waiting.is_empty() {
+            syncer.flush_to_os();
+        } else {
+            syncer.sync_and_notify(waiting);
+        }
+    }
+    syncer.final_sync();
+}
+
+static SYNC_OBSERVER: OnceLock<fn(Duration)> = OnceLock::new();
+
+/// Reports the duration of every log fsync in this process to `observer`. The first observer stays.
+pub fn set_sync_observer(observer: fn(Duration)) {
+    SYNC_OBSERVER.get_or_init(|| observer);
+}
+
+/// Syncs the log, then records the watermark, so that recovery detects the loss of acknowledged
+/// writes.
+fn sync_wal(engine: &dyn Engine, synced: &mut SyncWatermark) -> Result<(), String> {
+    let began = std::time::Instant::now();
+    // Read first, because the fsync may not cover concurrent writes.
+    let number = engine.sequence();
+    engine.sync().map_err(|error| error.to_string())?;
+    synced
+        .advance_to(number)
+        .map_err(|error| error.to_string())?;
+    if let Some(observe) = SYNC_OBSERVER.get() {
+        observe(began.elapsed());
+    }
+    Ok(())
+}
