@@ -12,10 +12,10 @@ use meridian_routing::invariants;
 use meridian_routing::model::{Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
 
+use crate::background::timers::days_left;
 use crate::language;
 use crate::metrics;
 use crate::replay::ReplayCheck;
-use crate::timers::days_left;
 
 mod time;
 

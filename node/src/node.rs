@@ -26,27 +26,26 @@ use tower::util::{MapRequestLayer, MapResponseLayer};
 use crate::access::AccessLayer;
 use crate::access::oidc::OidcProvider;
 use crate::apply_observer::{ApplyTraceWriter, InvariantObserver};
+use crate::background::join_request::JoinClient;
+use crate::background::{isolation, orphans, placement, promotion, timers};
 use crate::dial::PeerDialer;
 use crate::driver::{Driver, ForwardHandler, WriteError, WriteOrigin};
 use crate::env::{ApplyObserver, Environment};
+use crate::exporter::{self, METRICS_CONNECTIONS_MAX};
 use crate::ingress::PerAddressLimit;
 use crate::ingress::calls::CallLimitLayer;
 use crate::ingress::connection_limiter::{self, ClientConnection};
 use crate::ingress::proxies::TrustedProxies;
 use crate::ingress::serve::serve_http;
-use crate::leadership::{self, LeadershipTracker};
-use crate::membership::{self, JoinClient};
-use crate::metrics::{self, METRICS_CONNECTIONS_MAX};
+use crate::leadership::LeadershipTracker;
+use crate::metrics;
 use crate::otlp;
+use crate::protocol::{ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER};
 use crate::replica::RoutingStateMachine;
-use crate::services::{
-    self, ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, admin, agent, supervisor, visitor,
-};
-use crate::sessions;
+use crate::services::{self, admin, agent, supervisor, visitor};
 use crate::settings::{LeadershipMode, NodeSettings};
 use crate::subscriptions::Subscriptions;
 use crate::tasks::Tasks;
-use crate::timers;
 use crate::tls::{ListenerKind, Tls};
 use crate::web::{self, WebLayer};
 
@@ -273,7 +272,7 @@ impl Node {
         ));
         let (readers, metrics_listen) = scrapes.unzip();
         let exporters =
-            metrics::start_exporters(&driver, settings, (readers, tls.clone()), collector)
+            exporter::start_exporters(&driver, settings, (readers, tls.clone()), collector)
                 .map_err(NodeError::Metrics)?;
         let metrics_task = tokio::spawn(exporters);
         tasks.spawn(timers::run_ticks(driver.clone()));
@@ -283,13 +282,13 @@ impl Node {
         ));
         tasks.spawn(timers::run_schedule_refresh(driver.clone()));
         tasks.spawn(timers::raise_feature_level(driver.clone()));
-        tasks.spawn(leadership::run_placement(driver.clone()));
-        tasks.spawn(sessions::reap_orphans(driver.clone()));
-        tasks.spawn(sessions::monitor_isolation(
+        tasks.spawn(placement::run_placement(driver.clone()));
+        tasks.spawn(orphans::reap_orphans(driver.clone()));
+        tasks.spawn(isolation::monitor_isolation(
             driver.clone(),
             (timing.isolated_after(), timing.disconnect_agents_after()),
         ));
-        tasks.spawn(membership::run_promotions(driver.clone()));
+        tasks.spawn(promotion::run_promotions(driver.clone()));
         if let Some(join_client) = join_client {
             tasks.spawn(join_client.run(driver.clone()));
         }
@@ -431,10 +430,6 @@ async fn announce_start(driver: Arc<Driver>) {
         tokio::time::sleep(ANNOUNCE_RETRY).await;
     }
 }
-
-/// Response header of an isolated node: the milliseconds since its last contact with a leader. The
-/// response may be that stale.
-pub(crate) const STALE_HEADER: &str = "meridian-stale-ms";
 
 /// Adds [`STALE_HEADER`] to the responses of an isolated node.
 fn add_stale_header(

@@ -1,7 +1,10 @@
 //! The node's settings. Each flag has an environment variable; the flag takes precedence.
 
+pub mod access;
+pub mod join;
 #[cfg(test)]
 mod reference;
+pub mod web;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -12,9 +15,9 @@ use ipnet::IpNet;
 use meridian_routing::feature_level;
 use meridian_tls::address::parse_address;
 
-use crate::access::settings::AccessSettings;
-use crate::membership::settings::JoinSettings;
-use crate::web::settings::WebSettings;
+use crate::settings::access::AccessSettings;
+use crate::settings::join::JoinSettings;
+use crate::settings::web::WebSettings;
 
 /// The leader placement policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

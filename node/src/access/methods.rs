@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use super::AccessRole::{self, *};
+use crate::credentials::AccessRole;
+use crate::credentials::AccessRole::*;
 
 /// The methods of a service, each with its allowed roles. Operators may call every method.
 type Methods = &'static [(&'static str, &'static [AccessRole])];

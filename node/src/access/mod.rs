@@ -7,8 +7,6 @@
 
 pub mod methods;
 pub mod oidc;
-pub mod settings;
-pub mod tokens;
 
 use std::future::{Future, ready};
 use std::net::IpAddr;
@@ -30,14 +28,12 @@ use tower::{Layer, Service};
 
 use self::methods::{AccessRule, AccessRules, is_public};
 use self::oidc::{OidcError, OidcProvider};
-use self::settings::AccessSettings;
-use self::tokens::Credential;
-use crate::driver::Driver;
-use crate::ingress::CallSource;
+use crate::credentials::AccessRole;
+use crate::credentials::tokens::{self, Credential};
+use crate::driver::{CallSource, Driver, WriteError, driver_status};
 use crate::metrics;
-use crate::services::{
-    overloaded, permission_denied, starting, starting_with_message, unauthenticated,
-};
+use crate::settings::access::AccessSettings;
+use crate::status::{overloaded, permission_denied, starting_with_message, unauthenticated};
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
 const GATEWAY_RATE_FACTOR: u32 = 100;
@@ -45,56 +41,6 @@ const GATEWAY_RATE_FACTOR: u32 = 100;
 const START_CHAT: &str = "/livechat.v1.VisitorService/StartChat";
 /// Number of callers in a rate limiter above which idle ones are evicted.
 const RATE_LIMIT_KEYS_MAX: usize = 10_000;
-
-/// The role of a principal, ordered from least to most privileged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum AccessRole {
-    /// An invited node that is joining the cluster.
-    Node,
-    /// Starts and watches chats.
-    Visitor,
-    /// Answers chats.
-    Agent,
-    /// Has read-only access to the configuration, the activity and the audit log.
-    Auditor,
-    /// Manages agents and queues.
-    Supervisor,
-    /// May do everything.
-    Operator,
-}
-
-impl AccessRole {
-    /// All roles except [`AccessRole::Node`].
-    pub const ALL: [Self; 5] = [
-        Self::Visitor,
-        Self::Agent,
-        Self::Auditor,
-        Self::Supervisor,
-        Self::Operator,
-    ];
-
-    /// Returns the name used in certificates, API keys and tokens.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Node => "node",
-            Self::Visitor => "visitor",
-            Self::Agent => "agent",
-            Self::Auditor => "auditor",
-            Self::Supervisor => "supervisor",
-            Self::Operator => "operator",
-        }
-    }
-
-    /// Parses the name of one of the roles in [`AccessRole::ALL`].
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|role| role.as_str() == name)
-    }
-
-    /// Returns true for staff roles, which an OIDC token may grant.
-    fn is_staff(self) -> bool {
-        !matches!(self, Self::Node | Self::Visitor)
-    }
-}
 
 /// The identities that a principal may act for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -333,7 +279,7 @@ impl AccessControl {
                 .ok_or_else(|| {
                     if !*self.driver.readiness().borrow() {
                         // This replica may not have the newest keys yet.
-                        return starting();
+                        return driver_status(&WriteError::Starting);
                     }
                     metrics::observe_rejection("call", "unknown");
                     self.log_rejection("invalid, deleted or expired token".to_owned());

@@ -22,8 +22,8 @@ use super::connection_limiter::limit_label;
 use super::serve::hold_until_sent;
 use super::{Caller, LimitExceeded, PerAddressLimit};
 use crate::metrics;
-use crate::services::{ADMIN_BYTES_MAX, overloaded};
-use crate::web::is_json;
+use crate::protocol::{ADMIN_BYTES_MAX, is_json};
+use crate::status::overloaded;
 
 /// Client-streaming methods. All others start only when the request has ended, so it must end soon.
 const STREAMING: [&str; 3] = [

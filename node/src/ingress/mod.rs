@@ -2,19 +2,16 @@
 //!
 //! - [`connection_limiter`] limits connections, and [`serve`] the memory of each.
 //! - [`calls`] limits concurrent calls and partly received requests.
-//! - [`write_queue`] queues writes fairly, and [`adaptive_limit`] sets how many are in flight.
 //!
 //! Clients are identified by source address, or by `X-Forwarded-For` from a trusted proxy
 //! ([`proxies`]). One address gets at most half of each limit. Clients behind other proxies share
-//! an address, so writes are also queued per connection.
+//! an address, so writes are also queued per connection ([`crate::driver::write_queue`]).
 
-pub mod adaptive_limit;
 pub mod calls;
 pub mod connection_limiter;
 pub mod proxies;
 pub mod serve;
 mod unread;
-pub mod write_queue;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -24,17 +21,8 @@ use meridian_tls::Identity;
 use parking_lot::Mutex;
 use tonic::codegen::http::HeaderMap;
 
-use proxies::TrustedProxies;
-
-/// The address and connection of a call.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CallSource {
-    /// The client's address, reduced by [`crate::env::client_prefix`]. `None` on a network without
-    /// addresses, as in the simulation.
-    pub address: Option<IpAddr>,
-    /// The connection's number on this node.
-    pub connection: u64,
-}
+use self::proxies::TrustedProxies;
+use crate::driver::CallSource;
 
 /// The source and identity of a caller.
 ///

@@ -10,29 +10,29 @@ use std::time::Duration;
 use meridian_raft::{NodeId, Timing};
 
 /// Minimum number of recent writes for a decision. Fewer mean less than one write per second.
-pub(super) const WRITES_MIN: u64 = 50;
+pub(crate) const WRITES_MIN: u64 = 50;
 /// Minimum gain in mean write latency, in percent. Round trips and write counts are noisy.
-pub(super) const GAIN_PERCENT: u64 = 20;
+pub(crate) const GAIN_PERCENT: u64 = 20;
 /// Minimum gain in microseconds. Less is not noticeable, and moves within a region gain no more.
-pub(super) const GAIN_US: u64 = 10_000;
+pub(crate) const GAIN_US: u64 = 10_000;
 /// Consecutive checks that must favour the same region (half a minute).
-pub(super) const STABLE_CHECKS: u32 = 6;
+pub(crate) const STABLE_CHECKS: u32 = 6;
 /// Minimum time between two transfers that follow the sun.
-pub(super) const COOLDOWN_MIN: Duration = Duration::from_secs(60);
+pub(crate) const COOLDOWN_MIN: Duration = Duration::from_secs(60);
 
 /// Minimum time as leader before a transfer. It lets other nodes return and changes settle.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct TransferCooldown {
+pub(crate) struct TransferCooldown {
     /// Applies to following the sun.
-    pub(super) sun: Duration,
+    pub(crate) sun: Duration,
     /// Applies to moving to a pinned region.
-    pub(super) pin: Duration,
+    pub(crate) pin: Duration,
 }
 
 impl TransferCooldown {
     /// Uses ten failover times for the sun, so that transfers cost little relative to their gain.
     /// Uses two for a pin.
-    pub(super) fn from_timing(timing: &Timing) -> Self {
+    pub(crate) fn from_timing(timing: &Timing) -> Self {
         let failover = timing.failover_bound();
         Self {
             sun: COOLDOWN_MIN.max(failover * 10),
@@ -43,42 +43,42 @@ impl TransferCooldown {
 
 /// One voter, as the leader sees it.
 #[derive(Clone, Debug)]
-pub(super) struct Voter {
+pub(crate) struct Voter {
     /// The voter's region.
-    pub(super) region: String,
+    pub(crate) region: String,
     /// True if the voter responded recently and counts towards a majority.
-    pub(super) responsive: bool,
+    pub(crate) responsive: bool,
     /// True if the voter can take over: it has also caught up and is not too far away.
-    pub(super) eligible: bool,
+    pub(crate) eligible: bool,
 }
 
 /// The input to the placement policy.
 #[derive(Clone, Debug)]
-pub(super) struct PlacementView {
+pub(crate) struct PlacementView {
     /// The current leader, one of the voters.
-    pub(super) leader: NodeId,
+    pub(crate) leader: NodeId,
     /// Every voter.
-    pub(super) voters: BTreeMap<NodeId, Voter>,
+    pub(crate) voters: BTreeMap<NodeId, Voter>,
     /// Recent writes, by the member that received them.
-    pub(super) writes: BTreeMap<NodeId, u64>,
+    pub(crate) writes: BTreeMap<NodeId, u64>,
     /// Round trips in microseconds, keyed by measuring node and target.
-    pub(super) round_trips: BTreeMap<(NodeId, NodeId), u64>,
+    pub(crate) round_trips: BTreeMap<(NodeId, NodeId), u64>,
 }
 
 /// A recommended leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct TransferPlan {
+pub(crate) struct TransferPlan {
     /// The new leader.
-    pub(super) to: NodeId,
+    pub(crate) to: NodeId,
     /// Current mean write latency, in microseconds.
-    pub(super) now_us: u64,
+    pub(crate) now_us: u64,
     /// Expected mean write latency after the transfer, in microseconds.
-    pub(super) then_us: u64,
+    pub(crate) then_us: u64,
 }
 
 impl PlacementView {
     /// Returns the leader's region.
-    pub(super) fn leader_region(&self) -> &str {
+    pub(crate) fn leader_region(&self) -> &str {
         self.voters.get(&self.leader).map_or("", |v| &v.region)
     }
 
@@ -106,7 +106,7 @@ impl PlacementView {
     }
 
     /// Returns the mean write latency under this voter, in microseconds, if known.
-    pub(super) fn expected_latency(&self, voter: NodeId) -> Option<u64> {
+    pub(crate) fn expected_latency(&self, voter: NodeId) -> Option<u64> {
         let writes = || self.writes.iter().filter(|(_, count)| **count > 0);
         let total: u128 = writes().map(|(_, count)| u128::from(*count)).sum();
         let mut sum = 0;
@@ -132,7 +132,7 @@ impl PlacementView {
 
     /// Returns the best voter outside the leader's region, if it is clearly better. The lowest id
     /// wins ties.
-    pub(super) fn find_better_leader(&self) -> Option<TransferPlan> {
+    pub(crate) fn find_better_leader(&self) -> Option<TransferPlan> {
         if self.writes.values().sum::<u64>() < WRITES_MIN || !self.all_reported() {
             return None;
         }
@@ -152,7 +152,7 @@ impl PlacementView {
 
     /// Returns the best voter in the pinned region. `None` if the leader is already there or no
     /// voter is eligible.
-    pub(super) fn pin_target(&self, region: &str) -> Option<NodeId> {
+    pub(crate) fn pin_target(&self, region: &str) -> Option<NodeId> {
         if self.leader_region() == region {
             return None;
         }
@@ -161,7 +161,7 @@ impl PlacementView {
 
     /// Returns the eligible, `allowed` voter with the lowest write latency. The lowest id wins
     /// ties.
-    pub(super) fn best_voter(&self, allowed: impl Fn(&Voter) -> bool) -> Option<NodeId> {
+    pub(crate) fn best_voter(&self, allowed: impl Fn(&Voter) -> bool) -> Option<NodeId> {
         let voters = self.voters.iter().filter(|(_, v)| v.eligible && allowed(v));
         let expected = voters.map(|(id, _)| (self.expected_latency(*id).unwrap_or(u64::MAX), *id));
         expected.min().map(|(_, id)| id)
@@ -170,14 +170,14 @@ impl PlacementView {
 
 /// Counts consecutive checks that favour the same region.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Hysteresis {
+pub(crate) struct Hysteresis {
     region: String,
     times: u32,
 }
 
 impl Hysteresis {
     /// Records one check. Returns a transfer once the result is stable and the cooldown has passed.
-    pub(super) fn record_check(
+    pub(crate) fn record_check(
         &mut self,
         view: &PlacementView,
         tenure: Duration,

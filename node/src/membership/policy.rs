@@ -9,35 +9,35 @@ use meridian_raft::NodeId;
 
 /// A member, as the leader sees it.
 #[derive(Clone, Debug)]
-pub(super) struct MemberView {
+pub(crate) struct MemberView {
     /// The member's region.
-    pub(super) region: String,
+    pub(crate) region: String,
     /// True if the member votes.
-    pub(super) voter: bool,
+    pub(crate) voter: bool,
     /// The reason why a learner cannot be promoted yet.
-    pub(super) blocker: Option<String>,
+    pub(crate) blocker: Option<String>,
 }
 
 /// The input to the promotion policy.
 #[derive(Clone, Debug, Default)]
-pub(super) struct MembershipView {
+pub(crate) struct MembershipView {
     /// Every member.
-    pub(super) members: BTreeMap<NodeId, MemberView>,
+    pub(crate) members: BTreeMap<NodeId, MemberView>,
     /// The invited nodes, each with the member that it replaces, if any.
-    pub(super) invited: BTreeMap<NodeId, Option<NodeId>>,
+    pub(crate) invited: BTreeMap<NodeId, Option<NodeId>>,
 }
 
 /// One atomic change of the voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Promotion {
+pub(crate) struct Promotion {
     /// The nodes to promote.
-    pub(super) ids: BTreeSet<NodeId>,
+    pub(crate) ids: BTreeSet<NodeId>,
     /// The voter to remove.
-    pub(super) replaces: Option<NodeId>,
+    pub(crate) replaces: Option<NodeId>,
 }
 
 /// The reason why each node is not promoted yet.
-pub(super) type PromotionBlockers = BTreeMap<NodeId, String>;
+pub(crate) type PromotionBlockers = BTreeMap<NodeId, String>;
 
 impl MembershipView {
     fn is_voter(&self, id: NodeId) -> bool {
@@ -50,7 +50,7 @@ impl MembershipView {
     }
 
     /// Returns the next promotion, if any, and the blockers of the other invited nodes.
-    pub(super) fn plan_promotion(&self) -> (Option<Promotion>, PromotionBlockers) {
+    pub(crate) fn plan_promotion(&self) -> (Option<Promotion>, PromotionBlockers) {
         let (mut eligible, mut blockers) = (Vec::new(), PromotionBlockers::new());
         for (id, replaces) in &self.invited {
             let waits_for = match self.members.get(id) {

@@ -10,7 +10,7 @@ use tonic::codegen::http::{HeaderMap, Request, Response};
 use tower::{Layer, Service};
 use tracing::{Instrument as _, Span, field};
 
-use super::recorder::observe_call;
+use super::observe_call;
 use crate::telemetry;
 
 /// A layer that records a span and a duration for each call.

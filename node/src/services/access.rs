@@ -9,11 +9,11 @@ use meridian_routing::command::Command;
 use meridian_routing::limits::TIME_MAX;
 use tonic::{Request, Response, Status};
 
-use super::status::{driver_status, invalid};
 use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
-use crate::access::AccessRole;
 use crate::convert::view;
-use crate::driver::Driver;
+use crate::credentials::AccessRole;
+use crate::driver::{Driver, driver_status};
+use crate::status::invalid;
 
 /// Default and maximum number of audit records per page.
 const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);

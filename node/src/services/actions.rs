@@ -7,8 +7,8 @@ use meridian_routing::ids::*;
 use meridian_routing::model::{Presence as Chosen, Purpose as What, Tracking};
 use tonic::Status;
 
-use super::status::{invalid, reject_status};
 use crate::convert::api;
+use crate::status::{invalid, reject_status};
 
 /// Default time until an escalated chat is due, in ms: one day.
 const DEFAULT_ESCALATION_DUE_MS: u32 = 86_400_000;

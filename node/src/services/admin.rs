@@ -20,9 +20,6 @@ use tonic::{Request, Response, Status};
 
 use super::pagination::{self, Paginator};
 use super::plan::ApplyPlan;
-use super::status::{
-    StatusReason, conflict, driver_status, invalid, not_found, reject_status, status_with_reason,
-};
 use super::{
     audit_actor, backup, is_linearizable, leadership, members, nodes, origin_of, principal_of,
     request_key, time,
@@ -31,13 +28,16 @@ use crate::access::Principal;
 use crate::convert::{api, view};
 use crate::diagnostics::{NodeFacts, TimeFacts, diagnose};
 use crate::dial::PeerDialer;
-use crate::driver::{Driver, WriteError, WriteOrigin};
+use crate::driver::{Driver, WriteError, WriteOrigin, driver_status};
 use crate::logging::{self, LogError};
 use crate::membership;
 use crate::replay::ReplayPoint;
+use crate::status::{
+    StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
+};
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
-const UNPAGED_BYTES_MAX: usize = super::ADMIN_BYTES_MAX - 1_024;
+const UNPAGED_BYTES_MAX: usize = crate::protocol::ADMIN_BYTES_MAX - 1_024;
 /// Maximum number of changes listed per configuration version.
 const VERSION_OBJECTS_MAX: u32 = 100;
 /// Default duration of a log filter override.
@@ -403,7 +403,7 @@ impl AdminService for AdminHandler {
         let group = self.driver.group().map_err(|e| driver_status(&e))?;
         let status = group.status();
         let (applied_index, state_hash) = block_in_place(|| group.state_hash());
-        let mut waits = membership::promotion_blockers(&self.driver, group, &status);
+        let mut waits = membership::promotion_blockers(self.driver.state(), group, &status);
         let (feature_level, invited) = {
             let state = self.driver.state();
             let invited = state.meta().invited.iter().map(|(id, terms)| {

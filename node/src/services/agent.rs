@@ -23,14 +23,13 @@ use tonic_types::StatusExt as _;
 use tracing::{Instrument as _, Span};
 
 use super::actions::action_to_command;
-use super::status::{driver_status, invalid, reject_status, stream_ended};
 use super::{UnboxingStream, format_actor, origin_of, principal_of, request_key, unbox_stream};
 use crate::access::Principal;
+use crate::background::drain::DrainTimer;
 use crate::convert::command::RequestKey;
 use crate::convert::view;
-use crate::drain::DrainTimer;
-use crate::driver::{Driver, WriteError, WriteOrigin};
-use crate::ingress::CallSource;
+use crate::driver::{CallSource, Driver, WriteError, WriteOrigin, driver_status};
+use crate::status::{invalid, reject_status, stream_ended};
 use crate::subscriptions::ChangeSignal;
 use crate::telemetry;
 

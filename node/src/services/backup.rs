@@ -8,10 +8,10 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::status::{StatusReason, replay_status, status_with_reason};
 use crate::backup::Backup;
 use crate::driver::Driver;
 use crate::replay::ReplayPoint;
+use crate::status::{StatusReason, replay_status, status_with_reason};
 
 /// Bytes in one message.
 const PART_BYTES: usize = 256 << 10;

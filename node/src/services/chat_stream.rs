@@ -10,10 +10,10 @@ use meridian_routing::state::{Chat, State};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::status::{driver_status, not_found, reject_status, stream_ended};
 use super::{UnboxingStream, unbox_stream};
-use crate::drain::DrainTimer;
-use crate::driver::{Driver, WriteError};
+use crate::background::drain::DrainTimer;
+use crate::driver::{Driver, WriteError, driver_status};
+use crate::status::{not_found, reject_status, stream_ended};
 use crate::visitor_presence::VisitorPresence;
 
 /// Polling interval for a waiting chat. Its position and estimated wait change without a

@@ -11,8 +11,8 @@ use meridian_routing::pin::LeadershipPin;
 use meridian_routing::state::Meta;
 use tonic::Status;
 
-use super::status::{driver_status, invalid};
-use crate::driver::Driver;
+use crate::driver::{Driver, driver_status};
+use crate::status::invalid;
 
 /// Returns the leader and its placement statistics, as reported by the leader.
 ///

@@ -10,11 +10,11 @@ use meridian_tls::address::parse_address;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status};
 
-use super::status::{StatusReason, conflict, driver_status, invalid, status_with_reason};
 use crate::convert::view;
 use crate::dial::PeerDialer;
-use crate::driver::{Driver, WriteError};
+use crate::driver::{Driver, WriteError, driver_status};
 use crate::replica;
+use crate::status::{StatusReason, conflict, invalid, status_with_reason};
 
 /// Maximum wait for a leader, regardless of the caller's deadline.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);

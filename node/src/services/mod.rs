@@ -12,13 +12,10 @@ mod members;
 mod nodes;
 pub mod pagination;
 pub mod plan;
-mod status;
 pub mod supervisor;
 mod time;
 pub mod visitor;
 mod waiting_limit;
-
-pub(crate) use self::status::invalid;
 
 use std::sync::Arc;
 
@@ -33,15 +30,9 @@ use tonic::{Request, Status};
 
 use crate::access::Principal;
 use crate::convert::command::RequestKey;
-use crate::driver::{WriteError, WriteOrigin};
-use crate::ingress::CallSource;
+use crate::driver::{CallSource, WriteOrigin};
+use crate::status;
 use crate::telemetry;
-
-/// Maximum size of a non-admin message, far above the limits on texts and lists. Larger messages
-/// are rejected unread.
-pub const MESSAGE_BYTES_MAX: usize = 128 << 10;
-/// Maximum size of an admin request or response. It fits the configuration of a whole organisation.
-pub const ADMIN_BYTES_MAX: usize = 32 << 20;
 
 /// A stream of messages that pass through a channel in boxes.
 ///
@@ -123,31 +114,6 @@ fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
         visitor: false,
         traceparent,
     }
-}
-
-/// Returns the error for an overloaded node.
-pub(crate) fn overloaded(message: impl Into<String>) -> Status {
-    status::status_with_reason(status::StatusReason::Overloaded, message)
-}
-
-/// Returns the error for a node that is still catching up.
-pub(crate) fn starting() -> Status {
-    status::driver_status(&WriteError::Starting)
-}
-
-/// Returns a STARTING error for a request that needs data this node lacks so far.
-pub(crate) fn starting_with_message(message: impl Into<String>) -> Status {
-    status::status_with_reason(status::StatusReason::Starting, message)
-}
-
-/// Returns the error for an unauthenticated caller.
-pub(crate) fn unauthenticated(message: impl Into<String>) -> Status {
-    status::status_with_reason(status::StatusReason::Unauthenticated, message)
-}
-
-/// Returns the error for a caller that lacks permission.
-pub(crate) fn permission_denied(message: impl Into<String>) -> Status {
-    status::status_with_reason(status::StatusReason::PermissionDenied, message)
 }
 
 /// True if the read must reflect every write acknowledged before the call.

@@ -13,11 +13,11 @@ use meridian_routing::nodes::Invitation as Terms;
 use tonic::{Request, Status};
 
 use super::members::{self, validate_member};
-use super::status::{conflict, driver_status, invalid, not_found, reject_status};
 use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
 use crate::access::Principal;
 use crate::dial::PeerDialer;
-use crate::driver::Driver;
+use crate::driver::{Driver, driver_status};
+use crate::status::{conflict, invalid, not_found, reject_status};
 
 /// Default duration of a drain, in ms.
 const DEFAULT_DRAIN_MS: u32 = 300_000;

@@ -11,8 +11,8 @@ use meridian_routing::state::State;
 use prost::Message;
 use tonic::Status;
 
-use super::status::invalid;
 use crate::convert::api;
+use crate::status::invalid;
 
 const VERSION: &str = "1";
 /// Default number of objects per page.

@@ -11,9 +11,9 @@ use meridian_routing::state::State;
 use tonic::Status;
 
 use super::diff;
-use super::status::{invalid, reject_status};
 use crate::convert::api;
 use crate::convert::command::{self, RequestKey};
+use crate::status::{invalid, reject_status};
 
 /// A validated `Apply` request.
 pub struct ApplyPlan {

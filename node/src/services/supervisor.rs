@@ -19,17 +19,15 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::pagination::Paginator;
-use super::status::{
-    driver_status, invalid, not_found, reject_status, replay_status, stream_ended,
-};
 use super::{
     UnboxingStream, chat_stream, format_actor, is_linearizable, origin_of, principal_of,
     request_key,
 };
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
-use crate::driver::{Driver, WriteOrigin};
+use crate::driver::{Driver, WriteOrigin, driver_status};
 use crate::replay::ReplayPoint;
+use crate::status::{invalid, not_found, reject_status, replay_status, stream_ended};
 
 /// Minimum interval between updates to watchers of queues and agents.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);

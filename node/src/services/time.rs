@@ -6,7 +6,7 @@ use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
 use tonic::Status;
 
-use super::status::{conflict, invalid};
+use crate::status::{conflict, invalid};
 
 /// Builds the command that corrects the time. `clocks` is the time that a majority of voters agrees
 /// on.

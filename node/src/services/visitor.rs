@@ -12,18 +12,20 @@ use meridian_routing::ids::*;
 use meridian_routing::limits::CHAT_LANGUAGES_MAX;
 use tonic::{Request, Response, Status};
 
-use super::status::{conflict, driver_status, invalid, reject_status};
 use super::waiting_limit::{Reservation, WaitingLimit};
-use super::{
-    UnboxingStream, chat_stream, format_actor, overloaded, permission_denied, principal_of,
-    request_key, unauthenticated,
-};
-use crate::access::{AccessRole, Principal, Scope, tokens};
+use super::{UnboxingStream, chat_stream, format_actor, principal_of, request_key};
+use crate::access::{Principal, Scope};
+use crate::calendar;
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
-use crate::driver::{Driver, WriteError, WriteOrigin};
+use crate::credentials::{AccessRole, tokens};
+use crate::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::language;
+use crate::metrics;
+use crate::status::{
+    conflict, invalid, overloaded, permission_denied, reject_status, unauthenticated,
+};
 use crate::visitor_presence::VisitorPresence;
-use crate::{calendar, language, metrics};
 
 /// Minimum length and minimum number of distinct characters of an unguessable request id.
 const UNGUESSABLE: (usize, usize) = (32, 6);

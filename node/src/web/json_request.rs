@@ -15,13 +15,14 @@ use serde_path_to_error::{Deserializer, Track};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
-use tonic::codegen::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, header};
+use tonic::codegen::http::{HeaderName, HeaderValue, Method, Request, header};
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use super::api;
 use super::errors::JSON;
-use crate::access::tokens;
-use crate::services::{ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, invalid};
+use crate::credentials::tokens;
+use crate::protocol::{ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, is_json};
+use crate::status::invalid;
 
 /// The Connect protocol's timeout header, in ms.
 const TIMEOUT_HEADER: HeaderName = HeaderName::from_static("connect-timeout-ms");
@@ -32,13 +33,6 @@ pub(super) struct JsonCall {
     pub(super) method: MethodDescriptor,
     /// The client's timeout, if any.
     pub(super) timeout: Option<Duration>,
-}
-
-/// Returns true if the content type is JSON.
-pub(crate) fn is_json(headers: &HeaderMap) -> bool {
-    let kind = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
-    let kind = kind.and_then(|kind| kind.split(|b| *b == b';').next());
-    kind.is_some_and(|kind| kind.trim_ascii().eq_ignore_ascii_case(JSON.as_bytes()))
 }
 
 /// Identifies the call. The returned request has its JSON in the body, even for GET.

@@ -12,8 +12,7 @@ use tonic::codegen::http::{HeaderName, HeaderValue, Response, header};
 use tonic::{Code, Status};
 
 use super::errors::{self, JSON};
-use crate::node::STALE_HEADER;
-use crate::services::ADMIN_BYTES_MAX;
+use crate::protocol::{ADMIN_BYTES_MAX, STALE_HEADER};
 
 /// Stops nginx from buffering events. Other proxies need no header.
 const UNBUFFERED: HeaderName = HeaderName::from_static("x-accel-buffering");

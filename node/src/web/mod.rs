@@ -11,7 +11,6 @@ mod openapi;
 mod origins;
 #[cfg(test)]
 mod reference;
-pub mod settings;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -27,11 +26,12 @@ use tower::{Layer, Service, ServiceExt as _, service_fn};
 use tower_http::cors::CorsLayer;
 
 use self::errors::JSON;
-pub(crate) use self::json_request::is_json;
-pub use self::json_request::transcode_request;
 use self::origins::OriginPolicy;
-use self::settings::WebSettings;
 use crate::env::Network;
+use crate::protocol::is_json;
+use crate::settings::web::WebSettings;
+
+pub use self::json_request::transcode_request;
 
 /// Path of the OpenAPI document.
 const OPENAPI: &str = "/openapi.json";

@@ -12,10 +12,10 @@ use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{HeaderName, HeaderValue, Method, Request, header};
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
-use super::settings::ANY;
 use crate::env::Network;
 use crate::metrics;
-use crate::services::permission_denied;
+use crate::settings::web::ANY;
+use crate::status::permission_denied;
 
 /// Response headers that pages may read: the gRPC-web status, the retry delay and the staleness.
 const EXPOSED_HEADERS: [HeaderName; 5] = [
@@ -23,7 +23,7 @@ const EXPOSED_HEADERS: [HeaderName; 5] = [
     Status::GRPC_MESSAGE,
     Status::GRPC_STATUS_DETAILS,
     header::RETRY_AFTER,
-    HeaderName::from_static(crate::node::STALE_HEADER),
+    HeaderName::from_static(crate::protocol::STALE_HEADER),
 ];
 /// Time for which browsers may cache a preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(2 * 60 * 60);

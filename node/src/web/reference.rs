@@ -3,8 +3,8 @@
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
 use super::api::{PACKAGE, descriptors, method_path, proto_comment};
-use crate::access::AccessRole;
 use crate::access::methods::{AccessRule, AccessRules};
+use crate::credentials::AccessRole;
 
 const HEAD: &str = "# API reference
 

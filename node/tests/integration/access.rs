@@ -5,8 +5,8 @@ mod visitors;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_node::access::AccessRole;
 use meridian_node::access::methods::{AccessRule, AccessRules};
+use meridian_node::credentials::AccessRole;
 use meridian_node::driver::WriteOrigin;
 use meridian_node::env::Environment;
 use meridian_node::node::{Node, NodeError};

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::driver::isolation_rejection_bound;
+use meridian_node::background::isolation::isolation_rejection_bound;
 use meridian_proto::livechat::v1::ClusterStatusResponse;
-use meridian_workload::damage;
 use meridian_workload::harness::WorkloadHarness;
-use meridian_workload::operator;
+use meridian_workload::{damage, operator};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
@@ -15,11 +14,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::fault::ChaosFault;
+use crate::load;
+use crate::minority;
 use crate::packets::PacketFaults;
 use crate::partitions::Partitions;
 use crate::process::{NodeProcess, ProcessContext, timing};
+use crate::recovery;
 use crate::sessions::{self, SessionExpiry};
-use crate::{load, minority, recovery};
 
 /// Time limit for replacing a node.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(90);

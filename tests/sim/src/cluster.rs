@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_node::env::{ApplyObserver, Environment, Network as _, SeededRandom};
-use meridian_node::membership::settings::JoinSettings;
 use meridian_node::node::Node;
 use meridian_node::settings::NodeSettings;
+use meridian_node::settings::join::JoinSettings;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::{RaftRole, RaftStatus};
 use meridian_routing::feature_level;

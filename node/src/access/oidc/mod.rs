@@ -10,9 +10,10 @@ use meridian_routing::ids::Millis;
 use serde_json::{Map, Value};
 
 use self::keys::JwksCache;
-use super::settings::OidcSettings;
-use super::{AccessRole, Principal, Scope};
+use super::{Principal, Scope};
+use crate::credentials::AccessRole;
 use crate::env::Network;
+use crate::settings::access::OidcSettings;
 
 /// Allowed clock skew between the provider and the cluster, in seconds.
 const CLOCK_SKEW_S: f64 = 30.0;

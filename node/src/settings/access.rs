@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::AccessRole;
+use crate::credentials::AccessRole;
 
 /// Authentication and rate limits.
 #[derive(Clone, Debug, Default, Args)]

@@ -4,7 +4,7 @@ use clap::Args;
 use tonic::codegen::http::{HeaderValue, Uri};
 
 /// The wildcard that allows every origin.
-pub(super) const ANY: &str = "*";
+pub(crate) const ANY: &str = "*";
 
 /// Access from web pages.
 #[derive(Clone, Debug, Default, Args)]

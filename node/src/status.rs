@@ -11,8 +11,6 @@ use meridian_routing::effect::Reject;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use crate::driver::WriteError;
-
 const DOMAIN: &str = "meridian";
 
 /// The machine-readable reason in `google.rpc.ErrorInfo`.
@@ -184,22 +182,6 @@ pub(crate) fn reject_status(reject: &Reject) -> Status {
     }
 }
 
-/// Converts the error of a write or a linearizable read.
-pub(crate) fn driver_status(error: &WriteError) -> Status {
-    let reason = match error {
-        WriteError::Rejected(reject) => return reject_status(reject),
-        WriteError::Busy => StatusReason::Overloaded,
-        WriteError::NoLeader(_) => StatusReason::NoLeader,
-        WriteError::Starting => StatusReason::Starting,
-        WriteError::Stopping | WriteError::Drained => StatusReason::Stopping,
-        WriteError::Lagging => StatusReason::ReplicaLags,
-        WriteError::NotYet(_) => StatusReason::Lagging,
-        WriteError::ChangeRejected(why) => return conflict(why),
-        WriteError::Internal(_) => StatusReason::Internal,
-    };
-    status_with_reason(reason, error.to_string())
-}
-
 /// Returns the error that ends a stream early. The client can reopen it on another node.
 pub(crate) fn stream_ended(why: &str) -> Status {
     status_with_reason(StatusReason::StreamEnded, why)
@@ -238,9 +220,30 @@ pub(crate) fn not_found(field: &str, kind: &'static str, id: &str) -> Status {
     })
 }
 
+/// Returns the error for an overloaded node.
+pub(crate) fn overloaded(message: impl Into<String>) -> Status {
+    status_with_reason(StatusReason::Overloaded, message)
+}
+
+/// Returns a STARTING error for a request that needs data this node lacks so far.
+pub(crate) fn starting_with_message(message: impl Into<String>) -> Status {
+    status_with_reason(StatusReason::Starting, message)
+}
+
+/// Returns the error for an unauthenticated caller.
+pub(crate) fn unauthenticated(message: impl Into<String>) -> Status {
+    status_with_reason(StatusReason::Unauthenticated, message)
+}
+
+/// Returns the error for a caller that lacks permission.
+pub(crate) fn permission_denied(message: impl Into<String>) -> Status {
+    status_with_reason(StatusReason::PermissionDenied, message)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::driver::{WriteError, driver_status};
 
     fn reason(status: &Status) -> String {
         let info = status.get_error_details();
@@ -304,7 +307,7 @@ mod tests {
 
     #[test]
     fn every_reason_is_documented() {
-        let text = include_str!("../../../proto/proto/livechat/v1/supervisor.proto");
+        let text = include_str!("../../proto/proto/livechat/v1/supervisor.proto");
         let documented: Vec<Vec<&str>> = text
             .lines()
             .map(|l| {

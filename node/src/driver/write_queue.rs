@@ -303,7 +303,7 @@ mod tests {
     use futures::FutureExt as _;
     use tokio::time::{Instant, advance};
 
-    use crate::ingress::adaptive_limit::WAIT_MAX;
+    use crate::driver::adaptive_limit::WAIT_MAX;
 
     /// Returns a queue that allows one write in flight.
     fn single_permit_queue(waiting_max: usize) -> FairWriteQueue {

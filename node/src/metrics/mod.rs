@@ -3,6 +3,8 @@
 //! The instruments are global to the process and belong to the node that installed them last.
 //! Nothing is recorded before that.
 
+mod calls;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -14,6 +16,8 @@ use meridian_routing::state::{EntityKey, State};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};
+
+pub use self::calls::{CallMetricsLayer, CallMetricsService};
 
 static INSTRUMENTS: RwLock<Option<Instruments>> = RwLock::new(None);
 
@@ -44,7 +48,7 @@ struct Instruments {
 }
 
 /// Creates the instruments, replacing any earlier ones.
-pub(super) fn install_instruments(meter: &Meter) {
+pub(crate) fn install_instruments(meter: &Meter) {
     let seconds = |name: &'static str, about: &'static str, bounds: &[f64]| {
         let histogram = meter.f64_histogram(name).with_description(about);
         histogram
@@ -192,7 +196,7 @@ pub fn slow_syncs(limit: Duration) -> usize {
 }
 
 /// Records a finished client call.
-pub(super) fn observe_call(method: String, code: &'static str, took: Duration) {
+fn observe_call(method: String, code: &'static str, took: Duration) {
     if let Some(m) = &*INSTRUMENTS.read() {
         let labels = [
             KeyValue::new("rpc.system.name", "grpc"),

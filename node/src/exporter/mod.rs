@@ -20,21 +20,14 @@ use crate::driver::Driver;
 use crate::ingress::PerAddressLimit;
 use crate::ingress::connection_limiter::ClientConnection;
 use crate::ingress::serve::serve_http;
+use crate::metrics;
 use crate::settings::NodeSettings;
 use crate::telemetry::{self, Telemetry};
 use crate::tls::Tls;
 
-mod calls;
 mod raft;
-mod recorder;
 mod routing;
 mod system;
-
-pub use calls::{CallMetricsLayer, CallMetricsService};
-pub use recorder::{
-    observe_answers, observe_apply, observe_leader_transfer, observe_rejection, observe_sync,
-    observe_write, slow_syncs,
-};
 
 /// Registers the instruments for Prometheus, an OTLP collector, or both. The returned future serves
 /// and exports until the node stops.
@@ -84,7 +77,7 @@ pub fn start_exporters(
     let wanted = listener.is_some() || sends;
     let leaders = wanted.then(|| {
         let meter = provider.meter("meridian");
-        recorder::install_instruments(&meter);
+        metrics::install_instruments(&meter);
         raft::register_metrics(&meter, driver);
         system::register_metrics(&meter, driver);
         routing::register_metrics(&meter, driver);

@@ -12,11 +12,11 @@ use tokio::time::{sleep, timeout};
 use tonic::Request;
 use tonic::transport::Channel;
 
-use super::CHECK_INTERVAL;
-use super::settings::JoinToken;
+use super::promotion::CHECK_INTERVAL;
 use crate::dial::PeerDialer;
 use crate::driver::Driver;
 use crate::settings::NodeSettings;
+use crate::settings::join::JoinToken;
 
 /// Timeout for one join request.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);

@@ -6,7 +6,7 @@ use clap::Args;
 use meridian_tls::address::parse_address;
 use tonic::metadata::{Ascii, MetadataValue};
 
-use crate::access::tokens::INVITATION_PREFIX;
+use crate::credentials::tokens::INVITATION_PREFIX;
 
 /// Joining an existing cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -37,7 +37,7 @@ pub struct JoinSettings {
 
 /// An invitation as an `authorization: Bearer` value. Never printed.
 #[derive(Clone)]
-pub struct JoinToken(pub(super) MetadataValue<Ascii>);
+pub struct JoinToken(pub(crate) MetadataValue<Ascii>);
 
 impl std::fmt::Debug for JoinToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

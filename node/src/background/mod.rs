@@ -1,0 +1,9 @@
+//! Tasks and timers that run beside the calls of clients.
+
+pub mod drain;
+pub mod isolation;
+pub mod join_request;
+pub mod orphans;
+pub mod placement;
+pub mod promotion;
+pub mod timers;

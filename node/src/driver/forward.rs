@@ -1,0 +1,193 @@
+//! Sends requests to the leader, and retries them across leader changes.
+
+use std::time::Duration;
+
+use meridian_proto::peer::v1 as peer;
+use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
+use meridian_raft::{NodeId, RaftNode, RaftRole};
+use prost::Message as _;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::error::{AttemptError, WriteError, retryable};
+use super::{Driver, ISOLATED_TIMEOUT, WRITE_TIMEOUT};
+
+/// Initial and maximum retry delay. The delay doubles on each retry.
+const RETRY: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(400));
+
+impl Driver {
+    /// Asks the leader to change the membership or transfer leadership. Repeating a completed
+    /// change succeeds.
+    ///
+    /// # Errors
+    /// [`WriteError::ChangeRejected`] with the reason, or as for a write.
+    pub async fn change_cluster(&self, change: LeaderRequest) -> Result<(), WriteError> {
+        self.send_to_leader(change, self.request_deadline())
+            .await
+            .map(drop)
+    }
+
+    /// Fetches the leader's placement statistics. Returns `None` if its version is too old to
+    /// collect them.
+    ///
+    /// # Errors
+    /// As for a write.
+    pub async fn fetch_leadership(&self) -> Result<Option<peer::Leadership>, WriteError> {
+        let request = LeaderRequest::Leadership(peer::LeadershipRequest {});
+        match self.send_to_leader(request, self.request_deadline()).await {
+            Ok(response) => Ok(response.leadership),
+            // The leader does not know this request.
+            Err(WriteError::Internal(_)) => Ok(None),
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Asks the leader why an invited node is not promoted yet. Empty if nothing blocks it.
+    ///
+    /// # Errors
+    /// As for a write.
+    pub async fn fetch_promotion_blocker(&self, id: NodeId) -> Result<String, WriteError> {
+        let response = self
+            .send_to_leader(LeaderRequest::PendingReason(id), self.request_deadline())
+            .await?;
+        Ok(response.pending_reason)
+    }
+
+    pub(super) async fn send_to_leader(
+        &self,
+        request: LeaderRequest,
+        until: Instant,
+    ) -> Result<peer::ForwardedResponse, WriteError> {
+        self.retry_unless_isolated(until, |leader| {
+            let request = request.clone();
+            async move {
+                if leader == self.node {
+                    return self.handle_forwarded(self.node, request).await;
+                }
+                let group = self.group().map_err(retryable)?;
+                let to = self.find_member(leader)?;
+                let bytes = peer::ForwardedRequest {
+                    request: Some(request),
+                }
+                .encode_to_vec();
+                let reply = group
+                    .forward_command(&to, bytes)
+                    .await
+                    .map_err(|status| AttemptError::from_status(&status))?;
+                peer::ForwardedResponse::decode(&reply[..]).map_err(|e| {
+                    AttemptError::Internal(format!("a forwarded reply does not decode: {e}"))
+                })
+            }
+        })
+        .await
+    }
+
+    pub(super) fn find_member(&self, id: NodeId) -> Result<(NodeId, RaftNode), AttemptError> {
+        let group = self.group().map_err(retryable)?;
+        let known = group
+            .watch_status()
+            .borrow()
+            .members
+            .get(&id)
+            .map(|m| m.node.clone());
+        known.map(|node| (id, node)).ok_or_else(|| {
+            AttemptError::Retryable(format!("the leader, node {id}, is not a known member"))
+        })
+    }
+
+    /// Returns the deadline for a request that starts now. An isolated node fails fast, so clients
+    /// can try another.
+    pub(super) fn request_deadline(&self) -> Instant {
+        let isolated = self.isolated_since().is_some();
+        Instant::now()
+            + if isolated {
+                ISOLATED_TIMEOUT
+            } else {
+                WRITE_TIMEOUT
+            }
+    }
+
+    pub(super) fn no_leader_error(&self, reason: String) -> WriteError {
+        WriteError::NoLeader(match self.isolated_since() {
+            Some(_) => "no leader with a majority answers this node: use a node in another region"
+                .to_owned(),
+            None => reason,
+        })
+    }
+
+    /// Retries `attempt` on the current leader until it succeeds, the deadline passes, or this node
+    /// is isolated.
+    pub(super) async fn retry_unless_isolated<T, F>(
+        &self,
+        until: Instant,
+        attempt: impl Fn(NodeId) -> F,
+    ) -> Result<T, WriteError>
+    where
+        F: Future<Output = Result<T, AttemptError>>,
+    {
+        tokio::select! {
+            biased;
+            done = self.retry_until(until, attempt) => done,
+            () = self.wait_isolated() => Err(self.no_leader_error("this node has no leader".to_owned())),
+        }
+    }
+
+    async fn retry_until<T, F>(
+        &self,
+        until: Instant,
+        attempt: impl Fn(NodeId) -> F,
+    ) -> Result<T, WriteError>
+    where
+        F: Future<Output = Result<T, AttemptError>>,
+    {
+        let mut pause = RETRY.0;
+        let mut hint = None;
+        let mut reason = "no leader is known".to_owned();
+        loop {
+            let leader = match hint.take() {
+                Some(leader) => Some(leader),
+                None => self.group()?.watch_status().borrow().leader,
+            };
+            if let Some(leader) = leader {
+                match timeout_at(until, attempt(leader)).await {
+                    Ok(Ok(done)) => return Ok(done),
+                    Ok(Err(AttemptError::NotLeader(next))) => {
+                        reason = format!("node {leader} is not the leader");
+                        hint = next.filter(|n| *n != leader);
+                        if hint.is_some() && pause == RETRY.0 {
+                            pause *= 2;
+                            continue;
+                        }
+                    }
+                    Ok(Err(AttemptError::Retryable(text))) => reason = text,
+                    Ok(Err(AttemptError::Busy)) => return Err(WriteError::Busy),
+                    Ok(Err(AttemptError::NotYet(text))) => return Err(WriteError::NotYet(text)),
+                    Ok(Err(AttemptError::Rejected(text))) => {
+                        return Err(WriteError::ChangeRejected(text));
+                    }
+                    Ok(Err(AttemptError::Internal(text))) => {
+                        return Err(WriteError::Internal(text));
+                    }
+                    Err(_) => {
+                        let reason = format!("the request to the leader, node {leader}, timed out");
+                        return Err(self.no_leader_error(reason));
+                    }
+                }
+            }
+            let next = Instant::now() + pause;
+            if next >= until {
+                return Err(self.no_leader_error(reason));
+            }
+            // A change of leader ends the pause early.
+            let mut status = self.group()?.watch_status();
+            tokio::select! {
+                () = sleep_until(next) => {}
+                changed = status.wait_for(|s| s.role == RaftRole::Stopped || s.leader.is_some() && s.leader != leader) => {
+                    if changed.is_err() || changed.is_ok_and(|s| s.role == RaftRole::Stopped) {
+                        return Err(WriteError::Stopping);
+                    }
+                }
+            }
+            pause = (pause * 2).min(RETRY.1);
+        }
+    }
+}

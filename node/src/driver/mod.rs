@@ -1,0 +1,162 @@
+//! The path of writes and linearizable reads.
+//!
+//! A write becomes a command and reaches the leader in one hop. It is stamped, committed and
+//! applied once. A linearizable read waits until this replica has applied every write acknowledged
+//! before it.
+
+pub mod adaptive_limit;
+mod error;
+mod forward;
+mod leader;
+mod read;
+mod readiness;
+mod time;
+mod write;
+pub mod write_queue;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use meridian_raft::{NodeId, RaftGroup, Timing};
+use meridian_routing::state::State;
+use meridian_runtime::blocking::block_in_place;
+use parking_lot::RwLockReadGuard;
+use tokio::sync::{OwnedMutexGuard, watch};
+use tokio::time::Instant;
+
+use crate::cluster_time::ClusterTime;
+use crate::driver::write_queue::FairWriteQueue;
+use crate::env::Environment;
+use crate::leadership::LeadershipTracker;
+use crate::replica::{ReplicaProgress, SharedState};
+use crate::sessions::{self, Sessions};
+use crate::subscriptions::Subscriptions;
+
+pub use self::error::WriteError;
+pub(crate) use self::error::driver_status;
+pub use self::leader::ForwardHandler;
+pub use self::write::{CallSource, WriteOrigin, WriteOutcome};
+
+/// Timeout for getting a write permit, and again for the write itself, including leader changes.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The shorter timeout on an isolated node, which has had no leader for longer than an election
+/// takes.
+pub(crate) const ISOLATED_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time to wait for the state lock before moving other tasks off the thread.
+const STATE_LOCK_WAIT: Duration = Duration::from_millis(1);
+/// Bounds for the limit on writes in flight. The minimum allows for a busy machine; the maximum
+/// bounds memory.
+const IN_FLIGHT_BOUNDS: (usize, usize) = (64, 2_048);
+/// Maximum queued writes, for visitors and for staff each. Beyond it, the source with the longest
+/// queue is rejected.
+const WAITING_MAX: usize = 4_096;
+
+/// Drives one group on one node.
+pub struct Driver {
+    node: NodeId,
+    env: Environment,
+    shared: SharedState,
+    progress: watch::Receiver<ReplicaProgress>,
+    subscriptions: Arc<Subscriptions>,
+    group: OnceLock<RaftGroup>,
+    writes: FairWriteQueue,
+    stop: watch::Sender<bool>,
+    ready: watch::Sender<bool>,
+    time: ClusterTime,
+    leadership: LeadershipTracker,
+    sessions: Arc<Sessions>,
+    /// Set while this node is isolated. See [`Driver::isolated_since`].
+    isolated_since: watch::Sender<Option<Instant>>,
+    backup_lock: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Driver {
+    /// Creates a driver without a group. See [`Driver::attach_group`].
+    pub fn new(
+        node: NodeId,
+        env: Environment,
+        shared: SharedState,
+        progress: watch::Receiver<ReplicaProgress>,
+        subscriptions: Arc<Subscriptions>,
+        leadership: LeadershipTracker,
+        timing: &Timing,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            node,
+            env,
+            shared,
+            progress,
+            subscriptions,
+            group: OnceLock::new(),
+            writes: FairWriteQueue::new(
+                timing.write_latency_target(),
+                IN_FLIGHT_BOUNDS,
+                WAITING_MAX,
+            ),
+            stop: watch::channel(false).0,
+            ready: watch::channel(false).0,
+            time: ClusterTime::default(),
+            leadership,
+            sessions: Arc::default(),
+            isolated_since: watch::Sender::default(),
+            backup_lock: Arc::default(),
+        })
+    }
+
+    /// Attaches the Raft group. Call it once, right after the group starts. Peers may call earlier.
+    pub fn attach_group(&self, group: RaftGroup) {
+        // A second call would be a bug. The first group stays.
+        drop(self.group.set(group));
+    }
+
+    /// Returns the Raft group.
+    ///
+    /// # Errors
+    /// [`WriteError::Starting`] until the group is attached.
+    pub fn group(&self) -> Result<&RaftGroup, WriteError> {
+        self.group.get().ok_or(WriteError::Starting)
+    }
+
+    /// Returns the id of this node.
+    pub fn node_id(&self) -> NodeId {
+        self.node
+    }
+
+    /// Locks this replica's state for reading. Hold the guard briefly: it blocks applying commands.
+    pub fn state(&self) -> RwLockReadGuard<'_, State> {
+        // If a slow command holds the lock, move the other tasks off this thread.
+        let soon = self.shared.try_read_for(STATE_LOCK_WAIT);
+        soon.unwrap_or_else(|| block_in_place(|| self.shared.read()))
+    }
+
+    /// Returns the statistics for leader placement.
+    pub fn leadership(&self) -> &LeadershipTracker {
+        &self.leadership
+    }
+
+    /// Returns the subscriptions on this node.
+    pub fn subscriptions(&self) -> &Subscriptions {
+        &self.subscriptions
+    }
+
+    /// Agents' sessions with a stream on this node.
+    pub fn sessions(&self) -> &Arc<Sessions> {
+        &self.sessions
+    }
+
+    /// Watches the progress of the state machine.
+    pub fn progress(&self) -> watch::Receiver<ReplicaProgress> {
+        self.progress.clone()
+    }
+
+    /// A new id for an object.
+    pub fn new_id(&self) -> String {
+        self.env.new_id()
+    }
+
+    /// Waits for the backup lock. Each backup needs as much disk space as the state and its
+    /// history.
+    pub async fn lock_backup(&self) -> OwnedMutexGuard<()> {
+        self.backup_lock.clone().lock_owned().await
+    }
+}

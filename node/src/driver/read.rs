@@ -1,0 +1,58 @@
+//! Linearizable reads.
+
+use meridian_raft::NodeId;
+use meridian_routing::mutants::{self, Mutant};
+use tokio::time::timeout;
+
+use super::error::{AttemptError, WriteError, retryable};
+use super::{Driver, WRITE_TIMEOUT};
+
+impl Driver {
+    /// Waits until this replica has applied every write acknowledged before the call.
+    ///
+    /// # Errors
+    /// [`WriteError::NoLeader`] if no leader confirms in time.
+    pub async fn wait_linearizable(&self) -> Result<(), WriteError> {
+        if mutants::is(Mutant::ReadsStale) {
+            return Ok(());
+        }
+        let attempt = |leader| self.read_index(leader);
+        let index = self
+            .retry_unless_isolated(self.request_deadline(), attempt)
+            .await?;
+        self.wait_applied(index).await
+    }
+
+    /// Asks the known leader once to confirm its majority. Returns the read index, which covers all
+    /// writes acknowledged before the call.
+    pub async fn confirm_leader(&self) -> Option<u64> {
+        let leader = self.group().ok()?.watch_status().borrow().leader;
+        self.read_index(leader?).await.ok()
+    }
+
+    async fn read_index(&self, leader: NodeId) -> Result<u64, AttemptError> {
+        let group = self.group().map_err(retryable)?;
+        let index = if leader == self.node {
+            group.read_index().await?
+        } else {
+            let to = self.find_member(leader)?;
+            let index = group.remote_read_index(&to).await;
+            index.map_err(|status| AttemptError::from_status(&status))?
+        };
+        // A majority has just confirmed it.
+        self.set_isolated_since(None);
+        Ok(index)
+    }
+
+    /// Waits until this replica has applied `index` and written its history records.
+    ///
+    /// # Errors
+    /// [`WriteError::Lagging`] or [`WriteError::Stopping`].
+    pub(crate) async fn wait_applied(&self, index: u64) -> Result<(), WriteError> {
+        let group = self.group()?;
+        timeout(WRITE_TIMEOUT, group.wait_applied(index))
+            .await
+            .map_err(|_| WriteError::Lagging)?
+            .map_err(|_| WriteError::Stopping)
+    }
+}

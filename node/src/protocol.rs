@@ -1,0 +1,20 @@
+//! Message limits and headers of the client protocol.
+
+use tonic::codegen::http::{HeaderMap, HeaderValue, header};
+
+/// Maximum size of a non-admin message, far above the limits on texts and lists. Larger messages
+/// are rejected unread.
+pub const MESSAGE_BYTES_MAX: usize = 128 << 10;
+/// Maximum size of an admin request or response. It fits the configuration of a whole organisation.
+pub const ADMIN_BYTES_MAX: usize = 32 << 20;
+
+/// Response header of an isolated node: the milliseconds since its last contact with a leader. The
+/// response may be that stale.
+pub(crate) const STALE_HEADER: &str = "meridian-stale-ms";
+
+/// Returns true if the content type is JSON.
+pub(crate) fn is_json(headers: &HeaderMap) -> bool {
+    let kind = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);
+    let kind = kind.and_then(|kind| kind.split(|b| *b == b';').next());
+    kind.is_some_and(|kind| kind.trim_ascii().eq_ignore_ascii_case(b"application/json"))
+}
