@@ -1,29 +1,20 @@
 //! Assembles a node. The binary and the tests start it the same way.
 
+mod clients;
+
 use std::net::SocketAddr;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
-use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceServer};
-use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
-use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
-use meridian_proto::livechat::v1::supervisor_service_server::{self, SupervisorServiceServer};
-use meridian_proto::livechat::v1::visitor_service_server::{self, VisitorServiceServer};
 use meridian_raft::{GroupConfig, NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError};
 use meridian_routing::command::Command;
 use meridian_tls::TlsError;
 use tokio::task::JoinHandle;
-use tonic::codegen::http;
-use tonic::service::Routes;
-use tonic_health::ServingStatus;
-use tonic_health::server::HealthReporter;
-use tower::ServiceBuilder;
-use tower::util::{MapRequestLayer, MapResponseLayer};
 
-use crate::access::AccessLayer;
+use self::clients::serve_clients;
+use crate::access::AccessControl;
 use crate::access::oidc::OidcProvider;
 use crate::apply_observer::{ApplyTraceWriter, InvariantObserver};
 use crate::background::join_request::JoinClient;
@@ -32,22 +23,19 @@ use crate::dial::PeerDialer;
 use crate::driver::{Driver, ForwardHandler, WriteError, WriteOrigin};
 use crate::env::{ApplyObserver, Environment};
 use crate::exporter::{self, METRICS_CONNECTIONS_MAX};
-use crate::ingress::PerAddressLimit;
 use crate::ingress::calls::CallLimitLayer;
-use crate::ingress::connection_limiter::{self, ClientConnection};
 use crate::ingress::proxies::TrustedProxies;
-use crate::ingress::serve::serve_http;
+use crate::ingress::{PerAddressLimit, connection_limiter};
 use crate::leadership::LeadershipTracker;
 use crate::metrics;
 use crate::otlp;
-use crate::protocol::{ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER};
 use crate::replica::RoutingStateMachine;
-use crate::services::{self, admin, agent, supervisor, visitor};
+use crate::services::{admin, visitor};
 use crate::settings::{LeadershipMode, NodeSettings};
 use crate::subscriptions::Subscriptions;
 use crate::tasks::Tasks;
 use crate::tls::{ListenerKind, Tls};
-use crate::web::{self, WebLayer};
+use crate::web::WebLayer;
 
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
 const EXTRA_RESPONSES: usize = 10_000;
@@ -249,7 +237,7 @@ impl Node {
         if let Some(oidc) = &oidc {
             tasks.spawn(oidc.clone().run_key_refresh());
         }
-        let access = AccessLayer::new(driver.clone(), &settings.access, oidc, require_auth);
+        let access = AccessControl::new(driver.clone(), &settings.access, oidc, require_auth);
         let listener = (ListenerKind::Clients, tls.clone());
         let proxies = TrustedProxies::new(&settings.trusted_proxies);
         let connections = connection_limiter::accept_clients(
@@ -404,14 +392,14 @@ async fn announce_start(driver: Arc<Driver>) {
     let mut last_error = String::new();
     loop {
         let (id, actor) = (id.clone().into(), format!("node:{node}"));
-        let told = driver.write(
+        let written = driver.write(
             id,
             actor,
             WriteOrigin::default(),
             Command::NodeLost { node },
         );
         tokio::select! {
-            told = told => match told {
+            written = written => match written {
                 Ok(_) => return driver.set_ready(),
                 // Raft has failed, and the node will stop.
                 Err(WriteError::Stopping) => return,
@@ -429,122 +417,4 @@ async fn announce_start(driver: Arc<Driver>) {
         // Avoid a busy loop if the write fails immediately.
         tokio::time::sleep(ANNOUNCE_RETRY).await;
     }
-}
-
-/// Adds [`STALE_HEADER`] to the responses of an isolated node.
-fn add_stale_header(
-    driver: Arc<Driver>,
-) -> impl Fn(http::Response<tonic::body::Body>) -> http::Response<tonic::body::Body> + Clone {
-    move |mut response| {
-        if let Some(since) = driver.isolated_since() {
-            let ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
-            response.headers_mut().insert(STALE_HEADER, ms.into());
-        }
-        response
-    }
-}
-
-/// Keeps the gRPC health status of each service up to date. Runs until the node stops.
-async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
-    // Operators create and inspect a cluster through nodes that are not ready yet.
-    let early = [admin_service_server::SERVICE_NAME];
-    let late = [
-        access_service_server::SERVICE_NAME,
-        // The node as a whole.
-        "",
-        agent_service_server::SERVICE_NAME,
-        supervisor_service_server::SERVICE_NAME,
-        visitor_service_server::SERVICE_NAME,
-    ];
-    let (mut ready, mut drained) = (driver.readiness(), driver.drain_deadline());
-    loop {
-        let mut stops = false;
-        let not_drained = drained.borrow_and_update().is_none();
-        let serving = *ready.borrow_and_update() && not_drained;
-        for (names, serving) in [(&early[..], true), (&late[..], serving)] {
-            let status = if serving {
-                ServingStatus::Serving
-            } else {
-                ServingStatus::NotServing
-            };
-            for name in names {
-                health.set_service_status(*name, status).await;
-            }
-        }
-        tokio::select! {
-            changed = ready.changed() => if changed.is_err() { return },
-            changed = drained.changed() => if changed.is_err() { return },
-            () = driver.stopped() => stops = true,
-        }
-        if stops {
-            for name in early.iter().chain(&late) {
-                let status = ServingStatus::NotServing;
-                health.set_service_status(*name, status).await;
-            }
-            return;
-        }
-    }
-}
-
-/// Reflection (v1 and v1alpha) of the public API and health.
-///
-/// Built once per process: parsing descriptors dominates startup, and simulated nodes start often.
-static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
-    LazyLock::new(|| {
-        let described = || {
-            tonic_reflection::server::Builder::configure()
-                .register_encoded_file_descriptor_set(meridian_proto::FILE_DESCRIPTOR_SET)
-                .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        };
-        Ok(Routes::new(described().build_v1()?).add_service(described().build_v1alpha()?))
-    });
-
-async fn serve_clients(
-    driver: Arc<Driver>,
-    (admins, visitors): (admin::AdminHandler, visitor::VisitorHandler),
-    (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
-    (web, call_limits, access): (WebLayer, CallLimitLayer, AccessLayer),
-) {
-    let (health, health_service) = tonic_health::server::health_reporter();
-    let reflection = match &*REFLECTION {
-        Ok(reflection) => reflection.clone(),
-        Err(e) => return tracing::error!(error = %e, "the descriptors in this program are broken"),
-    };
-    let healthy = report_health(driver.clone(), health);
-    let services = reflection
-        .add_service(health_service)
-        .add_service(
-            VisitorServiceServer::new(visitors).max_decoding_message_size(MESSAGE_BYTES_MAX),
-        )
-        .add_service(
-            AgentServiceServer::new(agent::AgentHandler::new(driver.clone()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX),
-        )
-        .add_service(
-            SupervisorServiceServer::new(supervisor::SupervisorHandler::new(driver.clone()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX),
-        )
-        .add_service(
-            AccessServiceServer::new(services::access::AccessHandler::new(driver.clone()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX),
-        )
-        .add_service(
-            AdminServiceServer::new(admins)
-                .max_decoding_message_size(ADMIN_BYTES_MAX)
-                .max_encoding_message_size(ADMIN_BYTES_MAX),
-        );
-    // Requests pass through the layers from top to bottom.
-    let stack = ServiceBuilder::new()
-        .layer(web)
-        .layer(call_limits)
-        .layer(MapRequestLayer::new(web::transcode_request))
-        .layer(metrics::CallMetricsLayer)
-        .layer(MapResponseLayer::new(add_stale_header(driver.clone())))
-        .layer(access)
-        .service(services.prepare());
-    let stopped = async move { driver.stopped().await };
-    tokio::join!(
-        serve_http(stack, connections, response_limit, stopped),
-        healthy
-    );
 }

@@ -8,13 +8,13 @@
 pub mod methods;
 pub mod oidc;
 
-use std::future::{Future, ready};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
 use governor::clock::MonotonicClock;
 use governor::state::keyed::HashMapStateStore;
 use governor::{Quota, RateLimiter};
@@ -22,9 +22,7 @@ use meridian_routing::ids::{ChatId, NodeId};
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::Identity;
 use tonic::Status;
-use tonic::body::Body;
-use tonic::codegen::http::{Request, Response, header};
-use tower::{Layer, Service};
+use tonic::codegen::http::header;
 
 use self::methods::{AccessRule, AccessRules, is_public};
 use self::oidc::{OidcError, OidcProvider};
@@ -176,11 +174,8 @@ fn check_rate(limiter: &KeyedRateLimiter, key: &String, too_many: &str) -> Resul
     })
 }
 
-/// A layer that authenticates, authorizes and rate-limits every call.
-#[derive(Clone)]
-pub struct AccessLayer(Arc<AccessControl>);
-
-struct AccessControl {
+/// Authenticates, authorizes and rate-limits every call.
+pub struct AccessControl {
     driver: Arc<Driver>,
     rules: AccessRules,
     require_auth: bool,
@@ -194,8 +189,8 @@ struct AccessControl {
     log_throttle: LogThrottle,
 }
 
-impl AccessLayer {
-    /// Creates the layer. It authenticates callers only if `require_auth` is set.
+impl AccessControl {
+    /// Creates the access control. It authenticates callers only if `require_auth` is set.
     pub fn new(
         driver: Arc<Driver>,
         settings: &AccessSettings,
@@ -208,7 +203,7 @@ impl AccessLayer {
         };
         let calls = settings.calls_per_second;
         let many = calls.saturating_mul(GATEWAY_RATE_FACTOR);
-        Self(Arc::new(AccessControl {
+        Self {
             driver,
             rules: AccessRules::default(),
             require_auth,
@@ -220,13 +215,11 @@ impl AccessLayer {
             ],
             anonymous_chat_limit: limiter(Quota::per_minute, settings.anonymous_chats_per_minute),
             log_throttle: LogThrottle::default(),
-        }))
+        }
     }
-}
 
-impl AccessControl {
     /// Authorizes a call and returns its principal, or `None` if it needs no authentication.
-    fn authorize(&self, request: &Request<Body>) -> Result<Option<Principal>, Status> {
+    fn authorize(&self, request: &Request) -> Result<Option<Principal>, Status> {
         let path = request.uri().path();
         let Some(rule) = self.rules.find_rule(path) else {
             return Err(Status::unimplemented("there is no such method"));
@@ -258,7 +251,7 @@ impl AccessControl {
         Ok(Some(principal))
     }
 
-    fn authenticate(&self, request: &Request<Body>) -> Result<Principal, Status> {
+    fn authenticate(&self, request: &Request) -> Result<Principal, Status> {
         if let Some(value) = request.headers().get(header::AUTHORIZATION) {
             let parts = value.to_str().unwrap_or_default().split_once(' ');
             // Schemes are case-insensitive (RFC 9110).
@@ -349,47 +342,16 @@ fn missing_credentials() -> Status {
     )
 }
 
-impl<S> Layer<S> for AccessLayer {
-    type Service = AccessCheckService<S>;
-
-    fn layer(&self, inner: S) -> AccessCheckService<S> {
-        AccessCheckService {
-            inner,
-            access: self.clone(),
-        }
+/// Middleware that rejects unauthorized calls, and attaches the [`Principal`] to the others.
+pub async fn check_access(
+    State(access): State<Arc<AccessControl>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    match access.authorize(&request) {
+        Ok(Some(principal)) => drop(request.extensions_mut().insert(Arc::new(principal))),
+        Ok(None) => {}
+        Err(status) => return status.into_http(),
     }
-}
-
-/// The service that [`AccessLayer`] produces.
-#[derive(Clone)]
-pub struct AccessCheckService<S> {
-    inner: S,
-    access: AccessLayer,
-}
-
-impl<S> Service<Request<Body>> for AccessCheckService<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>>,
-    S::Future: Send + 'static,
-    S::Error: Send + 'static,
-{
-    type Response = Response<Body>;
-    type Error = S::Error;
-    type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, S::Error>> + Send>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        match self.access.0.authorize(&request) {
-            Ok(principal) => {
-                if let Some(principal) = principal {
-                    request.extensions_mut().insert(Arc::new(principal));
-                }
-                Box::pin(self.inner.call(request))
-            }
-            Err(status) => Box::pin(ready(Ok(status.into_http()))),
-        }
-    }
+    next.run(request).await
 }

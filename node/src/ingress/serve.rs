@@ -4,14 +4,14 @@
 //! responses. So this module uses hyper directly.
 
 use std::convert::Infallible;
-use std::future::{Future, ready};
+use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use futures::{FutureExt as _, StreamExt as _};
 use http_body::{Frame, SizeHint};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -21,7 +21,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response, StatusCode};
 use tonic::codegen::{Bytes, StdError};
-use tower::Service;
+use tower::{Service, ServiceExt as _, service_fn};
 
 use super::connection_limiter::{ClientConnection, limit_label};
 use super::{Caller, PerAddressLimit, Permit, unread};
@@ -76,11 +76,12 @@ pub async fn serve_http<S>(
         // Dropped at the end of this block, which closes the listener.
         let mut clients = pin!(clients.take_until(stopped));
         while let Some(client) = clients.next().await {
-            let handler = TowerToHyperService::new(ConnectionService {
-                service: service.clone(),
-                caller: client.caller(),
-                response_limit: response_limit.clone(),
-            });
+            let (service, caller, limit) =
+                (service.clone(), client.caller(), response_limit.clone());
+            let handler = TowerToHyperService::new(service_fn(move |request| {
+                // Boxed, so that an open stream does not retain the future's memory.
+                serve_request(service.clone(), caller.clone(), limit.clone(), request).boxed()
+            }));
             let connection = http.serve_connection(TokioIo::new(client), handler);
             let connection = connections.watch(connection.into_owned());
             tokio::spawn(async move {
@@ -93,51 +94,35 @@ pub async fn serve_http<S>(
     connections.shutdown().await;
 }
 
-/// The service for one connection.
-#[derive(Clone)]
-struct ConnectionService<S> {
+/// Serves one request within the limit on responses in flight.
+async fn serve_request<S, B>(
     service: S,
     caller: Caller,
     response_limit: PerAddressLimit,
-}
-
-impl<S, B> Service<Request<B>> for ConnectionService<S>
+    request: Request<B>,
+) -> Result<Response<Body>, Infallible>
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
-    S::Future: Send + 'static,
     B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
     B::Error: Into<StdError>,
 {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.service.poll_ready(context)
-    }
-
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        let caller = self.caller.for_request(request.headers());
-        let permit = match self.response_limit.try_acquire(caller.source.address) {
-            Ok(permit) => permit,
-            Err(full) => {
-                metrics::observe_rejection("call", limit_label(full));
-                let mut response = Response::new(Body::empty());
-                *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-                return Box::pin(ready(Ok(response)));
-            }
-        };
-        let (head, body) = request.into_parts();
-        let (body, unread) = unread::track_body(body);
-        let mut request = Request::from_parts(head, Body::new(body));
-        request.extensions_mut().insert(caller);
-        let future = self.service.call(request);
-        Box::pin(async move {
-            let response = future.await?;
-            unread.discard_rest().await;
-            Ok(response.map(|body| hold_until_sent(permit, body)))
-        })
-    }
+    let caller = caller.for_request(request.headers());
+    let permit = match response_limit.try_acquire(caller.source.address) {
+        Ok(permit) => permit,
+        Err(full) => {
+            metrics::observe_rejection("call", limit_label(full));
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            return Ok(response);
+        }
+    };
+    let (head, body) = request.into_parts();
+    let (body, unread) = unread::track_body(body);
+    let mut request = Request::from_parts(head, Body::new(body));
+    request.extensions_mut().insert(caller);
+    let response = service.oneshot(request).await?;
+    unread.discard_rest().await;
+    Ok(response.map(|body| hold_until_sent(permit, body)))
 }
 
 /// Wraps a body so that it holds `permit` until fully sent. Unread responses thus count against the

@@ -1,90 +1,53 @@
 //! Traces and measures every client call.
 
-use std::future::Future;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Instant;
 
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
 use tonic::Code;
-use tonic::codegen::http::{HeaderMap, Request, Response};
-use tower::{Layer, Service};
+use tonic::codegen::http::HeaderMap;
 use tracing::{Instrument as _, Span, field};
 
 use super::observe_call;
 use crate::telemetry;
 
-/// A layer that records a span and a duration for each call.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct CallMetricsLayer;
-
-impl<S> Layer<S> for CallMetricsLayer {
-    type Service = CallMetricsService<S>;
-
-    fn layer(&self, inner: S) -> CallMetricsService<S> {
-        CallMetricsService { inner }
+/// Middleware that records a span and a duration for each call.
+pub async fn measure_call(request: Request, next: Next) -> Response {
+    let began = Instant::now();
+    let method = method_label(request.uri().path()).to_owned();
+    let span = if method.starts_with("livechat.") {
+        let span = tracing::info_span!(
+            "rpc",
+            otel.name = method,
+            otel.kind = "server",
+            otel.status_code = field::Empty,
+            rpc.system.name = "grpc",
+            rpc.response.status_code = field::Empty,
+        );
+        let headers = request.headers();
+        telemetry::set_parent(
+            &span,
+            &telemetry::extract_context(|name| headers.get(name)?.to_str().ok()),
+        );
+        span
+    } else {
+        // Health probes would flood the traces.
+        Span::none()
+    };
+    let response = next.run(request).instrument(span.clone()).await;
+    let code = status_code(response.headers());
+    span.record("rpc.response.status_code", code_name(code));
+    if is_server_error(code) {
+        span.record("otel.status_code", "ERROR");
     }
-}
-
-/// The service that [`CallMetricsLayer`] produces.
-#[derive(Clone, Debug)]
-pub struct CallMetricsService<S> {
-    inner: S,
-}
-
-impl<S, In, Out> Service<Request<In>> for CallMetricsService<S>
-where
-    S: Service<Request<In>, Response = Response<Out>>,
-    S::Future: Send + 'static,
-{
-    type Response = S::Response;
-    type Error = S::Error;
-    type Future = Pin<Box<dyn Future<Output = Result<S::Response, S::Error>> + Send>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, request: Request<In>) -> Self::Future {
-        let began = Instant::now();
-        let method = method_label(request.uri().path()).to_owned();
-        let span = if method.starts_with("livechat.") {
-            let span = tracing::info_span!(
-                "rpc",
-                otel.name = method,
-                otel.kind = "server",
-                otel.status_code = field::Empty,
-                rpc.system.name = "grpc",
-                rpc.response.status_code = field::Empty,
-            );
-            let headers = request.headers();
-            telemetry::set_parent(
-                &span,
-                &telemetry::extract_context(|name| headers.get(name)?.to_str().ok()),
-            );
-            span
-        } else {
-            // Health probes would flood the traces.
-            Span::none()
-        };
-        let future = self.inner.call(request).instrument(span.clone());
-        Box::pin(async move {
-            let response = future.await;
-            let code = response
-                .as_ref()
-                .map_or(Code::Internal, |a| status_code(a.headers()));
-            span.record("rpc.response.status_code", code_name(code));
-            if is_server_error(code) {
-                span.record("otel.status_code", "ERROR");
-            }
-            // Unknown methods share one label value, to bound cardinality.
-            let method = match code {
-                Code::Unimplemented => OTHER.to_owned(),
-                _ => method,
-            };
-            observe_call(method, code_name(code), began.elapsed());
-            response
-        })
-    }
+    // Unknown methods share one label value, to bound cardinality.
+    let method = match code {
+        Code::Unimplemented => OTHER.to_owned(),
+        _ => method,
+    };
+    observe_call(method, code_name(code), began.elapsed());
+    response
 }
 
 /// OpenTelemetry's label value for unknown methods.

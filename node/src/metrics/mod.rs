@@ -17,7 +17,7 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};
 
-pub use self::calls::{CallMetricsLayer, CallMetricsService};
+pub use self::calls::measure_call;
 
 static INSTRUMENTS: RwLock<Option<Instruments>> = RwLock::new(None);
 
