@@ -64,7 +64,7 @@ pub fn encode(
     stamped.encode_to_vec()
 }
 
-/// Sets the leader's time on an encoded command, and passes its trace context through `map_trace`.
+/// Checks an encoded command, and appends the leader's time and the trace context from `map_trace`.
 ///
 /// # Errors
 /// This version cannot fully decode the command. It must not be proposed, because every node must
@@ -74,16 +74,24 @@ pub fn stamp(
     at: Millis,
     map_trace: impl FnOnce(String) -> String,
 ) -> Result<Vec<u8>, CodecError> {
-    let mut stamped = decode_envelope(bytes)?;
-    read_command(
-        stamped
-            .command
-            .clone()
-            .ok_or(CodecError::Missing("command"))?,
-    )?;
-    stamped.at = at;
-    stamped.traceparent = map_trace(stamped.traceparent);
-    Ok(stamped.encode_to_vec())
+    let (_, given) = decode(0, bytes)?;
+    let traceparent = map_trace(given.clone());
+    let stamp = LeaderStamp {
+        at: Some(at),
+        traceparent: (traceparent != given).then_some(traceparent),
+    };
+    // Protobuf merges concatenated messages, and the last value of a field wins.
+    Ok([bytes, &stamp.encode_to_vec()].concat())
+}
+
+/// The fields of [`log::StampedCommand`] that the leader sets. They are optional, so that default
+/// values override too.
+#[derive(Message)]
+struct LeaderStamp {
+    #[prost(sint64, optional, tag = "2")]
+    at: Option<Millis>,
+    #[prost(string, optional, tag = "5")]
+    traceparent: Option<String>,
 }
 
 /// Decodes a command from the log, with its trace context.

@@ -246,6 +246,26 @@ fn rejects_overflowing_spans_before_proposing() {
 }
 
 #[test]
+fn stamping_keeps_the_bytes_and_overrides_time_and_trace() {
+    let bytes = command::encode(9, &RequestKey::default(), "a", "trace", &Command::Tick);
+    let stamped = command::stamp(&bytes, 0, |_| String::new()).unwrap();
+    assert!(stamped.starts_with(&bytes));
+    let (read, trace) = command::decode(1, &stamped).unwrap();
+    assert_eq!((read.at, trace.as_str()), (0, ""));
+}
+
+#[test]
+fn stamping_rejects_a_malformed_digest() {
+    let mut bytes = command::encode(0, &RequestKey::default(), "a", "", &Command::Tick);
+    let short_digest = meridian_proto::log::v1::StampedCommand {
+        request_digest: vec![1],
+        ..Default::default()
+    };
+    bytes.extend(prost::Message::encode_to_vec(&short_digest));
+    assert!(command::stamp(&bytes, 5, |trace| trace).is_err());
+}
+
+#[test]
 fn hour_24_is_valid_only_as_an_end() {
     use meridian_proto::livechat::v1::{Hours, Schedule, ScheduleException, WeeklyShift};
     let hours = |from: &str, to: &str| Schedule {
