@@ -146,16 +146,16 @@ async fn run_node(settings: &NodeSettings) -> anyhow::Result<()> {
             asked?;
             None
         }
-        why = node.wait_failure() => Some(why),
+        reason = node.wait_failure() => Some(reason),
     };
-    if let Some(why) = &failure {
-        tracing::error!(why, "this node cannot continue");
+    if let Some(reason) = &failure {
+        tracing::error!(reason, "this node cannot continue");
     }
     tracing::info!("stopping");
     node.stop().await;
     telemetry.stop();
     match failure {
         None => Ok(()),
-        Some(why) => Err(anyhow!("the node stopped unexpectedly: {why}")),
+        Some(reason) => Err(anyhow!("the node stopped unexpectedly: {reason}")),
     }
 }

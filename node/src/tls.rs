@@ -141,17 +141,17 @@ impl Tls {
     /// timeouts.
     pub async fn accept(
         self: Arc<Self>,
-        door: ListenerKind,
+        listener: ListenerKind,
         connection: IncomingConnection,
     ) -> Option<IncomingConnection> {
         let (address, in_use) = (connection.address(), self.configs());
-        let config = match door {
+        let config = match listener {
             ListenerKind::Peers => &in_use.peers,
             ListenerKind::Clients => &in_use.clients,
             ListenerKind::Metrics => &in_use.metrics,
         };
         let handshake = TlsAcceptor::from(config.clone()).accept(connection);
-        let why = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
+        let reason = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
             Ok(Ok(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let leaf = chain.and_then(|shown| shown.first());
@@ -163,7 +163,7 @@ impl Tls {
                         let connection = IncomingConnection::new(stream).with_address(address);
                         return Some(connection.with_identity(identity.map(Arc::new)));
                     }
-                    Err(why) => why,
+                    Err(reason) => reason,
                 }
             }
             Ok(Err(error)) => describe_handshake_error(&error),
@@ -176,9 +176,9 @@ impl Tls {
         let address = address.map(client_prefix);
         if self
             .log_throttle
-            .should_log(format!("{door:?} {address:?} {why}"))
+            .should_log(format!("{listener:?} {address:?} {reason}"))
         {
-            tracing::warn!(?door, ?address, why, "TLS connection rejected");
+            tracing::warn!(?listener, ?address, reason, "TLS connection rejected");
         }
         None
     }
@@ -209,10 +209,10 @@ impl Tls {
             async move {
                 let dialled = dialled.await;
                 if let Err(error) = &dialled
-                    && let Some(HandshakeError(why)) = error.downcast_ref()
-                    && tls.log_throttle.should_log(format!("{peer} {why}"))
+                    && let Some(HandshakeError(reason)) = error.downcast_ref()
+                    && tls.log_throttle.should_log(format!("{peer} {reason}"))
                 {
-                    tracing::warn!(node = %peer, why, "a node is not trusted");
+                    tracing::warn!(node = %peer, reason, "a node is not trusted");
                 }
                 dialled
             }
@@ -263,14 +263,14 @@ impl Tls {
                     }
                 }
                 Err(error) => {
-                    let why = error.to_string();
-                    if on_sighup || last_error.as_ref() != Some(&why) {
+                    let reason = error.to_string();
+                    if on_sighup || last_error.as_ref() != Some(&reason) {
                         tracing::warn!(
-                            why,
+                            reason,
                             "new certificates are invalid; the previous ones stay in use"
                         );
                     }
-                    last_error = Some(why);
+                    last_error = Some(reason);
                 }
             }
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
-use meridian_routing::model::PageState as Recorded;
+use meridian_routing::model::PageState;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -93,9 +93,9 @@ fn recorded_presence(driver: &Driver, chat: &ChatId) -> RecordedPresence {
     };
     match chat.page {
         _ if chat.is_closed() || chat.lease_ms == 0 => RecordedPresence::Over,
-        Recorded::Connected(node) if node == driver.node_id() => RecordedPresence::Here,
-        Recorded::Connected(_) => RecordedPresence::Elsewhere,
-        Recorded::Unknown | Recorded::Disconnected(_) => RecordedPresence::Away,
+        PageState::Connected(node) if node == driver.node_id() => RecordedPresence::Here,
+        PageState::Connected(_) => RecordedPresence::Elsewhere,
+        PageState::Unknown | PageState::Disconnected(_) => RecordedPresence::Away,
     }
 }
 

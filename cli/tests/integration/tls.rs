@@ -342,7 +342,7 @@ async fn routes_chats_during_certificate_rotation() {
     let former = certs.run_cli(&urls, &["config", "show"]).await;
     assert_eq!(former.status.code(), Some(3), "{}", out(&former));
     nodes[0]
-        .wait_for_log(0, &["door=Clients", "not signed by a trusted CA"])
+        .wait_for_log(0, &["listener=Clients", "not signed by a trusted CA"])
         .await;
 }
 
@@ -441,11 +441,14 @@ async fn rejects_and_logs_untrusted_clients() {
             .await
             .is_err()
     );
-    node.wait_for_log(0, &["WARN", "door=Peers", "not signed by a trusted CA"])
+    node.wait_for_log(0, &["WARN", "listener=Peers", "not signed by a trusted CA"])
         .await;
     assert!(node.ping(2, certs.client_config(&ca, None)).await.is_err());
-    node.wait_for_log(0, &["WARN", "door=Peers", "it presented no certificate"])
-        .await;
+    node.wait_for_log(
+        0,
+        &["WARN", "listener=Peers", "it presented no certificate"],
+    )
+    .await;
 
     certs.issue_expired(2).await;
     assert!(
@@ -453,8 +456,11 @@ async fn rejects_and_logs_untrusted_clients() {
             .await
             .is_err()
     );
-    node.wait_for_log(0, &["WARN", "door=Peers", "its certificate has expired on"])
-        .await;
+    node.wait_for_log(
+        0,
+        &["WARN", "listener=Peers", "its certificate has expired on"],
+    )
+    .await;
 
     // curl can authenticate with a certificate over both HTTP versions.
     let status = format!(
@@ -490,7 +496,7 @@ async fn rejects_and_logs_untrusted_clients() {
     let rejected = meridian(&["config", "show", "--endpoint", &plain]).await;
     assert_eq!(rejected.status.code(), Some(3), "{}", out(&rejected));
     assert!(err(&rejected).contains("https://"), "{}", err(&rejected));
-    node.wait_for_log(0, &["WARN", "door=Clients", "it does not speak TLS"])
+    node.wait_for_log(0, &["WARN", "listener=Clients", "it does not speak TLS"])
         .await;
 
     // A peer that presents another node's certificate is not trusted.

@@ -112,14 +112,14 @@ impl PeerService {
         if let Some(identity) = identity
             && identity.node != Some(route.from)
         {
-            let why = format!(
+            let reason = format!(
                 "the certificate belongs to {identity}, but the caller claims to be node {}",
                 route.from
             );
-            if self.log_throttle.should_log(why.clone()) {
-                tracing::warn!(why, "rejected a node");
+            if self.log_throttle.should_log(reason.clone()) {
+                tracing::warn!(reason, "rejected a node");
             }
-            return Err(Status::permission_denied(why));
+            return Err(Status::permission_denied(reason));
         }
         Ok(route.from)
     }

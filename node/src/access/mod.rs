@@ -264,7 +264,7 @@ impl AccessControl {
                 && !tokens::is_cluster_token(token)
             {
                 let principal = oidc.authenticate(token, self.driver.now());
-                return principal.map_err(|why| self.reject_oidc_token(&why));
+                return principal.map_err(|reason| self.reject_oidc_token(&reason));
             }
             let credential = tokens::verify_token(token, &self.driver.state(), self.driver.now());
             return credential
@@ -328,9 +328,9 @@ impl AccessControl {
         )
     }
 
-    fn log_rejection(&self, why: String) {
-        if self.log_throttle.should_log(why.clone()) {
-            tracing::warn!(why, "call rejected");
+    fn log_rejection(&self, reason: String) {
+        if self.log_throttle.should_log(reason.clone()) {
+            tracing::warn!(reason, "call rejected");
         }
     }
 }

@@ -62,7 +62,7 @@ impl JoinClient {
             let channel = dial.connect_as_client(address);
             channel
                 .map(|channel| (address.clone(), channel))
-                .map_err(|why| format!("--join: {address} {why}"))
+                .map_err(|reason| format!("--join: {address} {reason}"))
         };
         Ok(Some(Self {
             nodes: joining.join.iter().map(connect).collect::<Result<_, _>>()?,
@@ -110,8 +110,8 @@ impl JoinClient {
                 Ok(()) if throttle.should_log(String::new()) => {
                     tracing::info!(address, "join request accepted; catching up");
                 }
-                Err(why) if throttle.should_log(format!("{address} {why}")) => {
-                    tracing::warn!(address, why, "join request failed; retrying");
+                Err(reason) if throttle.should_log(format!("{address} {reason}")) => {
+                    tracing::warn!(address, reason, "join request failed; retrying");
                 }
                 _ => {}
             }
@@ -132,9 +132,9 @@ impl JoinClient {
                 );
             }
             match driver.fetch_promotion_blocker(id).await {
-                Ok(why) if !why.is_empty() && why != last_reason => {
-                    tracing::info!(why, "this node is not a voter yet");
-                    last_reason = why;
+                Ok(reason) if !reason.is_empty() && reason != last_reason => {
+                    tracing::info!(reason, "this node is not a voter yet");
+                    last_reason = reason;
                 }
                 Ok(_) => {}
                 Err(error) => tracing::debug!(%error, "failed to fetch the promotion status"),

@@ -50,9 +50,9 @@ async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStat
         try_propose(driver, Command::DrainNodes { nodes, within_ms }).await;
     }
     for (node, invitation) in &invited {
-        if let Some(why) = invitation_end_reason(status, *node, invitation, driver.now()) {
-            tracing::info!(node, why, "invitation ended");
-            let (node, why) = (*node, why.to_owned());
+        if let Some(reason) = invitation_end_reason(status, *node, invitation, driver.now()) {
+            tracing::info!(node, reason, "invitation ended");
+            let (node, why) = (*node, reason.to_owned());
             try_propose(driver, Command::EndInvitation { node, why }).await;
         }
     }

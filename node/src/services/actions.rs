@@ -4,7 +4,7 @@ use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::{Presence, Purpose, transfer_chat};
 use meridian_routing::command::{Command, TransferTo};
 use meridian_routing::ids::*;
-use meridian_routing::model::{Presence as Chosen, Purpose as What, Tracking};
+use meridian_routing::model::{self, Tracking};
 use tonic::Status;
 
 use crate::convert::api;
@@ -29,9 +29,9 @@ pub(super) fn action_to_command(
         }
         Some(Action::SetPresence(p)) => {
             let presence = match Presence::try_from(p.presence) {
-                Ok(Presence::Available) => Chosen::Available,
-                Ok(Presence::Break) => Chosen::Break,
-                Ok(Presence::Draining) => Chosen::Draining,
+                Ok(Presence::Available) => model::Presence::Available,
+                Ok(Presence::Break) => model::Presence::Break,
+                Ok(Presence::Draining) => model::Presence::Draining,
                 _ => {
                     return Err(invalid(
                         "presence",
@@ -98,9 +98,9 @@ pub(super) fn action_to_command(
             epoch,
             chat: ChatId::from(a.chat_id),
             purpose: match Purpose::try_from(a.purpose) {
-                Ok(Purpose::Handover) => What::Handover,
-                Ok(Purpose::Consult) => What::Consult,
-                Ok(Purpose::Join) => What::Join,
+                Ok(Purpose::Handover) => model::Purpose::Handover,
+                Ok(Purpose::Consult) => model::Purpose::Consult,
+                Ok(Purpose::Join) => model::Purpose::Join,
                 _ => {
                     return Err(invalid(
                         "purpose",

@@ -16,7 +16,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
 use meridian_routing::effect::Answer;
 use meridian_routing::ids::*;
-use meridian_routing::model::{Phase, Presence as Chosen};
+use meridian_routing::model::{Phase, Presence};
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Request, Response, Status, Streaming};
 use tonic_types::StatusExt as _;
@@ -387,12 +387,12 @@ impl StreamSession {
                     let epoch = a.epoch;
                     last = Some(Box::new(Ok(Event::Fenced(Fenced { epoch }))));
                 }
-                Some(a) if matches!(a.presence, Chosen::Lost | Chosen::Offline) => {
+                Some(a) if matches!(a.presence, Presence::Lost | Presence::Offline) => {
                     last = match a.presence {
                         // The reply already reports the sign-off.
                         _ if self.signing_off => None,
                         // Signed off by a unary call, or not resumed within the grace period.
-                        Chosen::Offline => Some(Box::new(Ok(Event::State(
+                        Presence::Offline => Some(Box::new(Ok(Event::State(
                             view::agent_state_to_api(&state, a),
                         )))),
                         // The cluster declared this node lost. The session can resume within its

@@ -9,7 +9,7 @@ use meridian_raft;
 use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_routing::command::Command;
 use meridian_routing::ids::NodeId;
-use meridian_routing::nodes::Invitation as Terms;
+use meridian_routing::nodes::Invitation;
 use tonic::{Request, Status};
 
 use super::members::{self, validate_member};
@@ -49,7 +49,7 @@ pub(super) fn invite_command(
             return Err(invalid("replaces_node_id", &problem));
         }
     };
-    let invitation = Terms {
+    let invitation = Invitation {
         secret: parse_digest("secret_sha256", &request.secret_sha256)?,
         until: request.until_ms,
         replaces,

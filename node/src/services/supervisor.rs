@@ -11,7 +11,7 @@ use meridian_routing::explain::DecisionRule;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::SupervisionMode;
-use meridian_routing::reason::Candidate as Weighed;
+use meridian_routing::reason::Candidate;
 use meridian_routing::state::State;
 use meridian_routing::what_if::WaitExplanation;
 use tokio::sync::mpsc;
@@ -532,7 +532,7 @@ impl SupervisorService for SupervisorHandler {
         // The query copies the state again and applies commands, which is slow for a large state.
         let response = meridian_runtime::blocking::spawn_blocking(move || {
             let what = copy.what_if(&agent, ask.overtime, REFUSALS_MAX)?;
-            let refusal = |(chat, c): &(ChatId, Weighed)| IneligibleChat {
+            let refusal = |(chat, c): &(ChatId, Candidate)| IneligibleChat {
                 chat_id: chat.to_string(),
                 candidate: Some(view::candidate_to_api(c)),
             };

@@ -7,7 +7,7 @@ use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::{Command, NewChat};
 use meridian_routing::effect::{Answer, UnmetPreference};
-use meridian_routing::estimated_wait::Availability as Found;
+use meridian_routing::estimated_wait;
 use meridian_routing::ids::*;
 use meridian_routing::limits::CHAT_LANGUAGES_MAX;
 use tonic::{Request, Response, Status};
@@ -275,11 +275,11 @@ impl VisitorService for VisitorHandler {
             )
         });
         let chance = match estimate.availability {
-            Found::Open => Availability::Open,
-            Found::Busy => Availability::Busy,
-            Found::Unstaffed => Availability::Unstaffed,
-            Found::Full => Availability::Full,
-            Found::Closed => Availability::Closed,
+            estimated_wait::Availability::Open => Availability::Open,
+            estimated_wait::Availability::Busy => Availability::Busy,
+            estimated_wait::Availability::Unstaffed => Availability::Unstaffed,
+            estimated_wait::Availability::Full => Availability::Full,
+            estimated_wait::Availability::Closed => Availability::Closed,
         };
         Ok(Response::new(EstimateWaitResponse {
             availability: chance.into(),

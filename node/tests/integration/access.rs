@@ -18,7 +18,6 @@ use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::StartError;
-use meridian_routing::access::ApiKey as Kept;
 use meridian_routing::command::Command;
 use meridian_routing::limits::TIME_MAX;
 use meridian_storage::StorageError;
@@ -91,7 +90,7 @@ impl AuthFixture {
 
     async fn put_key(&self, id: &str, role: AccessRole, acts_for: &str) {
         let driver = self.node.driver();
-        let key = Kept {
+        let key = meridian_routing::access::ApiKey {
             id: id.to_owned(),
             role: role.as_str().to_owned(),
             acts_for: acts_for.to_owned(),

@@ -137,15 +137,15 @@ impl JwksCache {
                     tracing::info!("OIDC signing keys are available again");
                 }
                 Ok(()) => {}
-                Err(why) => {
+                Err(reason) => {
                     // Log only when the error changes.
-                    if last_error.as_ref() != Some(&why) {
+                    if last_error.as_ref() != Some(&reason) {
                         tracing::warn!(
-                            why,
+                            reason,
                             "cannot refresh the OIDC signing keys; using cached keys, if any"
                         );
                     }
-                    last_error = Some(why);
+                    last_error = Some(reason);
                 }
             }
             sleep(REFRESH_INTERVAL_MIN).await;
@@ -169,7 +169,7 @@ impl JwksCache {
             serde_json::from_slice::<JwkSet>(&text).map_err(|error| error.to_string())
         });
         set.and_then(|set| self.replace_keys(&set))
-            .map_err(|why| format!("--oidc-jwks {}: {why}", file.display()))
+            .map_err(|reason| format!("--oidc-jwks {}: {reason}", file.display()))
     }
 
     /// Replaces the cached keys.
@@ -180,8 +180,8 @@ impl JwksCache {
             .filter_map(|key| self.parse_jwk(key))
             .collect();
         if keys.is_empty() {
-            let why = "no key that signs tokens; expected RSA, P-256, P-384 or Ed25519";
-            return Err(why.to_owned());
+            let reason = "no key that signs tokens; expected RSA, P-256, P-384 or Ed25519";
+            return Err(reason.to_owned());
         }
         let since = Instant::now();
         *self.cached.write() = Some(CachedKeys { keys, since });
