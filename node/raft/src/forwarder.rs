@@ -60,7 +60,7 @@ impl Forwarder {
             .send(ForwardedCommand { command, answer });
         response
             .await
-            .unwrap_or_else(|_| Err(Status::unavailable("this node stops")))
+            .unwrap_or_else(|_| Err(Status::unavailable("the stream to the leader was closed")))
     }
 
     fn sender_for(&self, id: NodeId, node: &RaftNode) -> mpsc::UnboundedSender<ForwardedCommand> {
@@ -70,7 +70,10 @@ impl Forwarder {
             tokio::spawn(async move { run_forwarder(&peers, id, &node, commands).await });
             send
         };
-        self.senders.lock().entry(id).or_insert_with(start).clone()
+        let mut senders = self.senders.lock();
+        // Dropping its sender ends the task and the stream of a removed node.
+        senders.retain(|other, _| *other == id || self.peers.is_member(*other));
+        senders.entry(id).or_insert_with(start).clone()
     }
 }
 
@@ -160,5 +163,25 @@ impl ForwardStream {
         };
         // The caller may have stopped waiting.
         let _ = waiting.send(answer);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{DirectConnector, Timing};
+
+    #[tokio::test]
+    async fn drops_the_sender_of_a_removed_node() {
+        let timing = Timing::derive(5, 50).unwrap();
+        let peers = Peers::new("test", 1, 1, Arc::new(DirectConnector), timing).unwrap();
+        let (forwarder, node) = (Forwarder::new(peers.clone()), RaftNode::default());
+        peers.set_members([2, 3].map(|id| (id, node.clone())).into());
+        let sender = forwarder.sender_for(2, &node).downgrade();
+        forwarder.sender_for(3, &node);
+        assert!(sender.upgrade().is_some());
+        peers.set_members([(3, node.clone())].into());
+        forwarder.sender_for(3, &node);
+        assert!(sender.upgrade().is_none());
     }
 }

@@ -394,8 +394,7 @@ impl RaftGroup {
     /// [`StorageError`] if it is corrupt or unreadable.
     pub async fn read_history(&self, key: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
         let read = self.with_history(move |get| get(&key)).await;
-        // A panic is a bug, and the runtime has already reported it.
-        read.unwrap_or(Ok(None))
+        read.map_err(|panicked| StorageError::io(self.reader.db().dir())(panicked.into()))?
     }
 
     /// Runs `read` on a blocking thread, with a function that looks up history records.

@@ -247,6 +247,11 @@ impl Peers {
         }
     }
 
+    /// Returns true if `id` is in the current membership.
+    pub(crate) fn is_member(&self, id: NodeId) -> bool {
+        self.0.addresses.lock().contains_key(&id)
+    }
+
     /// Forgets the log progress of `id`, which is stale once it leaves or rejoins.
     pub fn reset_progress(&self, id: NodeId) {
         self.0.progress.lock().remove(&id);

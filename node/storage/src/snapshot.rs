@@ -1,6 +1,7 @@
 //! Snapshot files: written in one pass, read in one pass, checked throughout.
 //!
-//! `magic "MRDNSNAP" | format u8`, then frames `kind u8 | length u32 BE | crc32c u32 BE | payload`:
+//! `magic "MRDNSNAP" | format u8 | schema u32 BE`, then frames
+//! `kind u8 | length u32 BE | crc32c u32 BE | payload`:
 //! one header, any number of record frames, one footer with the number of records and the checksum
 //! of everything before it. A file is complete only with its footer and nothing after it.
 
