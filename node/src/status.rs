@@ -323,6 +323,7 @@ mod tests {
             StatusReason::SessionFenced,
             StatusReason::Conflict,
             StatusReason::Lagging,
+            StatusReason::NotRetained,
             StatusReason::Limit,
             StatusReason::Overloaded,
             StatusReason::NoLeader,

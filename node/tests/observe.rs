@@ -223,6 +223,7 @@ async fn exports_the_metrics_that_dashboards_use() {
         r#"meridian_raft_fault_tolerance{group="1",} 0"#,
         r#"meridian_raft_leader_changes_total{group="1",} 1"#,
         r#"meridian_rejected_total{kind="call",reason="node",} 0"#,
+        r#"meridian_rejected_total{kind="call",reason="waiting_limit",} 0"#,
         r#"meridian_region_sun_rank{region="eu",} 1"#,
         r#"meridian_ready{} 1"#,
         r#"meridian_sessions{} 0"#,

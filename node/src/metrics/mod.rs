@@ -122,7 +122,7 @@ pub(crate) fn install_instruments(meter: &Meter) {
 }
 
 /// All pairs of kind and reason for rejections.
-const REJECTIONS: [(&str, &str); 12] = [
+const REJECTIONS: [(&str, &str); 13] = [
     ("connection", "node"),
     ("connection", "address"),
     ("connection", "silent"),
@@ -133,6 +133,7 @@ const REJECTIONS: [(&str, &str); 12] = [
     ("call", "role"),
     ("call", "rate_limit"),
     ("call", "origin"),
+    ("call", "waiting_limit"),
     ("message", "node"),
     ("message", "slow"),
 ];

@@ -1,4 +1,4 @@
-//! Converts agent actions to routing commands.
+//! Converts agent actions to routing commands and executes them.
 
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::{Presence, Purpose, transfer_chat};
@@ -7,7 +7,10 @@ use meridian_routing::ids::*;
 use meridian_routing::model::{self, Tracking};
 use tonic::Status;
 
+use super::format_actor;
 use crate::convert::api;
+use crate::convert::command::RequestKey;
+use crate::driver::{Driver, WriteOrigin, driver_status};
 use crate::status::{invalid, reject_status};
 
 /// Default time until an escalated chat is due, in ms: one day.
@@ -133,4 +136,43 @@ pub(super) fn action_to_command(
         },
         Some(Action::SignOff(_)) => Command::CloseSession { agent, epoch },
     })
+}
+
+/// Executes an action of a session, from a stream or a unary call. Returns its log index.
+pub(super) async fn execute_action(
+    driver: &Driver,
+    agent: &AgentId,
+    epoch: Epoch,
+    id: RequestKey,
+    origin: WriteOrigin,
+    command: Command,
+) -> Result<u64, Status> {
+    if matches!(command, Command::CloseTracked { .. }) {
+        // Supervisors also use this command, so it has no session for the core to check.
+        // Boxed to keep every session's future small.
+        let current = Box::pin(driver.wait_linearizable()).await;
+        current.map_err(|e| driver_status(&e))?;
+        let session = driver.state().check_session(agent, epoch);
+        session.map_err(|r| reject_status(&r))?;
+    }
+    let origin = with_chat_trace(driver, &command, origin);
+    let written = driver.write(id, session_actor(agent, epoch), origin, command);
+    Ok(written.await.map_err(|e| driver_status(&e))?.index)
+}
+
+/// Returns the actor of a session. Request ids are scoped to it, so each session can restart its
+/// numbering.
+fn session_actor(agent: &AgentId, epoch: Epoch) -> String {
+    format_actor("agent", &format!("{agent}/{epoch}"))
+}
+
+/// Attaches the response to an offer to the chat's trace, if that is known.
+fn with_chat_trace(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
+    if let Command::AcceptOffer { chat, .. } | Command::DeclineOffer { chat, .. } = command {
+        let known = driver.subscriptions().traces().get(chat);
+        if !known.is_empty() {
+            origin.traceparent = known;
+        }
+    }
+    origin
 }

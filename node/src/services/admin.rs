@@ -697,7 +697,7 @@ impl AdminService for AdminHandler {
         let node = self.driver.node_id();
         self.record_audit(
             &principal_of(&request),
-            format!("took a backup from node {node}"),
+            format!("requested a backup from node {node}"),
         );
         let moment = request.into_inner().as_of.map(|then| match then {
             backup_request::AsOf::AtMs(at) => ReplayPoint::At(at),

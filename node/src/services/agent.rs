@@ -22,14 +22,14 @@ use tonic::{Request, Response, Status, Streaming};
 use tonic_types::StatusExt as _;
 use tracing::{Instrument as _, Span};
 
-use super::actions::action_to_command;
+use super::actions::{action_to_command, execute_action};
 use super::{UnboxingStream, format_actor, origin_of, principal_of, request_key, unbox_stream};
 use crate::access::Principal;
 use crate::background::drain::DrainTimer;
 use crate::convert::command::RequestKey;
 use crate::convert::view;
 use crate::driver::{CallSource, Driver, WriteError, WriteOrigin, driver_status};
-use crate::status::{invalid, reject_status, stream_ended};
+use crate::status::{invalid, stream_ended};
 use crate::subscriptions::ChangeSignal;
 use crate::telemetry;
 
@@ -105,22 +105,9 @@ impl AgentService for AgentHandler {
             message.ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
         let id = request_key(&message.request_id, &message)?;
         let command = action_to_command(agent.clone(), epoch, message.action)?;
-        if matches!(command, Command::CloseTracked { .. }) {
-            // Supervisors also use this command, so it has no session for the core to check.
-            self.driver
-                .wait_linearizable()
-                .await
-                .map_err(|e| driver_status(&e))?;
-            let state = self.driver.state();
-            state
-                .check_session(&agent, epoch)
-                .map_err(|r| reject_status(&r))?;
-        }
-        let by = session_actor(&agent, epoch);
-        let origin = with_chat_trace(&self.driver, &command, origin);
-        let written = self.driver.write(id.clone(), by, origin, command);
-        let written = written.await.map_err(|e| driver_status(&e))?;
-        Ok(Response::new(success_reply(id.id, written.index)))
+        let index =
+            execute_action(&self.driver, &agent, epoch, id.clone(), origin, command).await?;
+        Ok(Response::new(success_reply(id.id, index)))
     }
 }
 
@@ -161,12 +148,6 @@ impl AgentHandler {
             .map_err(|_| Status::internal("the session's task ended early"))??;
         Ok(Response::new(unbox_stream(receive)))
     }
-}
-
-/// Returns the actor of a session. Request ids are scoped to it, so each session can restart its
-/// numbering.
-fn session_actor(agent: &AgentId, epoch: Epoch) -> String {
-    format_actor("agent", &format!("{agent}/{epoch}"))
 }
 
 /// The request and channels of a session that is not open yet.
@@ -267,7 +248,8 @@ impl StreamSession {
         // Execute in order, so that a client can pipeline "accept" and "end".
         tokio::spawn(execute_commands(
             self.driver.clone(),
-            session_actor(&self.agent, self.epoch),
+            self.agent.clone(),
+            self.epoch,
             self.source,
             pending,
             done,
@@ -516,21 +498,11 @@ impl StreamSession {
     }
 }
 
-/// Attaches the response to an offer to the chat's trace, if that is known.
-fn with_chat_trace(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
-    if let Command::AcceptOffer { chat, .. } | Command::DeclineOffer { chat, .. } = command {
-        let known = driver.subscriptions().traces().get(chat);
-        if !known.is_empty() {
-            origin.traceparent = known;
-        }
-    }
-    origin
-}
-
 /// Writes a session's commands in order and sends each reply. Sends `None` after a sign-off.
 async fn execute_commands(
     driver: Arc<Driver>,
-    actor: String,
+    agent: AgentId,
+    epoch: Epoch,
     source: Option<CallSource>,
     mut pending: mpsc::Receiver<Box<SessionCommand>>,
     done: mpsc::Sender<Option<Box<ActionReply>>>,
@@ -542,14 +514,11 @@ async fn execute_commands(
             source,
             ..WriteOrigin::default()
         };
-        let origin = with_chat_trace(&driver, &command, origin);
-        let result = driver
-            .write(id.clone(), actor.clone(), origin, command)
-            .await;
+        let result = execute_action(&driver, &agent, epoch, id.clone(), origin, command).await;
         let over = off && result.is_ok();
         let reply = match result {
-            Ok(written) => success_reply(id.id, written.index),
-            Err(e) => error_reply(id.id, &driver_status(&e)),
+            Ok(index) => success_reply(id.id, index),
+            Err(status) => error_reply(id.id, &status),
         };
         if done.send(Some(Box::new(reply))).await.is_err() {
             return;
@@ -588,3 +557,6 @@ fn error_reply(request_id: String, status: &Status) -> ActionReply {
         retry_ms: retry.map_or(0, |d| u32::try_from(d.as_millis()).unwrap_or(u32::MAX)),
     }
 }
+
+#[cfg(test)]
+mod tests;
