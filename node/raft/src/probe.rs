@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::peers::{Peers, PingError, PingFailure};
+use crate::peers::{Peers, PingFailure};
 use crate::status::{RaftMember, RaftRole, RaftStatus};
 use crate::timing::Timing;
 use crate::types::NodeId;

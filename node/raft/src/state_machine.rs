@@ -482,7 +482,10 @@ impl StoreInner {
 
     /// Records a permanent failure, which stops all further applies.
     fn record_failure(&self, what: &str) {
-        tracing::error!(what, "the state cannot be written; this node stops");
+        tracing::error!(
+            reason = what,
+            "the state cannot be written; this node stops"
+        );
         // Keep the first failure.
         let _ = self.failure.set(what.to_owned());
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{JoinRequest, Member};
-use meridian_raft;
+use meridian_raft::RaftStatus;
 use meridian_runtime::log_throttle::LogThrottle;
 use tokio::time::{sleep, timeout};
 use tonic::Request;
@@ -115,7 +115,7 @@ impl JoinClient {
                 }
                 _ => {}
             }
-            let belongs = status.wait_for(raft::RaftStatus::is_confirmed_member);
+            let belongs = status.wait_for(RaftStatus::is_confirmed_member);
             drop(timeout(CHECK_INTERVAL, belongs).await);
         }
         // Once ready, this replica has its invitation, if there is one.

@@ -3,8 +3,8 @@
 //! The leader transfers leadership to the region where most writes originate, or to a pinned
 //! region. It also steps down if it is drained or its clock is wrong. Followers do nothing.
 //!
-//! Transfers use [`RaftGroup::transfer_leader`], like manual ones. An election follows if a transfer
-//! stalls.
+//! Transfers use [`RaftGroup::transfer_leader`], like manual ones. An election follows if a
+//! transfer stalls.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Adds new nodes to the cluster.
 //!
 //! A node started with `--join` sends a join request ([`super::join_request`]) and catches up as a
-//! learner. If it is invited ([`meridian_routing::nodes`]), the leader promotes it when [`crate::membership`]
-//! allows.
+//! learner. If it is invited ([`meridian_routing::nodes`]), the leader promotes it when
+//! [`crate::membership`] allows.
 
 use std::sync::Arc;
 use std::time::Duration;

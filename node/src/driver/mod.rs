@@ -29,7 +29,7 @@ use crate::driver::write_queue::FairWriteQueue;
 use crate::env::Environment;
 use crate::leadership::LeadershipTracker;
 use crate::replica::{ReplicaProgress, SharedState};
-use crate::sessions::{self, Sessions};
+use crate::sessions::Sessions;
 use crate::subscriptions::Subscriptions;
 
 pub use self::error::WriteError;

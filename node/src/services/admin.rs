@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use meridian_proto::livechat::v1::admin_service_server::AdminService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1::forwarded_request;
-use meridian_raft::{self, SnapshotError};
+use meridian_raft::{RaftStatus, SnapshotError};
 use meridian_routing::command::{CloseTarget, Command};
 use meridian_routing::ids::{NodeId, QueueId, RegionId};
 use meridian_routing::limits;
@@ -93,7 +93,7 @@ impl AdminHandler {
 
     /// Returns the Raft status after a linearizable read, because membership changes also go
     /// through the log.
-    async fn linearizable_status(&self) -> Result<raft::RaftStatus, Status> {
+    async fn linearizable_status(&self) -> Result<RaftStatus, Status> {
         self.driver
             .wait_linearizable()
             .await
@@ -102,7 +102,7 @@ impl AdminHandler {
     }
 
     /// Returns the current Raft status, or NOT_FOUND if `id` is not a member.
-    async fn require_member(&self, id: NodeId) -> Result<raft::RaftStatus, Status> {
+    async fn require_member(&self, id: NodeId) -> Result<RaftStatus, Status> {
         let status = self.linearizable_status().await?;
         match status.members.contains_key(&id) {
             true => Ok(status),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
-use meridian_raft;
+use meridian_raft::{RaftMember, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::{NodeId, RegionId};
 use meridian_routing::pin::LeadershipPin;
@@ -32,7 +32,7 @@ pub(super) async fn fetch_leadership(driver: &Driver) -> Result<Leadership, Stat
 }
 
 fn leadership_to_api(
-    status: &raft::RaftStatus,
+    status: &RaftStatus,
     pin: Option<LeadershipPin>,
     report: Option<peer::Leadership>,
 ) -> Leadership {
@@ -42,7 +42,7 @@ fn leadership_to_api(
         .flat_map(|t| &t.nodes)
         .map(|n| (n.node, n))
         .collect();
-    let member = |(id, m): (&NodeId, &raft::RaftMember)| LeadershipMember {
+    let member = |(id, m): (&NodeId, &RaftMember)| LeadershipMember {
         node_id: *id,
         region_id: m.node.region.clone(),
         voter: m.voter,
@@ -71,7 +71,7 @@ fn leadership_to_api(
 /// INVALID_FIELD if the region has no voter. The message lists the regions that have one.
 pub(super) fn pin_command(
     request: &PinLeaderRequest,
-    status: &raft::RaftStatus,
+    status: &RaftStatus,
 ) -> Result<Command, Status> {
     let region = match (request.unpin, request.region_id.as_str()) {
         (true, "") => None,
@@ -87,8 +87,8 @@ pub(super) fn pin_command(
     Ok(Command::PinLeader { region })
 }
 
-fn check_region_has_voter(region: &str, status: &raft::RaftStatus) -> Result<(), Status> {
-    let there = |m: &&raft::RaftMember| m.node.region == region;
+fn check_region_has_voter(region: &str, status: &RaftStatus) -> Result<(), Status> {
+    let there = |m: &&RaftMember| m.node.region == region;
     let members = status.members.values();
     let (nodes, voters) = (
         members.clone().filter(there).count(),
@@ -130,7 +130,7 @@ fn check_region_has_voter(region: &str, status: &raft::RaftStatus) -> Result<(),
 /// INVALID_FIELD with the reason.
 pub(super) fn check_transfer_target(
     meta: &Meta,
-    status: &raft::RaftStatus,
+    status: &RaftStatus,
     id: NodeId,
 ) -> Result<(), Status> {
     if meta.drains.contains_key(&id) {
@@ -158,11 +158,11 @@ pub(super) fn check_transfer_target(
 /// INVALID_FIELD, naming the pinned region.
 pub(super) fn check_removable(
     pin: Option<&LeadershipPin>,
-    status: &raft::RaftStatus,
+    status: &RaftStatus,
     id: NodeId,
 ) -> Result<(), Status> {
     let Some(pin) = pin else { return Ok(()) };
-    let there = |m: &raft::RaftMember| m.voter && m.node.region == pin.region.as_str();
+    let there = |m: &RaftMember| m.voter && m.node.region == pin.region.as_str();
     let is_there = status.members.get(&id).is_some_and(there);
     let mut others = status.members.iter().filter(|(other, _)| **other != id);
     if !is_there || others.any(|(_, member)| there(member)) {
@@ -185,7 +185,7 @@ mod tests {
     use meridian_routing::nodes::NodeDrain;
 
     /// Returns a status with leader 1 in eu, voter 2 in us and learner 3 in ap.
-    fn three_region_status() -> raft::RaftStatus {
+    fn three_region_status() -> RaftStatus {
         let member = |region: &str, voter| RaftMember {
             node: RaftNode {
                 region: region.to_owned(),
@@ -198,7 +198,7 @@ mod tests {
             too_far: false,
             supported_feature_level: None,
         };
-        raft::RaftStatus {
+        RaftStatus {
             node_id: 1,
             role: RaftRole::Leader,
             term: 1,

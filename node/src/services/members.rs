@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::*;
-use meridian_raft::{self, MemberError, RaftGroup, RaftNode};
+use meridian_raft::{MemberError, RaftGroup, RaftMember, RaftNode, RaftStatus};
 use meridian_routing::ids::NodeId;
 use meridian_tls::address::parse_address;
 use tokio::time::{Instant, timeout_at};
@@ -132,8 +132,8 @@ fn initial_voters(
 }
 
 /// Returns the members without their cluster UUID, for comparison with a request.
-fn members_without_uuid(status: &raft::RaftStatus) -> BTreeMap<NodeId, RaftNode> {
-    let place = |(id, member): (&NodeId, &raft::RaftMember)| {
+fn members_without_uuid(status: &RaftStatus) -> BTreeMap<NodeId, RaftNode> {
+    let place = |(id, member): (&NodeId, &RaftMember)| {
         let mut node = member.node.clone();
         node.cluster_uuid.clear();
         (*id, node)
@@ -159,9 +159,9 @@ fn grpc_timeout<T>(request: &Request<T>) -> Option<Duration> {
 }
 
 /// Returns the members known to this node.
-pub(super) fn members_to_api(driver: &Driver, status: &raft::RaftStatus) -> Vec<Member> {
+pub(super) fn members_to_api(driver: &Driver, status: &RaftStatus) -> Vec<Member> {
     let state = driver.state();
-    let member = |(id, m): (&u64, &raft::RaftMember)| Member {
+    let member = |(id, m): (&u64, &RaftMember)| Member {
         node_id: *id,
         region_id: m.node.region.clone(),
         peer_address: m.node.address.clone(),

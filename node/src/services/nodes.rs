@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
-use meridian_raft;
 use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
+use meridian_raft::{RaftMember, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::NodeId;
 use meridian_routing::nodes::Invitation;
@@ -29,7 +29,7 @@ const DEFAULT_DRAIN_MS: u32 = 300_000;
 /// INVALID_FIELD if the node is already a voter, or the node it replaces is not one.
 pub(super) fn invite_command(
     request: &InviteNodeRequest,
-    status: &raft::RaftStatus,
+    status: &RaftStatus,
     is_retry: bool,
 ) -> Result<Command, Status> {
     let node = request.node_id;
@@ -173,11 +173,8 @@ pub(super) async fn handle_drain(
 }
 
 /// Returns the members selected by node id or region.
-fn select_members(
-    status: &raft::RaftStatus,
-    what: Option<Target>,
-) -> Result<BTreeSet<NodeId>, Status> {
-    let members = |is: &dyn Fn(NodeId, &raft::RaftMember) -> bool| -> BTreeSet<NodeId> {
+fn select_members(status: &RaftStatus, what: Option<Target>) -> Result<BTreeSet<NodeId>, Status> {
+    let members = |is: &dyn Fn(NodeId, &RaftMember) -> bool| -> BTreeSet<NodeId> {
         let known = status.members.iter().filter(|(id, m)| is(**id, m));
         known.map(|(id, _)| *id).collect()
     };

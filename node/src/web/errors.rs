@@ -102,7 +102,7 @@ pub(super) fn connect_code(code: Code) -> (&'static str, u16) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::services::{invalid, overloaded};
+    use crate::status::{invalid, overloaded};
 
     #[test]
     fn an_error_names_its_reason_and_the_field_to_correct() {

@@ -1,7 +1,8 @@
 //! Tests `deploy/observe` against real nodes and a real Prometheus. Every dashboard and alert query
 //! must use existing metrics.
 //!
-//! `REWRITE=1 cargo test --test integration dashboards` regenerates the metrics table in docs/observability.md.
+//! `REWRITE=1 cargo test --test integration dashboards` regenerates the metrics table in
+//! docs/observability.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
