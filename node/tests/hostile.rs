@@ -21,7 +21,7 @@ use meridian_proto::log::v1 as log;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::peer_client::PeerClient;
 use meridian_proto::peer::v1::snapshot_request::Part;
-use meridian_wan_proxy::{Cut, LinkId, LinkSpec, Shape, Wan};
+use meridian_wan_proxy::{Cut, LinkId, LinkShape, LinkSpec, Wan};
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
@@ -470,7 +470,7 @@ impl BlackholeLink {
         let link = LinkSpec {
             id: id.clone(),
             target,
-            shape: Shape::default(),
+            shape: LinkShape::default(),
         };
         let wan = Wan::start([link], 1).await.expect("a link");
         let address = wan.address(&id).expect("the link");

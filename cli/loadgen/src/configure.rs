@@ -5,7 +5,7 @@ use jiff::tz::TimeZoneDatabase;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::coverage::is_open;
 use meridian_traffic::format::{Duration, Level};
-use meridian_traffic::organisation::{self, Organisation, Schedule};
+use meridian_traffic::organisation::{self, OrgSchedule, Organisation};
 
 use crate::time_scale::TimeScale;
 
@@ -18,7 +18,7 @@ const AFTER_MS: i64 = 12 * 3_600_000;
 const OFFER_TIMEOUT_MS_MIN: u32 = 3_000;
 
 /// Returns the open hours of a schedule as wall-clock spans, with margins around the run.
-pub fn spans(schedule: &Schedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
+pub fn spans(schedule: &OrgSchedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
     let Ok(zone) = TimeZoneDatabase::bundled().get(&schedule.zone) else {
         return Vec::new();
     };
@@ -43,13 +43,13 @@ pub fn spans(schedule: &Schedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
 pub fn build_configuration(
     organisation: &Organisation,
     speedup: f64,
-    spans: impl Fn(&Schedule) -> Vec<api::UtcSpan>,
+    spans: impl Fn(&OrgSchedule) -> Vec<api::UtcSpan>,
 ) -> api::Configuration {
-    let fallback = |f: &organisation::Fallback| api::LanguageFallback {
+    let fallback = |f: &organisation::OrgFallback| api::LanguageFallback {
         language: f.language.clone(),
         accept: f.accept.clone(),
     };
-    let region = |r: &organisation::Region| api::Region {
+    let region = |r: &organisation::OrgRegion| api::Region {
         id: r.id.to_string(),
         zone: r.zone.clone(),
         schedule: r.schedule.clone(),
@@ -80,9 +80,9 @@ pub fn build_configuration(
 /// Builds only the schedules.
 pub fn schedules(
     organisation: &Organisation,
-    spans: impl Fn(&Schedule) -> Vec<api::UtcSpan>,
+    spans: impl Fn(&OrgSchedule) -> Vec<api::UtcSpan>,
 ) -> Vec<api::Schedule> {
-    let schedule = |s: &Schedule| api::Schedule {
+    let schedule = |s: &OrgSchedule| api::Schedule {
         id: s.id.clone(),
         zone: s.zone.clone(),
         spans: spans(s),
@@ -96,9 +96,9 @@ pub fn scaled_ms(length: Duration, speedup: f64) -> u32 {
     (length.ms as f64 / speedup) as u32
 }
 
-fn convert_queue(q: &organisation::Queue, speedup: f64) -> api::Queue {
+fn convert_queue(q: &organisation::OrgQueue, speedup: f64) -> api::Queue {
     let scale = |d: &Duration| scaled_ms(*d, speedup);
-    let step = |s: &organisation::Step| api::RelaxationStep {
+    let step = |s: &organisation::OrgStep| api::RelaxationStep {
         after_ms: scale(&s.after),
         language_level: convert_level(s.language_level).into(),
         language_reach: api::LanguageReach::Near.into(),
@@ -107,7 +107,7 @@ fn convert_queue(q: &organisation::Queue, speedup: f64) -> api::Queue {
         regions: s.regions.iter().map(ToString::to_string).collect(),
         ..Default::default()
     };
-    let overflow = |o: &organisation::Overflow| api::Overflow {
+    let overflow = |o: &organisation::OrgOverflow| api::Overflow {
         after_ms: scale(&o.after),
         queue: o.queue.clone(),
         ..Default::default()
@@ -128,7 +128,7 @@ fn convert_queue(q: &organisation::Queue, speedup: f64) -> api::Queue {
     }
 }
 
-fn convert_agent(a: &organisation::Agent) -> api::Agent {
+fn convert_agent(a: &organisation::OrgAgent) -> api::Agent {
     let language = |l: &organisation::LanguageLevel| api::SpokenLanguage {
         language: l.language.clone(),
         level: convert_level(l.level).into(),

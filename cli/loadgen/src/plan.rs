@@ -1,9 +1,11 @@
 //! Generates a scenario's organisation and visitor streams from public data and the seed.
 
-use meridian_traffic::arrivals::{self, Arrival, Arrivals, Only, Parameters, together};
+use meridian_traffic::arrivals::{
+    self, Arrival, ArrivalFilter, ArrivalParameters, Arrivals, merge_arrivals,
+};
 use meridian_traffic::generate::{self, generate};
-use meridian_traffic::organisation::{Agent, Organisation};
-use meridian_traffic::world::World;
+use meridian_traffic::organisation::{OrgAgent, Organisation};
+use meridian_traffic::world::Demographics;
 
 use crate::clients::ClientBehavior;
 use crate::configure::scaled_ms;
@@ -20,8 +22,8 @@ pub struct LoadPlan {
     pub scenario: Scenario,
     /// The agents and their queues.
     pub organisation: Organisation,
-    world: World,
-    streams: Vec<Parameters>,
+    world: Demographics,
+    streams: Vec<ArrivalParameters>,
 }
 
 /// The part of a scenario that one of several load processes runs.
@@ -69,8 +71,9 @@ impl LoadPlan {
             field: field.to_owned(),
             rule,
         };
-        let world = World::load().map_err(|error| wrong("traffic data", error.to_string()))?;
-        let parameters = generate::Parameters {
+        let world =
+            Demographics::load().map_err(|error| wrong("traffic data", error.to_string()))?;
+        let parameters = generate::OrganisationParameters {
             seed: scenario.seed,
             agents: scenario.agents.count,
             languages: scenario.agents.languages,
@@ -78,27 +81,27 @@ impl LoadPlan {
         let organisation = generate(&world, parameters);
         let organisation = organisation.map_err(|error| wrong("agents", error.to_string()))?;
         let time = &scenario.time;
-        let stream = Parameters {
+        let stream = ArrivalParameters {
             seed: scenario.seed,
             from_ms: time.begins_ms(),
             span_ms: time.span.ms as i64,
             count: scenario.arrivals.chats,
             returning_percent: scenario.arrivals.returning,
             shape: scenario.arrivals.shape.into(),
-            only: Only::default(),
+            only: ArrivalFilter::default(),
             patience: scenario.visitors.patience.log_normal(),
             talk: scenario.agents.talk.log_normal(),
             crowd: String::new(),
         };
         let bursts = scenario.bursts.iter().enumerate().map(|(i, burst)| {
-            let only = Only {
+            let only = ArrivalFilter {
                 region: burst.region,
                 queue: burst.known_queue(),
             };
             let from_ms = stream.from_ms + burst.after.ms as i64;
             let span_ms = burst.lasts.ms as i64;
-            let usual = arrivals::expected(&world, &stream, from_ms, span_ms, only);
-            Parameters {
+            let usual = arrivals::expected_arrivals(&world, &stream, from_ms, span_ms, only);
+            ArrivalParameters {
                 // With the same seed, the burst would repeat the visitors of the main stream.
                 seed: scenario.seed.wrapping_add(i as u64 + 1),
                 from_ms,
@@ -109,7 +112,7 @@ impl LoadPlan {
                 ..stream.clone()
             }
         });
-        let streams: Vec<Parameters> = bursts.collect();
+        let streams: Vec<ArrivalParameters> = bursts.collect();
         let mut plan = Self {
             scenario,
             organisation,
@@ -137,7 +140,7 @@ impl LoadPlan {
             })
         });
         let streams: Vec<Arrivals> = streams.collect::<Result<_, _>>()?;
-        Ok((0..).zip(together(streams)))
+        Ok((0..).zip(merge_arrivals(streams)))
     }
 
     /// Returns the number of arrivals.
@@ -146,7 +149,7 @@ impl LoadPlan {
     }
 
     /// Agents and their numbers.
-    pub fn agents(&self) -> impl Iterator<Item = (u64, &Agent)> {
+    pub fn agents(&self) -> impl Iterator<Item = (u64, &OrgAgent)> {
         (0..).zip(&self.organisation.agents)
     }
 

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_traffic::organisation::Agent as Person;
+use meridian_traffic::organisation::OrgAgent as Person;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 use tonic::transport::Channel;

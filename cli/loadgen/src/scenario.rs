@@ -5,7 +5,7 @@ use std::path::Path;
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
-use meridian_traffic::arrivals::{LogNormal, PATIENCE, Shape, TALK};
+use meridian_traffic::arrivals::{ArrivalPattern, LogNormal, PATIENCE, TALK};
 use meridian_traffic::format::{Duration, RegionId};
 use meridian_traffic::generate::{AGENTS_MAX, AGENTS_PER_LANGUAGE_MIN, LANGUAGES_MAX};
 use meridian_traffic::topics::{BILLING, GENERAL, TECHNICAL};
@@ -110,7 +110,7 @@ pub enum ShapeName {
     Flat,
 }
 
-impl From<ShapeName> for Shape {
+impl From<ShapeName> for ArrivalPattern {
     fn from(name: ShapeName) -> Self {
         match name {
             ShapeName::World => Self::World,

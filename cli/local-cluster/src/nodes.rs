@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_wan_proxy::{Geography, Place};
+use meridian_wan_proxy::{Geography, NodeLocation};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
@@ -102,12 +102,12 @@ impl LocalCluster {
         let network = match distance {
             Distance::None => None,
             Distance::Of(geography, seed) => {
-                let place = |(placement, address): (&NodePlacement, &SocketAddr)| Place {
+                let place = |(placement, address): (&NodePlacement, &SocketAddr)| NodeLocation {
                     node: placement.name.clone(),
                     region: placement.region.clone(),
                     address: *address,
                 };
-                let places: Vec<Place> = placements.iter().zip(peers).map(place).collect();
+                let places: Vec<NodeLocation> = placements.iter().zip(peers).map(place).collect();
                 let unknown =
                     |e: meridian_wan_proxy::GeographyError| ClusterError::Network(e.to_string());
                 let links = geography.links(&places).map_err(unknown)?;

@@ -200,7 +200,7 @@ impl DemoRun<'_> {
     }
 
     fn agent_profiles(&self) -> std::collections::BTreeMap<String, Person> {
-        let person = |a: &meridian_traffic::organisation::Agent| Person {
+        let person = |a: &meridian_traffic::organisation::OrgAgent| Person {
             region: a.region.to_string(),
             capacity: a.capacity,
             languages: a

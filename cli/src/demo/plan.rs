@@ -13,10 +13,10 @@ use meridian_loadgen::clients::ClientBehavior;
 use meridian_loadgen::configure;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
-use meridian_traffic::arrivals::{Arrival, Arrivals, LogNormal, Parameters, TALK};
+use meridian_traffic::arrivals::{Arrival, ArrivalParameters, Arrivals, LogNormal, TALK};
 use meridian_traffic::generate;
 use meridian_traffic::organisation::Organisation;
-use meridian_traffic::world::World;
+use meridian_traffic::world::Demographics;
 
 /// Speed of simulated people relative to real time.
 pub const HUMAN_SPEEDUP: u64 = 20;
@@ -57,14 +57,14 @@ impl DemoPlan {
         day: i64,
         length_ms: i64,
     ) -> Result<Self, String> {
-        let world = World::load().map_err(|e| e.to_string())?;
-        let parameters = generate::Parameters {
+        let world = Demographics::load().map_err(|e| e.to_string())?;
+        let parameters = generate::OrganisationParameters {
             seed,
             agents,
-            ..generate::Parameters::default()
+            ..generate::OrganisationParameters::default()
         };
         let organisation = generate::generate(&world, parameters).map_err(|e| e.to_string())?;
-        let arrivals = Arrivals::new(&world, Parameters::day(seed, day, chats))
+        let arrivals = Arrivals::new(&world, ArrivalParameters::day(seed, day, chats))
             .map_err(|e| e.to_string())?
             .collect();
         let holidays = world.territories().iter().flat_map(|t| &t.holidays);

@@ -4,19 +4,19 @@
 
 use meridian_traffic::coverage::coverage;
 use meridian_traffic::format::Level;
-use meridian_traffic::generate::{Parameters, generate};
-use meridian_traffic::world::World;
+use meridian_traffic::generate::{OrganisationParameters, generate};
+use meridian_traffic::world::Demographics;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
-    let mut parameters = Parameters::default();
+    let mut parameters = OrganisationParameters::default();
     if let Some(agents) = arguments.next() {
         parameters.agents = agents.parse()?;
     }
     if let Some(seed) = arguments.next() {
         parameters.seed = seed.parse()?;
     }
-    let organisation = generate(&World::load()?, parameters)?;
+    let organisation = generate(&Demographics::load()?, parameters)?;
     organisation.check()?;
     let week = coverage(&organisation, 1_795_392_000_000, 168, Level::Fluent)?;
     for language in week.on_shift.keys() {

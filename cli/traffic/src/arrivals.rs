@@ -24,20 +24,20 @@ use crate::draw::Draw;
 use crate::format::RegionId;
 use crate::organisation::SkillLevel;
 use crate::topics::{TOPICS, Topic};
-use crate::world::{Territory, World};
+use crate::world::{Demographics, Territory};
 
 /// Longest span, in days.
 pub const SPAN_DAYS_MAX: i64 = 400;
 /// Most arrivals in a span.
 pub const COUNT_MAX: u64 = 100_000_000;
-/// How long visitors wait: half of them less than 2 min 40 s.
+/// Default time that visitors wait before leaving.
 pub const PATIENCE: LogNormal = LogNormal {
     median_ms: 160_000,
     deviation: 0.9,
 };
 /// Shortest and longest patience, in ms.
 pub const PATIENCE_MS: (u32, u32) = (5_000, 3_600_000);
-/// How long talks take: half of them less than 9 min.
+/// Default chat duration.
 pub const TALK: LogNormal = LogNormal {
     median_ms: 540_000,
     deviation: 0.6,
@@ -63,40 +63,40 @@ pub fn diurnal(minute: u32) -> f64 {
     HOURLY[hour] + (HOURLY[(hour + 1) % 24] - HOURLY[hour]) * part
 }
 
-/// The intensity is taken as constant for so long: offsets from UTC are whole quarters of an hour.
+/// Interval of constant intensity. UTC offsets are multiples of it.
 const BIN_MS: i64 = 900_000;
-/// Visitors remembered in each territory, of whom one may return.
-const REMEMBERED: usize = 64;
+/// Number of recent visitors per territory that may return.
+const RECENT_VISITORS_MAX: usize = 64;
 
-/// Lengths of time whose logarithms are normal.
+/// A log-normal distribution of durations.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LogNormal {
-    /// Half of them are shorter, in ms.
+    /// Median, in ms.
     pub median_ms: u32,
     /// Deviation of the logarithm; 0 = all alike.
     pub deviation: f64,
 }
 
-/// When people come.
+/// Variation of the arrival rate over time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Shape {
-    /// As their local hour, weekday and holidays have it.
+pub enum ArrivalPattern {
+    /// Follows the local hour, weekday and holidays.
     #[default]
     World,
-    /// At any hour alike, so that the rate stays the same.
+    /// Constant rate.
     Flat,
 }
 
-/// Of whom alone a stream consists.
+/// Restricts a stream to a region or queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Only {
+pub struct ArrivalFilter {
     /// Visitors of this region; `None` = of all.
     pub region: Option<RegionId>,
     /// Chats about what this queue serves, one of [`TOPICS`]'s; `None` = about anything.
     pub queue: Option<&'static str>,
 }
 
-impl Only {
+impl ArrivalFilter {
     fn topic_weight(&self, topic: &Topic) -> f64 {
         match self.queue {
             Some(queue) if queue != topic.queue => 0.0,
@@ -105,32 +105,32 @@ impl Only {
     }
 }
 
-/// What arrives.
+/// Parameters of an arrival stream.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Parameters {
+pub struct ArrivalParameters {
     /// The same seed gives the same arrivals.
     pub seed: u64,
     /// Begin, UTC milliseconds.
     pub from_ms: i64,
     /// Length, 1 ms to [`SPAN_DAYS_MAX`] days.
     pub span_ms: i64,
-    /// How many arrive in the span, at most [`COUNT_MAX`].
+    /// Number of arrivals, at most [`COUNT_MAX`].
     pub count: u64,
     /// Share of chats whose visitor was here before, percent 0..=100.
     pub returning_percent: u32,
-    /// When people come.
-    pub shape: Shape,
-    /// Who comes.
-    pub only: Only,
-    /// How long they wait.
+    /// Variation of the rate over time.
+    pub shape: ArrivalPattern,
+    /// Region and queue filter.
+    pub only: ArrivalFilter,
+    /// Time that visitors wait before leaving.
     pub patience: LogNormal,
-    /// How long they talk.
+    /// Chat duration.
     pub talk: LogNormal,
-    /// Tells visitors of several streams apart: it stands in their names; may be empty.
+    /// Part of each visitor ID that keeps streams distinct. May be empty.
     pub crowd: String,
 }
 
-impl Parameters {
+impl ArrivalParameters {
     /// A whole UTC day with 15 % returning visitors.
     pub fn day(seed: u64, from_ms: i64, count: u64) -> Self {
         Self {
@@ -139,8 +139,8 @@ impl Parameters {
             span_ms: 86_400_000,
             count,
             returning_percent: 15,
-            shape: Shape::World,
-            only: Only::default(),
+            shape: ArrivalPattern::World,
+            only: ArrivalFilter::default(),
             patience: PATIENCE,
             talk: TALK,
             crowd: String::new(),
@@ -167,41 +167,41 @@ pub struct Arrival {
     pub priority: u32,
     /// Capacity units, 1 or 2.
     pub weight: u32,
-    /// Who; the same for a returning visitor, such as `BR-17`.
+    /// Visitor ID, such as `BR-17`. A returning visitor keeps it.
     pub visitor: String,
     /// First message: a greeting in the visitor's language and the concern in English.
     pub topic: String,
-    /// How long the visitor waits for an agent before leaving.
+    /// Time the visitor waits for an agent before leaving.
     pub patience_ms: u32,
-    /// How long the conversation takes once answered.
+    /// Chat duration once answered.
     pub talk_ms: u32,
 }
 
-/// Why there are no arrivals.
+/// Invalid arrival parameters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ArrivalsError {
     /// A parameter is out of bounds.
     #[error("{field}: {given} is out of bounds; give {min} to {max}")]
     OutOfBounds {
-        /// Which.
+        /// Parameter name.
         field: &'static str,
-        /// What was given.
+        /// Rejected value.
         given: i128,
         /// Smallest allowed.
         min: i128,
         /// Largest allowed.
         max: i128,
     },
-    /// Nobody is left who could come.
-    #[error("only: nobody of that region comes about that queue")]
-    Nobody,
+    /// The filter excludes all visitors.
+    #[error("only: no visitors match that region and queue")]
+    NoVisitors,
 }
 
 /// The stream of arrivals, in order of time; yields exactly the count that was asked for.
 #[derive(Clone, Debug)]
 pub struct Arrivals<'w> {
-    world: &'w World,
-    parameters: Parameters,
+    world: &'w Demographics,
+    parameters: ArrivalParameters,
     draw: Draw,
     /// Intensity summed over all territories up to the end of each bin.
     cumulated: Vec<f64>,
@@ -211,11 +211,11 @@ pub struct Arrivals<'w> {
     /// Position on 0..1 of the last arrival in the cumulated intensity.
     position: f64,
     left: u64,
-    visitors: Vec<Visitors>,
+    visitors: Vec<RecentVisitors>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Visitors {
+struct RecentVisitors {
     seen: u64,
     recent: VecDeque<(u64, Vec<String>)>,
 }
@@ -225,38 +225,41 @@ impl<'w> Arrivals<'w> {
     ///
     /// # Errors
     /// [`ArrivalsError`] for a parameter out of bounds.
-    pub fn new(world: &'w World, parameters: Parameters) -> Result<Self, ArrivalsError> {
+    pub fn new(
+        world: &'w Demographics,
+        parameters: ArrivalParameters,
+    ) -> Result<Self, ArrivalsError> {
         let p = &parameters;
-        bounds(
+        check_bounds(
             "span_ms",
             p.span_ms.into(),
             1,
             i128::from(SPAN_DAYS_MAX) * 86_400_000,
         )?;
-        bounds("count", p.count.into(), 0, COUNT_MAX.into())?;
-        bounds("returning_percent", p.returning_percent.into(), 0, 100)?;
+        check_bounds("count", p.count.into(), 0, COUNT_MAX.into())?;
+        check_bounds("returning_percent", p.returning_percent.into(), 0, 100)?;
         // What the calendar computes, less the span.
         let (min, max) = (
             Timestamp::MIN.as_millisecond(),
             Timestamp::MAX.as_millisecond(),
         );
         let (min, max) = (i128::from(min), i128::from(max - p.span_ms - BIN_MS));
-        bounds("from_ms", p.from_ms.into(), min, max)?;
+        check_bounds("from_ms", p.from_ms.into(), min, max)?;
         for (field, length) in [("patience", p.patience), ("talk", p.talk)] {
-            bounds(field, length.median_ms.into(), 1, u32::MAX.into())?;
-            // In thousandths, as bounds are whole numbers; no number is none of them.
+            check_bounds(field, length.median_ms.into(), 1, u32::MAX.into())?;
+            // Bounds are integers, so compare thousandths. NaN is out of bounds.
             let thousandths = match length.deviation {
                 deviation if deviation.is_nan() => -1,
                 deviation => (deviation * 1_000.0) as i128,
             };
-            bounds("deviation, in thousandths", thousandths, 0, 5_000)?;
+            check_bounds("deviation, in thousandths", thousandths, 0, 5_000)?;
         }
 
-        let cumulated = cumulated(world, p);
+        let cumulated = cumulative_intensity(world, p);
         let some = cumulated.last().is_some_and(|all| *all > 0.0);
         let topics: f64 = TOPICS.iter().map(|t| p.only.topic_weight(t)).sum();
         if p.count > 0 && !(some && topics > 0.0) {
-            return Err(ArrivalsError::Nobody);
+            return Err(ArrivalsError::NoVisitors);
         }
         Ok(Self {
             world,
@@ -266,7 +269,7 @@ impl<'w> Arrivals<'w> {
             weights: weights(world, p, p.from_ms),
             position: 0.0,
             left: p.count,
-            visitors: vec![Visitors::default(); world.territories().len()],
+            visitors: vec![RecentVisitors::default(); world.territories().len()],
             parameters,
         })
     }
@@ -303,8 +306,8 @@ impl<'w> Arrivals<'w> {
             return visitors.recent[self.draw.index(visitors.recent.len())].clone();
         }
         visitors.seen += 1;
-        let visitor = (visitors.seen, languages(home, &mut self.draw));
-        if visitors.recent.len() == REMEMBERED {
+        let visitor = (visitors.seen, sample_languages(home, &mut self.draw));
+        if visitors.recent.len() == RECENT_VISITORS_MAX {
             visitors.recent.pop_front();
         }
         visitors.recent.push_back(visitor.clone());
@@ -345,8 +348,8 @@ impl Iterator for Arrivals<'_> {
             weight: if draw.chance(0.1) { 2 } else { 1 },
             visitor: format!("{}-{}{number}", home.code, parameters.crowd),
             topic: format!("{greeting} / {}", topic.text),
-            patience_ms: length(draw, parameters.patience, PATIENCE_MS),
-            talk_ms: length(draw, parameters.talk, TALK_MS),
+            patience_ms: sample_duration(draw, parameters.patience, PATIENCE_MS),
+            talk_ms: sample_duration(draw, parameters.talk, TALK_MS),
             languages,
         })
     }
@@ -358,8 +361,8 @@ impl Iterator for Arrivals<'_> {
 
 impl ExactSizeIterator for Arrivals<'_> {}
 
-/// Several streams in one, in order of time; of those at one moment, the earlier stream's first.
-pub fn together<'w>(streams: Vec<Arrivals<'w>>) -> impl Iterator<Item = Arrival> + 'w {
+/// Merges streams in time order. The earlier stream wins ties.
+pub fn merge_arrivals<'w>(streams: Vec<Arrivals<'w>>) -> impl Iterator<Item = Arrival> + 'w {
     let mut streams: Vec<_> = streams.into_iter().map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
         let next = |s: &mut std::iter::Peekable<Arrivals<'_>>| s.peek().map(|a| a.at_ms);
@@ -370,7 +373,12 @@ pub fn together<'w>(streams: Vec<Arrivals<'w>>) -> impl Iterator<Item = Arrival>
     })
 }
 
-fn bounds(field: &'static str, given: i128, min: i128, max: i128) -> Result<(), ArrivalsError> {
+fn check_bounds(
+    field: &'static str,
+    given: i128,
+    min: i128,
+    max: i128,
+) -> Result<(), ArrivalsError> {
     if (min..=max).contains(&given) {
         return Ok(());
     }
@@ -382,17 +390,28 @@ fn bounds(field: &'static str, given: i128, min: i128, max: i128) -> Result<(), 
     })
 }
 
-/// How many of a stream's visitors may be expected in a part of its span, of whom only some are
-/// counted.
-pub fn expected(world: &World, stream: &Parameters, from_ms: i64, span_ms: i64, only: Only) -> f64 {
-    let part = Parameters {
+/// Returns the expected number of arrivals that match `only` in part of a stream's span.
+pub fn expected_arrivals(
+    world: &Demographics,
+    stream: &ArrivalParameters,
+    from_ms: i64,
+    span_ms: i64,
+    only: ArrivalFilter,
+) -> f64 {
+    let part = ArrivalParameters {
         from_ms,
         span_ms,
         only,
         ..stream.clone()
     };
-    let topics = |only: Only| -> f64 { TOPICS.iter().map(|t| only.topic_weight(t)).sum() };
-    let all = |p: &Parameters| cumulated(world, p).last().copied().unwrap_or(0.0) * topics(p.only);
+    let topics = |only: ArrivalFilter| -> f64 { TOPICS.iter().map(|t| only.topic_weight(t)).sum() };
+    let all = |p: &ArrivalParameters| {
+        cumulative_intensity(world, p)
+            .last()
+            .copied()
+            .unwrap_or(0.0)
+            * topics(p.only)
+    };
     let whole = all(stream);
     if whole > 0.0 {
         stream.count as f64 * all(&part) / whole
@@ -402,7 +421,7 @@ pub fn expected(world: &World, stream: &Parameters, from_ms: i64, span_ms: i64, 
 }
 
 /// Intensity summed over all territories up to the end of each bin.
-fn cumulated(world: &World, p: &Parameters) -> Vec<f64> {
+fn cumulative_intensity(world: &Demographics, p: &ArrivalParameters) -> Vec<f64> {
     let bins = (p.span_ms + BIN_MS - 1) / BIN_MS;
     let mut sum = 0.0;
     let one = |bin: i64| {
@@ -417,7 +436,7 @@ fn cumulated(world: &World, p: &Parameters) -> Vec<f64> {
 }
 
 /// Each territory's intensity in the bin that begins at a UTC time, taken in its middle.
-fn weights(world: &World, p: &Parameters, start_ms: i64) -> Vec<f64> {
+fn weights(world: &Demographics, p: &ArrivalParameters, start_ms: i64) -> Vec<f64> {
     let middle = Timestamp::from_millisecond(start_ms + BIN_MS / 2).unwrap_or(Timestamp::MAX);
     let hour = |territory: &Territory| {
         let local = territory.zone.to_datetime(middle);
@@ -427,13 +446,13 @@ fn weights(world: &World, p: &Parameters, start_ms: i64) -> Vec<f64> {
     };
     let one = |territory: &Territory| match p.shape {
         _ if p.only.region.is_some_and(|only| only != territory.region) => 0.0,
-        Shape::World => territory.online() as f64 * hour(territory),
-        Shape::Flat => territory.online() as f64,
+        ArrivalPattern::World => territory.online() as f64 * hour(territory),
+        ArrivalPattern::Flat => territory.online() as f64,
     };
     world.territories().iter().map(one).collect()
 }
 
-fn languages(home: &Territory, draw: &mut Draw) -> Vec<String> {
+fn sample_languages(home: &Territory, draw: &mut Draw) -> Vec<String> {
     let firsts = home.languages.iter().map(|l| f64::from(l.first_permille));
     let first = draw.weighted(firsts);
     let mut languages = vec![home.languages[first].language.clone()];
@@ -446,7 +465,7 @@ fn languages(home: &Territory, draw: &mut Draw) -> Vec<String> {
     languages
 }
 
-fn length(draw: &mut Draw, length: LogNormal, (min, max): (u32, u32)) -> u32 {
+fn sample_duration(draw: &mut Draw, length: LogNormal, (min, max): (u32, u32)) -> u32 {
     let drawn = draw.log_normal(f64::from(length.median_ms), length.deviation);
     drawn.clamp(f64::from(min), f64::from(max)) as u32
 }

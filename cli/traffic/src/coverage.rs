@@ -1,4 +1,4 @@
-//! Who is on shift when: hours of a language without anybody, found before anyone waits in them.
+//! Finds hours in which a language has no agent on shift.
 
 use std::collections::BTreeMap;
 
@@ -7,9 +7,9 @@ use jiff::civil::Date;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use crate::format::{Day, Level, TimeOfDay};
-use crate::organisation::{Organisation, Schedule};
+use crate::organisation::{OrgSchedule, Organisation};
 
-/// Why coverage could not be computed.
+/// Error from computing coverage.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CoverageError {
     /// A schedule's zone is not in the zone data.
@@ -35,8 +35,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Hours of the span in which nobody who speaks the language is on shift; all of them for a
-    /// language nobody speaks.
+    /// Counts the hours without a speaker on shift. Returns `None` if no agent speaks the language.
     pub fn gaps(&self, language: &str) -> Option<usize> {
         let hours = self.on_shift.get(language)?;
         Some(hours.iter().filter(|agents| **agents == 0).count())
@@ -83,10 +82,11 @@ pub fn coverage(
     Ok(Coverage { from_ms, on_shift })
 }
 
-/// Whether a schedule is open at an instant, by the wall clock of its zone. Where the clock is set
-/// back, an hour that comes twice is open twice; the node's calendar is exact there, this is for
-/// planning.
-pub fn is_open(schedule: &Schedule, zone: &TimeZone, at: Timestamp) -> bool {
+/// Returns true if the schedule is open at `at`, by local wall clock.
+///
+/// An hour repeated by a clock change is open twice. That suffices for planning; the node's
+/// calendar is exact.
+pub fn is_open(schedule: &OrgSchedule, zone: &TimeZone, at: Timestamp) -> bool {
     let local = zone.to_datetime(at);
     let minute = local.hour() as u16 * 60 + local.minute() as u16;
     let today = hours(schedule, local.date()).into_iter().any(|(from, to)| {
@@ -102,7 +102,7 @@ pub fn is_open(schedule: &Schedule, zone: &TimeZone, at: Timestamp) -> bool {
 }
 
 /// The shifts that begin on a local date.
-fn hours(schedule: &Schedule, date: Date) -> Vec<(TimeOfDay, TimeOfDay)> {
+fn hours(schedule: &OrgSchedule, date: Date) -> Vec<(TimeOfDay, TimeOfDay)> {
     if let Some(exception) = schedule.exceptions.iter().find(|e| e.date == date) {
         return exception.hours.iter().map(|h| (h.from, h.to)).collect();
     }

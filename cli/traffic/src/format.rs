@@ -1,5 +1,4 @@
-//! The small words of the organisation's file: days, times of day, durations, levels, regions. Each
-//! reads and writes as a short string.
+//! Scalar values of the configuration file: days, times of day, durations, levels and regions.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,13 +6,13 @@ use std::str::FromStr;
 use jiff::civil::Weekday;
 use serde::{Deserialize, Serialize};
 
-/// Why a word of the file was refused.
+/// Error from parsing a scalar value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
     /// Not one of the words that are known.
     #[error("'{given}' is not one of: {known}")]
     Unknown {
-        /// What was given.
+        /// Rejected value.
         given: String,
         /// The words that are known.
         known: String,
@@ -91,7 +90,7 @@ words! {
     }
 }
 words! {
-    /// How well someone speaks a language; a later one is better.
+    /// Language proficiency, in ascending order.
     Level {
         /// Through machine translation.
         Translated = "translated",
@@ -179,7 +178,7 @@ pub struct Duration {
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 impl Duration {
-    /// Nothing.
+    /// The zero duration.
     pub const ZERO: Self = Self { ms: 0 };
 
     /// Whole seconds.
@@ -215,7 +214,7 @@ impl FromStr for Duration {
             rest = &rest[digits..];
             let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
             let unit = UNITS.iter().find(|(u, _)| *u == &rest[..letters]);
-            // Units fall from left to right, so that 1m2m or 5s1h is refused as a slip of the pen.
+            // Units must descend, so typos such as 1m2m or 5s1h are rejected.
             let (_, unit) = unit.filter(|(_, u)| *u < smallest).ok_or_else(refused)?;
             let part = number.checked_mul(*unit).ok_or_else(refused)?;
             (ms, smallest) = (ms.checked_add(part).ok_or_else(refused)?, *unit);
@@ -251,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_read_back_and_slips_are_refused() {
+    fn durations_round_trip_and_reject_typos() {
         for (text, ms) in [
             ("0s", 0),
             ("20s", 20_000),
@@ -278,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn times_of_day_read_back_and_slips_are_refused() {
+    fn times_round_trip_and_reject_typos() {
         for text in ["00:00", "09:05", "23:59"] {
             assert_eq!(
                 text.parse::<TimeOfDay>().map(|t| t.to_string()),

@@ -12,7 +12,7 @@ use crate::draw::Draw;
 use crate::format::{Day, Duration, Level, RegionId, TimeOfDay};
 use crate::organisation::*;
 use crate::topics::{BILLING, GENERAL, SKILLS, TECHNICAL};
-use crate::world::{Territory, World};
+use crate::world::{Demographics, Territory};
 
 /// Most agents generated at once.
 pub const AGENTS_MAX: u32 = 100_000;
@@ -24,18 +24,18 @@ pub const LANGUAGES_MAX: u32 = 28;
 /// [`crate::coverage`] counts.
 pub const AGENTS_PER_LANGUAGE_MIN: u32 = 5;
 
-/// What to generate.
+/// Parameters of a generated organisation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Parameters {
+pub struct OrganisationParameters {
     /// The same seed gives the same organisation.
     pub seed: u64,
-    /// How many agents, [`AGENTS_PER_LANGUAGE_MIN`]..=[`AGENTS_MAX`].
+    /// Number of agents, [`AGENTS_PER_LANGUAGE_MIN`]..=[`AGENTS_MAX`].
     pub agents: u32,
-    /// How many languages are served, 1..=[`LANGUAGES_MAX`]; fewer when the agents do not suffice.
+    /// Number of languages, 1..=[`LANGUAGES_MAX`]. Reduced if there are too few agents.
     pub languages: u32,
 }
 
-impl Default for Parameters {
+impl Default for OrganisationParameters {
     fn default() -> Self {
         Self {
             seed: 1,
@@ -45,15 +45,15 @@ impl Default for Parameters {
     }
 }
 
-/// Why nothing was generated.
+/// Invalid organisation parameters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GenerateError {
     /// A parameter is out of bounds.
     #[error("{field}: {given} is out of bounds; give {min} to {max}")]
     OutOfBounds {
-        /// Which.
+        /// Parameter name.
         field: &'static str,
-        /// What was given.
+        /// Rejected value.
         given: u32,
         /// Smallest allowed.
         min: u32,
@@ -66,17 +66,20 @@ pub enum GenerateError {
 ///
 /// # Errors
 /// [`GenerateError`] for a parameter out of bounds.
-pub fn generate(world: &World, parameters: Parameters) -> Result<Organisation, GenerateError> {
-    let Parameters {
+pub fn generate(
+    world: &Demographics,
+    parameters: OrganisationParameters,
+) -> Result<Organisation, GenerateError> {
+    let OrganisationParameters {
         seed,
         agents,
         languages,
     } = parameters;
-    bounds("agents", agents, AGENTS_PER_LANGUAGE_MIN, AGENTS_MAX)?;
-    bounds("languages", languages, 1, LANGUAGES_MAX)?;
-    let served = served(world, agents, languages);
+    check_bounds("agents", agents, AGENTS_PER_LANGUAGE_MIN, AGENTS_MAX)?;
+    check_bounds("languages", languages, 1, LANGUAGES_MAX)?;
+    let served = agents_per_language(world, agents, languages);
 
-    let mut schedules: BTreeMap<String, Schedule> = BTreeMap::new();
+    let mut schedules: BTreeMap<String, OrgSchedule> = BTreeMap::new();
     let mut people = Vec::new();
     let mut draw = Draw::new(seed, 1);
     for (language, count) in &served {
@@ -86,7 +89,7 @@ pub fn generate(world: &World, parameters: Parameters) -> Result<Organisation, G
             let home = homes[draw.weighted(weights)];
             let shift = SHIFTS[nth as usize % SHIFTS.len()];
             let schedule = shift.schedule(home);
-            people.push(agent(
+            people.push(generate_agent(
                 world,
                 &served,
                 language,
@@ -115,7 +118,7 @@ pub fn generate(world: &World, parameters: Parameters) -> Result<Organisation, G
     })
 }
 
-fn bounds(field: &'static str, given: u32, min: u32, max: u32) -> Result<(), GenerateError> {
+fn check_bounds(field: &'static str, given: u32, min: u32, max: u32) -> Result<(), GenerateError> {
     if (min..=max).contains(&given) {
         return Ok(());
     }
@@ -129,7 +132,7 @@ fn bounds(field: &'static str, given: u32, min: u32, max: u32) -> Result<(), Gen
 
 /// The served languages with how many agents each: the minimum, then the rest in proportion to
 /// people by largest remainder (Hamilton's method), ties by order.
-fn served(world: &World, agents: u32, languages: u32) -> Vec<(String, u32)> {
+fn agents_per_language(world: &Demographics, agents: u32, languages: u32) -> Vec<(String, u32)> {
     let most = languages.min(agents / AGENTS_PER_LANGUAGE_MIN) as usize;
     let top: Vec<_> = world.languages().into_iter().take(most).collect();
     let people: u128 = top.iter().map(|(_, n)| u128::from(*n)).sum();
@@ -177,8 +180,8 @@ const SHIFTS: [LocalShift; 11] = [
     LocalShift::Night,
 ];
 
-fn shift(days: Vec<Day>, from: u16, to: u16) -> Shift {
-    Shift {
+fn shift(days: Vec<Day>, from: u16, to: u16) -> OrgShift {
+    OrgShift {
         days,
         from: TimeOfDay::hour(from),
         to: TimeOfDay::hour(to),
@@ -186,7 +189,7 @@ fn shift(days: Vec<Day>, from: u16, to: u16) -> Shift {
 }
 
 /// The days moved by some days of the week, in the week's order.
-fn moved(days: &[Day], by: i64) -> Vec<Day> {
+fn rotate_days(days: &[Day], by: i64) -> Vec<Day> {
     let mut days: Vec<Day> = days
         .iter()
         .map(|d| Day::from(Weekday::from(*d).wrapping_add(by)))
@@ -196,9 +199,9 @@ fn moved(days: &[Day], by: i64) -> Vec<Day> {
 }
 
 impl LocalShift {
-    /// The shift as it is worked in a territory. Early, day and split shifts close on public
-    /// holidays; late, night and weekend crews work through them, as somebody must.
-    fn schedule(self, home: &Territory) -> Schedule {
+    /// Returns the shift's schedule in a territory. Only early, day and split shifts close on
+    /// public holidays.
+    fn schedule(self, home: &Territory) -> OrgSchedule {
         let work = |d: &&Day| !home.weekend.contains(d);
         let work: Vec<Day> = Day::ALL.iter().filter(work).copied().collect();
         let (name, closes, week) = match self {
@@ -211,11 +214,11 @@ impl LocalShift {
             ),
             Self::Late => ("late", false, vec![shift(work, 14, 22)]),
             // Begins the evening before a working day.
-            Self::Night => ("night", false, vec![shift(moved(&work, -1), 22, 6)]),
+            Self::Night => ("night", false, vec![shift(rotate_days(&work, -1), 22, 6)]),
             Self::Weekend => ("weekend", false, vec![shift(home.weekend.clone(), 8, 20)]),
             // The evenings of the weekend and the one before it.
             Self::WeekendNight => {
-                let mut nights = moved(&home.weekend, -1);
+                let mut nights = rotate_days(&home.weekend, -1);
                 nights.extend(&home.weekend);
                 nights.sort();
                 nights.dedup();
@@ -223,7 +226,7 @@ impl LocalShift {
             }
         };
         let closed = home.holidays.iter().filter(|_| closes);
-        Schedule {
+        OrgSchedule {
             id: format!("{}-{name}", home.code.to_lowercase()),
             zone: home.zone_name.clone(),
             week,
@@ -238,14 +241,14 @@ impl LocalShift {
 }
 
 /// The day before Christmas and before New Year end at one o'clock where the next day is a holiday.
-fn short_days(home: &Territory) -> Vec<Exception> {
+fn short_days(home: &Territory) -> Vec<OrgException> {
     let holidays = home.holidays.iter();
     let feasts = holidays.filter(|d| (d.month(), d.day()) == (12, 25) || d.day_of_year() == 1);
     let eves = feasts.filter_map(|d: &Date| d.yesterday().ok());
     eves.filter(|d| d.year() >= 2026 && !home.is_day_off(*d))
-        .map(|date| Exception {
+        .map(|date| OrgException {
             date,
-            hours: vec![Hours {
+            hours: vec![OrgHours {
                 from: TimeOfDay::hour(9),
                 to: TimeOfDay::hour(13),
             }],
@@ -253,15 +256,15 @@ fn short_days(home: &Territory) -> Vec<Exception> {
         .collect()
 }
 
-fn agent(
-    world: &World,
+fn generate_agent(
+    world: &Demographics,
     served: &[(String, u32)],
     native: &str,
     nth: u32,
     home: &Territory,
     schedule: &str,
     draw: &mut Draw,
-) -> Agent {
+) -> OrgAgent {
     let mut languages = vec![LanguageLevel {
         language: native.to_owned(),
         level: Level::Native,
@@ -306,7 +309,7 @@ fn agent(
         }
     }
     let names = &world.people(native).names;
-    Agent {
+    OrgAgent {
         id: format!("{}-{:03}", native.to_lowercase(), nth + 1),
         name: names[draw.index(names.len())].clone(),
         region: home.region,
@@ -326,8 +329,8 @@ fn second_level(draw: &mut Draw) -> Level {
     }
 }
 
-fn workspace() -> Workspace {
-    let fallback = |language: &str, accept: &[&str]| Fallback {
+fn workspace() -> OrgWorkspace {
+    let fallback = |language: &str, accept: &[&str]| OrgFallback {
         language: language.to_owned(),
         accept: accept.iter().map(|l| (*l).to_owned()).collect(),
     };
@@ -348,26 +351,26 @@ fn workspace() -> Workspace {
         fallback("zh-Hant", &["zh"]),
     ];
     let name = "Meridian Outfitters".to_owned();
-    Workspace { name, fallbacks }
+    OrgWorkspace { name, fallbacks }
 }
 
 /// Regions in the order of the sun, with working days of twelve hours that leave no gap between
 /// them in summer or winter: 00-12, 06/07-19 and 12/13-01 UTC.
-fn regions() -> Vec<(Region, Schedule)> {
+fn regions() -> Vec<(OrgRegion, OrgSchedule)> {
     let zones = [
         (RegionId::Ap, "Asia/Singapore"),
         (RegionId::Eu, "Europe/Berlin"),
         (RegionId::Us, "America/New_York"),
     ];
     let one = |(id, zone): (RegionId, &str)| {
-        let schedule = Schedule {
+        let schedule = OrgSchedule {
             id: format!("region-{id}"),
             zone: zone.to_owned(),
             week: vec![shift(Day::ALL.to_vec(), 8, 20)],
             holidays: Vec::new(),
             exceptions: Vec::new(),
         };
-        let region = Region {
+        let region = OrgRegion {
             id,
             zone: zone.to_owned(),
             schedule: schedule.id.clone(),
@@ -378,9 +381,9 @@ fn regions() -> Vec<(Region, Schedule)> {
 }
 
 /// Billing rests on Sundays, so that the out-of-hours answer is seen too.
-fn billing_hours() -> Schedule {
-    let days = moved(&Day::ALL[..6], 0);
-    Schedule {
+fn billing_hours() -> OrgSchedule {
+    let days = rotate_days(&Day::ALL[..6], 0);
+    OrgSchedule {
         id: "billing-hours".to_owned(),
         zone: "Europe/London".to_owned(),
         week: vec![shift(days, 0, 0)],
@@ -389,15 +392,15 @@ fn billing_hours() -> Schedule {
     }
 }
 
-fn queues() -> Vec<Queue> {
-    let step = |after, language_level, fallback_languages, skill_levels_off| Step {
+fn queues() -> Vec<OrgQueue> {
+    let step = |after, language_level, fallback_languages, skill_levels_off| OrgStep {
         after: Duration::secs(after),
         language_level,
         fallback_languages,
         skill_levels_off,
         regions: Vec::new(),
     };
-    let queue = |id: &str, steps| Queue {
+    let queue = |id: &str, steps| OrgQueue {
         id: id.to_owned(),
         schedule: None,
         steps,
@@ -411,7 +414,7 @@ fn queues() -> Vec<Queue> {
         sticky: Duration::ZERO,
     };
     let overflow = |after| {
-        Some(Overflow {
+        Some(OrgOverflow {
             after: Duration::secs(after),
             queue: GENERAL.to_owned(),
         })
@@ -425,7 +428,7 @@ fn queues() -> Vec<Queue> {
                 step(90, Level::Translated, true, 10),
             ],
         ),
-        Queue {
+        OrgQueue {
             schedule: Some("billing-hours".to_owned()),
             overflow: overflow(90),
             ..queue(
@@ -437,7 +440,7 @@ fn queues() -> Vec<Queue> {
                 ],
             )
         },
-        Queue {
+        OrgQueue {
             overflow: overflow(120),
             sticky: Duration::secs(1800),
             ..queue(
@@ -459,21 +462,21 @@ mod tests {
     use crate::coverage::is_open;
 
     #[test]
-    fn the_first_five_shifts_leave_no_hour_of_a_week_open_but_for_holidays() {
-        let world = World::load().expect("the crate's data");
+    fn first_five_shifts_cover_the_week() {
+        let world = Demographics::load().expect("the crate's data");
         // Monday 2026-06-15 00:00 UTC, and half past each hour from then on: no clock changes that
         // week.
         let begin = 1_781_481_600_000;
         for home in world.territories() {
-            let crew = SHIFTS[..5].iter().map(|shift| Schedule {
+            let crew = SHIFTS[..5].iter().map(|shift| OrgSchedule {
                 holidays: Vec::new(),
                 ..shift.schedule(home)
             });
-            let crew: Vec<Schedule> = crew.collect();
+            let crew: Vec<OrgSchedule> = crew.collect();
             for hour in 0..168 {
                 let at = jiff::Timestamp::from_millisecond(begin + hour * 3_600_000 + 1_800_000);
                 let at = at.expect("an instant");
-                let works = |s: &Schedule| is_open(s, &home.zone, at);
+                let works = |s: &OrgSchedule| is_open(s, &home.zone, at);
                 assert!(crew.iter().any(works), "{}: nobody at {at}", home.code);
             }
         }

@@ -1,14 +1,11 @@
-//! A seeded world for Meridian's tests and demonstrations.
+//! Generates seeded organisations and chat traffic for tests and demos.
 //!
-//! [`world::World`] is what is known about people: territories with populations, languages, zones
-//! and public holidays, from published data (`world/SOURCE.md`). From it and a seed come a support
-//! organisation ([`organisation::generate`]), whose YAML is the file `meridian apply -f` reads, and
-//! a stream of chats ([`arrivals::Arrivals`]) that follows the sun.
+//! [`world::Demographics`] holds published populations, languages, zones and holidays
+//! (`world/SOURCE.md`). From these, [`generate::generate`] builds a configuration for
+//! `meridian apply -f`, and [`arrivals::Arrivals`] yields chats.
 //!
-//! The crate is pure: no clock, no threads, no network, no randomness but the seed's, and floating
-//! point only through operations that give the same bits on every platform. The same seed gives the
-//! same bytes. It knows neither the node nor the routing core; its vocabulary is what they are
-//! sent.
+//! The same seed gives the same bytes on every platform. The crate uses no clock, threads or
+//! network. It depends on neither the node nor the routing core.
 
 pub mod arrivals;
 pub mod coverage;

@@ -16,33 +16,33 @@ use crate::format::{Day, Duration, Level, RegionId, TimeOfDay};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Organisation {
-    /// Settings of the whole.
-    pub workspace: Workspace,
+    /// Workspace settings.
+    pub workspace: OrgWorkspace,
     /// Regions, in the order of the sun.
-    pub regions: Vec<Region>,
+    pub regions: Vec<OrgRegion>,
     /// Weekly plans, by id.
-    pub schedules: Vec<Schedule>,
-    /// Waiting lines.
-    pub queues: Vec<Queue>,
-    /// People who answer.
-    pub agents: Vec<Agent>,
+    pub schedules: Vec<OrgSchedule>,
+    /// Queues.
+    pub queues: Vec<OrgQueue>,
+    /// Agents.
+    pub agents: Vec<OrgAgent>,
 }
 
-/// Settings of the whole.
+/// Workspace settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Workspace {
+pub struct OrgWorkspace {
     /// Shown to people; 1..=128 bytes.
     pub name: String,
     /// Languages acceptable in place of another once a step allows it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub fallbacks: Vec<Fallback>,
+    pub fallbacks: Vec<OrgFallback>,
 }
 
 /// Languages acceptable in place of one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Fallback {
+pub struct OrgFallback {
     /// The wanted one, a canonical tag.
     pub language: String,
     /// The acceptable ones, best first.
@@ -52,7 +52,7 @@ pub struct Fallback {
 /// A region of the organisation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Region {
+pub struct OrgRegion {
     /// Id.
     pub id: RegionId,
     /// IANA zone.
@@ -64,25 +64,25 @@ pub struct Region {
 /// A weekly plan in a zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Schedule {
+pub struct OrgSchedule {
     /// Id.
     pub id: String,
     /// IANA zone.
     pub zone: String,
     /// The week; several a day are a split shift.
-    pub week: Vec<Shift>,
+    pub week: Vec<OrgShift>,
     /// Local dates on which no shift begins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holidays: Vec<Date>,
     /// Local dates with hours of their own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub exceptions: Vec<Exception>,
+    pub exceptions: Vec<OrgException>,
 }
 
 /// The same hours on some days of the week.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Shift {
+pub struct OrgShift {
     /// The days it begins.
     pub days: Vec<Day>,
     /// Begin, local.
@@ -94,39 +94,39 @@ pub struct Shift {
 /// A local date with hours of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Exception {
+pub struct OrgException {
     /// The date.
     pub date: Date,
     /// Its hours; none = closed.
-    pub hours: Vec<Hours>,
+    pub hours: Vec<OrgHours>,
 }
 
 /// Hours of one day.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Hours {
+pub struct OrgHours {
     /// Begin, local.
     pub from: TimeOfDay,
     /// End, local; at or before `from` it is on the next day.
     pub to: TimeOfDay,
 }
 
-/// A waiting line.
+/// A queue's settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Queue {
+pub struct OrgQueue {
     /// Id.
     pub id: String,
     /// Opening hours; none = always open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
-    /// What is demanded of an agent, by waiting time; the first step is at 0, then strictly rising.
-    pub steps: Vec<Step>,
+    /// Relaxation steps. Their waiting times start at 0 and strictly increase.
+    pub steps: Vec<OrgStep>,
     /// An unanswered offer is withdrawn after this; 1 s to 1 h.
     pub offer_timeout: Duration,
     /// Wrap-up ends by itself after this; at most 1 h.
     pub wrap_up: Duration,
-    /// Who waited this long gets the out-of-hours answer; 1 s to 24 h.
+    /// Wait after which a chat gets the out-of-hours answer; 1 s to 24 h.
     pub wait_max: Duration,
     /// Most chats waiting; 1..=1,000,000.
     pub waiting_max: u32,
@@ -134,22 +134,22 @@ pub struct Queue {
     pub ageing: Duration,
     /// Target of the first answer.
     pub answer_target: Duration,
-    /// Where a chat also waits when nobody took it.
+    /// Additional queue for unanswered chats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub overflow: Option<Overflow>,
-    /// How long a returning visitor is offered to the last agent first; 0 = never.
+    pub overflow: Option<OrgOverflow>,
+    /// Period in which a returning visitor is first offered to the previous agent; 0 = never.
     pub sticky: Duration,
 }
 
 /// A relaxation step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Step {
+pub struct OrgStep {
     /// Waiting time from which it holds.
     pub after: Duration,
     /// Level the agent must speak a language of the chat at.
     pub language_level: Level,
-    /// Whether later languages of the visitor and the workspace's fallbacks count.
+    /// True if the visitor's other languages and the workspace's fallbacks count.
     pub fallback_languages: bool,
     /// Taken off every wanted skill level.
     pub skill_levels_off: u32,
@@ -158,20 +158,20 @@ pub struct Step {
     pub regions: Vec<RegionId>,
 }
 
-/// Where a chat also waits.
+/// An additional queue for unanswered chats.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Overflow {
+pub struct OrgOverflow {
     /// Waiting time from which it holds.
     pub after: Duration,
     /// The other queue.
     pub queue: String,
 }
 
-/// A person who answers.
+/// An agent's settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Agent {
+pub struct OrgAgent {
     /// Id.
     pub id: String,
     /// Shown to visitors; 1..=128 bytes.
@@ -198,7 +198,7 @@ pub struct Agent {
 pub struct LanguageLevel {
     /// Canonical BCP-47 tag.
     pub language: String,
-    /// How well.
+    /// Proficiency.
     pub level: Level,
 }
 
@@ -206,13 +206,13 @@ pub struct LanguageLevel {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SkillLevel {
-    /// Which.
+    /// Skill name.
     pub skill: String,
     /// 1..=10.
     pub level: u32,
 }
 
-/// Why an organisation was refused.
+/// Error from reading, writing or validating an organisation.
 #[derive(Debug, thiserror::Error)]
 pub enum OrganisationError {
     /// The file is not YAML of this form.
@@ -226,17 +226,17 @@ pub enum OrganisationError {
     Missing {
         /// The field.
         field: String,
-        /// What it names.
+        /// Kind of the missing object.
         what: &'static str,
         /// The name.
         id: String,
     },
-    /// An id, language, skill or queue stands twice.
-    #[error("{field}: '{id}' stands twice")]
-    Twice {
+    /// An ID, language, skill or queue is duplicated.
+    #[error("{field}: duplicate '{id}'")]
+    Duplicate {
         /// The field.
         field: String,
-        /// What stands twice.
+        /// The duplicate value.
         id: String,
     },
     /// A value is out of bounds.
@@ -267,7 +267,7 @@ impl Organisation {
     }
 
     /// A schedule by id.
-    pub fn schedule(&self, id: &str) -> Option<&Schedule> {
+    pub fn schedule(&self, id: &str) -> Option<&OrgSchedule> {
         self.schedules.iter().find(|s| s.id == id)
     }
 
@@ -276,21 +276,21 @@ impl Organisation {
     /// # Errors
     /// The first field that is wrong.
     pub fn check(&self) -> Result<(), OrganisationError> {
-        let schedules = ids("schedules", self.schedules.iter().map(|s| s.id.as_str()))?;
-        let queues = ids("queues", self.queues.iter().map(|q| q.id.as_str()))?;
-        let regions = ids("regions", self.regions.iter().map(|r| r.id.as_str()))?;
-        ids("agents", self.agents.iter().map(|a| a.id.as_str()))?;
+        let schedules = unique_ids("schedules", self.schedules.iter().map(|s| s.id.as_str()))?;
+        let queues = unique_ids("queues", self.queues.iter().map(|q| q.id.as_str()))?;
+        let regions = unique_ids("regions", self.regions.iter().map(|r| r.id.as_str()))?;
+        unique_ids("agents", self.agents.iter().map(|a| a.id.as_str()))?;
         let zones = TimeZoneDatabase::bundled();
 
-        bound(
+        check_rule(
             "workspace.name",
             (1..=128).contains(&self.workspace.name.len()),
             "1 to 128 bytes",
         )?;
         for region in &self.regions {
             let field = |f| format!("regions[{}].{f}", region.id);
-            known(field("schedule"), "schedule", &schedules, &region.schedule)?;
-            bound(
+            check_reference(field("schedule"), "schedule", &schedules, &region.schedule)?;
+            check_rule(
                 field("zone"),
                 zones.get(&region.zone).is_ok(),
                 "an IANA zone",
@@ -298,7 +298,7 @@ impl Organisation {
         }
         for schedule in &self.schedules {
             let field = format!("schedules[{}].zone", schedule.id);
-            bound(field, zones.get(&schedule.zone).is_ok(), "an IANA zone")?;
+            check_rule(field, zones.get(&schedule.zone).is_ok(), "an IANA zone")?;
         }
         for queue in &self.queues {
             queue.check(&schedules, &queues, &regions)?;
@@ -312,85 +312,85 @@ impl Organisation {
 
 type Ids<'a> = BTreeSet<&'a str>;
 
-impl Queue {
+impl OrgQueue {
     fn check(&self, schedules: &Ids, queues: &Ids, regions: &Ids) -> Result<(), OrganisationError> {
         let field = |f: &str| format!("queues[{}].{f}", self.id);
         if let Some(schedule) = &self.schedule {
-            known(field("schedule"), "schedule", schedules, schedule)?;
+            check_reference(field("schedule"), "schedule", schedules, schedule)?;
         }
         if let Some(overflow) = &self.overflow {
-            known(field("overflow"), "queue", queues, &overflow.queue)?;
+            check_reference(field("overflow"), "queue", queues, &overflow.queue)?;
         }
         let rising = self.steps.windows(2).all(|s| s[0].after < s[1].after);
         let begins = self
             .steps
             .first()
             .is_some_and(|s| s.after == Duration::ZERO);
-        bound(
+        check_rule(
             field("steps"),
             begins && rising,
             "from 0s, then strictly rising",
         )?;
         for step in &self.steps {
             for region in &step.regions {
-                known(field("steps"), "region", regions, region.as_str())?;
+                check_reference(field("steps"), "region", regions, region.as_str())?;
             }
         }
         let hour = Duration::secs(3600);
         let within = |d: Duration, most: u64| d >= Duration::secs(1) && d <= Duration::secs(most);
-        bound(
+        check_rule(
             field("offer_timeout"),
             within(self.offer_timeout, 3600),
             "1s to 1h",
         )?;
-        bound(field("wrap_up"), self.wrap_up <= hour, "at most 1h")?;
-        bound(
+        check_rule(field("wrap_up"), self.wrap_up <= hour, "at most 1h")?;
+        check_rule(
             field("wait_max"),
             within(self.wait_max, 86_400),
             "1s to 24h",
         )?;
         let most = (1..=1_000_000).contains(&self.waiting_max);
-        bound(field("waiting_max"), most, "1 to 1,000,000")
+        check_rule(field("waiting_max"), most, "1 to 1,000,000")
     }
 }
 
-impl Agent {
+impl OrgAgent {
     fn check(&self, schedules: &Ids, queues: &Ids, regions: &Ids) -> Result<(), OrganisationError> {
         let field = |f: &str| format!("agents[{}].{f}", self.id);
-        known(field("region"), "region", regions, self.region.as_str())?;
+        check_reference(field("region"), "region", regions, self.region.as_str())?;
         if let Some(schedule) = &self.schedule {
-            known(field("schedule"), "schedule", schedules, schedule)?;
+            check_reference(field("schedule"), "schedule", schedules, schedule)?;
         }
         for queue in &self.queues {
-            known(field("queues"), "queue", queues, queue)?;
+            check_reference(field("queues"), "queue", queues, queue)?;
         }
-        ids(&field("queues"), self.queues.iter().map(String::as_str))?;
-        ids(
+        unique_ids(&field("queues"), self.queues.iter().map(String::as_str))?;
+        unique_ids(
             &field("languages"),
             self.languages.iter().map(|l| l.language.as_str()),
         )?;
-        ids(
+        unique_ids(
             &field("skills"),
             self.skills.iter().map(|s| s.skill.as_str()),
         )?;
-        bound(field("queues"), !self.queues.is_empty(), "at least one")?;
-        bound(
+        check_rule(field("queues"), !self.queues.is_empty(), "at least one")?;
+        check_rule(
             field("name"),
             (1..=128).contains(&self.name.len()),
             "1 to 128 bytes",
         )?;
-        bound(
+        check_rule(
             field("languages"),
             (1..=32).contains(&self.languages.len()),
             "1 to 32",
         )?;
         let levels = self.skills.iter().all(|s| (1..=10).contains(&s.level));
-        bound(
+        check_rule(
             field("skills"),
             levels && self.skills.len() <= 64,
             "at most 64, levels 1 to 10",
         )?;
-        bound(
+        check_rule(
             field("capacity"),
             (1..=1000).contains(&self.capacity),
             "1 to 1000",
@@ -398,18 +398,26 @@ impl Agent {
     }
 }
 
-fn ids<'a>(field: &str, all: impl Iterator<Item = &'a str>) -> Result<Ids<'a>, OrganisationError> {
+fn unique_ids<'a>(
+    field: &str,
+    all: impl Iterator<Item = &'a str>,
+) -> Result<Ids<'a>, OrganisationError> {
     let mut seen = Ids::new();
     for id in all {
         if !seen.insert(id) {
             let (field, id) = (field.to_owned(), id.to_owned());
-            return Err(OrganisationError::Twice { field, id });
+            return Err(OrganisationError::Duplicate { field, id });
         }
     }
     Ok(seen)
 }
 
-fn known(field: String, what: &'static str, all: &Ids, id: &str) -> Result<(), OrganisationError> {
+fn check_reference(
+    field: String,
+    what: &'static str,
+    all: &Ids,
+    id: &str,
+) -> Result<(), OrganisationError> {
     if all.contains(id) {
         return Ok(());
     }
@@ -417,7 +425,11 @@ fn known(field: String, what: &'static str, all: &Ids, id: &str) -> Result<(), O
     Err(OrganisationError::Missing { field, what, id })
 }
 
-fn bound(field: impl Into<String>, ok: bool, rule: &'static str) -> Result<(), OrganisationError> {
+fn check_rule(
+    field: impl Into<String>,
+    ok: bool,
+    rule: &'static str,
+) -> Result<(), OrganisationError> {
     if ok {
         return Ok(());
     }

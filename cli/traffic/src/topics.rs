@@ -1,4 +1,4 @@
-//! What chats are about: the queues' names, the skills they want, and opening words.
+//! Chat topics with their queues, required skills and first messages.
 
 /// Everything without a better place.
 pub const GENERAL: &str = "general";

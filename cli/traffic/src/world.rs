@@ -1,5 +1,4 @@
-//! What is known about people, from published data. Sources, versions and simplifications:
-//! `world/SOURCE.md`.
+//! Published demographic data. `world/SOURCE.md` lists sources, versions and simplifications.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +9,7 @@ use crate::format::{Day, RegionId};
 
 /// A language of a territory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spoken {
+pub struct LanguageShare {
     /// Canonical BCP-47 tag, such as `pt-BR`.
     pub language: String,
     /// People whose first choice it is, per mille of those online. A territory's sum is 1000.
@@ -40,7 +39,7 @@ pub struct Territory {
     /// Of them online, per mille.
     pub online_permille: u32,
     /// Languages, the most common first choice first; 1 to 6.
-    pub languages: Vec<Spoken>,
+    pub languages: Vec<LanguageShare>,
     /// Public holidays of 2026 and 2027 as local dates; empty where none are known.
     pub holidays: BTreeSet<Date>,
 }
@@ -57,31 +56,31 @@ impl Territory {
         spoken.map_or(0, |l| self.online() * u64::from(l.first_permille) / 1000)
     }
 
-    /// Whether most people are off work on a local date.
+    /// Returns true if the local date is a weekend day or public holiday.
     pub fn is_day_off(&self, date: Date) -> bool {
         self.holidays.contains(&date) || self.weekend.contains(&Day::from(date.weekday()))
     }
 }
 
-/// How people of one language are called and say hello; written by hand.
+/// Hand-written given names and a greeting for one language.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct People {
+pub struct NamesAndGreeting {
     /// A greeting.
     pub greeting: String,
     /// Given names, at least one.
     pub names: Vec<String>,
 }
 
-/// The world.
+/// Demographic data of all territories.
 #[derive(Clone, Debug)]
-pub struct World {
+pub struct Demographics {
     territories: Vec<Territory>,
-    people: BTreeMap<String, People>,
+    people: BTreeMap<String, NamesAndGreeting>,
 }
 
-/// Why the data could not be read. The data is part of the crate, so this is a fault of `build.py`.
+/// Malformed bundled data, caused by a bug in `build.py`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WorldError {
+pub enum DemographicsError {
     /// A line does not have the form its header states.
     #[error("{file}, line {line}: {what}; run world/build.py again")]
     Line {
@@ -89,7 +88,7 @@ pub enum WorldError {
         file: &'static str,
         /// Counted from 1.
         line: usize,
-        /// What is wrong.
+        /// Description of the problem.
         what: String,
     },
 }
@@ -98,27 +97,26 @@ const TERRITORIES: &str = include_str!("../world/territories.tsv");
 const HOLIDAYS: &str = include_str!("../world/holidays.tsv");
 const PEOPLE: &str = include_str!("../world/people.tsv");
 
-impl World {
-    /// Reads the data the crate carries. Zones come from the zone data bundled with it, never from
-    /// the machine's, so that every machine computes the same.
+impl Demographics {
+    /// Loads the bundled data. Time zones are bundled too, so results are equal on every machine.
     ///
     /// # Errors
-    /// [`WorldError`] when a file is malformed.
-    pub fn load() -> Result<Self, WorldError> {
+    /// [`DemographicsError`] if a file is malformed.
+    pub fn load() -> Result<Self, DemographicsError> {
         let zones = TimeZoneDatabase::bundled();
-        let mut holidays = read("holidays.tsv", HOLIDAYS, 2, |f| {
+        let mut holidays = parse_tsv("holidays.tsv", HOLIDAYS, 2, |f| {
             let dates: Result<BTreeSet<Date>, _> = f[1].split_whitespace().map(parse).collect();
             Ok((f[0].to_owned(), dates?))
         })?
         .into_iter()
         .collect::<BTreeMap<_, _>>();
-        let territories = read("territories.tsv", TERRITORIES, 9, |f| {
-            territory(f, &zones, &mut holidays)
+        let territories = parse_tsv("territories.tsv", TERRITORIES, 9, |f| {
+            parse_territory(f, &zones, &mut holidays)
         })?;
-        let people = read("people.tsv", PEOPLE, 3, |f| {
+        let people = parse_tsv("people.tsv", PEOPLE, 3, |f| {
             let names = f[2].split(' ').map(str::to_owned).collect();
             let greeting = f[1].to_owned();
-            Ok((f[0].to_owned(), People { greeting, names }))
+            Ok((f[0].to_owned(), NamesAndGreeting { greeting, names }))
         })?;
         let people = people.into_iter().collect();
         Ok(Self {
@@ -141,7 +139,7 @@ impl World {
     ///
     /// # Panics
     /// Never with the crate's own data: it has English.
-    pub fn people(&self, language: &str) -> &People {
+    pub fn people(&self, language: &str) -> &NamesAndGreeting {
         let found = self.people.get(language).or_else(|| self.people.get("en"));
         found.expect("people.tsv has English")
     }
@@ -162,12 +160,12 @@ impl World {
 }
 
 /// Reads a file of tab-separated fields; `#` begins a comment line.
-fn read<T>(
+fn parse_tsv<T>(
     file: &'static str,
     text: &str,
     fields: usize,
     mut row: impl FnMut(&[&str]) -> Result<T, String>,
-) -> Result<Vec<T>, WorldError> {
+) -> Result<Vec<T>, DemographicsError> {
     let lines = text.lines().enumerate();
     let data = lines.filter(|(_, l)| !l.starts_with('#') && !l.is_empty());
     data.map(|(i, text)| {
@@ -177,7 +175,7 @@ fn read<T>(
         } else {
             Err(format!("{} fields instead of {fields}", found.len()))
         };
-        parsed.map_err(|what| WorldError::Line {
+        parsed.map_err(|what| DemographicsError::Line {
             file,
             line: i + 1,
             what,
@@ -186,7 +184,7 @@ fn read<T>(
     .collect()
 }
 
-fn territory(
+fn parse_territory(
     f: &[&str],
     zones: &TimeZoneDatabase,
     holidays: &mut BTreeMap<String, BTreeSet<Date>>,
@@ -201,16 +199,19 @@ fn territory(
         weekend: weekend(f[4])?,
         population: parse(f[5])?,
         online_permille: (percent * 10.0) as u32,
-        languages: f[8].split(' ').map(spoken).collect::<Result<_, _>>()?,
+        languages: f[8]
+            .split(' ')
+            .map(parse_language_share)
+            .collect::<Result<_, _>>()?,
         holidays: holidays.remove(f[0]).unwrap_or_default(),
     })
 }
 
-fn spoken(text: &str) -> Result<Spoken, String> {
+fn parse_language_share(text: &str) -> Result<LanguageShare, String> {
     let [language, first, speaks] = text.split(':').collect::<Vec<_>>()[..] else {
         return Err(format!("'{text}' is not tag:permille:percent"));
     };
-    Ok(Spoken {
+    Ok(LanguageShare {
         language: language.to_owned(),
         first_permille: parse(first)?,
         speaks_percent: parse(speaks)?,

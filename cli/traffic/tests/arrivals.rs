@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_traffic::arrivals::*;
 use meridian_traffic::generate::{self, generate};
-use meridian_traffic::world::World;
+use meridian_traffic::world::Demographics;
 
 /// Tuesday 2026-11-24 00:00 UTC, a holiday nowhere we look.
 const TUESDAY_MS: i64 = 1_795_478_400_000;
 
-fn world() -> World {
-    World::load().expect("the crate's data")
+fn world() -> Demographics {
+    Demographics::load().expect("the crate's data")
 }
 
-fn arrivals(parameters: Parameters) -> Vec<Arrival> {
+fn arrivals(parameters: ArrivalParameters) -> Vec<Arrival> {
     let world = world();
     let stream = Arrivals::new(&world, parameters).expect("parameters in bounds");
     stream.collect()
@@ -22,7 +22,7 @@ fn arrivals(parameters: Parameters) -> Vec<Arrival> {
 #[test]
 fn the_same_seed_gives_the_same_bytes_and_another_seed_others() {
     let bytes = |seed| {
-        let all = arrivals(Parameters::day(seed, TUESDAY_MS, 2_000));
+        let all = arrivals(ArrivalParameters::day(seed, TUESDAY_MS, 2_000));
         serde_json::to_vec(&all).expect("json")
     };
     assert_eq!(bytes(1), bytes(1));
@@ -37,9 +37,9 @@ fn times_are_ordered_and_inside_the_span() {
         (900_001, 50),
         (3 * 86_400_000, 5_000),
     ] {
-        let all = arrivals(Parameters {
+        let all = arrivals(ArrivalParameters {
             span_ms,
-            ..Parameters::day(3, TUESDAY_MS + 12_345, count)
+            ..ArrivalParameters::day(3, TUESDAY_MS + 12_345, count)
         });
         assert_eq!(all.len() as u64, count);
         let first = TUESDAY_MS + 12_345;
@@ -49,55 +49,55 @@ fn times_are_ordered_and_inside_the_span() {
         );
         assert!(all.windows(2).all(|a| a[0].at_ms <= a[1].at_ms));
     }
-    assert!(arrivals(Parameters::day(3, TUESDAY_MS, 0)).is_empty());
+    assert!(arrivals(ArrivalParameters::day(3, TUESDAY_MS, 0)).is_empty());
 }
 
 #[test]
-fn parameters_out_of_bounds_are_refused() {
-    let day = Parameters::day(1, TUESDAY_MS, 1);
+fn rejects_parameters_out_of_bounds() {
+    let day = ArrivalParameters::day(1, TUESDAY_MS, 1);
     let wrong = [
-        Parameters {
+        ArrivalParameters {
             span_ms: 0,
             ..day.clone()
         },
-        Parameters {
+        ArrivalParameters {
             span_ms: 401 * 86_400_000,
             ..day.clone()
         },
-        Parameters {
+        ArrivalParameters {
             count: COUNT_MAX + 1,
             ..day.clone()
         },
-        Parameters {
+        ArrivalParameters {
             returning_percent: 101,
             ..day.clone()
         },
-        Parameters {
+        ArrivalParameters {
             from_ms: i64::MAX,
             ..day.clone()
         },
-        Parameters {
+        ArrivalParameters {
             patience: LogNormal {
                 median_ms: 0,
                 deviation: 0.9,
             },
             ..day.clone()
         },
-        Parameters {
+        ArrivalParameters {
             talk: LogNormal {
                 median_ms: 1,
                 deviation: f64::NAN,
             },
             ..day.clone()
         },
-        Parameters {
-            only: Only {
+        ArrivalParameters {
+            only: ArrivalFilter {
                 queue: Some("nobody's"),
                 region: None,
             },
             ..day.clone()
         },
-        Parameters {
+        ArrivalParameters {
             from_ms: i64::MIN,
             ..day.clone()
         },
@@ -114,7 +114,7 @@ fn parameters_out_of_bounds_are_refused() {
 #[test]
 fn the_peak_follows_the_sun() {
     let world = world();
-    let all = arrivals(Parameters::day(11, TUESDAY_MS, 200_000));
+    let all = arrivals(ArrivalParameters::day(11, TUESDAY_MS, 200_000));
     let mut peaks = Vec::new();
     for code in ["JP", "DE", "BR"] {
         let zone = &world.territory(code).expect("a territory").zone;
@@ -142,7 +142,7 @@ fn the_peak_follows_the_sun() {
 #[test]
 fn territories_and_languages_arrive_in_proportion() {
     let world = world();
-    let all = arrivals(Parameters::day(5, TUESDAY_MS, 200_000));
+    let all = arrivals(ArrivalParameters::day(5, TUESDAY_MS, 200_000));
     let online: u64 = world.territories().iter().map(|t| t.online()).sum();
     for code in ["CN", "US", "DE"] {
         let expected = world.territory(code).expect("a territory").online() as f64 / online as f64;
@@ -161,9 +161,9 @@ fn territories_and_languages_arrive_in_proportion() {
 fn weekends_are_quieter() {
     let count = |from_ms| {
         let world = world();
-        let week = Parameters {
+        let week = ArrivalParameters {
             span_ms: 7 * 86_400_000,
-            ..Parameters::day(9, TUESDAY_MS - 86_400_000, 100_000)
+            ..ArrivalParameters::day(9, TUESDAY_MS - 86_400_000, 100_000)
         };
         let all = Arrivals::new(&world, week).expect("parameters in bounds");
         let day = from_ms..from_ms + 86_400_000;
@@ -180,12 +180,13 @@ fn weekends_are_quieter() {
 #[test]
 fn every_field_is_in_bounds() {
     let world = world();
-    let organisation = generate(&world, generate::Parameters::default()).expect("an organisation");
+    let organisation =
+        generate(&world, generate::OrganisationParameters::default()).expect("an organisation");
     let queues: BTreeSet<&str> = organisation.queues.iter().map(|q| q.id.as_str()).collect();
     let skills = organisation.agents.iter().flat_map(|a| &a.skills);
     let skills: BTreeSet<&str> = skills.map(|s| s.skill.as_str()).collect();
     let mut seen = BTreeSet::new();
-    for arrival in arrivals(Parameters::day(2, TUESDAY_MS, 20_000)) {
+    for arrival in arrivals(ArrivalParameters::day(2, TUESDAY_MS, 20_000)) {
         assert!(queues.contains(arrival.queue.as_str()));
         assert!(
             arrival
@@ -208,7 +209,7 @@ fn every_field_is_in_bounds() {
 
 #[test]
 fn patience_has_its_median_and_some_visitors_return() {
-    let all = arrivals(Parameters::day(4, TUESDAY_MS, 50_000));
+    let all = arrivals(ArrivalParameters::day(4, TUESDAY_MS, 50_000));
     let mut patience: Vec<u32> = all.iter().map(|a| a.patience_ms).collect();
     patience.sort();
     let median = f64::from(patience[patience.len() / 2]);
@@ -246,9 +247,9 @@ fn the_curve_is_continuous_and_peaks_at_eleven() {
 
 #[test]
 fn a_flat_stream_keeps_its_rate() {
-    let all = arrivals(Parameters {
-        shape: Shape::Flat,
-        ..Parameters::day(6, TUESDAY_MS, 48_000)
+    let all = arrivals(ArrivalParameters {
+        shape: ArrivalPattern::Flat,
+        ..ArrivalParameters::day(6, TUESDAY_MS, 48_000)
     });
     let mut hours = [0u32; 24];
     for arrival in &all {
@@ -259,15 +260,15 @@ fn a_flat_stream_keeps_its_rate() {
 }
 
 #[test]
-fn a_stream_of_some_only_has_no_others_and_as_many_as_expected_of_all() {
+fn filters_and_merges_streams() {
     let world = world();
-    let only = Only {
+    let only = ArrivalFilter {
         region: Some(meridian_traffic::format::RegionId::Eu),
         queue: Some(meridian_traffic::topics::TECHNICAL),
     };
-    let day = Parameters::day(8, TUESDAY_MS, 100_000);
+    let day = ArrivalParameters::day(8, TUESDAY_MS, 100_000);
     let (from_ms, span_ms) = (TUESDAY_MS + 9 * 3_600_000, 3_600_000);
-    let expected = expected(&world, &day, from_ms, span_ms, only);
+    let expected = expected_arrivals(&world, &day, from_ms, span_ms, only);
     let counted = arrivals(day.clone()).into_iter().filter(|a| {
         let within = (from_ms..from_ms + span_ms).contains(&a.at_ms);
         within && Some(a.region) == only.region && Some(a.queue.as_str()) == only.queue
@@ -278,7 +279,7 @@ fn a_stream_of_some_only_has_no_others_and_as_many_as_expected_of_all() {
         "{counted}, expected {expected}"
     );
 
-    let rush = Parameters {
+    let rush = ArrivalParameters {
         from_ms,
         span_ms,
         only,
@@ -293,7 +294,7 @@ fn a_stream_of_some_only_has_no_others_and_as_many_as_expected_of_all() {
             .all(|a| Some(a.region) == only.region && Some(a.queue.as_str()) == only.queue)
     );
     let streams = [day, rush].map(|p| Arrivals::new(&world, p).expect("parameters in bounds"));
-    let both: Vec<Arrival> = together(streams.into()).collect();
+    let both: Vec<Arrival> = merge_arrivals(streams.into()).collect();
     assert_eq!(both.len(), 100_500);
     assert!(both.windows(2).all(|a| a[0].at_ms <= a[1].at_ms));
     let names: BTreeSet<&str> = alone.iter().map(|a| a.visitor.as_str()).collect();
@@ -301,5 +302,8 @@ fn a_stream_of_some_only_has_no_others_and_as_many_as_expected_of_all() {
         .iter()
         .filter(|a| names.contains(a.visitor.as_str()))
         .count();
-    assert_eq!(met, 500, "nobody of the crowd is taken for somebody else");
+    assert_eq!(
+        met, 500,
+        "visitor IDs of different streams must not collide"
+    );
 }

@@ -5,24 +5,24 @@ use std::collections::BTreeSet;
 use jiff::tz::TimeZoneDatabase;
 use meridian_traffic::coverage::coverage;
 use meridian_traffic::format::{Level, RegionId};
-use meridian_traffic::generate::{GenerateError, Parameters, generate};
+use meridian_traffic::generate::{GenerateError, OrganisationParameters, generate};
 use meridian_traffic::organisation::{Organisation, OrganisationError};
-use meridian_traffic::world::World;
+use meridian_traffic::world::Demographics;
 
 /// Monday 2026-11-23 00:00 UTC.
 const MONDAY_MS: i64 = 1_795_392_000_000;
 
-fn organisation(parameters: Parameters) -> Organisation {
-    let world = World::load().expect("the crate's data");
+fn organisation(parameters: OrganisationParameters) -> Organisation {
+    let world = Demographics::load().expect("the crate's data");
     generate(&world, parameters).expect("parameters in bounds")
 }
 
 #[test]
 fn the_same_seed_gives_the_same_file_and_another_seed_another() {
     let text = |seed| {
-        let parameters = Parameters {
+        let parameters = OrganisationParameters {
             seed,
-            ..Parameters::default()
+            ..OrganisationParameters::default()
         };
         organisation(parameters).to_yaml().expect("yaml")
     };
@@ -31,8 +31,8 @@ fn the_same_seed_gives_the_same_file_and_another_seed_another() {
 }
 
 #[test]
-fn the_file_reads_back_and_unknown_fields_are_refused() {
-    let organisation = organisation(Parameters::default());
+fn yaml_round_trips_and_rejects_unknown_fields() {
+    let organisation = organisation(OrganisationParameters::default());
     let text = organisation.to_yaml().expect("yaml");
     assert_eq!(
         Organisation::from_yaml(&text).expect("own file"),
@@ -57,9 +57,9 @@ fn the_file_reads_back_and_unknown_fields_are_refused() {
 #[test]
 fn every_size_is_sound() {
     for agents in [5, 6, 97, 300, 5_000] {
-        let organisation = organisation(Parameters {
+        let organisation = organisation(OrganisationParameters {
             agents,
-            ..Parameters::default()
+            ..OrganisationParameters::default()
         });
         organisation.check().expect("sound");
         assert_eq!(organisation.agents.len(), agents as usize);
@@ -73,10 +73,10 @@ fn every_size_is_sound() {
 }
 
 #[test]
-fn parameters_out_of_bounds_are_refused() {
-    let world = World::load().expect("the crate's data");
+fn rejects_parameters_out_of_bounds() {
+    let world = Demographics::load().expect("the crate's data");
     for (agents, languages) in [(4, 24), (100_001, 24), (300, 0), (300, 29)] {
-        let parameters = Parameters {
+        let parameters = OrganisationParameters {
             seed: 1,
             agents,
             languages,
@@ -88,7 +88,7 @@ fn parameters_out_of_bounds_are_refused() {
 
 #[test]
 fn check_finds_what_is_wrong() {
-    let sound = organisation(Parameters::default());
+    let sound = organisation(OrganisationParameters::default());
     let message = |spoil: fn(&mut Organisation)| {
         let mut spoilt = sound.clone();
         spoil(&mut spoilt);
@@ -105,7 +105,7 @@ fn check_finds_what_is_wrong() {
     );
     assert_eq!(
         message(|o| o.agents[1].id = o.agents[0].id.clone()),
-        format!("agents: '{agent}' stands twice")
+        format!("agents: duplicate '{agent}'")
     );
     assert_eq!(
         message(|o| o.queues[0].steps.swap(0, 1)),
@@ -115,7 +115,7 @@ fn check_finds_what_is_wrong() {
 
 #[test]
 fn zones_resolve_and_languages_are_canonical() {
-    let organisation = organisation(Parameters::default());
+    let organisation = organisation(OrganisationParameters::default());
     let zones = TimeZoneDatabase::bundled();
     for schedule in &organisation.schedules {
         assert!(zones.get(&schedule.zone).is_ok(), "{}", schedule.zone);
@@ -136,7 +136,7 @@ fn zones_resolve_and_languages_are_canonical() {
 
 #[test]
 fn agents_live_in_all_regions_and_shifts_are_of_all_kinds() {
-    let organisation = organisation(Parameters::default());
+    let organisation = organisation(OrganisationParameters::default());
     for region in RegionId::ALL {
         assert!(organisation.agents.iter().any(|a| a.region == *region));
     }
@@ -168,11 +168,10 @@ fn agents_live_in_all_regions_and_shifts_are_of_all_kinds() {
     assert!(organisation.schedules.iter().any(|s| s.week.len() == 2));
 }
 
-/// Coverage is reported as it is: every served language has somebody at some hour, the largest at
-/// every hour of the week, and the small ones have gaps that the count must not hide.
+/// Every served language is covered at some hour, and English at every hour.
 #[test]
 fn each_served_language_is_covered_at_some_hour() {
-    let organisation = organisation(Parameters::default());
+    let organisation = organisation(OrganisationParameters::default());
     let week = coverage(&organisation, MONDAY_MS, 168, Level::Native).expect("coverage");
     assert_eq!(week.on_shift.len(), 24);
     for (language, hours) in &week.on_shift {

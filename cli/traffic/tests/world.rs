@@ -2,10 +2,10 @@
 
 use jiff::civil::{Date, date};
 use meridian_traffic::format::{Day, RegionId};
-use meridian_traffic::world::World;
+use meridian_traffic::world::Demographics;
 
-fn world() -> World {
-    World::load().expect("the crate's data")
+fn world() -> Demographics {
+    Demographics::load().expect("the crate's data")
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! One connection through a link: two directions, each a reader that stamps and a writer that
-//! waits.
+//! Proxies one connection. In each direction a reader timestamps chunks and a writer delays them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -15,11 +14,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::link::{Control, Counters, Cut};
 
-/// Most bytes under way in one direction of a connection: 4 MiB, which is 300 Mbit/s at a one-way
-/// delay of 110 ms.
+/// Maximum bytes in flight per connection and direction. Allows 300 Mbit/s at a one-way delay of
+/// 110 ms.
 pub const WINDOW_BYTES: usize = 4 << 20;
-/// Most chunks under way in one direction of a connection. A chunk is what one read found, so many
-/// small writes in a row are few chunks.
+/// Maximum chunks in flight per connection and direction. A chunk is the result of one read.
 pub const WINDOW_CHUNKS: usize = 8_192;
 /// Largest chunk.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -31,7 +29,7 @@ enum Direction {
 }
 
 impl Control {
-    fn holds(&self, direction: Direction) -> bool {
+    fn blocks_direction(&self, direction: Direction) -> bool {
         match self.cut {
             None => false,
             Some(Cut::Hold | Cut::Reset) => true,
@@ -43,7 +41,7 @@ impl Control {
 
 /// Carries one accepted connection until both directions have ended, an end is reset, or the link
 /// is.
-pub(crate) async fn serve(
+pub(crate) async fn serve_connection(
     mut client: TcpStream,
     mut control: watch::Receiver<Control>,
     counters: &Counters,
@@ -60,31 +58,31 @@ pub(crate) async fn serve(
     let ended = tokio::select! {
         // A reset comes first, so that nothing slips through a link that is cut.
         biased;
-        () = reset => End::Broken,
-        ended = carry(&mut client, &mut server, &mut control, counters, seed) => ended,
+        () = reset => CloseKind::Broken,
+        ended = proxy_streams(&mut client, &mut server, &mut control, counters, seed) => ended,
     };
-    if matches!(ended, End::Broken) {
-        // Without lingering, closing resets: the ends learn that it was no orderly end.
+    if matches!(ended, CloseKind::Broken) {
+        // Zero linger sends a reset on close, so both peers see an abort.
         for stream in [Some(client), server].into_iter().flatten() {
             let _ = stream.set_zero_linger();
         }
     }
 }
 
-enum End {
+enum CloseKind {
     /// Both directions ended in order.
     Orderly,
-    /// An end is gone or was never there.
+    /// A peer disconnected or was unreachable.
     Broken,
 }
 
-async fn carry(
+async fn proxy_streams(
     client: &mut TcpStream,
     server: &mut Option<TcpStream>,
     control: &mut watch::Receiver<Control>,
     counters: &Counters,
     seed: (u64, u64),
-) -> End {
+) -> CloseKind {
     let shape = control.borrow().shape;
     sleep(shape.delay * 2).await;
     // A handshake needs both ways.
@@ -93,10 +91,10 @@ async fn carry(
         .await
         .map(|c| c.target)
     else {
-        return End::Broken;
+        return CloseKind::Broken;
     };
     let Ok(connected) = TcpStream::connect(target).await else {
-        return End::Broken;
+        return CloseKind::Broken;
     };
     let server = server.insert(connected);
     // Distance is the only thing that may hold back a small message.
@@ -107,7 +105,7 @@ async fn carry(
         direction,
         control: control.clone(),
         bytes,
-        draw: draw(seed, direction),
+        draw: jitter_rng(seed, direction),
         read,
         write,
     };
@@ -123,34 +121,34 @@ async fn carry(
         server_read,
         client_write,
     );
-    // An end that reset (`Err`) breaks the connection once its last bytes have arrived. An end that
-    // can no longer be written to is only noted: what it sent before is still under way the other
-    // way, and that direction's reader will meet its end.
+    // A reset (`Err`) breaks the connection after the peer's last bytes arrive. A failed write does
+    // not: that peer's earlier bytes may still be in flight. The opposite reader then detects the
+    // close.
     match tokio::try_join!(forward.run(), backward.run()) {
-        Ok((Written::All, Written::All)) => End::Orderly,
-        Ok(_) | Err(ResetByPeer) => End::Broken,
+        Ok((PumpOutcome::All, PumpOutcome::All)) => CloseKind::Orderly,
+        Ok(_) | Err(ResetByPeer) => CloseKind::Broken,
     }
 }
 
 /// Jitter of one direction of one connection of one link.
-fn draw((link, connection): (u64, u64), direction: Direction) -> ChaCha8Rng {
+fn jitter_rng((link, connection): (u64, u64), direction: Direction) -> ChaCha8Rng {
     let mut draw = ChaCha8Rng::seed_from_u64(link);
     draw.set_stream(connection * 2 + u64::from(direction == Direction::Backward));
     draw
 }
 
-/// Whether a direction's writer reached the end.
-enum Written {
+/// Outcome of one direction's writer.
+enum PumpOutcome {
     All,
     /// The receiving end went away before.
-    Less,
+    Partial,
 }
 
 /// The sending end reset the connection; all it sent before has been passed on.
 struct ResetByPeer;
 
-/// What travels.
-enum Cargo {
+/// An item in flight.
+enum LinkPayload {
     /// Bytes, with their share of the window.
     Bytes(Vec<u8>, OwnedSemaphorePermit),
     /// The sender has finished.
@@ -170,16 +168,16 @@ struct Pump<'a> {
 }
 
 impl Pump<'_> {
-    async fn run(self) -> Result<Written, ResetByPeer> {
+    async fn run(self) -> Result<PumpOutcome, ResetByPeer> {
         let (sender, receiver) = mpsc::channel(WINDOW_CHUNKS);
-        let schedule = Departures {
+        let schedule = DeliverySchedule {
             control: self.control.clone(),
             draw: self.draw,
             idle_at: Instant::now(),
             last: Instant::now(),
         };
-        let reading = read(self.read, schedule, sender);
-        let writing = write(
+        let reading = read_chunks(self.read, schedule, sender);
+        let writing = write_chunks(
             self.write,
             self.control,
             self.direction,
@@ -195,17 +193,17 @@ impl Pump<'_> {
 }
 
 /// Reads, stamps and queues until the sender ends or the receiver is gone.
-async fn read(
+async fn read_chunks(
     mut from: ReadHalf<'_>,
-    mut schedule: Departures,
-    queue: mpsc::Sender<(Instant, Cargo)>,
+    mut schedule: DeliverySchedule,
+    queue: mpsc::Sender<(Instant, LinkPayload)>,
 ) {
     let window = Arc::new(Semaphore::new(WINDOW_BYTES));
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         let (arrives, cargo, last) = match from.read(&mut buffer).await {
-            Ok(0) => (schedule.arrival(0), Cargo::End, true),
-            Err(_) => (schedule.arrival(0), Cargo::Reset, true),
+            Ok(0) => (schedule.arrival(0), LinkPayload::End, true),
+            Err(_) => (schedule.arrival(0), LinkPayload::Reset, true),
             Ok(count) => {
                 let arrives = schedule.arrival(count);
                 let share = window.clone().acquire_many_owned(count as u32).await;
@@ -213,7 +211,7 @@ async fn read(
                 let Ok(share) = share else { return };
                 (
                     arrives,
-                    Cargo::Bytes(buffer[..count].to_vec(), share),
+                    LinkPayload::Bytes(buffer[..count].to_vec(), share),
                     false,
                 )
             }
@@ -225,47 +223,51 @@ async fn read(
 }
 
 /// Writes each chunk when its time has come and the link is not cut.
-async fn write(
+async fn write_chunks(
     mut to: WriteHalf<'_>,
     mut control: watch::Receiver<Control>,
     direction: Direction,
     bytes: &AtomicU64,
-    mut queue: mpsc::Receiver<(Instant, Cargo)>,
-) -> Result<Written, ResetByPeer> {
+    mut queue: mpsc::Receiver<(Instant, LinkPayload)>,
+) -> Result<PumpOutcome, ResetByPeer> {
     while let Some((arrives, cargo)) = queue.recv().await {
         sleep_until(arrives).await;
-        if control.wait_for(|c| !c.holds(direction)).await.is_err() {
-            return Ok(Written::Less);
+        if control
+            .wait_for(|c| !c.blocks_direction(direction))
+            .await
+            .is_err()
+        {
+            return Ok(PumpOutcome::Partial);
         }
         match cargo {
-            Cargo::Bytes(chunk, _share) => {
+            LinkPayload::Bytes(chunk, _share) => {
                 if to.write_all(&chunk).await.is_err() {
-                    return Ok(Written::Less);
+                    return Ok(PumpOutcome::Partial);
                 }
                 bytes.fetch_add(chunk.len() as u64, Relaxed);
             }
-            Cargo::End => {
-                // Fails only when the receiver has gone, and then it needs no telling.
+            LinkPayload::End => {
+                // Fails only if the receiver has already closed.
                 let _ = to.shutdown().await;
-                return Ok(Written::All);
+                return Ok(PumpOutcome::All);
             }
-            Cargo::Reset => return Err(ResetByPeer),
+            LinkPayload::Reset => return Err(ResetByPeer),
         }
     }
-    Ok(Written::Less)
+    Ok(PumpOutcome::Partial)
 }
 
 /// Computes when chunks arrive.
-struct Departures {
+struct DeliverySchedule {
     control: watch::Receiver<Control>,
     draw: ChaCha8Rng,
-    /// When the sender's end has put everything so far on the line, at the rate limit.
+    /// Time at which all bytes read so far have been sent at the rate limit.
     idle_at: Instant,
     /// The latest arrival so far: none may overtake it, whatever the jitter or a new delay says.
     last: Instant,
 }
 
-impl Departures {
+impl DeliverySchedule {
     fn arrival(&mut self, count: usize) -> Instant {
         let shape = self.control.borrow().shape;
         self.idle_at = self.idle_at.max(Instant::now());

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::link::{LinkId, LinkSpec, Shape};
+use crate::link::{LinkId, LinkShape, LinkSpec};
 
-/// Why a geography has no links for some places.
+/// Error from looking up a round trip.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GeographyError {
     /// No round trip is known for two regions.
@@ -14,14 +14,14 @@ pub enum GeographyError {
     Unknown(String, String),
 }
 
-/// Where a node is.
+/// A node's region and address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct NodeLocation {
     /// The node's name; it becomes the ends of the links' names.
     pub node: String,
     /// Its region.
     pub region: String,
-    /// Where it listens.
+    /// Listen address.
     pub address: SocketAddr,
 }
 
@@ -80,7 +80,7 @@ impl Geography {
     ///
     /// # Errors
     /// [`GeographyError::Unknown`].
-    pub fn links(&self, places: &[Place]) -> Result<Vec<LinkSpec>, GeographyError> {
+    pub fn links(&self, places: &[NodeLocation]) -> Result<Vec<LinkSpec>, GeographyError> {
         let mut links = Vec::new();
         for from in places {
             for to in places.iter().filter(|to| to.node != from.node) {
@@ -88,7 +88,7 @@ impl Geography {
                 links.push(LinkSpec {
                     id: LinkId::new(&from.node, &to.node),
                     target: to.address,
-                    shape: Shape {
+                    shape: LinkShape {
                         delay,
                         jitter: delay * self.jitter_percent / 100,
                         rate: None,
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trips_are_symmetric_and_unknown_pairs_refused() {
+    fn round_trips_are_symmetric_and_unknown_pairs_fail() {
         let geography = Geography::default();
         let ms = |one, other| geography.round_trip(one, other).map(|d| d.as_millis());
         assert_eq!(ms("eu", "us"), Ok(80));
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn every_ordered_pair_has_a_link() {
-        let place = |node: &str, region: &str, port| Place {
+        let place = |node: &str, region: &str, port| NodeLocation {
             node: node.to_owned(),
             region: region.to_owned(),
             address: ([127, 0, 0, 1], port).into(),

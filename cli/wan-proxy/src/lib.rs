@@ -1,27 +1,22 @@
-//! A wide area network on one machine: TCP links with delay, jitter, rate limit and cuts.
+//! Emulates a wide area network on one machine: TCP links with delay, jitter, rate limits and cuts.
 //!
-//! A [`Wan`] holds links. Each listens on a loopback port of its own and forwards to a target
-//! address; nodes under test are told the links' addresses instead of each other's. Links are one
-//! for each ordered pair of nodes ([`Geography::links`]), so a cut may hit one node's connects and
-//! leave the other's.
+//! Each link of a [`Wan`] listens on a loopback port and forwards to a target. Nodes connect to the
+//! links instead of each other. Each ordered pair of nodes has a link ([`Geography::links`]), so
+//! cuts can be asymmetric.
 //!
-//! # What is modelled
-//! - **Delay.** Bytes are stamped when they are read and written, in order, when the one-way delay
-//!   and a seeded jitter have passed. Any number of bytes is under way at once: delay does not
-//!   lower throughput until [`WINDOW_BYTES`] or [`WINDOW_CHUNKS`] are in flight in one direction of
-//!   a connection; then nothing more is read, and the sender feels back-pressure.
-//! - **Connecting** takes one round trip before the target sees the connection.
-//! - **Rate limit.** Bytes leave the sender's end one after the other at the rate, for each
-//!   connection and direction by itself.
-//! - **Cuts**: see [`Cut`]. **Closing**: the end of one direction travels behind its last byte, and
-//!   the other direction stays open; a reset travels too.
+//! # Model
+//! - **Delay.** Bytes are delivered in order after the one-way delay plus seeded jitter.
+//!   Back-pressure starts at [`WINDOW_BYTES`] or [`WINDOW_CHUNKS`] in flight.
+//! - **Connecting** takes one round trip.
+//! - **Rate limits** apply per connection and direction.
+//! - **Cuts**: see [`Cut`].
+//! - **Closing.** A half-close or reset arrives after the last byte.
 //!
-//! # What is not
-//! Packets: nothing is lost, doubled or reordered below TCP, and no congestion window grows slowly.
-//! Bytes that a cut held arrive at once after [`Wan::heal`], where TCP would wait for its next
-//! retransmission. The system's own socket buffers come on top of the window. A connect to a held
-//! link succeeds in the caller's kernel, as the proxy's port is there; it is the first answer that
-//! never comes.
+//! # Limitations
+//! - There is no packet loss, duplication, reordering or slow start.
+//! - Held bytes arrive right after [`Wan::heal`], without waiting for a retransmission.
+//! - Kernel socket buffers add to the window.
+//! - Connecting to a held link succeeds, but no response arrives.
 
 mod connection;
 mod geography;
@@ -29,6 +24,6 @@ mod link;
 mod wan;
 
 pub use connection::{WINDOW_BYTES, WINDOW_CHUNKS};
-pub use geography::{Geography, GeographyError, Place};
-pub use link::{CONNECTIONS_MAX, Cut, LinkId, LinkSpec, LinkStats, Shape};
+pub use geography::{Geography, GeographyError, NodeLocation};
+pub use link::{CONNECTIONS_MAX, Cut, LinkId, LinkShape, LinkSpec, LinkStats};
 pub use wan::{Wan, WanError};

@@ -16,7 +16,7 @@ use crate::connection;
 /// Most connections through one link; further ones wait in the listener's backlog.
 pub const CONNECTIONS_MAX: usize = 1_024;
 
-/// A link's name: who connects through it to whom.
+/// Identifies a link by source and destination.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId {
     /// The side that connects.
@@ -39,9 +39,9 @@ impl fmt::Display for LinkId {
     }
 }
 
-/// How a link carries bytes; the same in both directions.
+/// Delay, jitter and rate limit of a link, equal in both directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Shape {
+pub struct LinkShape {
     /// One way. A round trip takes twice as long.
     pub delay: Duration,
     /// Each chunk is late by up to this much more, evenly drawn from the seed; order is kept.
@@ -50,7 +50,7 @@ pub struct Shape {
     pub rate: Option<NonZeroU64>,
 }
 
-impl Shape {
+impl LinkShape {
     /// A one-way delay and nothing else.
     pub fn delay_ms(ms: u64) -> Self {
         Self {
@@ -60,13 +60,11 @@ impl Shape {
     }
 }
 
-/// How a link is cut.
+/// Failure mode of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
-    /// A black hole both ways: bytes are held until the link is healed, and so are new connections;
-    /// up to the window, then the sender feels back-pressure. This is what a lost route looks like
-    /// to TCP, which sends again and again; nobody is told. The ends' own time-outs are what ends
-    /// it.
+    /// Silently holds bytes and new connections until the link is healed, like a lost route. A full
+    /// window causes back-pressure. Peers notice only through their own timeouts.
     Hold,
     /// As `Hold`, but only for bytes from the side that connected; bytes to it still pass. New
     /// connections are held, as a handshake needs both ways.
@@ -78,18 +76,18 @@ pub enum Cut {
     Reset,
 }
 
-/// What to link.
+/// Configuration of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkSpec {
     /// Its name.
     pub id: LinkId,
-    /// Where it forwards to.
+    /// Address to forward to.
     pub target: SocketAddr,
-    /// How it carries bytes.
-    pub shape: Shape,
+    /// Delay, jitter and rate limit.
+    pub shape: LinkShape,
 }
 
-/// What went through a link.
+/// Traffic statistics of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct LinkStats {
     /// Connections accepted so far.
@@ -123,9 +121,9 @@ impl Counters {
 }
 
 /// Counts a connection as open for as long as it lives, however it ends.
-struct Open(Arc<Counters>);
+struct OpenConnectionGuard(Arc<Counters>);
 
-impl Open {
+impl OpenConnectionGuard {
     fn new(counters: &Arc<Counters>) -> Self {
         counters.accepted.fetch_add(1, Relaxed);
         counters.open.fetch_add(1, Relaxed);
@@ -133,7 +131,7 @@ impl Open {
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
         self.0.open.fetch_sub(1, Relaxed);
     }
@@ -143,12 +141,12 @@ impl Drop for Open {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Control {
     pub(crate) target: SocketAddr,
-    pub(crate) shape: Shape,
+    pub(crate) shape: LinkShape,
     pub(crate) cut: Option<Cut>,
 }
 
 /// Accepts until it is aborted; the connections live inside and end with it.
-pub(crate) async fn run(
+pub(crate) async fn accept_connections(
     listener: TcpListener,
     control: watch::Receiver<Control>,
     counters: Arc<Counters>,
@@ -160,16 +158,15 @@ pub(crate) async fn run(
         tokio::select! {
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
                 Ok((client, _)) => {
-                    let open = Open::new(&counters);
+                    let open = OpenConnectionGuard::new(&counters);
                     let (control, counters) = (control.clone(), counters.clone());
                     connections.spawn(async move {
-                        connection::serve(client, control, &counters, (seed, number)).await;
+                        connection::serve_connection(client, control, &counters, (seed, number)).await;
                         drop(open);
                     });
                     number += 1;
                 }
-                // Out of file descriptors or aborted by the peer: neither is cured by trying at
-                // once.
+                // Out of file descriptors, or aborted by the peer: back off.
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             },
             Some(_) = connections.join_next(), if !connections.is_empty() => {}

@@ -1,4 +1,4 @@
-//! All links together, and the switches.
+//! Starts and controls a set of links.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,21 +10,21 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::link::{self, Control, Counters, Cut, LinkId, LinkSpec, LinkStats, Shape};
+use crate::link::{self, Control, Counters, Cut, LinkId, LinkShape, LinkSpec, LinkStats};
 
-/// Why a link could not be made or switched.
+/// Error from creating or changing a link.
 #[derive(Debug, thiserror::Error)]
 pub enum WanError {
     /// No port could be opened.
     #[error("link {id}: cannot listen on loopback: {source}")]
     Listen {
-        /// Which link.
+        /// The link.
         id: LinkId,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
     /// Two links have the same name.
-    #[error("link {0} stands twice")]
+    #[error("duplicate link {0}")]
     Twice(LinkId),
     /// There is no such link.
     #[error("there is no link {0}")]
@@ -76,8 +76,12 @@ impl Wan {
             let counters = Arc::new(Counters::default());
             // An odd factor spreads the links over the seeds (the golden ratio in 64 bits).
             let seed = seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-            wan.tasks
-                .spawn(link::run(listener, receiver, counters.clone(), seed));
+            wan.tasks.spawn(link::accept_connections(
+                listener,
+                receiver,
+                counters.clone(),
+                seed,
+            ));
             let link = Link {
                 address,
                 control,
@@ -94,7 +98,11 @@ impl Wan {
             .ok_or_else(|| WanError::Unknown(id.clone()))
     }
 
-    fn change(&self, id: &LinkId, change: impl FnOnce(&mut Control)) -> Result<(), WanError> {
+    fn update_control(
+        &self,
+        id: &LinkId,
+        change: impl FnOnce(&mut Control),
+    ) -> Result<(), WanError> {
         self.link(id)?.control.send_modify(change);
         Ok(())
     }
@@ -104,7 +112,7 @@ impl Wan {
         self.links.keys()
     }
 
-    /// Where to connect to go through a link.
+    /// Returns a link's listen address.
     ///
     /// # Errors
     /// [`WanError::Unknown`].
@@ -112,7 +120,7 @@ impl Wan {
         Ok(self.link(id)?.address)
     }
 
-    /// What went through a link so far.
+    /// Returns a link's traffic statistics.
     ///
     /// # Errors
     /// [`WanError::Unknown`].
@@ -125,7 +133,7 @@ impl Wan {
     /// # Errors
     /// [`WanError::Unknown`].
     pub fn set_target(&self, id: &LinkId, target: SocketAddr) -> Result<(), WanError> {
-        self.change(id, |c| c.target = target)
+        self.update_control(id, |c| c.target = target)
     }
 
     /// Changes delay, jitter and rate for all bytes read from now on. Bytes under way keep their
@@ -133,8 +141,8 @@ impl Wan {
     ///
     /// # Errors
     /// [`WanError::Unknown`].
-    pub fn set_shape(&self, id: &LinkId, shape: Shape) -> Result<(), WanError> {
-        self.change(id, |c| c.shape = shape)
+    pub fn set_shape(&self, id: &LinkId, shape: LinkShape) -> Result<(), WanError> {
+        self.update_control(id, |c| c.shape = shape)
     }
 
     /// As [`set_shape`](Self::set_shape) for the one-way delay alone.
@@ -142,7 +150,7 @@ impl Wan {
     /// # Errors
     /// [`WanError::Unknown`].
     pub fn set_delay(&self, id: &LinkId, delay: Duration) -> Result<(), WanError> {
-        self.change(id, |c| c.shape.delay = delay)
+        self.update_control(id, |c| c.shape.delay = delay)
     }
 
     /// Cuts a link, or changes how it is cut.
@@ -150,7 +158,7 @@ impl Wan {
     /// # Errors
     /// [`WanError::Unknown`].
     pub fn cut(&self, id: &LinkId, cut: Cut) -> Result<(), WanError> {
-        self.change(id, |c| c.cut = Some(cut))
+        self.update_control(id, |c| c.cut = Some(cut))
     }
 
     /// Undoes a cut. Held bytes and connections go on; what was reset stays so.
@@ -158,10 +166,10 @@ impl Wan {
     /// # Errors
     /// [`WanError::Unknown`].
     pub fn heal(&self, id: &LinkId) -> Result<(), WanError> {
-        self.change(id, |c| c.cut = None)
+        self.update_control(id, |c| c.cut = None)
     }
 
-    /// Cuts all links that are chosen, such as all from and to a region; says how many.
+    /// Cuts all links that match the predicate and returns their count.
     pub fn cut_where(&self, cut: Cut, mut chosen: impl FnMut(&LinkId) -> bool) -> usize {
         let chosen = self.links.iter().filter(|(id, _)| chosen(id));
         chosen

@@ -1,13 +1,14 @@
-//! The network between two real sockets. Delays are bounded from below, always, and from above by
-//! the best of several tries, for how late a busy machine is once says nothing about the proxy.
-//! Where something must not happen, a short wait stands for never.
+//! Tests the proxy with real sockets.
+//!
+//! Upper bounds on delay use the best of several tries, to tolerate a busy machine. A short timeout
+//! stands for "never".
 
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
 use meridian_wan_proxy::{
-    Cut, Geography, LinkId, LinkSpec, Place, Shape, WINDOW_BYTES, Wan, WanError,
+    Cut, Geography, LinkId, LinkShape, LinkSpec, NodeLocation, WINDOW_BYTES, Wan, WanError,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -28,7 +29,7 @@ async fn listen() -> (TcpListener, SocketAddr) {
 }
 
 /// A link and both ends of one connection through it: the side that connected, then the target's.
-async fn connected(shape: Shape) -> (Wan, TcpStream, TcpStream) {
+async fn connected(shape: LinkShape) -> (Wan, TcpStream, TcpStream) {
     let (listener, target) = listen().await;
     let wan = start(target, shape).await;
     let client = connect(&wan).await;
@@ -37,7 +38,7 @@ async fn connected(shape: Shape) -> (Wan, TcpStream, TcpStream) {
     (wan, client, server)
 }
 
-async fn start(target: SocketAddr, shape: Shape) -> Wan {
+async fn start(target: SocketAddr, shape: LinkShape) -> Wan {
     let link = LinkSpec {
         id: id(),
         target,
@@ -77,7 +78,7 @@ async fn round_trip(client: &mut TcpStream, number: u32) -> Duration {
 
 #[tokio::test]
 async fn a_round_trip_takes_at_least_both_delays_and_follows_changes() {
-    let (wan, mut client, server) = connected(Shape::delay_ms(30)).await;
+    let (wan, mut client, server) = connected(LinkShape::delay_ms(30)).await;
     let echo = echo(server);
     assert!(round_trip(&mut client, 1).await >= 60 * MS);
     wan.set_delay(&id(), 70 * MS).expect("the link");
@@ -86,11 +87,11 @@ async fn a_round_trip_takes_at_least_both_delays_and_follows_changes() {
     echo.await.expect("the end arrives");
 }
 
-/// What the best of several tries may take on top of the delay: scheduling and the timer's grain.
+/// Allowance for scheduling and timer resolution.
 const LATE: Duration = Duration::from_millis(15);
 const TRIES: u32 = 20;
 
-/// How long a number takes from one socket to the other.
+/// Measures the one-way latency.
 async fn one_way(from: &mut TcpStream, to: &mut TcpStream, number: u32) -> Duration {
     let begin = Instant::now();
     from.write_u32(number).await.expect("written");
@@ -100,7 +101,7 @@ async fn one_way(from: &mut TcpStream, to: &mut TcpStream, number: u32) -> Durat
 
 #[tokio::test]
 async fn each_direction_takes_its_delay_and_hardly_more() {
-    let (_wan, mut client, mut server) = connected(Shape::delay_ms(40)).await;
+    let (_wan, mut client, mut server) = connected(LinkShape::delay_ms(40)).await;
     let (mut there, mut back) = (Duration::MAX, Duration::MAX);
     for number in 0..TRIES {
         there = there.min(one_way(&mut client, &mut server, number).await);
@@ -114,9 +115,9 @@ async fn each_direction_takes_its_delay_and_hardly_more() {
 
 #[tokio::test]
 async fn a_round_trip_takes_hardly_more_than_both_delays_and_the_jitter() {
-    let shape = Shape {
+    let shape = LinkShape {
         jitter: 10 * MS,
-        ..Shape::delay_ms(30)
+        ..LinkShape::delay_ms(30)
     };
     let (wan, mut client, server) = connected(shape).await;
     let _echo = echo(server);
@@ -125,7 +126,8 @@ async fn a_round_trip_takes_hardly_more_than_both_delays_and_the_jitter() {
         best = best.min(round_trip(&mut client, number).await);
     }
     assert!(best >= 60 * MS && best < 80 * MS + LATE, "{best:?}");
-    wan.set_shape(&id(), Shape::default()).expect("the link");
+    wan.set_shape(&id(), LinkShape::default())
+        .expect("the link");
     for number in 0..TRIES {
         best = best.min(round_trip(&mut client, number).await);
     }
@@ -135,21 +137,22 @@ async fn a_round_trip_takes_hardly_more_than_both_delays_and_the_jitter() {
 #[tokio::test]
 async fn the_target_sees_a_connection_after_a_round_trip() {
     let begin = Instant::now();
-    let _ends = connected(Shape::delay_ms(40)).await;
+    let _ends = connected(LinkShape::delay_ms(40)).await;
     assert!(begin.elapsed() >= 80 * MS);
 }
 
 #[tokio::test]
 async fn order_is_kept_under_jitter_and_when_the_delay_falls() {
-    let shape = Shape {
+    let shape = LinkShape {
         jitter: 20 * MS,
-        ..Shape::delay_ms(20)
+        ..LinkShape::delay_ms(20)
     };
     let (wan, mut client, mut server) = connected(shape).await;
     for number in 0..200 {
         client.write_u32(number).await.expect("written");
         if number == 100 {
-            wan.set_shape(&id(), Shape::default()).expect("the link");
+            wan.set_shape(&id(), LinkShape::default())
+                .expect("the link");
         }
         if number % 10 == 0 {
             tokio::time::sleep(MS).await;
@@ -164,7 +167,7 @@ async fn order_is_kept_under_jitter_and_when_the_delay_falls() {
 /// trips one after the other on the same link, so that a slow machine is slow in both.
 #[tokio::test]
 async fn messages_are_pipelined() {
-    let (_wan, mut client, server) = connected(Shape::delay_ms(25)).await;
+    let (_wan, mut client, server) = connected(LinkShape::delay_ms(25)).await;
     let _echo = echo(server);
     let begin = Instant::now();
     for number in 0..20 {
@@ -194,9 +197,9 @@ async fn messages_are_pipelined() {
 
 #[tokio::test]
 async fn a_rate_limit_takes_its_time() {
-    let shape = Shape {
+    let shape = LinkShape {
         rate: NonZeroU64::new(100_000),
-        ..Shape::default()
+        ..LinkShape::default()
     };
     let (_wan, mut client, mut server) = connected(shape).await;
     let begin = Instant::now();
@@ -208,7 +211,7 @@ async fn a_rate_limit_takes_its_time() {
 
 #[tokio::test]
 async fn held_bytes_wait_for_healing_and_arrive_in_order() {
-    let (wan, mut client, mut server) = connected(Shape::delay_ms(5)).await;
+    let (wan, mut client, mut server) = connected(LinkShape::delay_ms(5)).await;
     wan.cut(&id(), Cut::Hold).expect("the link");
     for number in 0..10 {
         client.write_u32(number).await.expect("written");
@@ -225,7 +228,7 @@ async fn held_bytes_wait_for_healing_and_arrive_in_order() {
 
 #[tokio::test]
 async fn one_way_cuts_let_the_other_way_pass() {
-    let (wan, mut client, mut server) = connected(Shape::default()).await;
+    let (wan, mut client, mut server) = connected(LinkShape::default()).await;
     wan.cut(&id(), Cut::HoldForward).expect("the link");
     server.write_u32(1).await.expect("written");
     assert_eq!(read_u32(&mut client).await, 1);
@@ -244,7 +247,7 @@ async fn one_way_cuts_let_the_other_way_pass() {
 async fn a_connect_to_a_held_link_hangs_until_it_is_healed() {
     for cut in [Cut::Hold, Cut::HoldForward, Cut::HoldBackward] {
         let (listener, target) = listen().await;
-        let wan = start(target, Shape::default()).await;
+        let wan = start(target, LinkShape::default()).await;
         wan.cut(&id(), cut).expect("the link");
         let mut client = connect(&wan).await;
         client.write_u32(5).await.expect("written");
@@ -256,8 +259,8 @@ async fn a_connect_to_a_held_link_hangs_until_it_is_healed() {
 }
 
 #[tokio::test]
-async fn a_reset_link_breaks_what_is_there_and_what_comes() {
-    let (wan, mut client, mut server) = connected(Shape::delay_ms(5)).await;
+async fn reset_breaks_existing_and_new_connections() {
+    let (wan, mut client, mut server) = connected(LinkShape::delay_ms(5)).await;
     wan.cut(&id(), Cut::Reset).expect("the link");
     assert!(client.read_u32().await.is_err());
     assert!(server.read_u32().await.is_err());
@@ -271,8 +274,8 @@ async fn a_reset_link_breaks_what_is_there_and_what_comes() {
 }
 
 #[tokio::test]
-async fn an_end_travels_behind_the_last_byte_and_leaves_the_other_way_open() {
-    let (wan, mut client, mut server) = connected(Shape::delay_ms(20)).await;
+async fn half_close_follows_the_last_byte() {
+    let (wan, mut client, mut server) = connected(LinkShape::delay_ms(20)).await;
     let begin = Instant::now();
     client.write_u32(1).await.expect("written");
     client.shutdown().await.expect("half closed");
@@ -289,7 +292,7 @@ async fn an_end_travels_behind_the_last_byte_and_leaves_the_other_way_open() {
 
 #[tokio::test]
 async fn a_reset_travels_behind_the_last_byte() {
-    let (wan, mut client, mut server) = connected(Shape::delay_ms(20)).await;
+    let (wan, mut client, mut server) = connected(LinkShape::delay_ms(20)).await;
     client.write_u32(1).await.expect("written");
     // Let the proxy read it: a reset drops what the receiving kernel holds unread.
     tokio::time::sleep(10 * MS).await;
@@ -305,7 +308,7 @@ async fn a_reset_travels_behind_the_last_byte() {
 async fn a_target_that_is_not_there_resets_and_may_come_back_elsewhere() {
     let (listener, target) = listen().await;
     drop(listener);
-    let wan = start(target, Shape::default()).await;
+    let wan = start(target, LinkShape::default()).await;
     let address = wan.address(&id()).expect("the link");
     if let Ok(mut client) = TcpStream::connect(address).await {
         assert!(client.read_u32().await.is_err());
@@ -321,7 +324,7 @@ async fn a_target_that_is_not_there_resets_and_may_come_back_elsewhere() {
 /// A sender into a held link stops: what it could write is what the window and the kernel hold.
 #[tokio::test]
 async fn memory_is_bounded_by_back_pressure() {
-    let (wan, mut client, mut server) = connected(Shape::default()).await;
+    let (wan, mut client, mut server) = connected(LinkShape::default()).await;
     wan.cut(&id(), Cut::Hold).expect("the link");
     let block = vec![3; 1 << 20];
     let mut written = 0;
@@ -342,7 +345,7 @@ async fn memory_is_bounded_by_back_pressure() {
 #[tokio::test]
 async fn dropping_closes_ports_and_connections() {
     for wait in [true, false] {
-        let (wan, mut client, mut server) = connected(Shape::default()).await;
+        let (wan, mut client, mut server) = connected(LinkShape::default()).await;
         let address = wan.address(&id()).expect("the link");
         if wait {
             wan.close().await;
@@ -364,7 +367,7 @@ async fn names_are_checked() {
     let link = || LinkSpec {
         id: id(),
         target,
-        shape: Shape::default(),
+        shape: LinkShape::default(),
     };
     let twice = Wan::start([link(), link()], 1).await;
     assert!(matches!(twice, Err(WanError::Twice(_))));
@@ -373,15 +376,15 @@ async fn names_are_checked() {
     assert_eq!(unknown.to_string(), "there is no link b->a");
 }
 
-/// Three regions: a region is cut off by its links' names, the rest goes on.
+/// Isolating one region leaves the other two connected.
 #[tokio::test]
-async fn a_region_is_cut_off_and_comes_back() {
+async fn isolates_and_heals_a_region() {
     let mut listeners = Vec::new();
     let mut places = Vec::new();
     for region in ["eu", "us", "ap"] {
         let (listener, address) = listen().await;
         listeners.push(listener);
-        places.push(Place {
+        places.push(NodeLocation {
             node: region.to_owned(),
             region: region.to_owned(),
             address,

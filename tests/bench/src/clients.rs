@@ -1,4 +1,4 @@
-//! Clients that ask one thing after the other, and what they felt.
+//! Closed-loop clients and their statistics.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -11,35 +11,35 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::machine::processor_time;
 
-/// Pause of a client whose act failed, as a node asks for that has too much in hand.
+/// Backoff after a failure, as an overloaded node requests.
 pub const PAUSE: Duration = Duration::from_millis(200);
-/// Longest wait for answers once the time that counts is over.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// Maximum wait for responses after the measurement window.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Somebody who does the same over and over.
-pub trait Client: Send + 'static {
-    /// Does it once.
+/// A client that repeats one operation.
+pub trait BenchClient: Send + 'static {
+    /// Runs the operation once.
     ///
     /// # Errors
-    /// Why it was not done, in few words that are alike for the same reason.
-    fn act(&mut self) -> impl Future<Output = Result<(), String>> + Send;
+    /// A short reason, used to group failures.
+    fn run_operation(&mut self) -> impl Future<Output = Result<(), String>> + Send;
 }
 
-/// What clients did within the time that counts.
+/// Client results within the measurement window.
 #[derive(Clone, Debug)]
-pub struct Felt {
-    /// How long each act took that was done, in µs.
+pub struct OperationStats {
+    /// Latency of successful operations, in µs.
     pub took: LatencyHistogram,
-    /// What was not done, by the reason.
+    /// Failure counts by reason.
     pub failed: BTreeMap<String, u64>,
-    /// How long was measured.
+    /// Length of the measurement window.
     pub over: Duration,
-    /// Time that processors spent on the servers meanwhile, where that was looked at.
+    /// CPU time of the servers, if measured.
     pub busy: Option<Duration>,
 }
 
-impl Felt {
-    /// Nothing yet.
+impl OperationStats {
+    /// Creates empty statistics.
     pub fn new(over: Duration) -> Self {
         Self {
             took: new_histogram(),
@@ -49,8 +49,8 @@ impl Felt {
         }
     }
 
-    /// Notes an act.
-    pub fn note(&mut self, began: Instant, done: Result<(), String>) {
+    /// Records one operation.
+    pub fn record_operation(&mut self, began: Instant, done: Result<(), String>) {
         match done {
             Ok(()) => {
                 let us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -60,11 +60,11 @@ impl Felt {
         }
     }
 
-    /// Adds what others felt in the same time.
+    /// Merges statistics of the same window.
     ///
     /// # Errors
-    /// Lengths of other bounds.
-    pub fn add(&mut self, other: &Self) -> anyhow::Result<()> {
+    /// The histogram bounds differ.
+    pub fn merge(&mut self, other: &Self) -> anyhow::Result<()> {
         self.took.add(&other.took)?;
         for (why, count) in &other.failed {
             *self.failed.entry(why.clone()).or_default() += count;
@@ -72,13 +72,13 @@ impl Felt {
         Ok(())
     }
 
-    /// Acts done a second.
-    pub fn a_second(&self) -> f64 {
+    /// Returns successful operations per second.
+    pub fn per_second(&self) -> f64 {
         self.took.len() as f64 / self.over.as_secs_f64()
     }
 
-    /// So many of a hundred took no longer, in ms.
-    pub fn ms(&self, of_hundred: f64) -> f64 {
+    /// Returns a latency percentile, in ms.
+    pub fn percentile_ms(&self, of_hundred: f64) -> f64 {
         self.took.value_at_quantile(of_hundred / 100.0) as f64 / 1_000.0
     }
 
@@ -88,15 +88,15 @@ impl Felt {
         busy / self.took.len().max(1) as f64
     }
 
-    /// How many acts failed.
+    /// Returns the number of failed operations.
     pub fn failures(&self) -> u64 {
         self.failed.values().sum()
     }
 
-    /// The same, and prints why acts failed, where any did.
+    /// Prints any failure reasons and returns `self`.
     ///
     /// # Errors
-    /// Nothing was done at all, which is no measure of anything.
+    /// No operation succeeded.
     pub fn checked(self) -> anyhow::Result<Self> {
         ensure!(
             !self.took.is_empty(),
@@ -110,16 +110,16 @@ impl Felt {
     }
 }
 
-/// The same as [`closed_loop`], and how busy these processes were meanwhile.
+/// Runs [`closed_loop`] and measures the CPU time of `servers`.
 ///
 /// # Errors
-/// As there, or what the system says of the processes cannot be read.
-pub async fn watched<C: Client>(
+/// The loop fails, or `/proc` cannot be read.
+pub async fn closed_loop_with_cpu<C: BenchClient>(
     servers: &[u32],
     clients: Vec<C>,
     warm_up: Duration,
     over: Duration,
-) -> anyhow::Result<Felt> {
+) -> anyhow::Result<OperationStats> {
     let busy = async {
         sleep(warm_up).await;
         let before = processor_time(servers)?;
@@ -127,38 +127,37 @@ pub async fn watched<C: Client>(
         Ok(processor_time(servers)?.saturating_sub(before))
     };
     let (felt, busy) = tokio::try_join!(closed_loop(clients, warm_up, over), busy)?;
-    Ok(Felt {
+    Ok(OperationStats {
         busy: Some(busy),
         ..felt
     })
 }
 
-/// Has each client act, and act again as soon as it is done, and measures for a while after a
-/// warm-up.
+/// Runs each client back to back, and measures for `over` after the warm-up.
 ///
 /// # Errors
-/// Nothing was done, a client waits for an answer in vain, or it panicked.
-pub async fn closed_loop<C: Client>(
+/// No operation succeeded, or a client timed out or panicked.
+pub async fn closed_loop<C: BenchClient>(
     clients: Vec<C>,
     warm_up: Duration,
     over: Duration,
-) -> anyhow::Result<Felt> {
+) -> anyhow::Result<OperationStats> {
     let begins = Instant::now() + warm_up;
     let ends = begins + over;
     let mut tasks = JoinSet::new();
     for mut client in clients {
         tasks.spawn(async move {
-            let mut felt = Felt::new(over);
+            let mut felt = OperationStats::new(over);
             loop {
                 let began = Instant::now();
                 if began >= ends {
                     return felt;
                 }
-                let done = client.act().await;
+                let done = client.run_operation().await;
                 let failed = done.is_err();
                 let now = Instant::now();
                 if now >= begins && now < ends {
-                    felt.note(began, done);
+                    felt.record_operation(began, done);
                 }
                 if failed {
                     sleep(PAUSE).await;
@@ -166,11 +165,11 @@ pub async fn closed_loop<C: Client>(
             }
         });
     }
-    let mut all = Felt::new(over);
+    let mut all = OperationStats::new(over);
     loop {
-        let felt = timeout_at(ends + PATIENCE, tasks.join_next()).await;
-        match felt.context("a client waits for an answer in vain")? {
-            Some(felt) => all.add(&felt?)?,
+        let felt = timeout_at(ends + RESPONSE_TIMEOUT, tasks.join_next()).await;
+        match felt.context("a client timed out waiting for a response")? {
+            Some(felt) => all.merge(&felt?)?,
             None => return all.checked(),
         }
     }

@@ -1,4 +1,4 @@
-//! Meridian itself, as it is measured.
+//! The Meridian cluster under test.
 
 use std::time::Duration;
 
@@ -9,31 +9,31 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::measures::Bench;
+use crate::measures::BenchContext;
 
 /// The one queue.
 pub const QUEUE: &str = "q";
 /// The schedule of every region.
 const ALWAYS: &str = "always";
-/// Where time ends for schedules: with the year 9999.
+/// End of the year 9999, the latest time in a schedule.
 const END_OF_TIME_MS: i64 = 253_402_300_799_999;
-/// So many agents are configured with one request.
+/// Agents configured per request.
 const AGENTS_AT_ONCE: usize = 2_000;
 /// Waits for a connection.
 const CONNECT: Duration = Duration::from_secs(5);
 
 /// Nodes that form a cluster and have a queue, killed when dropped.
-pub struct Cluster {
+pub struct BenchCluster {
     /// The nodes.
     pub nodes: LocalCluster,
-    // Kept: what nodes keep goes with it.
+    // Deletes the nodes' data on drop.
     _dir: TempDir,
 }
 
-/// A connection of one's own.
+/// Opens a dedicated connection.
 ///
 /// # Errors
-/// Nobody listens.
+/// The connection fails.
 pub async fn connect(uri: &str) -> anyhow::Result<Channel> {
     let endpoint = Endpoint::from_shared(uri.to_owned())?
         .connect_timeout(CONNECT)
@@ -41,12 +41,16 @@ pub async fn connect(uri: &str) -> anyhow::Result<Channel> {
     endpoint.connect().await.with_context(|| uri.to_owned())
 }
 
-impl Cluster {
+impl BenchCluster {
     /// Starts nodes on loopback, all in one region.
     ///
     /// # Errors
     /// A node does not start, or the cluster does not form.
-    pub async fn near(bench: &Bench, nodes: usize, arguments: &[String]) -> anyhow::Result<Self> {
+    pub async fn start_local(
+        bench: &BenchContext,
+        nodes: usize,
+        arguments: &[String],
+    ) -> anyhow::Result<Self> {
         let seats: Vec<NodePlacement> = (1..=nodes)
             .map(|n| NodePlacement::new(format!("node{n}"), "here"))
             .collect();
@@ -58,12 +62,12 @@ impl Cluster {
     /// # Errors
     /// A node does not start, or the cluster does not form.
     pub async fn start(
-        bench: &Bench,
+        bench: &BenchContext,
         seats: &[NodePlacement],
         distance: Distance<'_>,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
-        let dir = bench.ground()?;
+        let dir = bench.temp_dir()?;
         let node = bench.node.clone();
         let mut nodes = LocalCluster::prepare(node, dir.path(), seats, distance, arguments).await?;
         nodes.start().await?;
@@ -116,11 +120,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Configures agents `a0` and so on, who speak English and carry so much.
+    /// Configures English-speaking agents `a0`, `a1` and so on.
     ///
     /// # Errors
-    /// The cluster says no.
-    pub async fn hire(&self, agents: usize, capacity: u32) -> anyhow::Result<()> {
+    /// The cluster rejects the configuration.
+    pub async fn add_agents(&self, agents: usize, capacity: u32) -> anyhow::Result<()> {
         let region = &self.nodes.nodes[0].region;
         let agent = |n: usize| api::Agent {
             id: agent_id(n),
@@ -152,25 +156,25 @@ impl Cluster {
             .collect()
     }
 
-    /// Where clients connect, node by node.
+    /// Returns each node's client URI.
     pub fn uris(&self) -> Vec<String> {
         self.nodes.nodes.iter().map(|n| n.client.clone()).collect()
     }
 
-    /// The leader, by its place among the nodes.
+    /// Returns the leader's index.
     ///
     /// # Errors
-    /// None is known.
+    /// No leader is known.
     pub async fn leader(&self) -> anyhow::Result<usize> {
         let leader = self.nodes.leader().await.context("no leader is known")?;
         let place = self.nodes.nodes.iter().position(|n| n.id == leader);
         place.context("an unknown node leads")
     }
 
-    /// A connection for each of so many clients: to the node given, or to all of them in turn.
+    /// Opens one connection per client, to node `at` or round-robin.
     ///
     /// # Errors
-    /// Nobody listens.
+    /// A connection fails.
     pub async fn channels(
         &self,
         clients: usize,
@@ -180,16 +184,16 @@ impl Cluster {
         channels(&uris, clients, at).await
     }
 
-    /// Ends it.
+    /// Stops all nodes.
     pub async fn stop(self) {
         self.nodes.stop().await;
     }
 }
 
-/// A connection for each of so many clients: to the address given, or to all of them in turn.
+/// Opens one connection per client, to `uris[at]` or round-robin.
 ///
 /// # Errors
-/// Nobody listens.
+/// A connection fails.
 pub async fn channels(
     uris: &[String],
     clients: usize,

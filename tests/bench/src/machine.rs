@@ -1,4 +1,4 @@
-//! What is measured on.
+//! Host information, CPU affinity and process statistics.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,34 +9,34 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use serde::Serialize;
 
-/// So often the disk is synced.
+/// Number of fsync samples.
 const SYNCS: usize = 300;
-/// What processor time is told in, whatever the kernel's own clock does (`USER_HZ`).
+/// Unit of CPU times in `/proc` (`USER_HZ`).
 const TICK_MS: u64 = 10;
-/// What Linux calls a file system that is in memory (`TMPFS_MAGIC`).
+/// Linux's `TMPFS_MAGIC`.
 const TMPFS: i64 = 0x0102_1994;
 
 /// The machine, as the figures depend on it.
 #[derive(Clone, Debug, Serialize)]
-pub struct Machine {
+pub struct HostInfo {
     /// Processors.
     pub processors: usize,
     /// Memory, in MiB.
     pub memory_mib: u64,
     /// The kernel.
     pub kernel: String,
-    /// Half of the syncs of a few hundred bytes took no longer, in µs.
+    /// Median fsync latency of a small write, in µs.
     pub sync_p50_us: u64,
-    /// Ninety-nine in a hundred.
+    /// 99th percentile of fsync latency, in µs.
     pub sync_p99_us: u64,
 }
 
-impl Machine {
-    /// Looks at it, and at the disk that `dir` is on.
+impl HostInfo {
+    /// Probes the host and the disk of `dir`.
     ///
     /// # Errors
-    /// `dir` is in memory, or cannot be written.
-    pub fn look(dir: &Path) -> anyhow::Result<Self> {
+    /// `dir` is on tmpfs or is not writable.
+    pub fn probe(dir: &Path) -> anyhow::Result<Self> {
         let kind = rustix::fs::statfs(dir)
             .with_context(|| dir.display().to_string())?
             .f_type;
@@ -47,12 +47,12 @@ impl Machine {
         );
         let mut file = tempfile::tempfile_in(dir)?;
         let mut took: Vec<u64> = (0..SYNCS)
-            .map(|_| sync(&mut file))
+            .map(|_| time_fsync(&mut file))
             .collect::<Result<_, _>>()?;
         took.sort_unstable();
         Ok(Self {
             processors: std::thread::available_parallelism()?.get(),
-            memory_mib: told("/proc/meminfo", "MemTotal")? / 1_024,
+            memory_mib: read_proc_field("/proc/meminfo", "MemTotal")? / 1_024,
             kernel: std::fs::read_to_string("/proc/sys/kernel/osrelease")?
                 .trim()
                 .to_owned(),
@@ -63,18 +63,18 @@ impl Machine {
 }
 
 /// Writes a little and has it on disk, in µs.
-fn sync(file: &mut File) -> std::io::Result<u64> {
+fn time_fsync(file: &mut File) -> std::io::Result<u64> {
     let began = Instant::now();
     file.write_all(&[7; 256])?;
     file.sync_data()?;
     Ok(u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX))
 }
 
-impl std::fmt::Display for Machine {
+impl std::fmt::Display for HostInfo {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
-            "{} processors, {} MiB, Linux {}; a sync to disk takes {} us (half), {} us (99 of 100)",
+            "{} processors, {} MiB, Linux {}; fsync p50 {} us, p99 {} us",
             self.processors, self.memory_mib, self.kernel, self.sync_p50_us, self.sync_p99_us
         )
     }
@@ -83,31 +83,31 @@ impl std::fmt::Display for Machine {
 /// One half of the processors. A machine with one has the same in both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Half {
-    /// For what is measured.
+    /// CPUs for the servers.
     Servers,
-    /// For those who ask it.
+    /// CPUs for the clients.
     Clients,
 }
 
-/// This process keeps to one half of the processors, and so does for good what it starts meanwhile.
-/// It has all again when this is dropped.
-pub struct Kept {
-    /// What it was allowed before, by number.
+/// Pins this process to half of the CPUs until dropped. Children started meanwhile stay pinned.
+pub struct AffinityGuard {
+    /// The originally allowed CPUs.
     processors: Vec<usize>,
 }
 
-impl Kept {
+impl AffinityGuard {
     /// Keeps to this half.
     ///
     /// # Errors
     /// The system does not allow it.
-    pub fn to(half: Half) -> anyhow::Result<Self> {
+    pub fn pin_to(half: Half) -> anyhow::Result<Self> {
         let status = std::fs::read_to_string("/proc/self/status")?;
         let mut lines = status.lines();
         let allowed = lines.find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
-        let processors = listed(allowed.context("/proc/self/status: no Cpus_allowed_list")?)?;
+        let processors =
+            parse_cpu_list(allowed.context("/proc/self/status: no Cpus_allowed_list")?)?;
         let kept = Self { processors };
-        kept.change(half)?;
+        kept.switch_to(half)?;
         Ok(kept)
     }
 
@@ -115,24 +115,24 @@ impl Kept {
     ///
     /// # Errors
     /// The system does not allow it.
-    pub fn change(&self, half: Half) -> anyhow::Result<()> {
+    pub fn switch_to(&self, half: Half) -> anyhow::Result<()> {
         let (servers, clients) = self.processors.split_at(self.processors.len() / 2);
-        keep_to(match half {
+        set_affinity(match half {
             Half::Servers if !servers.is_empty() => servers,
             _ => clients,
         })
     }
 }
 
-impl Drop for Kept {
+impl Drop for AffinityGuard {
     fn drop(&mut self) {
         // It was allowed before.
-        let _ = keep_to(&self.processors);
+        let _ = set_affinity(&self.processors);
     }
 }
 
 /// The processors of a list as Linux writes it, such as `0-3,8`.
-fn listed(list: &str) -> anyhow::Result<Vec<usize>> {
+fn parse_cpu_list(list: &str) -> anyhow::Result<Vec<usize>> {
     let mut processors = Vec::new();
     for run in list.trim().split(',') {
         let (first, last) = run.split_once('-').unwrap_or((run, run));
@@ -141,7 +141,7 @@ fn listed(list: &str) -> anyhow::Result<Vec<usize>> {
     Ok(processors)
 }
 
-fn keep_to(processors: &[usize]) -> anyhow::Result<()> {
+fn set_affinity(processors: &[usize]) -> anyhow::Result<()> {
     let list: Vec<String> = processors.iter().map(usize::to_string).collect();
     let done = std::process::Command::new("taskset")
         .args(["--all-tasks", "--cpu-list", "--pid"])
@@ -158,14 +158,14 @@ fn keep_to(processors: &[usize]) -> anyhow::Result<()> {
 /// # Errors
 /// There is no such process.
 pub fn resident_mib(pid: u32) -> anyhow::Result<f64> {
-    Ok(told(&format!("/proc/{pid}/status"), "VmRSS")? as f64 / 1_024.0)
+    Ok(read_proc_field(&format!("/proc/{pid}/status"), "VmRSS")? as f64 / 1_024.0)
 }
 
-/// The number that stands behind a name and a colon in a file of the system's.
+/// Reads the number of a `name:` line in a `/proc` file.
 ///
 /// # Errors
-/// There is no such file, or none in it.
-pub fn told(path: &str, name: &str) -> anyhow::Result<u64> {
+/// The file or field is missing.
+pub fn read_proc_field(path: &str, name: &str) -> anyhow::Result<u64> {
     let text = std::fs::read_to_string(path).with_context(|| path.to_owned())?;
     let mut lines = text.lines();
     let number = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -174,11 +174,10 @@ pub fn told(path: &str, name: &str) -> anyhow::Result<u64> {
         .with_context(|| format!("{path}: no {name}"))
 }
 
-/// Time that processors spent on these processes and on all that they started, those that have
-/// ended left out.
+/// Returns the CPU time of these processes and their live descendants.
 ///
 /// # Errors
-/// What the system says of processes cannot be read.
+/// `/proc` cannot be read.
 pub fn processor_time(of: &[u32]) -> anyhow::Result<Duration> {
     let mut all: BTreeMap<u32, (u32, u64)> = BTreeMap::new();
     for entry in std::fs::read_dir("/proc")? {
@@ -224,8 +223,8 @@ mod tests {
 
     #[test]
     fn processors_need_not_be_the_first_ones() {
-        assert_eq!(listed("\t2-4,8\n").expect("a list"), [2, 3, 4, 8]);
-        assert!(listed("").is_err());
+        assert_eq!(parse_cpu_list("\t2-4,8\n").expect("a list"), [2, 3, 4, 8]);
+        assert!(parse_cpu_list("").is_err());
     }
 
     #[test]
@@ -237,14 +236,14 @@ mod tests {
         };
         let own = std::process::id();
         let all = allowed(own);
-        let kept = Kept::to(Half::Servers).expect("kept");
+        let kept = AffinityGuard::pin_to(Half::Servers).expect("kept");
         let mut server = std::process::Command::new("cat")
             .stdin(std::process::Stdio::piped())
             .spawn()
             .expect("cat");
         let servers = allowed(server.id());
         assert_eq!(servers, allowed(own));
-        kept.change(Half::Clients).expect("kept");
+        kept.switch_to(Half::Clients).expect("kept");
         let several = kept.processors.len() > 1;
         assert_eq!(servers != allowed(own), several);
         drop(kept);

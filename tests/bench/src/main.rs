@@ -1,4 +1,4 @@
-//! `bench`: what whole clusters can do on this machine, and others beside them in the same run.
+//! Benchmarks clusters on this machine and compares them with other systems.
 
 mod clients;
 mod cluster;
@@ -17,9 +17,9 @@ use clap::{Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, timeout};
 
-use machine::Machine;
-use measures::{Bench, Part};
-use report::{Report, Section};
+use machine::HostInfo;
+use measures::{BenchContext, Benchmark};
+use report::{BenchReport, Section};
 
 /// Longest time for one part.
 const PART_MAX: Duration = Duration::from_secs(45 * 60);
@@ -33,25 +33,25 @@ mod etcd {
 /// Measures whole clusters, writes `report.json` and `report.html`, and prints what was found.
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
-struct Options {
-    /// Where the report goes
+struct BenchOptions {
+    /// Directory for the report
     #[arg(long, default_value = "target/bench")]
     out: PathBuf,
-    /// Where everything is kept that is measured: on a disk, and open to other users
+    /// Data directory; must be on a disk and accessible to other users
     #[arg(long, default_value = "/var/tmp")]
     data: PathBuf,
-    /// Each measure once, and short: shows that everything works, not what it is worth
+    /// Smoke test: run each benchmark once, briefly
     #[arg(long)]
     quick: bool,
     /// These parts alone
     #[arg(long, value_enum, value_delimiter = ',')]
-    only: Vec<Part>,
+    only: Vec<Benchmark>,
     #[command(subcommand)]
-    role: Option<Role>,
+    role: Option<BenchSubprocess>,
 }
 
-impl Options {
-    /// What the report is called. `report` is that of everything: no other run writes over it.
+impl BenchOptions {
+    /// Returns the report's file stem. Only a full run uses `report`.
     fn name(&self) -> String {
         let mut name = "report".to_owned();
         if self.quick {
@@ -64,9 +64,9 @@ impl Options {
     }
 }
 
-/// What this program is when it is a process of a measure.
+/// Helper processes that benchmarks start.
 #[derive(Debug, Subcommand)]
-enum Role {
+enum BenchSubprocess {
     /// One of the two servers that the floor of a commit is measured with
     #[command(hide = true)]
     Floor(measures::floor::Server),
@@ -84,7 +84,7 @@ fn main() -> ExitCode {
         .build();
     let done = runtime
         .context("no runtime")
-        .and_then(|runtime| runtime.block_on(run(Options::parse())));
+        .and_then(|runtime| runtime.block_on(run(BenchOptions::parse())));
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -94,31 +94,31 @@ fn main() -> ExitCode {
     }
 }
 
-async fn run(mut options: Options) -> anyhow::Result<()> {
+async fn run(mut options: BenchOptions) -> anyhow::Result<()> {
     match options.role.take() {
-        Some(Role::Floor(server)) => return server.serve().await,
-        Some(Role::Decide(decide)) => return decide.run(),
-        Some(Role::Hold(hold)) => return hold.run(),
+        Some(BenchSubprocess::Floor(server)) => return server.serve().await,
+        Some(BenchSubprocess::Decide(decide)) => return decide.run(),
+        Some(BenchSubprocess::Hold(hold)) => return hold.run(),
         None => {}
     }
-    // So that what runs is ended then, and what it keeps deleted, as whenever a measure fails.
+    // Handle signals, so that destructors stop child processes and delete their data.
     let mut interrupted = signal(SignalKind::interrupt())?;
     let mut terminated = signal(SignalKind::terminate())?;
     tokio::select! {
-        done = measure(options) => done,
+        done = run_benchmarks(options) => done,
         _ = interrupted.recv() => bail!("interrupted"),
         _ = terminated.recv() => bail!("terminated"),
     }
 }
 
-async fn measure(options: Options) -> anyhow::Result<()> {
+async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
     std::fs::create_dir_all(&options.out)
         .with_context(|| format!("--out {}", options.out.display()))?;
     let to = options.out.join(options.name());
-    let machine = Machine::look(&options.data)?;
+    let machine = HostInfo::probe(&options.data)?;
     println!("{machine}");
-    let own = std::env::current_exe().context("where this program stands")?;
-    let bench = Bench {
+    let own = std::env::current_exe().context("cannot locate this executable")?;
+    let bench = BenchContext {
         node: own.with_file_name("meridian-node"),
         sun: own.with_file_name("sun"),
         own,
@@ -132,27 +132,27 @@ async fn measure(options: Options) -> anyhow::Result<()> {
             program.display()
         );
     }
-    let mut report = Report::new(machine, options.quick);
+    let mut report = BenchReport::new(machine, options.quick);
     let parts = if options.only.is_empty() {
-        Part::all()
+        Benchmark::all()
     } else {
         options.only
     };
     let mut written = Ok(());
     for part in parts {
-        eprintln!("{}", part.told());
+        eprintln!("{}", part.description());
         let began = Instant::now();
         let measured = timeout(PART_MAX, part.measure(&bench)).await;
         let measured = measured.unwrap_or_else(|_| Err(anyhow!("not done after {PART_MAX:?}")));
         let mut section = measured.unwrap_or_else(|error| Section {
-            title: part.told().to_owned(),
+            title: part.description().to_owned(),
             failed: vec![format!("{error:#}")],
             ..Default::default()
         });
         section.took_s = began.elapsed().as_secs();
         println!("{section}");
         report.sections.push(section);
-        // After each, so that what was measured outlives whatever comes next. The last one has all.
+        // Write after each benchmark, so that results survive a later failure.
         written = report.write(&to);
     }
     written?;

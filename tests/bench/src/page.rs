@@ -1,20 +1,20 @@
-//! The report as a page that needs nothing else.
+//! Renders the report as a self-contained HTML page.
 
 use std::fmt::Write as _;
 
 use meridian_loadgen::page::plot::{Plot, PlotLine, Scale};
 use meridian_loadgen::page::{STYLE, escape_html};
 
-use crate::report::{Report, Section, figure};
+use crate::report::{BenchReport, Section, figure};
 
-/// Draws it.
+/// Renders the report.
 ///
 /// # Errors
 /// A plot cannot be drawn.
-pub fn page(report: &Report) -> anyhow::Result<String> {
+pub fn render_report(report: &BenchReport) -> anyhow::Result<String> {
     let mut page = String::new();
     let form = if report.quick {
-        " Short form: every measure once, which shows that it works and not what it is worth."
+        " Smoke test: each benchmark ran once, so the figures are unreliable."
     } else {
         ""
     };
@@ -25,13 +25,13 @@ pub fn page(report: &Report) -> anyhow::Result<String> {
         escape_html(&report.machine.to_string()),
     )?;
     for section in &report.sections {
-        draw(&mut page, section)?;
+        render_section(&mut page, section)?;
     }
     page.push_str("</body></html>\n");
     Ok(page)
 }
 
-fn draw(page: &mut String, section: &Section) -> anyhow::Result<()> {
+fn render_section(page: &mut String, section: &Section) -> anyhow::Result<()> {
     write!(
         page,
         "<h2>{}</h2>\n<p class=\"about\">{}</p>\n<ul class=\"verdicts\">\n",

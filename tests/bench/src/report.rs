@@ -1,4 +1,4 @@
-//! What was measured, as it is kept and told.
+//! The benchmark report and its text format.
 
 use std::fmt;
 use std::path::Path;
@@ -7,25 +7,25 @@ use anyhow::Context as _;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::machine::Machine;
+use crate::machine::HostInfo;
 use crate::page;
 
 /// Everything that one run measured.
 #[derive(Clone, Debug, Serialize)]
-pub struct Report {
-    /// When it began, UTC.
+pub struct BenchReport {
+    /// Start time, UTC.
     pub began: String,
-    /// On what.
-    pub machine: Machine,
-    /// Whether it was the short form, whose figures are worth little.
+    /// The host.
+    pub machine: HostInfo,
+    /// True for a smoke test, whose figures are unreliable.
     pub quick: bool,
     /// Part by part.
     pub sections: Vec<Section>,
 }
 
-impl Report {
+impl BenchReport {
     /// Nothing measured yet.
-    pub fn new(machine: Machine, quick: bool) -> Self {
+    pub fn new(machine: HostInfo, quick: bool) -> Self {
         Self {
             began: format!("{:.0}", Timestamp::now()),
             machine,
@@ -44,26 +44,26 @@ impl Report {
             std::fs::write(&path, text).with_context(|| path.display().to_string())
         };
         write("json", serde_json::to_string_pretty(self)?)?;
-        write("html", page::page(self)?)
+        write("html", page::render_report(self)?)
     }
 }
 
 /// One part.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Section {
-    /// What it measures.
+    /// Heading.
     pub title: String,
-    /// How, and what was the same for all: a few sentences.
+    /// Description of the method.
     pub how: String,
-    /// What came of it.
+    /// Result tables.
     pub tables: Vec<Table>,
     /// Curves.
     pub curves: Vec<Curves>,
-    /// What was to be reached.
-    pub reaches: Vec<Reach>,
-    /// What could not be measured, and why.
+    /// Goals and their results.
+    pub reaches: Vec<GoalResult>,
+    /// Errors of failed measurements.
     pub failed: Vec<String>,
-    /// How long it took, in s.
+    /// Duration, in s.
     pub took_s: u64,
 }
 
@@ -114,44 +114,50 @@ impl Table {
 pub struct Curves {
     /// Above them.
     pub title: String,
-    /// What stands under the axis across.
+    /// Label of the x axis.
     pub across: String,
-    /// Whether it goes upwards by powers of ten.
+    /// True if the y axis is logarithmic.
     pub log: bool,
     /// Name, and points across and up.
     pub lines: Vec<(String, Vec<(f64, f64)>)>,
 }
 
-/// One thing that was to be reached.
+/// A performance goal and its measured value.
 #[derive(Clone, Debug, Serialize)]
-pub struct Reach {
-    /// What.
+pub struct GoalResult {
+    /// Description.
     pub what: String,
-    /// What was measured; ratios are of one run, medians of all its rounds.
+    /// Median over all rounds.
     pub measured: f64,
-    /// What it is measured in; empty for a ratio.
+    /// Unit; empty for a ratio.
     pub unit: &'static str,
-    /// What it should be.
+    /// Target value.
     pub goal: f64,
-    /// Whether more is better; otherwise less is.
+    /// True if higher is better.
     pub at_least: bool,
     /// The least and the most of the rounds.
     pub spread: Option<(f64, f64)>,
 }
 
-impl Reach {
-    /// A ratio of at least so much, of as many rounds as there are.
+impl GoalResult {
+    /// Creates a goal with a minimum ratio.
     pub fn ratio_at_least(what: &str, rounds: &[f64], goal: f64) -> Self {
-        Self::of(what, rounds, "", goal, true)
+        Self::from_rounds(what, rounds, "", goal, true)
     }
 
-    /// A ratio of at most so much.
+    /// Creates a goal with a maximum ratio.
     pub fn ratio_at_most(what: &str, rounds: &[f64], goal: f64) -> Self {
-        Self::of(what, rounds, "", goal, false)
+        Self::from_rounds(what, rounds, "", goal, false)
     }
 
-    /// Something else, in its unit.
-    pub fn of(what: &str, rounds: &[f64], unit: &'static str, goal: f64, at_least: bool) -> Self {
+    /// Creates a goal from one value per round.
+    pub fn from_rounds(
+        what: &str,
+        rounds: &[f64],
+        unit: &'static str,
+        goal: f64,
+        at_least: bool,
+    ) -> Self {
         let ordered = ordered(rounds);
         Self {
             what: what.to_owned(),
@@ -166,7 +172,7 @@ impl Reach {
         }
     }
 
-    /// Whether it was.
+    /// Returns true if the goal was met.
     pub fn reached(&self) -> bool {
         if self.at_least {
             self.measured >= self.goal
@@ -176,7 +182,7 @@ impl Reach {
     }
 }
 
-impl fmt::Display for Reach {
+impl fmt::Display for GoalResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = if self.reached() {
             "reached"
@@ -202,7 +208,7 @@ fn ordered(of: &[f64]) -> Vec<f64> {
     ordered
 }
 
-/// The middle one, of an even number the lower of the two; 0 of none.
+/// Returns the lower median, or 0 if empty.
 pub fn median(of: &[f64]) -> f64 {
     let ordered = ordered(of);
     match ordered.len() {
@@ -259,14 +265,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_reached_is_told_of_the_middle_round() {
-        let reach = Reach::ratio_at_least("puts of etcd", &[3.0, 1.0, 2.0], 2.0);
+    fn goals_use_the_median_round() {
+        let reach = GoalResult::ratio_at_least("puts of etcd", &[3.0, 1.0, 2.0], 2.0);
         assert!(reach.reached());
         assert_eq!(
             reach.to_string(),
             "reached: puts of etcd 2.00 (1.00 to 3.00), to be >= 2.00"
         );
-        assert!(!Reach::of("start", &[3.5], "s", 3.0, false).reached());
+        assert!(!GoalResult::from_rounds("start", &[3.5], "s", 3.0, false).reached());
         assert_eq!(median(&[4.0, 1.0, 3.0, 2.0]), 2.0);
     }
 }

@@ -9,8 +9,8 @@ use meridian_node::settings::{LeadershipMode, NodeSettings};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_traffic::arrivals::{Arrivals, Parameters};
-use meridian_traffic::world::World;
+use meridian_traffic::arrivals::{ArrivalParameters, Arrivals};
+use meridian_traffic::world::Demographics;
 use meridian_wan_proxy::Geography;
 use meridian_workload::fixture::{RunCalendar, region_name};
 use meridian_workload::harness::{ClientHost, ClusterChannels as _};
@@ -115,8 +115,11 @@ struct WriteSample {
 /// A write fails, or fixed leadership moves.
 pub async fn simulate_day(plan: SunPlan, dir: PathBuf) -> anyhow::Result<SunReport> {
     let cluster = SunCluster::start(&plan, dir).await?;
-    let world = World::load()?;
-    let arrivals = Arrivals::new(&world, Parameters::day(plan.seed, DATE_MS, plan.chats))?;
+    let world = Demographics::load()?;
+    let arrivals = Arrivals::new(
+        &world,
+        ArrivalParameters::day(plan.seed, DATE_MS, plan.chats),
+    )?;
     let begins = Instant::now();
     let mut led: Vec<(f64, String)> = Vec::new();
     let (mut visitors, mut writes) = (JoinSet::new(), Vec::new());

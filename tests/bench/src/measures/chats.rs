@@ -17,27 +17,27 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use super::durable::{ratios, row, table};
-use super::visitor::{TOPIC_BYTES, start, told};
-use crate::clients::{Client, Felt, watched};
-use crate::cluster::{Cluster, agent_id};
-use crate::measures::Bench;
+use super::durable::{ratios, stats_row, stats_table};
+use super::visitor::{TOPIC_BYTES, failure_reason, start_chat_request};
+use crate::clients::{BenchClient, OperationStats, closed_loop_with_cpu};
+use crate::cluster::{BenchCluster, agent_id};
+use crate::measures::BenchContext;
 use crate::peers::postgres::Postgres;
 use crate::peers::rabbit::Rabbit;
-use crate::report::{Reach, Section};
+use crate::report::{GoalResult, Section};
 
-/// So many visitors come, each anew when the chat has ended.
+/// Concurrent visitors. Each starts a new chat when the previous one ends.
 const VISITORS: usize = 64;
-/// So many agents work, with one chat at a time.
+/// Number of agents, each with capacity 1.
 const AGENTS: usize = 64;
-/// Times as many chats as the others.
+/// Target throughput relative to the other systems.
 const GOAL: f64 = 3.0;
 
-/// Where visitors hear that their chats have ended.
-pub struct Board(Vec<mpsc::UnboundedSender<()>>);
+/// Notifies visitors that their chats have ended.
+pub struct ChatEndNotifier(Vec<mpsc::UnboundedSender<()>>);
 
-impl Board {
-    /// One for so many visitors, and what each hears from.
+impl ChatEndNotifier {
+    /// Creates a notifier and one receiver per visitor.
     pub fn new(visitors: usize) -> (Arc<Self>, Vec<mpsc::UnboundedReceiver<()>>) {
         let (tell, hear) = (0..visitors).map(|_| mpsc::unbounded_channel()).unzip();
         (Arc::new(Self(tell)), hear)
@@ -53,24 +53,24 @@ impl Board {
     }
 }
 
-/// Somebody who asks for a chat.
-pub trait Arrive: Send + 'static {
-    /// Asks, and returns once that is durable.
+/// A client that starts chats.
+pub trait ChatSource: Send + 'static {
+    /// Starts a chat and waits until it is durable.
     ///
     /// # Errors
-    /// Why not, in few words.
+    /// A short reason, used to group failures.
     fn arrive(&mut self, topic: String) -> impl Future<Output = Result<(), String>> + Send;
 }
 
 /// Asks, and waits until the chat has ended.
-struct Whole<A> {
+struct FullChatClient<A> {
     number: usize,
     arrive: A,
     ended: mpsc::UnboundedReceiver<()>,
 }
 
-impl<A: Arrive> Client for Whole<A> {
-    async fn act(&mut self) -> Result<(), String> {
+impl<A: ChatSource> BenchClient for FullChatClient<A> {
+    async fn run_operation(&mut self) -> Result<(), String> {
         let topic = format!("{} ", self.number);
         let topic = topic.clone() + &"x".repeat(TOPIC_BYTES - topic.len());
         self.arrive.arrive(topic).await?;
@@ -78,24 +78,24 @@ impl<A: Arrive> Client for Whole<A> {
     }
 }
 
-/// Agents at work. They stay until they are sent home: whoever leaves before has come to grief.
-pub type Agents = JoinSet<anyhow::Result<()>>;
+/// Agent tasks. They run until aborted, so an early exit is a failure.
+pub type AgentTasks = JoinSet<anyhow::Result<()>>;
 
-async fn play<A: Arrive>(
-    bench: &Bench,
+async fn run_chats<A: ChatSource>(
+    bench: &BenchContext,
     servers: &[u32],
-    mut agents: Agents,
+    mut agents: AgentTasks,
     visitors: Vec<A>,
     ended: Vec<mpsc::UnboundedReceiver<()>>,
-) -> anyhow::Result<Felt> {
+) -> anyhow::Result<OperationStats> {
     let whole = visitors.into_iter().zip(ended).enumerate();
-    let clients = whole.map(|(number, (arrive, ended))| Whole {
+    let clients = whole.map(|(number, (arrive, ended))| FullChatClient {
         number,
         arrive,
         ended,
     });
     let felt = tokio::select! {
-        felt = watched(servers, clients.collect(), bench.warm_up(), bench.over()) => felt?,
+        felt = closed_loop_with_cpu(servers, clients.collect(), bench.warm_up(), bench.window()) => felt?,
         Some(left) = agents.join_next() => {
             left?.context("an agent")?;
             bail!("an agent left")
@@ -105,11 +105,11 @@ async fn play<A: Arrive>(
     Ok(felt)
 }
 
-/// Measures all three in turn.
+/// Benchmarks the three systems in turn.
 ///
 /// # Errors
-/// One of them does not start, or somebody comes to grief.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
+/// A system does not start, or a client fails.
+pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
     let (mut own, mut rabbits, mut postgreses) = (Vec::new(), Vec::new(), Vec::new());
     let mut versions = (String::new(), String::new());
     for _ in 0..bench.rounds() {
@@ -117,41 +117,42 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
 
         let mut rabbit = Rabbit::start(bench).await.context("RabbitMQ")?;
         versions.0 = rabbit.version().await?;
-        let (board, ended) = Board::new(VISITORS);
-        let agents = rabbit.hire(AGENTS, &board).await?;
+        let (board, ended) = ChatEndNotifier::new(VISITORS);
+        let agents = rabbit.start_agents(AGENTS, &board).await?;
         let visitors = rabbit.visitors(VISITORS).await?;
-        let felt = play(bench, &rabbit.pids(), agents, visitors, ended).await;
+        let felt = run_chats(bench, &rabbit.pids(), agents, visitors, ended).await;
         rabbits.push(felt.context("RabbitMQ")?);
         rabbit.stop().await?;
 
         let postgres = Postgres::start(bench).await.context("PostgreSQL")?;
         versions.1 = postgres.version().await?;
-        let (board, ended) = Board::new(VISITORS);
-        let agents = postgres.hire(AGENTS, &board).await?;
+        let (board, ended) = ChatEndNotifier::new(VISITORS);
+        let agents = postgres.start_agents(AGENTS, &board).await?;
         let visitors = postgres.visitors(VISITORS).await?;
-        let felt = play(bench, &postgres.pids(), agents, visitors, ended).await;
+        let felt = run_chats(bench, &postgres.pids(), agents, visitors, ended).await;
         postgreses.push(felt.context("PostgreSQL")?);
         postgres.stop().await?;
     }
-    let mut table = table("visitors", "chats a second");
+    let mut table = stats_table("visitors", "chats a second");
     let mut reaches = Vec::new();
-    table.row(row(VISITORS, "Meridian", &own));
+    table.row(stats_row(VISITORS, "Meridian", &own));
     for (name, felt) in [("RabbitMQ", &rabbits), ("PostgreSQL", &postgreses)] {
-        table.row(row(VISITORS, name, felt));
-        let ratios = ratios(&own, felt, Felt::a_second);
+        table.row(stats_row(VISITORS, name, felt));
+        let ratios = ratios(&own, felt, OperationStats::per_second);
         let what = format!("whole chats a second over {name}'s");
-        reaches.push(Reach::ratio_at_least(&what, &ratios, GOAL));
+        reaches.push(GoalResult::ratio_at_least(&what, &ratios, GOAL));
     }
     Ok(Section {
         title: "Whole chats a second".to_owned(),
         how: format!(
-            "Three nodes on this machine, {VISITORS} visitors and {AGENTS} agents with connections of their own. A visitor \
-             asks for help; an agent is offered the chat, accepts and ends it; the visitor comes again. Meridian: three \
-             commands, of which the first makes the offer as well. RabbitMQ {} (Debian's): quorum queues on all nodes; \
-             asking, accepting and ending are a publish each, confirmed by a majority, with an acknowledgement of the \
-             message it came by. PostgreSQL {} (Debian's): a commit each, the offer by FOR UPDATE SKIP LOCKED, with two \
-             standbys of which one must have it on disk, and agents who are told of a chat without asking the database. \
-             Lengths are from asking to the end.",
+            "Three local nodes, {VISITORS} visitors and {AGENTS} agents, each with its own \
+             connection. A visitor starts a chat, an agent accepts and ends it, and the visitor \
+             repeats. Meridian: three commands; the first also makes the offer. RabbitMQ {} \
+             (Debian): quorum queues on all nodes. Start, accept and end are one \
+             majority-confirmed publish each; consumed messages are acknowledged. PostgreSQL {} \
+             (Debian): one commit per step, with offers by FOR UPDATE SKIP LOCKED. One of two \
+             standbys must fsync each commit, and agents do not poll. Latency is from the start \
+             of a chat to its end.",
             versions.0, versions.1
         ),
         tables: vec![table],
@@ -160,11 +161,11 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
     })
 }
 
-async fn meridian(bench: &Bench) -> anyhow::Result<Felt> {
-    let cluster = Cluster::near(bench, 3, &[]).await?;
-    cluster.hire(AGENTS, 1).await?;
-    let (board, ended) = Board::new(VISITORS);
-    let mut agents = Agents::new();
+async fn meridian(bench: &BenchContext) -> anyhow::Result<OperationStats> {
+    let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
+    cluster.add_agents(AGENTS, 1).await?;
+    let (board, ended) = ChatEndNotifier::new(VISITORS);
+    let mut agents = AgentTasks::new();
     for (n, channel) in cluster
         .channels(AGENTS, None)
         .await?
@@ -172,11 +173,11 @@ async fn meridian(bench: &Bench) -> anyhow::Result<Felt> {
         .enumerate()
     {
         let (send, receive) = mpsc::channel(16);
-        let mut desk = Desk {
+        let mut desk = MeridianAgent {
             send,
             next: 0,
             board: board.clone(),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
         };
         desk.sign_on(n).await?;
         let stream = AgentServiceClient::new(channel)
@@ -186,49 +187,52 @@ async fn meridian(bench: &Bench) -> anyhow::Result<Felt> {
         agents.spawn(desk.work(stream));
     }
     let visitors = cluster.channels(VISITORS, None).await?;
-    let visitors = visitors.into_iter().enumerate().map(|(n, channel)| Asker {
-        service: VisitorServiceClient::new(channel),
-        name: format!("visitor{n}"),
-        asked: 0,
-    });
-    let felt = play(bench, &cluster.pids(), agents, visitors.collect(), ended).await?;
+    let visitors = visitors
+        .into_iter()
+        .enumerate()
+        .map(|(n, channel)| MeridianVisitor {
+            service: VisitorServiceClient::new(channel),
+            name: format!("visitor{n}"),
+            asked: 0,
+        });
+    let felt = run_chats(bench, &cluster.pids(), agents, visitors.collect(), ended).await?;
     cluster.stop().await;
     Ok(felt)
 }
 
 /// A visitor.
-struct Asker {
+struct MeridianVisitor {
     service: VisitorServiceClient<Channel>,
     name: String,
     asked: u64,
 }
 
-impl Arrive for Asker {
+impl ChatSource for MeridianVisitor {
     async fn arrive(&mut self, topic: String) -> Result<(), String> {
         self.asked += 1;
-        let ask = start(format!("{}-{}", self.name, self.asked), topic);
+        let ask = start_chat_request(format!("{}-{}", self.name, self.asked), topic);
         let started = self.service.start_chat(ask).await;
-        started.map(drop).map_err(|status| told(&status))
+        started.map(drop).map_err(|status| failure_reason(&status))
     }
 }
 
 /// An agent.
-struct Desk {
+struct MeridianAgent {
     send: mpsc::Sender<api::AgentMessage>,
     next: u64,
-    board: Arc<Board>,
-    /// What was asked and not answered yet.
-    asked: BTreeMap<u64, Asked>,
+    board: Arc<ChatEndNotifier>,
+    /// Requests in flight, by ID.
+    pending: BTreeMap<u64, PendingAgentRequest>,
 }
 
 /// The chat it is about, by its topic.
-enum Asked {
+enum PendingAgentRequest {
     Accept(String, String),
     End(String),
 }
 
-impl Desk {
-    async fn say(&mut self, action: Action) -> anyhow::Result<u64> {
+impl MeridianAgent {
+    async fn send_action(&mut self, action: Action) -> anyhow::Result<u64> {
         self.next += 1;
         let message = api::AgentMessage {
             request_id: self.next.to_string(),
@@ -243,12 +247,12 @@ impl Desk {
             agent_id: agent_id(n),
             ..Default::default()
         };
-        self.say(Action::Hello(hello)).await?;
+        self.send_action(Action::Hello(hello)).await?;
         let presence = api::SetPresence {
             presence: api::Presence::Available.into(),
             ..Default::default()
         };
-        self.say(Action::SetPresence(presence)).await?;
+        self.send_action(Action::SetPresence(presence)).await?;
         Ok(())
     }
 
@@ -263,18 +267,21 @@ impl Desk {
                         chat_id: chat_id.clone(),
                         assignment: offer.assignment,
                     };
-                    let asked = self.say(Action::AcceptOffer(accept)).await?;
-                    self.asked.insert(asked, Asked::Accept(chat_id, chat.topic));
+                    let asked = self.send_action(Action::AcceptOffer(accept)).await?;
+                    self.pending
+                        .insert(asked, PendingAgentRequest::Accept(chat_id, chat.topic));
                 }
                 Some(Event::Reply(reply)) => {
                     let asked = reply.request_id.parse().unwrap_or(0);
                     ensure!(reply.code == 0, "{}", reply.message);
-                    match self.asked.remove(&asked) {
-                        Some(Asked::Accept(chat_id, topic)) => {
-                            let asked = self.say(Action::EndChat(api::EndChat { chat_id })).await?;
-                            self.asked.insert(asked, Asked::End(topic));
+                    match self.pending.remove(&asked) {
+                        Some(PendingAgentRequest::Accept(chat_id, topic)) => {
+                            let asked = self
+                                .send_action(Action::EndChat(api::EndChat { chat_id }))
+                                .await?;
+                            self.pending.insert(asked, PendingAgentRequest::End(topic));
                         }
-                        Some(Asked::End(topic)) => self.board.ended(&topic),
+                        Some(PendingAgentRequest::End(topic)) => self.board.ended(&topic),
                         None => {}
                     }
                 }

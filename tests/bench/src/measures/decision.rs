@@ -1,10 +1,7 @@
-//! What one decision of the routing core costs: time, and instructions, which repeat exactly.
+//! Measures the time and instruction count of one routing decision.
 //!
-//! A process a size builds the world and carries the commands out. For the time it looks at the
-//! clock around each; for the instructions the same program runs under callgrind, which counts
-//! while [`carry_out`] runs and at no other time. So the very build that everything else is
-//! measured with is counted, with no second build of the core and no crate for it, and what needs
-//! `unsafe` (to tell valgrind from within when to count) is left to a flag of valgrind's.
+//! Each size runs in its own process. Callgrind counts instructions only inside
+//! [`apply_measured_commands`]. This needs neither a second build nor `unsafe` client requests.
 
 #[path = "../../../../node/routing/benches/support/mod.rs"]
 pub mod support;
@@ -20,19 +17,19 @@ use meridian_routing::state::State;
 use serde::{Deserialize, Serialize};
 
 use self::support::{CAPACITY, World, chat_id, each};
-use crate::measures::Bench;
-use crate::report::{Curves, Reach, Section, Table, figure, median};
+use crate::measures::BenchContext;
+use crate::report::{Curves, GoalResult, Section, Table, figure, median};
 
 /// Agents, and as many chats.
 const SIZES: [usize; 3] = [1_000, 10_000, 100_000];
-/// So many commands of each kind.
+/// Commands sampled per kind.
 const SAMPLE: usize = 500;
 /// A single digit, in µs, at the largest size.
 const GOAL_US: f64 = 9.99;
 /// Times as much at the largest size as at the smallest.
 const GOAL_GROWTH: f64 = 2.0;
 
-/// What is carried out, in this order.
+/// Command kinds, in execution order.
 const KINDS: [&str; 4] = [
     "a chat arrives and is offered",
     "its offer is accepted",
@@ -43,7 +40,7 @@ const KINDS: [&str; 4] = [
 /// One size, in a process of its own.
 #[derive(Args, Debug)]
 pub struct Decide {
-    /// So many agents, and as many chats
+    /// Number of agents and of chats
     #[arg(long)]
     size: usize,
     /// Looks at no clock
@@ -51,9 +48,9 @@ pub struct Decide {
     counted: bool,
 }
 
-/// Carries commands out. Instructions are counted while this runs.
+/// Applies commands. The callgrind flags refer to this function by name.
 #[inline(never)]
-fn carry_out(state: &mut State, commands: &[StampedCommand]) {
+fn apply_measured_commands(state: &mut State, commands: &[StampedCommand]) {
     for command in commands {
         black_box(state.apply(command));
     }
@@ -69,10 +66,10 @@ impl Decide {
         let mut carry = |world: &mut World, commands: Vec<Command>| {
             let stamped: Vec<_> = commands.into_iter().map(|c| world.stamped(c)).collect();
             if self.counted {
-                carry_out(&mut world.state, &stamped);
+                apply_measured_commands(&mut world.state, &stamped);
             } else {
                 took.push(each(stamped.len(), |n| {
-                    carry_out(&mut world.state, &stamped[n..=n]);
+                    apply_measured_commands(&mut world.state, &stamped[n..=n]);
                 }));
             }
         };
@@ -103,19 +100,19 @@ impl Decide {
             offered == SAMPLE as u64,
             "{offered} of {SAMPLE} were offered"
         );
-        println!("{}", serde_json::to_string(&Took { us: took })?);
+        println!("{}", serde_json::to_string(&DecisionTimes { us: took })?);
         Ok(())
     }
 }
 
-/// What a process tells.
+/// Output of the subprocess.
 #[derive(Deserialize, Serialize)]
-struct Took {
+struct DecisionTimes {
     /// The median of each kind; empty where no clock was looked at.
     us: Vec<f64>,
 }
 
-/// So many agents, each of whom has a chat of this weight.
+/// Builds a state with `size` agents, each with one chat of `weight`.
 fn at_work(size: usize, weight: u32) -> World {
     let mut world = World::new(size, 0);
     for n in 0..size {
@@ -133,7 +130,7 @@ fn at_work(size: usize, weight: u32) -> World {
 ///
 /// # Errors
 /// A process fails, or valgrind is missing.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
+pub async fn measure_decisions(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut took: Vec<Vec<Vec<f64>>> = Vec::new();
     let mut counts = Vec::new();
     // Valgrind takes fifty times as long: a quick run leaves the largest world out.
@@ -141,14 +138,14 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
     for size in SIZES {
         let mut rounds = Vec::new();
         for _ in 0..bench.rounds() {
-            rounds.push(timed(bench, size).await?);
+            rounds.push(time_decisions(bench, size).await?);
         }
         took.push(rounds);
     }
     for &size in counted_sizes {
-        counts.push(counted(bench, size).await?);
+        counts.push(count_instructions(bench, size).await?);
     }
-    let again = counted(bench, SIZES[0]).await?;
+    let again = count_instructions(bench, SIZES[0]).await?;
     let differ = counts[0].iter().zip(&again).map(|(a, b)| a.abs_diff(*b));
     let last = SIZES.len() - 1;
     let of =
@@ -179,18 +176,24 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
             .map(|(many, few)| many / few)
             .collect();
         let (few, many) = (SIZES[0], SIZES[last]);
-        let what = format!("{name}: half took no longer, {many} agents and chats");
-        reaches.push(Reach::of(&what, &of(last, kind), "us", GOAL_US, false));
+        let what = format!("{name}: p50, {many} agents and chats");
+        reaches.push(GoalResult::from_rounds(
+            &what,
+            &of(last, kind),
+            "us",
+            GOAL_US,
+            false,
+        ));
         let what = format!("{name}: time with {many} over {few}");
-        reaches.push(Reach::ratio_at_most(&what, &ratios, GOAL_GROWTH));
+        reaches.push(GoalResult::ratio_at_most(&what, &ratios, GOAL_GROWTH));
         let most = counted_sizes.len() - 1;
         let what = format!("{name}: instructions with {} over {few}", SIZES[most]);
         let ratio = counts[most][kind] as f64 / counts[0][kind] as f64;
-        reaches.push(Reach::ratio_at_most(&what, &[ratio], GOAL_GROWTH));
+        reaches.push(GoalResult::ratio_at_most(&what, &[ratio], GOAL_GROWTH));
         let points = SIZES.iter().zip(us).map(|(size, us)| (*size as f64, us));
         lines.push(((*name).to_owned(), points.collect()));
     }
-    reaches.push(Reach::of(
+    reaches.push(GoalResult::from_rounds(
         "difference of two counts of instructions",
         &[differ.sum::<u64>() as f64],
         "instructions",
@@ -200,16 +203,16 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
     Ok(Section {
         title: "One decision".to_owned(),
         how: format!(
-            "What the routing core takes for one command, with nothing around it: no network, no log, no disk. As many chats \
-             are in agents' hands as there are agents; for the last kind, everybody's hands are full and as many chats wait. \
-             The middle of {SAMPLE} commands each, in the build that all else is measured with; {} rounds of the time, of \
-             which the middle is told. Instructions are valgrind's count, the mean of the same commands; they depend on the \
-             build alone.",
+            "Cost of one command in the routing core, without network, log or disk. Each agent \
+             has one chat. For the last kind, all agents are at capacity and equally many chats \
+             wait. Times are the median of {SAMPLE} commands, then of {} rounds, in the same \
+             build as the other benchmarks. Instructions are valgrind's mean count for the same \
+             commands and depend only on the build.",
             bench.rounds()
         ),
         tables: vec![table],
         curves: vec![Curves {
-            title: "Half of the decisions took no longer, us".to_owned(),
+            title: "Decision time p50, us".to_owned(),
             across: "agents, and as many chats".to_owned(),
             log: false,
             lines,
@@ -220,30 +223,30 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
 }
 
 /// The median time of each kind, in µs.
-async fn timed(bench: &Bench, size: usize) -> anyhow::Result<Vec<f64>> {
+async fn time_decisions(bench: &BenchContext, size: usize) -> anyhow::Result<Vec<f64>> {
     let mut command = tokio::process::Command::new(&bench.own);
     command.args(["decide", "--size", &size.to_string()]);
-    let out = run(command).await?;
-    let took: Took = serde_json::from_slice(&out.stdout).context("what it printed")?;
+    let out = run_subprocess(command).await?;
+    let took: DecisionTimes = serde_json::from_slice(&out.stdout).context("what it printed")?;
     ensure!(took.us.len() == KINDS.len(), "it left something out");
     Ok(took.us)
 }
 
 /// Instructions of all commands of each kind.
-async fn counted(bench: &Bench, size: usize) -> anyhow::Result<Vec<u64>> {
-    let dir = bench.ground()?;
+async fn count_instructions(bench: &BenchContext, size: usize) -> anyhow::Result<Vec<u64>> {
+    let dir = bench.temp_dir()?;
     let file = dir.path().join("counts");
     let mut command = valgrind("callgrind");
     command
         .args([
             "--collect-atstart=no",
-            "--toggle-collect=*::carry_out",
-            "--dump-after=*::carry_out",
+            "--toggle-collect=*::apply_measured_commands",
+            "--dump-after=*::apply_measured_commands",
         ])
         .arg(format!("--callgrind-out-file={}", file.display()))
         .arg(&bench.own)
         .args(["decide", "--counted", "--size", &size.to_string()]);
-    run(command).await?;
+    run_subprocess(command).await?;
     // A file each time that it was left, numbered from 1.
     let counts = (1..=KINDS.len()).map(|n| total(&file.with_extension(n.to_string())));
     counts.collect()
@@ -258,8 +261,7 @@ fn total(path: &Path) -> anyhow::Result<u64> {
     Ok(total)
 }
 
-/// This tool of valgrind's. Nothing of the environment is handed on, so that the same is run
-/// everywhere.
+/// Builds a valgrind command with a clean environment, for reproducible counts.
 pub fn valgrind(tool: &str) -> tokio::process::Command {
     let mut command = tokio::process::Command::new("valgrind");
     command.env_clear();
@@ -272,7 +274,9 @@ pub fn valgrind(tool: &str) -> tokio::process::Command {
 ///
 /// # Errors
 /// It cannot be started, or fails.
-pub async fn run(mut command: tokio::process::Command) -> anyhow::Result<std::process::Output> {
+pub async fn run_subprocess(
+    mut command: tokio::process::Command,
+) -> anyhow::Result<std::process::Output> {
     let name = command.as_std().get_program().display().to_string();
     let out = command.stdin(Stdio::null()).kill_on_drop(true).output();
     let out = out.await.with_context(|| format!("{name} (installed?)"))?;

@@ -1,7 +1,6 @@
-//! One client alone: how long a commit takes beside what no replicated log can go below.
+//! Compares single-client commit latency with the floor for any replicated log.
 //!
-//! The floor is made of the same parts: a call from the client to one server, in it a call from
-//! that to another, which writes what it was given and has it on disk before it answers.
+//! The floor is two chained gRPC calls and one fsync.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -20,16 +19,16 @@ use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
-use super::durable::{ratios, row, table};
-use super::visitor::{TOPIC_BYTES, Visitor};
-use crate::clients::{Felt, watched};
-use crate::cluster::{Cluster, connect};
+use super::durable::{ratios, stats_row, stats_table};
+use super::visitor::{BenchVisitor, TOPIC_BYTES};
+use crate::clients::{OperationStats, closed_loop_with_cpu};
+use crate::cluster::{BenchCluster, connect};
 use crate::etcd::kv_client::KvClient;
 use crate::etcd::kv_server::{Kv, KvServer};
 use crate::etcd::{PutRequest, PutResponse};
-use crate::measures::Bench;
+use crate::measures::BenchContext;
 use crate::peers::etcd::Putter;
-use crate::report::{Reach, Section};
+use crate::report::{GoalResult, Section};
 
 /// Times the floor.
 const GOAL: f64 = 1.3;
@@ -39,10 +38,10 @@ const BYTES: usize = 200;
 /// One of the two servers.
 #[derive(Args, Debug)]
 pub struct Server {
-    /// Hands what it is given on to this one
+    /// Server to forward writes to
     #[arg(long, conflicts_with = "file")]
     next: Option<String>,
-    /// Writes what it is given into this file, and has it on disk
+    /// File to write and fsync
     #[arg(long)]
     file: Option<PathBuf>,
 }
@@ -58,11 +57,11 @@ impl Server {
         let next = match self.next {
             Some(uri) => {
                 let endpoint = Endpoint::from_shared(uri)?.tcp_nodelay(true);
-                Next::Server(KvClient::new(endpoint.connect().await?))
+                WriteTarget::Server(KvClient::new(endpoint.connect().await?))
             }
             None => {
                 let path = self.file.context("--next or --file")?;
-                Next::Disk(Mutex::new(File::create(path)?))
+                WriteTarget::Disk(Mutex::new(File::create(path)?))
             }
         };
         // Without it an answer waits for what comes next.
@@ -75,14 +74,14 @@ impl Server {
     }
 }
 
-/// What a server does with what it is given.
-enum Next {
+/// A server's destination for writes.
+enum WriteTarget {
     Server(KvClient<Channel>),
     Disk(Mutex<File>),
 }
 
 #[tonic::async_trait]
-impl Kv for Next {
+impl Kv for WriteTarget {
     async fn put(&self, put: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
         match self {
             Self::Server(next) => next.clone().put(put.into_inner()).await,
@@ -112,8 +111,8 @@ impl Floor {
         self.servers.iter().filter_map(Child::id).collect()
     }
 
-    async fn start(bench: &Bench) -> anyhow::Result<Self> {
-        let dir = bench.ground()?;
+    async fn start(bench: &BenchContext) -> anyhow::Result<Self> {
+        let dir = bench.temp_dir()?;
         let file = dir.path().join("floor").display().to_string();
         let (last, at) = serve(bench, ["--file", &file]).await?;
         let (first, uri) = serve(bench, ["--next", &at]).await?;
@@ -125,7 +124,7 @@ impl Floor {
     }
 }
 
-async fn serve(bench: &Bench, arguments: [&str; 2]) -> anyhow::Result<(Child, String)> {
+async fn serve(bench: &BenchContext, arguments: [&str; 2]) -> anyhow::Result<(Child, String)> {
     let mut child = Command::new(&bench.own)
         .arg("floor")
         .args(arguments)
@@ -143,45 +142,50 @@ async fn serve(bench: &Bench, arguments: [&str; 2]) -> anyhow::Result<(Child, St
 ///
 /// # Errors
 /// One of them does not start.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
-    let over = bench.over().min(Duration::from_secs(5));
-    let (mut own, mut floor, mut elsewhere): (Vec<Felt>, Vec<Felt>, Vec<Felt>) = Default::default();
+pub async fn measure_floor(bench: &BenchContext) -> anyhow::Result<Section> {
+    let over = bench.window().min(Duration::from_secs(5));
+    let (mut own, mut floor, mut elsewhere): (
+        Vec<OperationStats>,
+        Vec<OperationStats>,
+        Vec<OperationStats>,
+    ) = Default::default();
     for _ in 0..bench.rounds() {
         let servers = Floor::start(bench).await?;
         let putters = Putter::each(vec![connect(&servers.uri).await?], BYTES);
-        floor.push(watched(&servers.pids(), putters, bench.warm_up(), over).await?);
+        floor.push(closed_loop_with_cpu(&servers.pids(), putters, bench.warm_up(), over).await?);
         drop(servers);
 
-        let cluster = Cluster::near(bench, 3, &[]).await?;
-        cluster.hire(1, 1).await?;
+        let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
+        cluster.add_agents(1, 1).await?;
         let leader = cluster.leader().await?;
         for (at, felt) in [(leader, &mut own), ((leader + 1) % 3, &mut elsewhere)] {
-            // Of a name of its own: whoever repeats another's requests is told what is remembered.
+            // Use a unique name, because repeated request IDs get cached responses.
             let channel = connect(&cluster.uris()[at]).await?;
-            let visitor = Visitor::new(channel, format!("visitor{at}"), TOPIC_BYTES);
-            felt.push(watched(&cluster.pids(), vec![visitor], bench.warm_up(), over).await?);
+            let visitor = BenchVisitor::new(channel, format!("visitor{at}"), TOPIC_BYTES);
+            felt.push(
+                closed_loop_with_cpu(&cluster.pids(), vec![visitor], bench.warm_up(), over).await?,
+            );
         }
         cluster.stop().await;
     }
-    let mut table = table("clients", "a second");
+    let mut table = stats_table("clients", "a second");
     for (name, felt) in [
         ("the floor", &floor),
         ("Meridian, at the leader", &own),
         ("Meridian, at another node", &elsewhere),
     ] {
-        table.row(row(1, name, felt));
+        table.row(stats_row(1, name, felt));
     }
-    let ratios = ratios(&own, &floor, |felt| felt.ms(50.0));
+    let ratios = ratios(&own, &floor, |felt| felt.percentile_ms(50.0));
     Ok(Section {
         title: "One client alone".to_owned(),
         how: format!(
-            "One client, one request after the other. The floor: a call to a server, in it a call to another, which writes \
-             {BYTES} bytes and has them on disk before it answers. Meridian: a visitor asks for help and leaves again, on \
-             three nodes."
+            "One closed-loop client. The floor: two chained calls, then a write and fsync of \
+             {BYTES} bytes. Meridian: a visitor starts and leaves chats on three nodes."
         ),
         tables: vec![table],
-        reaches: vec![Reach::ratio_at_most(
-            "half of the commits took no longer, over the floor",
+        reaches: vec![GoalResult::ratio_at_most(
+            "commit p50 relative to the floor",
             &ratios,
             GOAL,
         )],

@@ -1,4 +1,4 @@
-//! What is measured, part by part.
+//! The benchmarks.
 
 pub mod chats;
 pub mod decision;
@@ -20,49 +20,49 @@ use tempfile::TempDir;
 
 use crate::report::Section;
 
-/// What all parts need.
+/// Settings shared by all benchmarks.
 #[derive(Clone, Debug)]
-pub struct Bench {
+pub struct BenchContext {
     /// The node's program.
     pub node: PathBuf,
-    /// The one that lives through a simulated day.
+    /// Path of the follow-the-sun simulator.
     pub sun: PathBuf,
     /// This program.
     pub own: PathBuf,
-    /// Where everything is kept that is measured: on a disk, and open to other users.
+    /// Data directory, on a disk and accessible to other users.
     pub data: PathBuf,
-    /// Whether once and short will do.
+    /// True for a short smoke test.
     pub quick: bool,
 }
 
-impl Bench {
+impl BenchContext {
     /// A directory to keep something in, gone when dropped.
     ///
     /// # Errors
     /// It cannot be made.
-    pub fn ground(&self) -> anyhow::Result<TempDir> {
+    pub fn temp_dir(&self) -> anyhow::Result<TempDir> {
         let made = tempfile::Builder::new()
             .prefix("meridian-bench-")
             .tempdir_in(&self.data);
         made.with_context(|| format!("--data {}", self.data.display()))
     }
 
-    /// So often is measured what is compared.
+    /// Returns the number of rounds per comparison.
     pub fn rounds(&self) -> usize {
         if self.quick { 1 } else { 5 }
     }
 
-    /// Nothing counts for so long.
+    /// Returns the warm-up time.
     pub fn warm_up(&self) -> Duration {
         Duration::from_secs(if self.quick { 1 } else { 3 })
     }
 
-    /// And then everything for so long.
-    pub fn over(&self) -> Duration {
+    /// Returns the length of the measurement window.
+    pub fn window(&self) -> Duration {
         Duration::from_secs(if self.quick { 2 } else { 8 })
     }
 
-    /// Any of both, by whether it is quick.
+    /// Returns `quick` in a smoke test, otherwise `whole`.
     pub fn either<T>(&self, quick: T, whole: T) -> T {
         if self.quick { quick } else { whole }
     }
@@ -70,16 +70,16 @@ impl Bench {
 
 /// A part of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Part {
+pub enum Benchmark {
     /// Durable commands a second, beside etcd.
     Durable,
     /// Whole chats, beside RabbitMQ and PostgreSQL.
     Chats,
-    /// One client alone, beside what no replicated log can go below.
+    /// Single-client latency, compared with the floor for a replicated log.
     Floor,
-    /// More than the cluster can carry.
+    /// Behaviour under overload.
     Overload,
-    /// Clients, nodes, agents and sizes, more and more.
+    /// Scaling with clients, nodes, agents and message size.
     Scale,
     /// Commits over a planet, and leadership that follows the sun.
     Planet,
@@ -89,14 +89,14 @@ pub enum Part {
     Footprint,
 }
 
-impl Part {
+impl Benchmark {
     /// All, in their order.
     pub fn all() -> Vec<Self> {
         Self::value_variants().to_vec()
     }
 
-    /// In a few words.
-    pub fn told(self) -> &'static str {
+    /// Returns a short description.
+    pub fn description(self) -> &'static str {
         match self {
             Self::Durable => "durable commands a second, beside etcd",
             Self::Chats => "whole chats, beside RabbitMQ and PostgreSQL",
@@ -113,16 +113,16 @@ impl Part {
     ///
     /// # Errors
     /// Something does not start, or does not work.
-    pub async fn measure(self, bench: &Bench) -> anyhow::Result<Section> {
+    pub async fn measure(self, bench: &BenchContext) -> anyhow::Result<Section> {
         match self {
-            Self::Durable => durable::measure(bench).await,
-            Self::Chats => chats::measure(bench).await,
-            Self::Floor => floor::measure(bench).await,
-            Self::Overload => overload::measure(bench).await,
-            Self::Scale => scale::measure(bench).await,
-            Self::Planet => planet::measure(bench).await,
-            Self::Decision => decision::measure(bench).await,
-            Self::Footprint => footprint::measure(bench).await,
+            Self::Durable => durable::measure_throughput(bench).await,
+            Self::Chats => chats::measure_chats(bench).await,
+            Self::Floor => floor::measure_floor(bench).await,
+            Self::Overload => overload::measure_overload(bench).await,
+            Self::Scale => scale::measure_scaling(bench).await,
+            Self::Planet => planet::measure_cross_region(bench).await,
+            Self::Decision => decision::measure_decisions(bench).await,
+            Self::Footprint => footprint::measure_footprint(bench).await,
         }
     }
 }

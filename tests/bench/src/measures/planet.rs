@@ -1,5 +1,4 @@
-//! Commits over a planet: how long they take beside what distance alone takes, and what is gained
-//! by following the sun.
+//! Measures cross-region commit latency and the gain from following the sun.
 
 use std::time::Duration;
 
@@ -10,57 +9,52 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_wan_proxy::Geography;
 use tokio::task::JoinSet;
 
-use super::visitor::{TOPIC_BYTES, Visitor};
-use crate::clients::{Felt, closed_loop};
-use crate::cluster::Cluster;
-use crate::measures::{Bench, sun};
-use crate::report::{Reach, Section, Table, figure, median};
+use super::visitor::{BenchVisitor, TOPIC_BYTES};
+use crate::clients::{OperationStats, closed_loop};
+use crate::cluster::BenchCluster;
+use crate::measures::{BenchContext, sun};
+use crate::report::{GoalResult, Section, Table, figure, median};
 
-/// Where each voter stands.
-pub const SEATS: [&str; 5] = ["eu", "eu", "us", "us", "ap"];
+/// Region of each voter.
+pub const VOTER_REGIONS: [&str; 5] = ["eu", "eu", "us", "us", "ap"];
 /// Decides the jitter.
 const SEED: u64 = 1;
 /// Clients at each node that has any.
 const CLIENTS: usize = 8;
-/// Times the limit that half of the commits may take.
+/// Maximum p50 latency relative to the limit.
 const GOAL_HALF: f64 = 1.1;
-/// Times the limit that ninety-nine in a hundred may take.
+/// Maximum p99 latency relative to the limit.
 const GOAL_MOST: f64 = 1.5;
 /// Longest time for leadership to be where it is to be.
 const LEADS_WITHIN: Duration = Duration::from_secs(30);
 
-/// What was felt at one node while another led, or it itself.
-struct Place {
+/// Results for one pair of leader and client node.
+struct PlacementResult {
     leader: usize,
     at: usize,
     limit_ms: f64,
-    felt: Felt,
+    felt: OperationStats,
 }
 
 /// Measures both.
 ///
 /// # Errors
 /// None: what fails is noted, and the other goes on.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
+pub async fn measure_cross_region(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut section = Section {
         title: "Over a planet".to_owned(),
         how: format!(
-            "Five nodes, two in eu, two in us, one in ap, behind proxies that hold back what is sent: eu-us 80 ms there and \
-             back, us-ap 150, eu-ap 220, 1 ms within a region, and up to 2 % more. {CLIENTS} clients at each node that has \
-             any, all at once, no distance from it, one request after the other: a visitor asks for help and leaves again. \
-             The limit is distance alone, without jitter: from the node to the leader and back, and from the leader to the \
-             voter that completes a majority and back. Each round has a fresh cluster; the middle round is told, and where it \
-             is worst is looked for in each. Nodes, proxies and clients share this machine's processors. "
+            "Five nodes (two in eu, two in us, one in ap) behind delay proxies. Round trips: eu-us 80 ms, us-ap 150, eu-ap 220, 1 within a region, plus up to 2 % jitter. Each measured node has {CLIENTS} local closed-loop clients that start and leave chats, all at once. The limit is the round trip to the leader plus the leader's to a majority, without jitter. Each round uses a fresh cluster. The median round is reported; goals use each round's worst placement. Nodes, proxies and clients share this machine's CPUs. "
         ),
         ..Default::default()
     };
     section.add("commits", commits(bench).await);
-    section.add("a simulated day", sun::measure(bench).await);
+    section.add("a simulated day", sun::compare_leadership(bench).await);
     Ok(section)
 }
 
 /// Commits beside the limit, round by round.
-async fn commits(bench: &Bench) -> anyhow::Result<Section> {
+async fn commits(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut rounds = Vec::new();
     for _ in 0..bench.rounds() {
         rounds.push(round(bench).await?);
@@ -79,18 +73,18 @@ async fn commits(bench: &Bench) -> anyhow::Result<Section> {
             "failed",
         ],
     );
-    // The same places in each round, in the same order.
+    // Every round has the same placements in the same order.
     for (n, place) in rounds[0].iter().enumerate() {
-        let each: Vec<&Felt> = rounds.iter().map(|places| &places[n].felt).collect();
+        let each: Vec<&OperationStats> = rounds.iter().map(|places| &places[n].felt).collect();
         let [half, most] = [50.0, 99.0].map(|part| {
-            let lengths: Vec<f64> = each.iter().map(|felt| felt.ms(part)).collect();
+            let lengths: Vec<f64> = each.iter().map(|felt| felt.percentile_ms(part)).collect();
             median(&lengths)
         });
         let commits: u64 = each.iter().map(|felt| felt.took.len()).sum();
         let failed: u64 = each.iter().map(|felt| felt.failures()).sum();
         table.row([
-            SEATS[place.leader].to_owned(),
-            place.called(),
+            VOTER_REGIONS[place.leader].to_owned(),
+            place.label(),
             figure(place.limit_ms),
             figure(half),
             figure(half / place.limit_ms),
@@ -102,7 +96,9 @@ async fn commits(bench: &Bench) -> anyhow::Result<Section> {
     }
     let worst = |part: f64| -> Vec<f64> {
         let of = rounds.iter().map(|places| {
-            let over = places.iter().map(|p| p.felt.ms(part) / p.limit_ms);
+            let over = places
+                .iter()
+                .map(|p| p.felt.percentile_ms(part) / p.limit_ms);
             over.fold(0.0, f64::max)
         });
         of.collect()
@@ -110,13 +106,13 @@ async fn commits(bench: &Bench) -> anyhow::Result<Section> {
     Ok(Section {
         tables: vec![table],
         reaches: vec![
-            Reach::ratio_at_most(
-                "half of the commits over the limit, where it is worst",
+            GoalResult::ratio_at_most(
+                "commit p50 relative to the limit, worst placement",
                 &worst(50.0),
                 GOAL_HALF,
             ),
-            Reach::ratio_at_most(
-                "99 of 100 commits over the limit, where it is worst",
+            GoalResult::ratio_at_most(
+                "commit p99 relative to the limit, worst placement",
                 &worst(99.0),
                 GOAL_MOST,
             ),
@@ -125,12 +121,12 @@ async fn commits(bench: &Bench) -> anyhow::Result<Section> {
     })
 }
 
-impl Place {
-    fn called(&self) -> String {
-        let region = SEATS[self.at];
+impl PlacementResult {
+    fn label(&self) -> String {
+        let region = VOTER_REGIONS[self.at];
         if self.at == self.leader {
             "the leader".to_owned()
-        } else if region == SEATS[self.leader] {
+        } else if region == VOTER_REGIONS[self.leader] {
             format!("the other node in {region}")
         } else {
             region.to_owned()
@@ -139,31 +135,31 @@ impl Place {
 }
 
 /// Each region leads in turn, and clients everywhere commit.
-async fn round(bench: &Bench) -> anyhow::Result<Vec<Place>> {
+async fn round(bench: &BenchContext) -> anyhow::Result<Vec<PlacementResult>> {
     let geography = Geography::default();
     let seat = |(n, region): (usize, &&str)| NodePlacement::new(format!("node{}", n + 1), *region);
-    let seats: Vec<NodePlacement> = SEATS.iter().enumerate().map(seat).collect();
+    let seats: Vec<NodePlacement> = VOTER_REGIONS.iter().enumerate().map(seat).collect();
     let stay = ["--leadership".to_owned(), "stay".to_owned()];
     let distance = Distance::Of(&geography, SEED);
-    let mut cluster = Cluster::start(bench, &seats, distance, &stay).await?;
+    let mut cluster = BenchCluster::start(bench, &seats, distance, &stay).await?;
     let mut places = Vec::new();
-    for leader in (0..SEATS.len()).filter(|&n| is_first(n)) {
+    for leader in (0..VOTER_REGIONS.len()).filter(|&n| is_first(n)) {
         lead(&mut cluster, leader).await?;
         let mut there = JoinSet::new();
         // The other node of the leader's region as well; elsewhere both of a region are alike.
-        let at = |n: &usize| is_first(*n) || SEATS[*n] == SEATS[leader];
-        for at in (0..SEATS.len()).filter(at) {
+        let at = |n: &usize| is_first(*n) || VOTER_REGIONS[*n] == VOTER_REGIONS[leader];
+        for at in (0..VOTER_REGIONS.len()).filter(at) {
             let named = |(n, channel)| {
                 let name = format!("visitor{leader}-{at}-{n}");
-                Visitor::new(channel, name, TOPIC_BYTES)
+                BenchVisitor::new(channel, name, TOPIC_BYTES)
             };
             let channels = cluster.channels(CLIENTS, Some(at)).await?;
             let visitors = channels.into_iter().enumerate().map(named).collect();
-            let (warm_up, over) = (bench.warm_up(), bench.over() * 2);
+            let (warm_up, over) = (bench.warm_up(), bench.window() * 2);
             let limit_ms = limit_ms(&geography, leader, at)?;
             there.spawn(async move {
                 let felt = closed_loop(visitors, warm_up, over).await?;
-                anyhow::Ok(Place {
+                anyhow::Ok(PlacementResult {
                     leader,
                     at,
                     limit_ms,
@@ -177,20 +173,20 @@ async fn round(bench: &Bench) -> anyhow::Result<Vec<Place>> {
         }
         places[first..].sort_by_key(|place| (place.at != leader, place.at));
         let leads = cluster.leader().await?;
-        anyhow::ensure!(leads == leader, "leadership left {}", SEATS[leader]);
+        anyhow::ensure!(leads == leader, "leadership left {}", VOTER_REGIONS[leader]);
     }
     cluster.stop().await;
     Ok(places)
 }
 
-/// Whether it is the first of its region.
+/// Returns true if node `n` is the first of its region.
 fn is_first(n: usize) -> bool {
-    !SEATS[..n].contains(&SEATS[n])
+    !VOTER_REGIONS[..n].contains(&VOTER_REGIONS[n])
 }
 
 /// Hands leadership to a node.
-async fn lead(cluster: &mut Cluster, leader: usize) -> anyhow::Result<()> {
-    let what = format!("leadership in {}", SEATS[leader]);
+async fn lead(cluster: &mut BenchCluster, leader: usize) -> anyhow::Result<()> {
+    let what = format!("leadership in {}", VOTER_REGIONS[leader]);
     let led = cluster
         .nodes
         .wait_until(&what, LEADS_WITHIN, async |nodes| {
@@ -209,20 +205,20 @@ async fn lead(cluster: &mut Cluster, leader: usize) -> anyhow::Result<()> {
     led.await.context("to place the leader")
 }
 
-/// What distance alone takes: from the node to the leader and back, and from the leader to the
-/// voter that completes a majority and back.
+/// Returns the minimum commit latency: the round trip to the leader plus the leader's to a
+/// majority.
 ///
 /// # Errors
-/// The geography does not know a region.
+/// A region is unknown.
 pub fn limit_ms(geography: &Geography, leader: usize, at: usize) -> anyhow::Result<f64> {
     let way = |from: usize, to: usize| match from == to {
         true => Ok(Duration::ZERO),
-        false => geography.round_trip(SEATS[from], SEATS[to]),
+        false => geography.round_trip(VOTER_REGIONS[from], VOTER_REGIONS[to]),
     };
-    let ways: Result<Vec<Duration>, _> = (0..SEATS.len()).map(|n| way(leader, n)).collect();
+    let ways: Result<Vec<Duration>, _> = (0..VOTER_REGIONS.len()).map(|n| way(leader, n)).collect();
     let mut ways = ways?;
     ways.sort_unstable();
-    let limit = way(at, leader)? + ways[SEATS.len() / 2];
+    let limit = way(at, leader)? + ways[VOTER_REGIONS.len() / 2];
     Ok(limit.as_secs_f64() * 1_000.0)
 }
 

@@ -1,25 +1,25 @@
-//! How it goes with more and more: clients, nodes, agents, and longer messages.
+//! Measures scaling with clients, nodes, agents and message size.
 
-use super::visitor::{TOPIC_BYTES, Visitor};
-use crate::clients::{Felt, watched};
-use crate::cluster::Cluster;
-use crate::measures::Bench;
+use super::visitor::{BenchVisitor, TOPIC_BYTES};
+use crate::clients::{OperationStats, closed_loop_with_cpu};
+use crate::cluster::BenchCluster;
+use crate::measures::BenchContext;
 use crate::report::{Curves, Section, Table, figure};
 
-/// What one point is of.
+/// Parameters of one measurement.
 #[derive(Clone, Copy)]
 pub struct Point {
     /// With a connection each, to all nodes in turn.
     pub clients: usize,
     /// On this machine.
     pub nodes: usize,
-    /// Who speak the visitors' language, and have not come.
+    /// Number of offline agents that speak the visitors' language.
     pub agents: usize,
     /// Bytes of a first message.
     pub topic: usize,
 }
 
-/// What is the same while another thing grows.
+/// Values of the parameters that are not being varied.
 pub const USUAL: Point = Point {
     clients: 64,
     nodes: 3,
@@ -35,13 +35,13 @@ const TOPIC: [usize; 4] = [10, 100, 1_000, 4_000];
 ///
 /// # Errors
 /// A cluster does not start.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
+pub async fn measure_scaling(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut section = Section {
-        title: "More and more".to_owned(),
+        title: "Scaling".to_owned(),
         how: format!(
-            "Visitors ask for help and leave again, one request after the other, at all nodes in turn. While one thing grows \
-             the others are as usual: {} clients, {} nodes, an agent who has not come, first messages of {} bytes. One round each; \
-             clients, nodes and all else share this machine's processors.",
+            "Closed-loop visitors start and leave chats on all nodes. One parameter varies at a \
+             time. Defaults: {} clients, {} nodes, one offline agent, first messages of {} bytes. \
+             Each point is one round. Clients and nodes share this machine's CPUs.",
             USUAL.clients, USUAL.nodes, USUAL.topic
         ),
         ..Default::default()
@@ -69,21 +69,21 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
         let mut table = Table::new("", &[what, "a second", "p50 ms", "p99 ms", "failed"]);
         let (mut rates, mut lengths) = (Vec::new(), Vec::new());
         for value in values {
-            let felt = one(bench, grown(value)).await?;
+            let felt = measure_point(bench, grown(value)).await?;
             table.row([
                 value.to_string(),
-                figure(felt.a_second()),
-                figure(felt.ms(50.0)),
-                figure(felt.ms(99.0)),
+                figure(felt.per_second()),
+                figure(felt.percentile_ms(50.0)),
+                figure(felt.percentile_ms(99.0)),
                 felt.failures().to_string(),
             ]);
-            rates.push((value as f64, felt.a_second()));
-            lengths.push((value as f64, felt.ms(99.0)));
+            rates.push((value as f64, felt.per_second()));
+            lengths.push((value as f64, felt.percentile_ms(99.0)));
         }
         section.tables.push(table);
         for (title, line, points) in [
             ("Commands a second", "a second", rates),
-            ("99 of 100 commands took no longer, ms", "ms", lengths),
+            ("Command latency p99, ms", "ms", lengths),
         ] {
             section.curves.push(Curves {
                 title: title.to_owned(),
@@ -100,12 +100,13 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
 ///
 /// # Errors
 /// It does not start.
-pub async fn one(bench: &Bench, point: Point) -> anyhow::Result<Felt> {
-    let cluster = Cluster::near(bench, point.nodes, &[]).await?;
-    cluster.hire(point.agents, 3).await?;
+pub async fn measure_point(bench: &BenchContext, point: Point) -> anyhow::Result<OperationStats> {
+    let cluster = BenchCluster::start_local(bench, point.nodes, &[]).await?;
+    cluster.add_agents(point.agents, 3).await?;
     let channels = cluster.channels(point.clients, None).await?;
-    let visitors = Visitor::each(channels, point.topic);
-    let felt = watched(&cluster.pids(), visitors, bench.warm_up(), bench.over()).await?;
+    let visitors = BenchVisitor::each(channels, point.topic);
+    let felt =
+        closed_loop_with_cpu(&cluster.pids(), visitors, bench.warm_up(), bench.window()).await?;
     cluster.stop().await;
     Ok(felt)
 }

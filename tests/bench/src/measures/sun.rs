@@ -1,6 +1,7 @@
-//! A simulated day of the world's visitors, with leadership that follows the sun and leadership
-//! that stays. The program `sun` lives through it: its clock and its chance are the simulation's,
-//! which a process has throughout or not at all.
+//! Compares follow-the-sun with fixed leadership over 24 simulated hours.
+//!
+//! The separate `sun` program runs the simulation, because simulated time and randomness are
+//! process-wide.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -10,49 +11,49 @@ use meridian_wan_proxy::Geography;
 use serde::Deserialize;
 use tokio::process::Command;
 
-use crate::measures::Bench;
-use crate::measures::planet::{SEATS, limit_ms};
-use crate::report::{Curves, Reach, Section, Table, figure};
+use crate::measures::BenchContext;
+use crate::measures::planet::{VOTER_REGIONS, limit_ms};
+use crate::report::{Curves, GoalResult, Section, Table, figure};
 
-/// Where leadership stays, if it does.
+/// Fixed leader regions. `None` follows the sun.
 const STAYS: [Option<&str>; 4] = [None, Some("eu"), Some("us"), Some("ap")];
 /// Part of a fixed leader's median that the follower's may take.
 const GOAL: f64 = 0.75;
 
-/// How a day was, as `sun` prints it.
+/// Output of the `sun` program.
 #[derive(Clone, Debug, Deserialize)]
-struct Lived {
-    all: Took,
+struct SunOutput {
+    all: SunLatency,
     hours: Vec<Hour>,
-    regions: BTreeMap<String, Took>,
+    regions: BTreeMap<String, SunLatency>,
     led: Vec<(f64, String)>,
 }
 
 /// An hour of it.
 #[derive(Clone, Debug, Deserialize)]
 struct Hour {
-    all: Took,
+    all: SunLatency,
     /// Writes by the region in which they began.
     from: BTreeMap<String, usize>,
 }
 
-/// How long some writes took.
+/// Latency summary of a set of writes.
 #[derive(Clone, Debug, Deserialize)]
-struct Took {
+struct SunLatency {
     writes: usize,
     mean_ms: f64,
     p50_ms: f64,
     p99_ms: f64,
 }
 
-/// Lives through a day with each kind of leadership.
+/// Simulates each leadership policy.
 ///
 /// # Errors
-/// A day comes to grief.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
+/// A simulation run fails.
+pub async fn compare_leadership(bench: &BenchContext) -> anyhow::Result<Section> {
     let (chats, hours) = bench.either((3_000, 1), (24_000, 8));
     // None of them hears of the others: their clocks are their own.
-    let lived = STAYS.map(|stays| live(bench, chats, hours, stays));
+    let lived = STAYS.map(|stays| run_simulation(bench, chats, hours, stays));
     let lived = futures::future::try_join_all(lived).await?;
     let (follows, fixed) = lived.split_first().context("no day")?;
 
@@ -75,18 +76,18 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
         let points = points.map(|(hour, lived)| (f64::from(hour), lived.all.p50_ms));
         half.push((called(*stays), points.collect()));
     }
-    let mean = |value: fn(&Took) -> f64| {
+    let mean = |value: fn(&SunLatency) -> f64| {
         let sum: f64 = fixed.iter().map(|lived| value(&lived.all)).sum();
         figure(sum / fixed.len() as f64)
     };
-    let bound = Bound::of(&follows.hours)?;
+    let bound = LatencyBound::of(&follows.hours)?;
     for (name, cells) in [
         (
             "the three that stay, on average",
             [mean(|t| t.p50_ms), mean(|t| t.mean_ms), mean(|t| t.p99_ms)],
         ),
         (
-            "what distance leaves to the best there can be",
+            "lower bound from distance",
             [figure(bound.p50_ms), figure(bound.mean_ms), String::new()],
         ),
     ] {
@@ -95,12 +96,12 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
         table.row([name.to_owned()].into_iter().chain(cells));
     }
 
-    let mut led = Table::new("Where it followed to", &["from the hour", "leads"]);
+    let mut led = Table::new("Leadership moves", &["from the hour", "leads"]);
     for (hour, region) in &follows.led {
         led.row([figure(*hour), region.clone()]);
     }
     // An operator who chooses one place weighs either.
-    let least = |value: fn(&Took) -> f64| {
+    let least = |value: fn(&SunLatency) -> f64| {
         let least = fixed.iter().map(|lived| &lived.all);
         least.min_by(|a, b| value(a).total_cmp(&value(b)))
     };
@@ -110,24 +111,23 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
     ];
     let reaches = by.into_iter().filter_map(|(by, best)| {
         let what = format!(
-            "half of the writes, leadership following the sun over staying where the {by} is least"
+            "write p50 following the sun, relative to the fixed region with the lowest {by}"
         );
         let ratio = follows.all.p50_ms / best?.p50_ms;
-        Some(Reach::ratio_at_most(&what, &[ratio], GOAL))
+        Some(GoalResult::ratio_at_most(&what, &[ratio], GOAL))
     });
     Ok(Section {
         how: format!(
-            "Then one day is simulated with each kind of leadership, on the same planet, by nodes that run as they ship over a \
-             network and a clock that are played: {} writes by {chats} visitors of the demo's world, 2026-11-24, who come as \
-             their local hours have it, to a node of their region. The 24 hours are pressed into {hours}, while distances and \
-             what leadership waits for keep their lengths, so that it follows later than it would in a real day. What \
-             distance leaves is worked out from where the writes of each hour began, with the best leader each hour, once for \
-             the median and once for the mean; who knew the day beforehand could do no better.",
+            "Each leadership policy is then simulated with production nodes in the same regions: \
+             {} writes by {chats} demo visitors on 2026-11-24. Visitors arrive by local time at a \
+             node in their region. The 24 hours are compressed into {hours}, but network and \
+             leadership delays are not, so leadership lags more than in reality. The lower bound \
+             picks the best leader for each hour with hindsight, separately for median and mean.",
             follows.all.writes
         ),
         tables: vec![table, led],
         curves: vec![Curves {
-            title: "Half of the writes took no longer, ms".to_owned(),
+            title: "Write latency p50, ms".to_owned(),
             across: "hour, UTC".to_owned(),
             log: false,
             lines: half,
@@ -137,16 +137,16 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
     })
 }
 
-/// What no leadership can go below, whoever leads in each hour: distance alone, without jitter.
-struct Bound {
+/// Lower bound on latency with the best leader in each hour, without jitter.
+struct LatencyBound {
     p50_ms: f64,
     mean_ms: f64,
 }
 
-impl Bound {
+impl LatencyBound {
     fn of(hours: &[Hour]) -> anyhow::Result<Self> {
         let geography = Geography::default();
-        let seat = |region: &str| SEATS.iter().position(|seat| *seat == region);
+        let seat = |region: &str| VOTER_REGIONS.iter().position(|seat| *seat == region);
         let (mut writes, mut sum_ms) = (0, 0.0);
         // Hour by hour, for each leader: how long the writes of each region take, and how many
         // there are.
@@ -198,7 +198,12 @@ fn called(stays: Option<&str>) -> String {
     })
 }
 
-async fn live(bench: &Bench, chats: u32, hours: u32, stays: Option<&str>) -> anyhow::Result<Lived> {
+async fn run_simulation(
+    bench: &BenchContext,
+    chats: u32,
+    hours: u32,
+    stays: Option<&str>,
+) -> anyhow::Result<SunOutput> {
     let mut command = Command::new(&bench.sun);
     command
         .args(["--chats", &chats.to_string()])
@@ -226,7 +231,7 @@ mod tests {
     #[test]
     fn what_distance_leaves_is_the_best_leader_of_each_hour() {
         let hour = |eu, us, ap| Hour {
-            all: Took {
+            all: SunLatency {
                 writes: eu + us + ap,
                 mean_ms: 0.0,
                 p50_ms: 0.0,
@@ -236,10 +241,10 @@ mod tests {
                 .map(|(region, count)| (region.to_owned(), count))
                 .into(),
         };
-        let bound = Bound::of(&[hour(100, 0, 0), hour(0, 0, 40)]).expect("a bound");
+        let bound = LatencyBound::of(&[hour(100, 0, 0), hour(0, 0, 40)]).expect("a bound");
         assert_eq!(bound.p50_ms, 80.0);
         assert_eq!(bound.mean_ms, (100.0 * 80.0 + 40.0 * 150.0) / 140.0);
-        let bound = Bound::of(&[hour(10, 0, 10), hour(0, 0, 40)]).expect("a bound");
+        let bound = LatencyBound::of(&[hour(10, 0, 10), hour(0, 0, 40)]).expect("a bound");
         assert_eq!(bound.p50_ms, 150.0);
     }
 }

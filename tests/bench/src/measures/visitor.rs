@@ -5,14 +5,14 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use crate::clients::Client;
+use crate::clients::BenchClient;
 use crate::cluster::QUEUE;
 
 /// Bytes of the first message.
 pub const TOPIC_BYTES: usize = 100;
 
 /// Asks for help, leaves, asks again.
-pub struct Visitor {
+pub struct BenchVisitor {
     service: VisitorServiceClient<Channel>,
     name: String,
     asked: u64,
@@ -20,7 +20,7 @@ pub struct Visitor {
     topic: String,
 }
 
-impl Visitor {
+impl BenchVisitor {
     /// One of this name, whose first messages are so long.
     pub fn new(channel: Channel, name: String, topic_bytes: usize) -> Self {
         Self {
@@ -47,8 +47,8 @@ impl Visitor {
     }
 }
 
-/// What a chat is asked for with.
-pub fn start(request_id: String, topic: String) -> api::StartChatRequest {
+/// Builds a request that starts a chat.
+pub fn start_chat_request(request_id: String, topic: String) -> api::StartChatRequest {
     api::StartChatRequest {
         visitor_id: request_id.clone(),
         request_id,
@@ -59,19 +59,22 @@ pub fn start(request_id: String, topic: String) -> api::StartChatRequest {
     }
 }
 
-/// In few words that are alike for the same reason.
-pub fn told(status: &Status) -> String {
+/// Returns the status code's name, used to group failures.
+pub fn failure_reason(status: &Status) -> String {
     format!("{:?}", status.code())
 }
 
-impl Client for Visitor {
-    async fn act(&mut self) -> Result<(), String> {
+impl BenchClient for BenchVisitor {
+    async fn run_operation(&mut self) -> Result<(), String> {
         let request_id = self.request_id();
         match self.chat.take() {
             None => {
-                let ask = start(request_id, self.topic.clone());
+                let ask = start_chat_request(request_id, self.topic.clone());
                 let started = self.service.start_chat(ask).await;
-                let chat = started.map_err(|status| told(&status))?.into_inner().chat;
+                let chat = started
+                    .map_err(|status| failure_reason(&status))?
+                    .into_inner()
+                    .chat;
                 self.chat = chat.map(|chat| chat.chat_id);
             }
             Some(chat_id) => {
@@ -80,7 +83,7 @@ impl Client for Visitor {
                     chat_id,
                 };
                 let left = self.service.leave_chat(leave).await;
-                left.map_err(|status| told(&status))?;
+                left.map_err(|status| failure_reason(&status))?;
             }
         }
         Ok(())

@@ -8,20 +8,20 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tonic::transport::Channel;
 
-use super::{Running, kill, run, spawn, until};
-use crate::clients::Client;
+use super::{ProcessGroup, kill, retry_until_ok, run, spawn};
+use crate::clients::BenchClient;
 use crate::cluster::connect;
 use crate::etcd::PutRequest;
 use crate::etcd::kv_client::KvClient;
-use crate::measures::Bench;
-use crate::measures::visitor::told;
+use crate::measures::BenchContext;
+use crate::measures::visitor::failure_reason;
 
 /// Each client's keys come round after so many puts.
 const KEYS: u64 = 1_000;
 
 /// A cluster of it.
 pub struct Etcd {
-    members: Vec<Running>,
+    members: Vec<ProcessGroup>,
     uris: Vec<String>,
     _dir: TempDir,
 }
@@ -31,8 +31,8 @@ impl Etcd {
     ///
     /// # Errors
     /// It is not installed, or does not come up.
-    pub async fn start(bench: &Bench, members: usize) -> anyhow::Result<Self> {
-        let dir = bench.ground()?;
+    pub async fn start(bench: &BenchContext, members: usize) -> anyhow::Result<Self> {
+        let dir = bench.temp_dir()?;
         let ports = free_ports(members * 2)?;
         let (clients, peers) = ports.split_at(members);
         let url = |at: &SocketAddr| format!("http://{at}");
@@ -66,7 +66,7 @@ impl Etcd {
             etcd.members.push(spawn(&mut command, &log)?);
         }
         for uri in etcd.uris.clone() {
-            until("etcd to take a put", async || {
+            retry_until_ok("etcd to take a put", async || {
                 let mut kv = KvClient::new(connect(&uri).await?);
                 let put = PutRequest {
                     key: b"first".to_vec(),
@@ -80,20 +80,20 @@ impl Etcd {
         Ok(etcd)
     }
 
-    /// Where clients connect.
+    /// Returns the client URIs.
     pub fn uris(&self) -> Vec<String> {
         self.uris.clone()
     }
 
     /// Its processes; they may have children.
     pub fn pids(&self) -> Vec<u32> {
-        self.members.iter().filter_map(Running::pid).collect()
+        self.members.iter().filter_map(ProcessGroup::pid).collect()
     }
 
-    /// What it says of itself.
+    /// Returns the etcd version.
     ///
     /// # Errors
-    /// It does not.
+    /// The version query fails.
     pub async fn version(&self) -> anyhow::Result<String> {
         let told = run(Command::new("etcd").arg("--version")).await?;
         let first = told.lines().next().and_then(|l| l.rsplit(' ').next());
@@ -133,12 +133,12 @@ impl Putter {
     }
 }
 
-impl Client for Putter {
-    async fn act(&mut self) -> Result<(), String> {
+impl BenchClient for Putter {
+    async fn run_operation(&mut self) -> Result<(), String> {
         self.put += 1;
         let key = format!("chat/{:04}/{:04}", self.number, self.put % KEYS).into_bytes();
         let value = vec![b'x'; self.bytes.saturating_sub(key.len())];
         let put = self.kv.put(PutRequest { key, value }).await;
-        put.map(drop).map_err(|status| told(&status))
+        put.map(drop).map_err(|status| failure_reason(&status))
     }
 }

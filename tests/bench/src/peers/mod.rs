@@ -1,5 +1,4 @@
-//! Others, from Debian's packages, as they are measured beside Meridian: three nodes each, synced
-//! to the same disk.
+//! Comparison systems from Debian packages, with three nodes each on the same disk.
 
 pub mod etcd;
 pub mod postgres;
@@ -23,13 +22,13 @@ const LOOK: Duration = Duration::from_millis(100);
 const ENDS_WITHIN: Duration = Duration::from_secs(10);
 
 /// A process with all that it starts, ended when dropped.
-struct Running {
+struct ProcessGroup {
     child: Child,
-    /// What ends it: SIGKILL, unless it has to end others itself.
+    /// Stop signal: SIGKILL, unless the process must stop its children itself.
     by: Signal,
 }
 
-impl Running {
+impl ProcessGroup {
     fn pid(&self) -> Option<u32> {
         self.child.id()
     }
@@ -44,7 +43,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         // Nothing can be done about what will not die.
         let _ = self.end();
@@ -57,8 +56,8 @@ impl Drop for Running {
     }
 }
 
-/// Starts a process whose words go into a file, and leads a group of all that it starts.
-fn spawn(command: &mut Command, log: &Path) -> anyhow::Result<Running> {
+/// Starts a process in its own group, with output redirected to `log`.
+fn spawn(command: &mut Command, log: &Path) -> anyhow::Result<ProcessGroup> {
     let file = File::create(log).with_context(|| log.display().to_string())?;
     let program = command.as_std().get_program().display().to_string();
     command
@@ -68,7 +67,7 @@ fn spawn(command: &mut Command, log: &Path) -> anyhow::Result<Running> {
         .process_group(0)
         .kill_on_drop(true)
         .spawn()
-        .map(|child| Running {
+        .map(|child| ProcessGroup {
             child,
             by: Signal::KILL,
         })
@@ -90,14 +89,17 @@ async fn run(command: &mut Command) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&done.stdout).into_owned())
 }
 
-/// Asks until there is an answer.
-async fn until<T>(what: &str, ask: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+/// Retries until success or timeout.
+async fn retry_until_ok<T>(
+    what: &str,
+    ask: impl AsyncFn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let began = Instant::now();
     loop {
         match ask().await {
             Ok(answer) => return Ok(answer),
             Err(error) if began.elapsed() > PATIENCE => {
-                return Err(error.context(format!("waited for {what} in vain")));
+                return Err(error.context(format!("timed out waiting for {what}")));
             }
             Err(_) => sleep(LOOK).await,
         }
@@ -105,7 +107,7 @@ async fn until<T>(what: &str, ask: impl AsyncFn() -> anyhow::Result<T>) -> anyho
 }
 
 /// Ends processes at once, and waits until they are gone: what they keep is thrown away.
-async fn kill(processes: &mut Vec<Running>) -> anyhow::Result<()> {
+async fn kill(processes: &mut Vec<ProcessGroup>) -> anyhow::Result<()> {
     for mut process in processes.drain(..) {
         process.end()?;
         match timeout(ENDS_WITHIN, process.child.wait()).await {

@@ -15,14 +15,14 @@ use tokio::process::Command;
 use tokio::sync::Semaphore;
 use tokio_postgres::{Client, NoTls, Statement};
 
-use super::{Running, kill, run, spawn, until};
-use crate::measures::Bench;
-use crate::measures::chats::{Agents, Arrive, Board};
+use super::{ProcessGroup, kill, retry_until_ok, run, spawn};
+use crate::measures::BenchContext;
+use crate::measures::chats::{AgentTasks, ChatEndNotifier, ChatSource};
 
 const STANDBYS: usize = 2;
-/// Where Debian keeps the programs, by version.
+/// Debian's directory of binaries, by version.
 const PROGRAMS: &str = "/usr/lib/postgresql";
-/// Who runs it: it refuses to be run by root.
+/// The user to run as, because PostgreSQL does not run as root.
 const USER: &str = "postgres";
 const TABLE: &str = "CREATE TABLE chats (id bigserial PRIMARY KEY, topic text NOT NULL, state smallint NOT NULL, \
      agent int, arrived timestamptz NOT NULL DEFAULT now()); CREATE INDEX ON chats (arrived) WHERE state = 0";
@@ -34,7 +34,7 @@ const END: &str = "UPDATE chats SET state = 3 WHERE id = $1 AND agent = $2 AND s
 
 /// A primary and its standbys.
 pub struct Postgres {
-    processes: Vec<Running>,
+    processes: Vec<ProcessGroup>,
     port: u16,
     programs: PathBuf,
     dir: TempDir,
@@ -47,8 +47,8 @@ impl Postgres {
     ///
     /// # Errors
     /// It is not installed, or does not come up.
-    pub async fn start(bench: &Bench) -> anyhow::Result<Self> {
-        let dir = bench.ground()?;
+    pub async fn start(bench: &BenchContext) -> anyhow::Result<Self> {
+        let dir = bench.temp_dir()?;
         std::fs::set_permissions(dir.path(), PermissionsExt::from_mode(0o777))?;
         let ports: Vec<u16> = free_ports(1 + STANDBYS)?
             .iter()
@@ -67,7 +67,7 @@ impl Postgres {
         run(&mut init).await?;
         let names: Vec<String> = (0..STANDBYS).map(|n| format!("standby{n}")).collect();
         postgres.serve(&primary, ports[0])?;
-        until("PostgreSQL", async || {
+        retry_until_ok("PostgreSQL", async || {
             let client = postgres.connect().await?;
             Ok(client.batch_execute(TABLE).await?)
         })
@@ -92,7 +92,7 @@ impl Postgres {
         );
         client.batch_execute(&both).await?;
         client.batch_execute("SELECT pg_reload_conf()").await?;
-        until("the standbys", async || {
+        retry_until_ok("the standbys", async || {
             let row = client
                 .query_one(
                     "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'",
@@ -151,17 +151,21 @@ impl Postgres {
             self.port
         );
         let (client, connection) = tokio_postgres::connect(&to, NoTls).await?;
-        // It ends with the client; what it says then is told to whoever asks something.
+        // The task ends with the client. Queries report connection errors.
         tokio::spawn(connection);
         Ok(client)
     }
 
-    /// Has so many agents at work, each with one chat at a time.
+    /// Starts agents that handle one chat at a time.
     ///
     /// # Errors
-    /// It does not let them in.
-    pub async fn hire(&self, agents: usize, board: &Arc<Board>) -> anyhow::Result<Agents> {
-        let mut all = Agents::new();
+    /// A connection fails.
+    pub async fn start_agents(
+        &self,
+        agents: usize,
+        board: &Arc<ChatEndNotifier>,
+    ) -> anyhow::Result<AgentTasks> {
+        let mut all = AgentTasks::new();
         for n in 0..agents {
             let client = self.connect().await?;
             let says = [
@@ -176,10 +180,10 @@ impl Postgres {
         Ok(all)
     }
 
-    /// So many visitors with a connection each.
+    /// Creates visitors with one connection each.
     ///
     /// # Errors
-    /// It does not let them in.
+    /// A connection fails.
     pub async fn visitors(&self, visitors: usize) -> anyhow::Result<Vec<Inserter>> {
         let mut all = Vec::new();
         for _ in 0..visitors {
@@ -196,13 +200,16 @@ impl Postgres {
 
     /// Its processes; they may have children.
     pub fn pids(&self) -> Vec<u32> {
-        self.processes.iter().filter_map(Running::pid).collect()
+        self.processes
+            .iter()
+            .filter_map(ProcessGroup::pid)
+            .collect()
     }
 
-    /// What it says of itself.
+    /// Returns the PostgreSQL version.
     ///
     /// # Errors
-    /// It does not.
+    /// The version query fails.
     pub async fn version(&self) -> anyhow::Result<String> {
         let client = self.connect().await?;
         let row = client.query_one("SHOW server_version", &[]).await?;
@@ -240,7 +247,7 @@ async fn work(
     [offer, accept, end]: [Statement; 3],
     agent: i32,
     waiting: Arc<Semaphore>,
-    board: Arc<Board>,
+    board: Arc<ChatEndNotifier>,
 ) -> anyhow::Result<()> {
     loop {
         waiting.acquire().await?.forget();
@@ -265,7 +272,7 @@ pub struct Inserter {
     waiting: Arc<Semaphore>,
 }
 
-impl Arrive for Inserter {
+impl ChatSource for Inserter {
     async fn arrive(&mut self, topic: String) -> Result<(), String> {
         let arrived = self.client.execute(&self.arrive, &[&topic]).await;
         arrived.map_err(|e| e.to_string())?;

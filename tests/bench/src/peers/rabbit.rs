@@ -19,14 +19,15 @@ use meridian_local_cluster::free_ports;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::{Running, kill, run, spawn, until};
-use crate::measures::Bench;
-use crate::measures::chats::{Agents, Arrive, Board};
+use super::{ProcessGroup, kill, retry_until_ok, run, spawn};
+use crate::measures::BenchContext;
+use crate::measures::chats::{AgentTasks, ChatEndNotifier, ChatSource};
 
 const WAITING: &str = "waiting";
 const TALKING: &str = "talking";
 const DONE: &str = "done";
-/// Where Debian keeps its programs; those on the path give up root, and with it this directory.
+/// Debian's directory of binaries. The wrappers on `PATH` drop root and lose access to the data
+/// directory.
 const PROGRAMS: &str = "/usr/lib/rabbitmq/bin";
 const NODES: usize = 3;
 /// Messages kept of those that are done.
@@ -36,7 +37,7 @@ const PERSISTENT: u8 = 2;
 
 /// A cluster of it.
 pub struct Rabbit {
-    processes: Vec<Running>,
+    processes: Vec<ProcessGroup>,
     uris: Vec<String>,
     dir: TempDir,
     epmd: u16,
@@ -49,8 +50,8 @@ impl Rabbit {
     ///
     /// # Errors
     /// It is not installed, or does not come up.
-    pub async fn start(bench: &Bench) -> anyhow::Result<Self> {
-        let dir = bench.ground()?;
+    pub async fn start(bench: &BenchContext) -> anyhow::Result<Self> {
+        let dir = bench.temp_dir()?;
         let ports = free_ports(2 * NODES + 1)?;
         let mut rabbit = Self {
             processes: Vec::new(),
@@ -60,7 +61,7 @@ impl Rabbit {
             connections: Vec::new(),
         };
         let path = rabbit.dir.path().to_owned();
-        // Its own, so that none is left behind, and nobody else's is asked.
+        // A private epmd avoids leaking a daemon or using the system's.
         let mut epmd = Command::new("epmd");
         epmd.args(["-port", &rabbit.epmd.to_string(), "-address", "127.0.0.1"]);
         rabbit
@@ -92,7 +93,7 @@ impl Rabbit {
                 .uris
                 .push(format!("amqp://guest:guest@{}/%2f", ports[n]));
             // One after the other: those that start at once wait for each other for a random while.
-            until("a node of RabbitMQ", async || {
+            retry_until_ok("a node of RabbitMQ", async || {
                 let mut ask = rabbit.program("rabbitmqctl", n);
                 run(ask.args(["await_online_nodes", &(n + 1).to_string()])).await
             })
@@ -123,7 +124,7 @@ impl Rabbit {
         let path = self.dir.path();
         let mut command = Command::new(Path::new(PROGRAMS).join(program));
         command
-            // Where it leaves what it knew when it fell over.
+            // Crash dumps go here.
             .current_dir(path)
             .env("HOME", path)
             .env("RABBITMQ_NODENAME", name(n))
@@ -153,12 +154,16 @@ impl Rabbit {
         Ok(channel)
     }
 
-    /// Has so many agents at work, each with one chat at a time.
+    /// Starts agents that handle one chat at a time.
     ///
     /// # Errors
-    /// It does not let them in.
-    pub async fn hire(&mut self, agents: usize, board: &Arc<Board>) -> anyhow::Result<Agents> {
-        let mut all = Agents::new();
+    /// A connection fails.
+    pub async fn start_agents(
+        &mut self,
+        agents: usize,
+        board: &Arc<ChatEndNotifier>,
+    ) -> anyhow::Result<AgentTasks> {
+        let mut all = AgentTasks::new();
         for n in 0..agents {
             // A channel for each queue, so that each holds one message of it at a time.
             for queue in [WAITING, TALKING] {
@@ -179,10 +184,10 @@ impl Rabbit {
         Ok(all)
     }
 
-    /// So many visitors with a connection each.
+    /// Creates visitors with one connection each.
     ///
     /// # Errors
-    /// It does not let them in.
+    /// A connection fails.
     pub async fn visitors(&mut self, visitors: usize) -> anyhow::Result<Vec<Publisher>> {
         let mut all = Vec::new();
         for n in 0..visitors {
@@ -193,13 +198,16 @@ impl Rabbit {
 
     /// Its processes; they may have children.
     pub fn pids(&self) -> Vec<u32> {
-        self.processes.iter().filter_map(Running::pid).collect()
+        self.processes
+            .iter()
+            .filter_map(ProcessGroup::pid)
+            .collect()
     }
 
-    /// What it says of itself.
+    /// Returns the RabbitMQ version.
     ///
     /// # Errors
-    /// It does not.
+    /// The version query fails.
     pub async fn version(&self) -> anyhow::Result<String> {
         let told = run(self.program("rabbitmqctl", 0).arg("version")).await?;
         Ok(told.trim().to_owned())
@@ -224,7 +232,7 @@ async fn work(
     channel: Channel,
     mut chats: lapin::Consumer,
     is_waiting: bool,
-    board: Arc<Board>,
+    board: Arc<ChatEndNotifier>,
 ) -> anyhow::Result<()> {
     let to = if is_waiting { TALKING } else { DONE };
     while let Some(chat) = chats.next().await {
@@ -258,7 +266,7 @@ async fn publish(channel: &Channel, queue: &'static str, chat: &[u8]) -> Result<
 /// A visitor.
 pub struct Publisher(Channel);
 
-impl Arrive for Publisher {
+impl ChatSource for Publisher {
     async fn arrive(&mut self, topic: String) -> Result<(), String> {
         publish(&self.0, WAITING, topic.as_bytes()).await
     }

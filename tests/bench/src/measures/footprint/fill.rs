@@ -1,4 +1,4 @@
-//! Commands in a number that is set, as fast as a cluster takes them.
+//! Sends a fixed number of commands as fast as possible.
 
 use std::path::Path;
 
@@ -11,34 +11,33 @@ use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::clients::{PATIENCE, PAUSE};
-use crate::cluster::Cluster;
-use crate::machine::told;
-use crate::measures::visitor::{TOPIC_BYTES, start};
+use crate::clients::{PAUSE, RESPONSE_TIMEOUT};
+use crate::cluster::BenchCluster;
+use crate::machine::read_proc_field;
+use crate::measures::visitor::{TOPIC_BYTES, start_chat_request};
 
 /// Clients a connection.
 const A_CONNECTION: usize = 16;
 
-/// What clients ask for.
+/// The command mix.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Asked {
-    /// A chat, and nobody leaves.
+pub enum FillMode {
+    /// Only starts chats.
     Chats,
     /// A chat, which is left again with the next command.
     ChatsLeft,
 }
 
-/// So many clients make so many commands together, each one after the other. Returns the bytes of
-/// their requests.
+/// Sends `commands` commands from `clients` closed-loop clients. Returns the total request bytes.
 ///
 /// # Errors
-/// Something was refused, and not only for now.
+/// A request fails permanently.
 pub async fn fill(
-    cluster: &Cluster,
+    cluster: &BenchCluster,
     name: &str,
     clients: usize,
     commands: usize,
-    asked: Asked,
+    asked: FillMode,
 ) -> anyhow::Result<u64> {
     let channels = cluster
         .channels(clients.div_ceil(A_CONNECTION), None)
@@ -48,7 +47,12 @@ pub async fn fill(
         // The first ones make what does not come out even.
         let own = commands / clients + usize::from(client < commands % clients);
         let channel = channels[client % channels.len()].clone();
-        tasks.spawn(ask(channel, format!("{name}{client}"), own, asked));
+        tasks.spawn(send_commands(
+            channel,
+            format!("{name}{client}"),
+            own,
+            asked,
+        ));
     }
     let mut bytes = 0;
     while let Some(sent) = tasks.join_next().await {
@@ -57,23 +61,30 @@ pub async fn fill(
     Ok(bytes)
 }
 
-async fn ask(channel: Channel, name: String, commands: usize, asked: Asked) -> anyhow::Result<u64> {
+async fn send_commands(
+    channel: Channel,
+    name: String,
+    commands: usize,
+    asked: FillMode,
+) -> anyhow::Result<u64> {
     let mut service = VisitorServiceClient::new(channel);
     let mut bytes = 0;
     let mut chat = None;
     for n in 0..commands {
         let request_id = format!("{name}-{n}");
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + RESPONSE_TIMEOUT;
         let (sent, began) = loop {
-            // The same request each time, so that what was done after all is not done twice.
+            // Retries reuse the request ID, so the command applies only once.
             match command(&mut service, &request_id, chat.as_ref()).await {
                 Ok(done) => break done,
-                Err(status) if is_for_now(&status) && Instant::now() < until => sleep(PAUSE).await,
+                Err(status) if is_retryable(&status) && Instant::now() < until => {
+                    sleep(PAUSE).await
+                }
                 Err(status) => return Err(status.into()),
             }
         };
         bytes += sent;
-        chat = began.filter(|_| asked == Asked::ChatsLeft);
+        chat = began.filter(|_| asked == FillMode::ChatsLeft);
     }
     Ok(bytes as u64)
 }
@@ -93,15 +104,15 @@ async fn command(
         service.leave_chat(leave).await?;
         Ok((bytes, None))
     } else {
-        let ask = start(request_id.to_owned(), "x".repeat(TOPIC_BYTES));
+        let ask = start_chat_request(request_id.to_owned(), "x".repeat(TOPIC_BYTES));
         let bytes = ask.encoded_len();
         let started = service.start_chat(ask).await?.into_inner();
         Ok((bytes, started.chat.map(|chat| chat.chat_id)))
     }
 }
 
-/// Whether the cluster is only busy, or has no leader at the moment.
-fn is_for_now(status: &Status) -> bool {
+/// Returns true if the cluster is overloaded or has no leader.
+fn is_retryable(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::ResourceExhausted)
 }
 
@@ -109,9 +120,9 @@ fn is_for_now(status: &Status) -> bool {
 ///
 /// # Errors
 /// It does not run.
-pub fn written(cluster: &Cluster) -> anyhow::Result<u64> {
+pub fn bytes_written(cluster: &BenchCluster) -> anyhow::Result<u64> {
     let pid = cluster.nodes.pid(0).context("the node does not run")?;
-    told(&format!("/proc/{pid}/io"), "write_bytes")
+    read_proc_field(&format!("/proc/{pid}/io"), "write_bytes")
 }
 
 /// Bytes of all files in and below a directory whose names the filter lets through. Files that go

@@ -1,20 +1,21 @@
-//! What the core holds of an agent and of a chat: a world with many of them less an empty one, as
-//! valgrind's DHAT counts what is allocated when the process ends. That is exact and repeats;
-//! resident memory, from the same processes without valgrind, has what the allocator adds.
+//! Measures the core's memory per agent and per chat, relative to an empty state.
+//!
+//! DHAT counts live allocations at exit exactly. Resident memory, measured without valgrind,
+//! includes allocator overhead.
 
 use anyhow::Context as _;
 use clap::Args;
 use meridian_routing::command::Command;
 
-use super::Found;
+use super::FootprintResult;
 use crate::machine::resident_mib;
-use crate::measures::Bench;
+use crate::measures::BenchContext;
 use crate::measures::decision::support::World;
-use crate::measures::decision::{run, valgrind};
+use crate::measures::decision::{run_subprocess, valgrind};
 use crate::measures::visitor::TOPIC_BYTES;
-use crate::report::{Reach, Table, figure};
+use crate::report::{GoalResult, Table, figure};
 
-/// For the reader.
+/// Method description for the report.
 pub const HOW: &str = "In the core: a world with many agents at work, or many chats that wait, less an empty world, as \
     allocated (counted by valgrind) and as resident memory; a chat has a first message of 100 bytes, and the answer to its \
     request is remembered.";
@@ -24,10 +25,10 @@ const GOAL: f64 = 1_024.0;
 /// A world that is built and left standing.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct Hold {
-    /// So many agents, ready for chats
+    /// Number of available agents
     #[arg(long)]
     agents: usize,
-    /// So many chats in line
+    /// Number of waiting chats
     #[arg(long)]
     waiting: usize,
 }
@@ -51,7 +52,7 @@ impl Hold {
             anyhow::ensure!(taken.is_ok(), "chat {n} was not taken: {taken:?}");
         }
         println!("{}", resident_mib(std::process::id())? * 1_048_576.0);
-        // What is allocated at the end is what is asked for.
+        // Leak the state, so that DHAT counts it at exit.
         std::mem::forget(world);
         Ok(())
     }
@@ -61,17 +62,17 @@ impl Hold {
         ["hold", "--agents", &agents, "--waiting", &waiting].map(str::to_owned)
     }
 
-    async fn resident(self, bench: &Bench) -> anyhow::Result<f64> {
+    async fn resident(self, bench: &BenchContext) -> anyhow::Result<f64> {
         let mut command = tokio::process::Command::new(&bench.own);
         command.args(self.arguments());
-        let out = run(command).await?;
+        let out = run_subprocess(command).await?;
         let printed = String::from_utf8_lossy(&out.stdout);
         printed.trim().parse().context("what it printed")
     }
 
     /// Bytes and blocks.
-    async fn allocated(self, bench: &Bench) -> anyhow::Result<(f64, f64)> {
-        let dir = bench.ground()?;
+    async fn allocated(self, bench: &BenchContext) -> anyhow::Result<(f64, f64)> {
+        let dir = bench.temp_dir()?;
         let mut command = valgrind("dhat");
         command
             .arg(format!(
@@ -80,7 +81,7 @@ impl Hold {
             ))
             .arg(&bench.own)
             .args(self.arguments());
-        let out = run(command).await?;
+        let out = run_subprocess(command).await?;
         let said = String::from_utf8_lossy(&out.stderr);
         at_end(&said).with_context(|| format!("no line `At t-end` in: {said}"))
     }
@@ -95,7 +96,7 @@ fn at_end(said: &str) -> Option<(f64, f64)> {
 }
 
 /// Measures both.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
+pub async fn measure_core_memory(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let many = bench.either(2_000, 20_000);
     let none = Hold {
         agents: 0,
@@ -103,7 +104,7 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
     };
     let (bytes, blocks) = none.allocated(bench).await?;
     let resident = none.resident(bench).await?;
-    let title = format!("What the core holds of each of {many}, bytes");
+    let title = format!("Core memory per item, with {many} items, bytes");
     let columns = ["", "allocated", "allocations", "resident"];
     let mut table = Table::new(&title, &columns);
     let mut reaches = Vec::new();
@@ -133,7 +134,13 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
             figure(each(world.resident(bench).await?, resident)),
         ]);
         let what = format!("allocated in the core for {what}");
-        reaches.push(Reach::of(&what, &[held], "bytes", GOAL, false));
+        reaches.push(GoalResult::from_rounds(
+            &what,
+            &[held],
+            "bytes",
+            GOAL,
+            false,
+        ));
     }
     Ok((table, reaches))
 }

@@ -1,5 +1,4 @@
-//! What is kept in memory and on disk for what there is, and how long that takes to write and to
-//! read again.
+//! Measures memory, disk usage, snapshot time and restart time.
 
 mod fill;
 pub mod held;
@@ -8,14 +7,14 @@ mod start;
 mod streams;
 mod written;
 
-use crate::measures::Bench;
-use crate::report::{Reach, Section, Table};
+use crate::measures::BenchContext;
+use crate::report::{GoalResult, Section, Table};
 
-/// Measures it, thing by thing.
+/// Runs all footprint benchmarks.
 ///
 /// # Errors
-/// None: what fails is noted, and the rest goes on.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
+/// Never fails: errors are recorded in the section.
+pub async fn measure_footprint(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut section = Section {
         title: "Footprint".to_owned(),
         how: format!(
@@ -29,11 +28,14 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
         ..Default::default()
     };
     for (piece, found) in [
-        ("bytes in the core", held::measure(bench).await),
-        ("streams", streams::measure(bench).await),
-        ("starts", start::measure(bench).await),
-        ("snapshots", snapshot::measure(bench).await),
-        ("bytes written", written::measure(bench).await),
+        ("bytes in the core", held::measure_core_memory(bench).await),
+        ("streams", streams::measure_idle_streams(bench).await),
+        ("starts", start::measure_restarts(bench).await),
+        ("snapshots", snapshot::measure_snapshots(bench).await),
+        (
+            "bytes written",
+            written::measure_write_amplification(bench).await,
+        ),
     ] {
         let found = found.map(|(table, reaches)| Section {
             tables: vec![table],
@@ -45,5 +47,5 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Section> {
     Ok(section)
 }
 
-/// What one of them found.
-type Found = (Table, Vec<Reach>);
+/// Result of one footprint benchmark.
+type FootprintResult = (Table, Vec<GoalResult>);

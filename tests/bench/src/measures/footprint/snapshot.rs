@@ -1,4 +1,4 @@
-//! How long a snapshot takes, and how large it is.
+//! Measures snapshot duration and size.
 
 use anyhow::{Context as _, ensure};
 use meridian_proto::livechat::v1 as api;
@@ -6,31 +6,31 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tokio::time::Instant;
 use tonic::Code;
 
-use super::Found;
-use super::fill::{Asked, fill, mib, size};
-use crate::cluster::{Cluster, connect};
-use crate::measures::Bench;
+use super::FootprintResult;
+use super::fill::{FillMode, fill, mib, size};
+use crate::cluster::{BenchCluster, connect};
+use crate::measures::BenchContext;
 use crate::report::{Table, figure, median};
 
-/// For the reader.
+/// Method description for the report.
 pub const HOW: &str = "Snapshots: an operator asks for one, of configured agents and chats that wait; the file has their \
     history as well.";
-/// Commands in hand at a time.
+/// Commands in flight.
 const CLIENTS: usize = 256;
-/// A snapshot that takes longer than a call waits is asked for so often, a minute each.
+/// Maximum calls for one snapshot. Each waits up to a minute.
 const CALLS: usize = 10;
 
 /// Measures it.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
+pub async fn measure_snapshots(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let agents = bench.either(1_000, 100_000);
     let chats = bench.either(1_000, 10_000);
-    let cluster = Cluster::near(bench, 1, &[]).await?;
-    cluster.hire(agents, 3).await?;
-    fill(&cluster, "w", CLIENTS, chats, Asked::Chats).await?;
+    let cluster = BenchCluster::start_local(bench, 1, &[]).await?;
+    cluster.add_agents(agents, 3).await?;
+    fill(&cluster, "w", CLIENTS, chats, FillMode::Chats).await?;
     let mut took = Vec::new();
     for n in 0..bench.rounds() {
         // Something new to write down.
-        fill(&cluster, &format!("another{n}-"), 1, 1, Asked::Chats).await?;
+        fill(&cluster, &format!("another{n}-"), 1, 1, FillMode::Chats).await?;
         took.push(snapshot(&cluster).await?);
     }
     let dir = cluster.nodes.nodes[0].data.join("snapshots");
@@ -52,7 +52,7 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
 }
 
 /// Has one written, in seconds.
-async fn snapshot(cluster: &Cluster) -> anyhow::Result<f64> {
+async fn snapshot(cluster: &BenchCluster) -> anyhow::Result<f64> {
     let node = &cluster.nodes.nodes[0];
     let status = node.status().await.map_err(anyhow::Error::msg)?;
     let mut admin = AdminServiceClient::new(connect(&node.client).await?);

@@ -1,4 +1,4 @@
-//! How long a node takes to serve again that was killed with a long history behind it.
+//! Measures restart time after SIGKILL with a long log.
 
 use std::time::Duration;
 
@@ -7,20 +7,20 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
 
-use super::Found;
-use super::fill::{Asked, fill, mib, size, written};
-use crate::cluster::{Cluster, connect};
-use crate::measures::Bench;
-use crate::measures::visitor::{start, told};
-use crate::report::{Reach, Table, figure, median};
+use super::FootprintResult;
+use super::fill::{FillMode, bytes_written, fill, mib, size};
+use crate::cluster::{BenchCluster, connect};
+use crate::measures::BenchContext;
+use crate::measures::visitor::{failure_reason, start_chat_request};
+use crate::report::{GoalResult, Table, figure, median};
 
-/// For the reader.
-pub const HOW: &str = "Starts: a cluster of one node takes chats that are left again, is killed (SIGKILL), and is timed from \
-    the launch of its process until it has taken a chat. As shipped, there is a snapshot every 50,000 entries, after which Raft \
-    is done with the log before (of which up to 1 GiB stays for the past); without snapshots Raft keeps every entry. Either \
-    way the state is read from the database, and not made anew from the log. Chats that ended in the last ten minutes are \
-    part of it, and so are the answers to requests.";
-/// Commands in hand at a time.
+/// Method description for the report.
+pub const HOW: &str = "Restarts: a single node processes chats, gets SIGKILL, and is timed from launch until it \
+     accepts a chat. By default it takes a snapshot every 50,000 entries and retains up to 1 GiB \
+     of older log for replay. Without snapshots Raft keeps every entry. In both cases the state \
+     loads from the database, not from the log. It includes cached responses and chats that ended \
+     in the last ten minutes.";
+/// Commands in flight.
 const CLIENTS: usize = 256;
 /// At most, in s.
 const GOAL_S: f64 = 3.0;
@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// Measures both ways.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
+pub async fn measure_restarts(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let entries = bench.either(50_000, 1_000_000);
     let times = bench.either(1, 3);
     let mut table = Table::new(
@@ -47,10 +47,10 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
     let mut reaches = Vec::new();
     let without = ["--snapshot-every", "1000000000"].map(str::to_owned);
     for (name, arguments) in [("as shipped", &[][..]), ("without snapshots", &without)] {
-        let mut cluster = Cluster::near(bench, 1, arguments).await?;
-        let before = written(&cluster)?;
-        let asked = fill(&cluster, "v", CLIENTS, entries, Asked::ChatsLeft).await?;
-        let amplified = (written(&cluster)? - before) as f64 / asked as f64;
+        let mut cluster = BenchCluster::start_local(bench, 1, arguments).await?;
+        let before = bytes_written(&cluster)?;
+        let asked = fill(&cluster, "v", CLIENTS, entries, FillMode::ChatsLeft).await?;
+        let amplified = (bytes_written(&cluster)? - before) as f64 / asked as f64;
         let status = cluster.nodes.nodes[0].status().await;
         let status = status.map_err(anyhow::Error::msg)?;
         let mut took = Vec::new();
@@ -72,14 +72,14 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
             figure(median(&took)),
         ]);
         let what = format!("start with {} log entries, {name}", status.last_log_index);
-        reaches.push(Reach::of(&what, &took, "s", GOAL_S, false));
+        reaches.push(GoalResult::from_rounds(&what, &took, "s", GOAL_S, false));
         cluster.stop().await;
     }
     Ok((table, reaches))
 }
 
 /// Launches the only node, and returns once it has taken a chat.
-async fn launch(cluster: &mut Cluster, time: usize) -> anyhow::Result<Duration> {
+async fn launch(cluster: &mut BenchCluster, time: usize) -> anyhow::Result<Duration> {
     let uri = cluster.uris()[0].clone();
     let began = Instant::now();
     cluster.nodes.launch(0)?;
@@ -88,10 +88,12 @@ async fn launch(cluster: &mut Cluster, time: usize) -> anyhow::Result<Duration> 
         cluster.nodes.check_running()?;
         match connect(&uri).await {
             Ok(channel) => {
-                let ask = start(format!("start-{time}"), String::new());
+                let ask = start_chat_request(format!("start-{time}"), String::new());
                 match VisitorServiceClient::new(channel).start_chat(ask).await {
                     Ok(_) => return Ok(began.elapsed()),
-                    Err(status) if status.code() == Code::Unavailable => last = told(&status),
+                    Err(status) if status.code() == Code::Unavailable => {
+                        last = failure_reason(&status)
+                    }
                     Err(status) => return Err(status).context("the first chat"),
                 }
             }

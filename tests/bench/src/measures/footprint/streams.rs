@@ -1,4 +1,4 @@
-//! What a node holds of a stream on which nothing happens, and of a connection.
+//! Measures a node's memory per idle stream and connection.
 
 use std::ops::Range;
 
@@ -12,15 +12,15 @@ use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use super::Found;
-use crate::cluster::{Cluster, agent_id, connect};
+use super::FootprintResult;
+use crate::cluster::{BenchCluster, agent_id, connect};
 use crate::machine::resident_mib;
-use crate::measures::Bench;
-use crate::report::{Reach, Table, figure};
+use crate::measures::BenchContext;
+use crate::report::{GoalResult, Table, figure};
 
-/// For the reader.
-pub const HOW: &str = "On a node of its own: what resident memory grows by with agents' streams that are open and idle, \
-    what their sessions leave in the core and in what RocksDB buffers included.";
+/// Method description for the report.
+pub const HOW: &str = "Streams: growth of a single node's resident memory with idle agent streams, including \
+     session state and RocksDB buffers.";
 /// Streams on one connection, where many share it.
 const A_CONNECTION: usize = 100;
 /// Opened before anything is measured, and kept.
@@ -31,17 +31,17 @@ const AT_ONCE: usize = 16;
 const GOAL_KIB: f64 = 16.0;
 
 /// A stream that is held open; it ends when dropped.
-struct Open {
+struct IdleStream {
     _say: mpsc::Sender<api::AgentMessage>,
     _hear: Streaming<api::ServerMessage>,
 }
 
 /// Measures both.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
+pub async fn measure_idle_streams(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let streams = bench.either(1_000, 10_000);
     let connections = bench.either(200, 2_000);
     let mut table = Table::new(
-        "What a node holds of idle streams",
+        "Memory of idle streams",
         &[
             "streams",
             "a connection",
@@ -63,18 +63,24 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
         ]);
         if shared > 1 {
             let what = format!("resident for an idle stream, {streams} of them");
-            reaches.push(Reach::of(&what, &[each], "KiB", GOAL_KIB, false));
+            reaches.push(GoalResult::from_rounds(
+                &what,
+                &[each],
+                "KiB",
+                GOAL_KIB,
+                false,
+            ));
         }
     }
     Ok((table, reaches))
 }
 
 /// Resident memory of the node without and with such streams, in MiB.
-async fn grown(bench: &Bench, streams: usize, shared: usize) -> anyhow::Result<(f64, f64)> {
+async fn grown(bench: &BenchContext, streams: usize, shared: usize) -> anyhow::Result<(f64, f64)> {
     // All come from one address, which gets half.
     let limits = ["--calls-max", "200000", "--connections-max", "100000"];
-    let cluster = Cluster::near(bench, 1, &limits.map(str::to_owned)).await?;
-    cluster.hire(FIRST + streams, 3).await?;
+    let cluster = BenchCluster::start_local(bench, 1, &limits.map(str::to_owned)).await?;
+    cluster.add_agents(FIRST + streams, 3).await?;
     let pid = cluster.nodes.pid(0).context("the node does not run")?;
     let _first = open(&cluster, 0..FIRST, A_CONNECTION).await?;
     let before = resident_mib(pid)?;
@@ -86,10 +92,14 @@ async fn grown(bench: &Bench, streams: usize, shared: usize) -> anyhow::Result<(
 }
 
 /// Opens a stream for each of these agents, so many on a connection.
-async fn open(cluster: &Cluster, agents: Range<usize>, shared: usize) -> anyhow::Result<Vec<Open>> {
+async fn open(
+    cluster: &BenchCluster,
+    agents: Range<usize>,
+    shared: usize,
+) -> anyhow::Result<Vec<IdleStream>> {
     let uri = &cluster.uris()[0];
     let mut all = Vec::new();
-    let mut tasks: JoinSet<anyhow::Result<Vec<Open>>> = JoinSet::new();
+    let mut tasks: JoinSet<anyhow::Result<Vec<IdleStream>>> = JoinSet::new();
     for first in agents.clone().step_by(shared) {
         if tasks.len() == AT_ONCE
             && let Some(opened) = tasks.join_next().await
@@ -117,7 +127,7 @@ async fn open(cluster: &Cluster, agents: Range<usize>, shared: usize) -> anyhow:
 async fn sign_on(
     service: &mut AgentServiceClient<tonic::transport::Channel>,
     n: usize,
-) -> anyhow::Result<Open> {
+) -> anyhow::Result<IdleStream> {
     let (say, said) = mpsc::channel(1);
     let hello = api::Hello {
         agent_id: agent_id(n),
@@ -134,7 +144,7 @@ async fn sign_on(
         matches!(first, Some(Event::Welcome(_))),
         "agent {n} was not welcomed: {first:?}"
     );
-    Ok(Open {
+    Ok(IdleStream {
         _say: say,
         _hear: hear,
     })

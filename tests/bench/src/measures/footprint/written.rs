@@ -1,17 +1,17 @@
-//! What goes to disk for what was asked.
+//! Measures write amplification.
 
-use super::Found;
-use super::fill::{Asked, fill, mib, written};
-use crate::cluster::Cluster;
-use crate::measures::Bench;
+use super::FootprintResult;
+use super::fill::{FillMode, bytes_written, fill, mib};
+use crate::cluster::BenchCluster;
+use crate::measures::BenchContext;
 use crate::report::{Table, figure};
 
-/// For the reader.
+/// Method description for the report.
 pub const HOW: &str = "Bytes written: what the kernel counts for the node's process, in whole pages, over the bytes of the \
     requests; one entry alone costs a sync and a page of its own, many at a time share them.";
 
 /// Measures it with few clients and with many.
-pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
+pub async fn measure_write_amplification(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let mut table = Table::new(
         "Bytes written by a node",
         &[
@@ -27,10 +27,10 @@ pub async fn measure(bench: &Bench) -> anyhow::Result<Found> {
         (64, bench.either(10_000, 100_000)),
         (256, bench.either(10_000, 100_000)),
     ] {
-        let cluster = Cluster::near(bench, 1, &[]).await?;
-        let before = written(&cluster)?;
-        let asked = fill(&cluster, "v", clients, commands, Asked::ChatsLeft).await?;
-        let bytes = written(&cluster)? - before;
+        let cluster = BenchCluster::start_local(bench, 1, &[]).await?;
+        let before = bytes_written(&cluster)?;
+        let asked = fill(&cluster, "v", clients, commands, FillMode::ChatsLeft).await?;
+        let bytes = bytes_written(&cluster)? - before;
         cluster.stop().await;
         table.row([
             clients.to_string(),
