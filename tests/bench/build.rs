@@ -1,4 +1,4 @@
-//! Compiles the two messages of etcd that are sent, with protox.
+//! Compiles the subset of etcd's API that the benchmarks use, with protox.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = "proto/etcd.proto";

@@ -50,13 +50,13 @@ impl OperationStats {
     }
 
     /// Records one operation.
-    pub fn record_operation(&mut self, began: Instant, done: Result<(), String>) {
-        match done {
+    pub fn record_operation(&mut self, began: Instant, result: Result<(), String>) {
+        match result {
             Ok(()) => {
                 let us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
                 self.took.saturating_record(us.max(1));
             }
-            Err(why) => *self.failed.entry(why).or_default() += 1,
+            Err(reason) => *self.failed.entry(reason).or_default() += 1,
         }
     }
 
@@ -66,8 +66,8 @@ impl OperationStats {
     /// The histogram bounds differ.
     pub fn merge(&mut self, other: &Self) -> anyhow::Result<()> {
         self.took.add(&other.took)?;
-        for (why, count) in &other.failed {
-            *self.failed.entry(why.clone()).or_default() += count;
+        for (reason, count) in &other.failed {
+            *self.failed.entry(reason.clone()).or_default() += count;
         }
         Ok(())
     }
@@ -78,11 +78,11 @@ impl OperationStats {
     }
 
     /// Returns a latency percentile, in ms.
-    pub fn percentile_ms(&self, of_hundred: f64) -> f64 {
-        self.took.value_at_quantile(of_hundred / 100.0) as f64 / 1_000.0
+    pub fn percentile_ms(&self, percentile: f64) -> f64 {
+        self.took.value_at_quantile(percentile / 100.0) as f64 / 1_000.0
     }
 
-    /// Processor time of the servers for each act that was done, in µs.
+    /// Returns the servers' CPU time per successful operation, in µs.
     pub fn busy_us(&self) -> f64 {
         let busy = self.busy.unwrap_or_default().as_micros() as f64;
         busy / self.took.len().max(1) as f64
@@ -100,7 +100,7 @@ impl OperationStats {
     pub fn checked(self) -> anyhow::Result<Self> {
         ensure!(
             !self.took.is_empty(),
-            "nothing was done; failed: {:?}",
+            "no operation succeeded; failures: {:?}",
             self.failed
         );
         if !self.failed.is_empty() {
@@ -126,10 +126,10 @@ pub async fn closed_loop_with_cpu<C: BenchClient>(
         sleep(over).await;
         Ok(processor_time(servers)?.saturating_sub(before))
     };
-    let (felt, busy) = tokio::try_join!(closed_loop(clients, warm_up, over), busy)?;
+    let (stats, busy) = tokio::try_join!(closed_loop(clients, warm_up, over), busy)?;
     Ok(OperationStats {
         busy: Some(busy),
-        ..felt
+        ..stats
     })
 }
 
@@ -147,17 +147,17 @@ pub async fn closed_loop<C: BenchClient>(
     let mut tasks = JoinSet::new();
     for mut client in clients {
         tasks.spawn(async move {
-            let mut felt = OperationStats::new(over);
+            let mut stats = OperationStats::new(over);
             loop {
                 let began = Instant::now();
                 if began >= ends {
-                    return felt;
+                    return stats;
                 }
-                let done = client.run_operation().await;
-                let failed = done.is_err();
+                let result = client.run_operation().await;
+                let failed = result.is_err();
                 let now = Instant::now();
                 if now >= begins && now < ends {
-                    felt.record_operation(began, done);
+                    stats.record_operation(began, result);
                 }
                 if failed {
                     sleep(PAUSE).await;
@@ -167,9 +167,9 @@ pub async fn closed_loop<C: BenchClient>(
     }
     let mut all = OperationStats::new(over);
     loop {
-        let felt = timeout_at(ends + RESPONSE_TIMEOUT, tasks.join_next()).await;
-        match felt.context("a client timed out waiting for a response")? {
-            Some(felt) => all.merge(&felt?)?,
+        let stats = timeout_at(ends + RESPONSE_TIMEOUT, tasks.join_next()).await;
+        match stats.context("a client timed out waiting for a response")? {
+            Some(stats) => all.merge(&stats?)?,
             None => return all.checked(),
         }
     }

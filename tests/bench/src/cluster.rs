@@ -11,18 +11,18 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::measures::BenchContext;
 
-/// The one queue.
+/// ID of the only queue.
 pub const QUEUE: &str = "q";
 /// The schedule of every region.
 const ALWAYS: &str = "always";
 /// End of the year 9999, the latest time in a schedule.
 const END_OF_TIME_MS: i64 = 253_402_300_799_999;
 /// Agents configured per request.
-const AGENTS_AT_ONCE: usize = 2_000;
-/// Waits for a connection.
-const CONNECT: Duration = Duration::from_secs(5);
+const AGENTS_PER_REQUEST: usize = 2_000;
+/// Connect timeout.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Nodes that form a cluster and have a queue, killed when dropped.
+/// A cluster with one queue. Dropping it kills the nodes.
 pub struct BenchCluster {
     /// The nodes.
     pub nodes: LocalCluster,
@@ -36,7 +36,7 @@ pub struct BenchCluster {
 /// The connection fails.
 pub async fn connect(uri: &str) -> anyhow::Result<Channel> {
     let endpoint = Endpoint::from_shared(uri.to_owned())?
-        .connect_timeout(CONNECT)
+        .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true);
     endpoint.connect().await.with_context(|| uri.to_owned())
 }
@@ -51,25 +51,26 @@ impl BenchCluster {
         nodes: usize,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
-        let seats: Vec<NodePlacement> = (1..=nodes)
+        let placements: Vec<NodePlacement> = (1..=nodes)
             .map(|n| NodePlacement::new(format!("node{n}"), "here"))
             .collect();
-        Self::start(bench, &seats, Distance::None, arguments).await
+        Self::start(bench, &placements, Distance::None, arguments).await
     }
 
-    /// Starts nodes, and gives them their queue.
+    /// Starts nodes and configures the queue.
     ///
     /// # Errors
     /// A node does not start, or the cluster does not form.
     pub async fn start(
         bench: &BenchContext,
-        seats: &[NodePlacement],
+        placements: &[NodePlacement],
         distance: Distance<'_>,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
         let dir = bench.temp_dir()?;
         let node = bench.node.clone();
-        let mut nodes = LocalCluster::prepare(node, dir.path(), seats, distance, arguments).await?;
+        let mut nodes =
+            LocalCluster::prepare(node, dir.path(), placements, distance, arguments).await?;
         nodes.start().await?;
         let cluster = Self { nodes, _dir: dir };
         let queue = api::Queue {
@@ -79,7 +80,7 @@ impl BenchCluster {
             waiting_max: 1_000_000,
             ..Default::default()
         };
-        let mut regions: Vec<&str> = seats.iter().map(|s| s.region.as_str()).collect();
+        let mut regions: Vec<&str> = placements.iter().map(|s| s.region.as_str()).collect();
         regions.sort_unstable();
         regions.dedup();
         let region = |id: &&str| api::Region {
@@ -116,7 +117,10 @@ impl BenchCluster {
             ..Default::default()
         };
         let mut admin = AdminServiceClient::new(self.nodes.nodes[0].channel(0));
-        admin.apply(request).await.context("the configuration")?;
+        admin
+            .apply(request)
+            .await
+            .context("cannot apply the configuration")?;
         Ok(())
     }
 
@@ -139,9 +143,9 @@ impl BenchCluster {
             ..Default::default()
         };
         let all: Vec<api::Agent> = (0..agents).map(agent).collect();
-        for some in all.chunks(AGENTS_AT_ONCE) {
+        for batch in all.chunks(AGENTS_PER_REQUEST) {
             self.put(api::Configuration {
-                agents: some.to_vec(),
+                agents: batch.to_vec(),
                 ..Default::default()
             })
             .await?;
@@ -149,7 +153,7 @@ impl BenchCluster {
         Ok(())
     }
 
-    /// The nodes' processes.
+    /// Returns the nodes' process IDs.
     pub fn pids(&self) -> Vec<u32> {
         (0..self.nodes.nodes.len())
             .filter_map(|i| self.nodes.pid(i))
@@ -167,8 +171,8 @@ impl BenchCluster {
     /// No leader is known.
     pub async fn leader(&self) -> anyhow::Result<usize> {
         let leader = self.nodes.leader().await.context("no leader is known")?;
-        let place = self.nodes.nodes.iter().position(|n| n.id == leader);
-        place.context("an unknown node leads")
+        let index = self.nodes.nodes.iter().position(|n| n.id == leader);
+        index.context("the leader is an unknown node")
     }
 
     /// Opens one connection per client, to node `at` or round-robin.
@@ -206,7 +210,7 @@ pub async fn channels(
     Ok(channels)
 }
 
-/// The agent of this number.
+/// Returns the ID of agent `n`.
 pub fn agent_id(n: usize) -> String {
     format!("a{n}")
 }

@@ -16,14 +16,14 @@ const TICK_MS: u64 = 10;
 /// Linux's `TMPFS_MAGIC`.
 const TMPFS: i64 = 0x0102_1994;
 
-/// The machine, as the figures depend on it.
+/// Host properties that affect the results.
 #[derive(Clone, Debug, Serialize)]
 pub struct HostInfo {
-    /// Processors.
+    /// Number of CPUs.
     pub processors: usize,
     /// Memory, in MiB.
     pub memory_mib: u64,
-    /// The kernel.
+    /// Kernel release.
     pub kernel: String,
     /// Median fsync latency of a small write, in µs.
     pub sync_p50_us: u64,
@@ -42,27 +42,27 @@ impl HostInfo {
             .f_type;
         ensure!(
             kind != TMPFS,
-            "{} is in memory, where nothing is durable: name a directory on a disk",
+            "{} is on tmpfs, which is not durable; use a directory on a disk",
             dir.display()
         );
         let mut file = tempfile::tempfile_in(dir)?;
-        let mut took: Vec<u64> = (0..SYNCS)
+        let mut latencies: Vec<u64> = (0..SYNCS)
             .map(|_| time_fsync(&mut file))
             .collect::<Result<_, _>>()?;
-        took.sort_unstable();
+        latencies.sort_unstable();
         Ok(Self {
             processors: std::thread::available_parallelism()?.get(),
             memory_mib: read_proc_field("/proc/meminfo", "MemTotal")? / 1_024,
             kernel: std::fs::read_to_string("/proc/sys/kernel/osrelease")?
                 .trim()
                 .to_owned(),
-            sync_p50_us: took[SYNCS / 2],
-            sync_p99_us: took[SYNCS * 99 / 100],
+            sync_p50_us: latencies[SYNCS / 2],
+            sync_p99_us: latencies[SYNCS * 99 / 100],
         })
     }
 }
 
-/// Writes a little and has it on disk, in µs.
+/// Returns the duration of a small write and its fsync, in µs.
 fn time_fsync(file: &mut File) -> std::io::Result<u64> {
     let began = Instant::now();
     file.write_all(&[7; 256])?;
@@ -80,7 +80,7 @@ impl std::fmt::Display for HostInfo {
     }
 }
 
-/// One half of the processors. A machine with one has the same in both.
+/// One half of the CPUs. On a single-CPU host, both halves are that CPU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Half {
     /// CPUs for the servers.
@@ -96,25 +96,25 @@ pub struct AffinityGuard {
 }
 
 impl AffinityGuard {
-    /// Keeps to this half.
+    /// Pins this process to `half`.
     ///
     /// # Errors
-    /// The system does not allow it.
+    /// The CPU affinity cannot be read or set.
     pub fn pin_to(half: Half) -> anyhow::Result<Self> {
         let status = std::fs::read_to_string("/proc/self/status")?;
         let mut lines = status.lines();
         let allowed = lines.find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
         let processors =
             parse_cpu_list(allowed.context("/proc/self/status: no Cpus_allowed_list")?)?;
-        let kept = Self { processors };
-        kept.switch_to(half)?;
-        Ok(kept)
+        let guard = Self { processors };
+        guard.switch_to(half)?;
+        Ok(guard)
     }
 
-    /// Keeps to the other half from now on.
+    /// Moves this process to `half`.
     ///
     /// # Errors
-    /// The system does not allow it.
+    /// The CPU affinity cannot be set.
     pub fn switch_to(&self, half: Half) -> anyhow::Result<()> {
         let (servers, clients) = self.processors.split_at(self.processors.len() / 2);
         set_affinity(match half {
@@ -126,12 +126,12 @@ impl AffinityGuard {
 
 impl Drop for AffinityGuard {
     fn drop(&mut self) {
-        // It was allowed before.
+        // These CPUs were allowed before, so no error is expected.
         let _ = set_affinity(&self.processors);
     }
 }
 
-/// The processors of a list as Linux writes it, such as `0-3,8`.
+/// Parses a Linux CPU list, such as `0-3,8`.
 fn parse_cpu_list(list: &str) -> anyhow::Result<Vec<usize>> {
     let mut processors = Vec::new();
     for run in list.trim().split(',') {
@@ -147,13 +147,13 @@ fn set_affinity(processors: &[usize]) -> anyhow::Result<()> {
         .args(["--all-tasks", "--cpu-list", "--pid"])
         .args([list.join(","), std::process::id().to_string()])
         .output()
-        .context("taskset, of util-linux")?;
-    let said = String::from_utf8_lossy(&done.stderr);
-    ensure!(done.status.success(), "taskset: {said}");
+        .context("cannot run taskset (from util-linux)")?;
+    let message = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "taskset: {message}");
     Ok(())
 }
 
-/// Memory of a process that is not swapped out, in MiB.
+/// Returns the resident memory of a process, in MiB.
 ///
 /// # Errors
 /// There is no such process.
@@ -178,18 +178,17 @@ pub fn read_proc_field(path: &str, name: &str) -> anyhow::Result<u64> {
 ///
 /// # Errors
 /// `/proc` cannot be read.
-pub fn processor_time(of: &[u32]) -> anyhow::Result<Duration> {
+pub fn processor_time(roots: &[u32]) -> anyhow::Result<Duration> {
     let mut all: BTreeMap<u32, (u32, u64)> = BTreeMap::new();
     for entry in std::fs::read_dir("/proc")? {
         let Some(pid) = entry?.file_name().to_str().and_then(|n| n.parse().ok()) else {
             continue;
         };
-        // It may have ended meanwhile.
+        // The process may have exited since the listing.
         let Ok(stat) = std::fs::read_to_string(format!("/proc/{pid}/stat")) else {
             continue;
         };
-        // Its name, in brackets, may hold anything; what follows are numbers, the first of them
-        // field 3.
+        // The name in parentheses may contain any character. Field 3 follows it.
         let Some((_, after)) = stat.rsplit_once(')') else {
             continue;
         };
@@ -200,19 +199,19 @@ pub fn processor_time(of: &[u32]) -> anyhow::Result<Duration> {
         };
         all.insert(pid, (u32::try_from(parent)?, user + system));
     }
-    let is_of = |pid: u32| {
+    let is_in_tree = |pid: u32| {
         let mut at = Some(pid);
-        // A process that has become another's child may lead round in a circle.
+        // The walk is bounded, because reparenting during the scan can produce a cycle.
         for _ in 0..all.len() {
             match at {
-                Some(pid) if of.contains(&pid) => return true,
+                Some(pid) if roots.contains(&pid) => return true,
                 Some(pid) => at = all.get(&pid).map(|(parent, _)| *parent),
                 None => return false,
             }
         }
         false
     };
-    let spent = all.iter().filter(|(pid, _)| is_of(**pid));
+    let spent = all.iter().filter(|(pid, _)| is_in_tree(**pid));
     let ticks: u64 = spent.map(|(_, (_, ticks))| ticks).sum();
     Ok(Duration::from_millis(ticks * TICK_MS))
 }
@@ -222,38 +221,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn processors_need_not_be_the_first_ones() {
+    fn parses_cpu_lists_with_gaps() {
         assert_eq!(parse_cpu_list("\t2-4,8\n").expect("a list"), [2, 3, 4, 8]);
         assert!(parse_cpu_list("").is_err());
     }
 
     #[test]
-    fn processes_keep_the_half_they_were_started_on() {
+    fn children_keep_their_initial_affinity() {
         let allowed = |pid: u32| {
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("read");
             let line = status.lines().find(|l| l.starts_with("Cpus_allowed:"));
-            line.expect("told").to_owned()
+            line.expect("a Cpus_allowed line").to_owned()
         };
         let own = std::process::id();
         let all = allowed(own);
-        let kept = AffinityGuard::pin_to(Half::Servers).expect("kept");
+        let guard = AffinityGuard::pin_to(Half::Servers).expect("pinned");
         let mut server = std::process::Command::new("cat")
             .stdin(std::process::Stdio::piped())
             .spawn()
             .expect("cat");
         let servers = allowed(server.id());
         assert_eq!(servers, allowed(own));
-        kept.switch_to(Half::Clients).expect("kept");
-        let several = kept.processors.len() > 1;
+        guard.switch_to(Half::Clients).expect("pinned");
+        let several = guard.processors.len() > 1;
         assert_eq!(servers != allowed(own), several);
-        drop(kept);
+        drop(guard);
         assert_eq!((allowed(own), allowed(server.id())), (all, servers));
         server.kill().expect("killed");
-        server.wait().expect("gone");
+        server.wait().expect("exited");
     }
 
     #[test]
-    fn time_spent_by_a_child_is_its_parents() {
+    fn cpu_time_includes_children() {
         let own = std::process::id();
         let before = processor_time(&[own]).expect("read");
         let mut child = std::process::Command::new("sh")
@@ -265,12 +264,12 @@ mod tests {
         while spent < Duration::from_millis(50) && began.elapsed() < Duration::from_secs(60) {
             spent = processor_time(&[child.id()]).expect("read");
         }
-        let of_both = processor_time(&[own]).expect("read") - before;
+        let total = processor_time(&[own]).expect("read") - before;
         child.kill().expect("killed");
-        child.wait().expect("gone");
+        child.wait().expect("exited");
         assert!(
-            spent >= Duration::from_millis(50) && of_both >= spent,
-            "{spent:?} {of_both:?}"
+            spent >= Duration::from_millis(50) && total >= spent,
+            "{spent:?} {total:?}"
         );
     }
 }

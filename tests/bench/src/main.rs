@@ -21,16 +21,16 @@ use machine::HostInfo;
 use measures::{BenchContext, Benchmark};
 use report::{BenchReport, Section};
 
-/// Longest time for one part.
-const PART_MAX: Duration = Duration::from_secs(45 * 60);
+/// Timeout for one benchmark.
+const BENCHMARK_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 
-/// Messages of etcd, and of what the floor is measured with.
+/// Generated etcd API. The latency floor benchmark also uses it.
 #[allow(missing_docs)]
 mod etcd {
     tonic::include_proto!("etcdserverpb");
 }
 
-/// Measures whole clusters, writes `report.json` and `report.html`, and prints what was found.
+/// Benchmarks clusters, prints the results, and writes `report.json` and `report.html`.
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 struct BenchOptions {
@@ -43,7 +43,7 @@ struct BenchOptions {
     /// Smoke test: run each benchmark once, briefly
     #[arg(long)]
     quick: bool,
-    /// These parts alone
+    /// Run only these benchmarks
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Benchmark>,
     #[command(subcommand)]
@@ -57,8 +57,8 @@ impl BenchOptions {
         if self.quick {
             name += "-quick";
         }
-        for part in &self.only {
-            name += &format!("-{part:?}").to_lowercase();
+        for benchmark in &self.only {
+            name += &format!("-{benchmark:?}").to_lowercase();
         }
         name
     }
@@ -67,13 +67,13 @@ impl BenchOptions {
 /// Helper processes that benchmarks start.
 #[derive(Debug, Subcommand)]
 enum BenchSubprocess {
-    /// One of the two servers that the floor of a commit is measured with
+    /// Run one of the two servers of the latency floor benchmark
     #[command(hide = true)]
     Floor(measures::floor::Server),
-    /// The routing core at one size
+    /// Measure routing decisions at one state size
     #[command(hide = true)]
     Decide(measures::decision::Decide),
-    /// A world of the routing core that is left standing
+    /// Build a routing state and print its memory usage
     #[command(hide = true)]
     Hold(measures::footprint::held::Hold),
 }
@@ -83,7 +83,7 @@ fn main() -> ExitCode {
         .enable_all()
         .build();
     let done = runtime
-        .context("no runtime")
+        .context("cannot start the runtime")
         .and_then(|runtime| runtime.block_on(run(BenchOptions::parse())));
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -133,19 +133,20 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
         );
     }
     let mut report = BenchReport::new(machine, options.quick);
-    let parts = if options.only.is_empty() {
+    let benchmarks = if options.only.is_empty() {
         Benchmark::all()
     } else {
         options.only
     };
     let mut written = Ok(());
-    for part in parts {
-        eprintln!("{}", part.description());
+    for benchmark in benchmarks {
+        eprintln!("{}", benchmark.description());
         let began = Instant::now();
-        let measured = timeout(PART_MAX, part.measure(&bench)).await;
-        let measured = measured.unwrap_or_else(|_| Err(anyhow!("not done after {PART_MAX:?}")));
+        let measured = timeout(BENCHMARK_TIMEOUT, benchmark.measure(&bench)).await;
+        let measured =
+            measured.unwrap_or_else(|_| Err(anyhow!("timed out after {BENCHMARK_TIMEOUT:?}")));
         let mut section = measured.unwrap_or_else(|error| Section {
-            title: part.description().to_owned(),
+            title: benchmark.description().to_owned(),
             failed: vec![format!("{error:#}")],
             ..Default::default()
         });

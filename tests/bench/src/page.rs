@@ -13,14 +13,14 @@ use crate::report::{BenchReport, Section, figure};
 /// A plot cannot be drawn.
 pub fn render_report(report: &BenchReport) -> anyhow::Result<String> {
     let mut page = String::new();
-    let form = if report.quick {
+    let caveat = if report.quick {
         " Smoke test: each benchmark ran once, so the figures are unreliable."
     } else {
         ""
     };
     write!(
         page,
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\"><title>Meridian measured</title><style>{STYLE}</style></head><body>\n<h1>Meridian measured</h1>\n<p class=\"about\">{}; {}.{form}</p>\n",
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\"><title>Meridian benchmarks</title><style>{STYLE}</style></head><body>\n<h1>Meridian benchmarks</h1>\n<p class=\"about\">{}; {}.{caveat}</p>\n",
         escape_html(&report.began),
         escape_html(&report.machine.to_string()),
     )?;
@@ -38,9 +38,9 @@ fn render_section(page: &mut String, section: &Section) -> anyhow::Result<()> {
         escape_html(&section.title),
         escape_html(&section.how)
     )?;
-    for reach in &section.reaches {
-        let class = if reach.reached() { "held" } else { "failed" };
-        let text = escape_html(&reach.to_string());
+    for goal in &section.reaches {
+        let class = if goal.reached() { "held" } else { "failed" };
+        let text = escape_html(&goal.to_string());
         writeln!(page, "<li class=\"{class}\">{text}</li>")?;
     }
     for failure in &section.failed {
@@ -72,7 +72,7 @@ fn render_section(page: &mut String, section: &Section) -> anyhow::Result<()> {
             points: points.clone(),
         });
         let plot = Plot {
-            title: format!("{} (across: {})", curves.title, curves.across),
+            title: format!("{} (x axis: {})", curves.title, curves.across),
             scale: if curves.log {
                 Scale::Log
             } else {

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::machine::HostInfo;
 use crate::page;
 
-/// Everything that one run measured.
+/// Results of one run.
 #[derive(Clone, Debug, Serialize)]
 pub struct BenchReport {
     /// Start time, UTC.
@@ -19,12 +19,12 @@ pub struct BenchReport {
     pub machine: HostInfo,
     /// True for a smoke test, whose figures are unreliable.
     pub quick: bool,
-    /// Part by part.
+    /// One section per benchmark.
     pub sections: Vec<Section>,
 }
 
 impl BenchReport {
-    /// Nothing measured yet.
+    /// Creates an empty report.
     pub fn new(machine: HostInfo, quick: bool) -> Self {
         Self {
             began: format!("{:.0}", Timestamp::now()),
@@ -34,13 +34,13 @@ impl BenchReport {
         }
     }
 
-    /// Writes it to this path as `.json`, and then as `.html`.
+    /// Writes the report to `to`, first as `.json` and then as `.html`.
     ///
     /// # Errors
-    /// They cannot be written, or a plot cannot be drawn.
+    /// A file cannot be written, or a plot cannot be drawn.
     pub fn write(&self, to: &Path) -> anyhow::Result<()> {
-        let write = |form: &str, text: String| {
-            let path = to.with_extension(form);
+        let write = |extension: &str, text: String| {
+            let path = to.with_extension(extension);
             std::fs::write(&path, text).with_context(|| path.display().to_string())
         };
         write("json", serde_json::to_string_pretty(self)?)?;
@@ -48,7 +48,7 @@ impl BenchReport {
     }
 }
 
-/// One part.
+/// Results of one benchmark.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Section {
     /// Heading.
@@ -57,7 +57,7 @@ pub struct Section {
     pub how: String,
     /// Result tables.
     pub tables: Vec<Table>,
-    /// Curves.
+    /// Plots.
     pub curves: Vec<Curves>,
     /// Goals and their results.
     pub reaches: Vec<GoalResult>,
@@ -68,33 +68,33 @@ pub struct Section {
 }
 
 impl Section {
-    /// Adds what a piece of it found, or why it failed, so that the others go on.
-    pub fn add(&mut self, piece: &str, found: anyhow::Result<Self>) {
-        match found {
-            Ok(found) => {
-                self.how += &found.how;
-                self.tables.extend(found.tables);
-                self.curves.extend(found.curves);
-                self.reaches.extend(found.reaches);
+    /// Adds a measurement's results or records its error, so that other measurements can continue.
+    pub fn add(&mut self, name: &str, result: anyhow::Result<Self>) {
+        match result {
+            Ok(result) => {
+                self.how += &result.how;
+                self.tables.extend(result.tables);
+                self.curves.extend(result.curves);
+                self.reaches.extend(result.reaches);
             }
-            Err(error) => self.failed.push(format!("{piece}: {error:#}")),
+            Err(error) => self.failed.push(format!("{name}: {error:#}")),
         }
     }
 }
 
-/// Rows of figures.
+/// A table of results.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Table {
-    /// Above it; empty where the section's title is enough.
+    /// Heading. Empty if the section's title is enough.
     pub title: String,
-    /// Above each column; the first names the rows.
+    /// Column headings. The first column labels the rows.
     pub columns: Vec<String>,
     /// The rows.
     pub rows: Vec<Vec<String>>,
 }
 
 impl Table {
-    /// One without rows.
+    /// Creates an empty table.
     pub fn new(title: &str, columns: &[&str]) -> Self {
         Self {
             title: title.to_owned(),
@@ -109,16 +109,16 @@ impl Table {
     }
 }
 
-/// Lines over one axis.
+/// A line plot.
 #[derive(Clone, Debug, Serialize)]
 pub struct Curves {
-    /// Above them.
+    /// Heading.
     pub title: String,
     /// Label of the x axis.
     pub across: String,
     /// True if the y axis is logarithmic.
     pub log: bool,
-    /// Name, and points across and up.
+    /// Name and (x, y) points of each line.
     pub lines: Vec<(String, Vec<(f64, f64)>)>,
 }
 
@@ -135,7 +135,7 @@ pub struct GoalResult {
     pub goal: f64,
     /// True if higher is better.
     pub at_least: bool,
-    /// The least and the most of the rounds.
+    /// Minimum and maximum over all rounds.
     pub spread: Option<(f64, f64)>,
 }
 
@@ -166,7 +166,7 @@ impl GoalResult {
             goal,
             at_least,
             spread: match ordered[..] {
-                [least, .., most] => Some((least, most)),
+                [lowest, .., highest] => Some((lowest, highest)),
                 _ => None,
             },
         }
@@ -195,29 +195,29 @@ impl fmt::Display for GoalResult {
             unit => format!(" {unit}"),
         };
         write!(f, "{word}: {} {}{unit}", self.what, figure(self.measured))?;
-        if let Some((least, most)) = self.spread {
-            write!(f, " ({} to {})", figure(least), figure(most))?;
+        if let Some((lowest, highest)) = self.spread {
+            write!(f, " ({} to {})", figure(lowest), figure(highest))?;
         }
-        write!(f, ", to be {sign} {}{unit}", figure(self.goal))
+        write!(f, ", goal {sign} {}{unit}", figure(self.goal))
     }
 }
 
-fn ordered(of: &[f64]) -> Vec<f64> {
-    let mut ordered = of.to_vec();
+fn ordered(values: &[f64]) -> Vec<f64> {
+    let mut ordered = values.to_vec();
     ordered.sort_unstable_by(f64::total_cmp);
     ordered
 }
 
 /// Returns the lower median, or 0 if empty.
-pub fn median(of: &[f64]) -> f64 {
-    let ordered = ordered(of);
+pub fn median(values: &[f64]) -> f64 {
+    let ordered = ordered(values);
     match ordered.len() {
         0 => 0.0,
         n => ordered[(n - 1) / 2],
     }
 }
 
-/// Three digits, or all before the point.
+/// Formats a value with three digits, or with its whole integer part if that is longer.
 pub fn figure(value: f64) -> String {
     match value.abs() {
         v if v >= 100.0 => format!("{value:.0}"),
@@ -250,8 +250,8 @@ impl fmt::Display for Section {
                 writeln!(f)?;
             }
         }
-        for reach in &self.reaches {
-            writeln!(f, "  {reach}")?;
+        for goal_result in &self.reaches {
+            writeln!(f, "  {goal_result}")?;
         }
         for failure in &self.failed {
             writeln!(f, "  failed: {failure}")?;
@@ -266,11 +266,11 @@ mod tests {
 
     #[test]
     fn goals_use_the_median_round() {
-        let reach = GoalResult::ratio_at_least("puts of etcd", &[3.0, 1.0, 2.0], 2.0);
-        assert!(reach.reached());
+        let goal_result = GoalResult::ratio_at_least("etcd puts", &[3.0, 1.0, 2.0], 2.0);
+        assert!(goal_result.reached());
         assert_eq!(
-            reach.to_string(),
-            "reached: puts of etcd 2.00 (1.00 to 3.00), to be >= 2.00"
+            goal_result.to_string(),
+            "reached: etcd puts 2.00 (1.00 to 3.00), goal >= 2.00"
         );
         assert!(!GoalResult::from_rounds("start", &[3.5], "s", 3.0, false).reached());
         assert_eq!(median(&[4.0, 1.0, 3.0, 2.0]), 2.0);

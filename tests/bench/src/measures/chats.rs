@@ -1,4 +1,6 @@
-//! Whole chats: arrive, offer, accept, end, each a durable step, beside RabbitMQ and PostgreSQL.
+//! Compares chat throughput with RabbitMQ and PostgreSQL.
+//!
+//! Each step of a chat is durable: arrive, offer, accept and end.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -39,16 +41,16 @@ pub struct ChatEndNotifier(Vec<mpsc::UnboundedSender<()>>);
 impl ChatEndNotifier {
     /// Creates a notifier and one receiver per visitor.
     pub fn new(visitors: usize) -> (Arc<Self>, Vec<mpsc::UnboundedReceiver<()>>) {
-        let (tell, hear) = (0..visitors).map(|_| mpsc::unbounded_channel()).unzip();
-        (Arc::new(Self(tell)), hear)
+        let (senders, receivers) = (0..visitors).map(|_| mpsc::unbounded_channel()).unzip();
+        (Arc::new(Self(senders)), receivers)
     }
 
-    /// The chat with this topic has ended.
+    /// Notifies the visitor of the chat with this topic.
     pub fn ended(&self, topic: &str) {
         let visitor = topic.split(' ').next().and_then(|n| n.parse().ok());
-        if let Some(tell) = visitor.and_then(|n: usize| self.0.get(n)) {
-            // A visitor whose time is over hears nothing any more.
-            let _ = tell.send(());
+        if let Some(sender) = visitor.and_then(|n: usize| self.0.get(n)) {
+            // Visitors drop their receivers after the measurement window.
+            let _ = sender.send(());
         }
     }
 }
@@ -62,7 +64,7 @@ pub trait ChatSource: Send + 'static {
     fn arrive(&mut self, topic: String) -> impl Future<Output = Result<(), String>> + Send;
 }
 
-/// Asks, and waits until the chat has ended.
+/// A client that starts a chat and waits until it ends.
 struct FullChatClient<A> {
     number: usize,
     arrive: A,
@@ -74,7 +76,10 @@ impl<A: ChatSource> BenchClient for FullChatClient<A> {
         let topic = format!("{} ", self.number);
         let topic = topic.clone() + &"x".repeat(TOPIC_BYTES - topic.len());
         self.arrive.arrive(topic).await?;
-        self.ended.recv().await.ok_or("nobody is left".to_owned())
+        self.ended
+            .recv()
+            .await
+            .ok_or("all agents have stopped".to_owned())
     }
 }
 
@@ -88,21 +93,21 @@ async fn run_chats<A: ChatSource>(
     visitors: Vec<A>,
     ended: Vec<mpsc::UnboundedReceiver<()>>,
 ) -> anyhow::Result<OperationStats> {
-    let whole = visitors.into_iter().zip(ended).enumerate();
-    let clients = whole.map(|(number, (arrive, ended))| FullChatClient {
+    let numbered = visitors.into_iter().zip(ended).enumerate();
+    let clients = numbered.map(|(number, (arrive, ended))| FullChatClient {
         number,
         arrive,
         ended,
     });
-    let felt = tokio::select! {
-        felt = closed_loop_with_cpu(servers, clients.collect(), bench.warm_up(), bench.window()) => felt?,
-        Some(left) = agents.join_next() => {
-            left?.context("an agent")?;
-            bail!("an agent left")
+    let stats = tokio::select! {
+        stats = closed_loop_with_cpu(servers, clients.collect(), bench.warm_up(), bench.window()) => stats?,
+        Some(exited) = agents.join_next() => {
+            exited?.context("an agent failed")?;
+            bail!("an agent exited early")
         }
     };
     agents.shutdown().await;
-    Ok(felt)
+    Ok(stats)
 }
 
 /// Benchmarks the three systems in turn.
@@ -110,40 +115,43 @@ async fn run_chats<A: ChatSource>(
 /// # Errors
 /// A system does not start, or a client fails.
 pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
-    let (mut own, mut rabbits, mut postgreses) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut own, mut rabbit_rounds, mut postgres_rounds) = (Vec::new(), Vec::new(), Vec::new());
     let mut versions = (String::new(), String::new());
     for _ in 0..bench.rounds() {
         own.push(meridian(bench).await.context("Meridian")?);
 
         let mut rabbit = Rabbit::start(bench).await.context("RabbitMQ")?;
         versions.0 = rabbit.version().await?;
-        let (board, ended) = ChatEndNotifier::new(VISITORS);
-        let agents = rabbit.start_agents(AGENTS, &board).await?;
+        let (notifier, ended) = ChatEndNotifier::new(VISITORS);
+        let agents = rabbit.start_agents(AGENTS, &notifier).await?;
         let visitors = rabbit.visitors(VISITORS).await?;
-        let felt = run_chats(bench, &rabbit.pids(), agents, visitors, ended).await;
-        rabbits.push(felt.context("RabbitMQ")?);
+        let stats = run_chats(bench, &rabbit.pids(), agents, visitors, ended).await;
+        rabbit_rounds.push(stats.context("RabbitMQ")?);
         rabbit.stop().await?;
 
         let postgres = Postgres::start(bench).await.context("PostgreSQL")?;
         versions.1 = postgres.version().await?;
-        let (board, ended) = ChatEndNotifier::new(VISITORS);
-        let agents = postgres.start_agents(AGENTS, &board).await?;
+        let (notifier, ended) = ChatEndNotifier::new(VISITORS);
+        let agents = postgres.start_agents(AGENTS, &notifier).await?;
         let visitors = postgres.visitors(VISITORS).await?;
-        let felt = run_chats(bench, &postgres.pids(), agents, visitors, ended).await;
-        postgreses.push(felt.context("PostgreSQL")?);
+        let stats = run_chats(bench, &postgres.pids(), agents, visitors, ended).await;
+        postgres_rounds.push(stats.context("PostgreSQL")?);
         postgres.stop().await?;
     }
-    let mut table = stats_table("visitors", "chats a second");
+    let mut table = stats_table("visitors", "chats/s");
     let mut reaches = Vec::new();
     table.row(stats_row(VISITORS, "Meridian", &own));
-    for (name, felt) in [("RabbitMQ", &rabbits), ("PostgreSQL", &postgreses)] {
-        table.row(stats_row(VISITORS, name, felt));
-        let ratios = ratios(&own, felt, OperationStats::per_second);
-        let what = format!("whole chats a second over {name}'s");
-        reaches.push(GoalResult::ratio_at_least(&what, &ratios, GOAL));
+    for (name, stats) in [
+        ("RabbitMQ", &rabbit_rounds),
+        ("PostgreSQL", &postgres_rounds),
+    ] {
+        table.row(stats_row(VISITORS, name, stats));
+        let ratios = ratios(&own, stats, OperationStats::per_second);
+        let label = format!("chat throughput relative to {name}");
+        reaches.push(GoalResult::ratio_at_least(&label, &ratios, GOAL));
     }
     Ok(Section {
-        title: "Whole chats a second".to_owned(),
+        title: "Chat throughput".to_owned(),
         how: format!(
             "Three local nodes, {VISITORS} visitors and {AGENTS} agents, each with its own \
              connection. A visitor starts a chat, an agent accepts and ends it, and the visitor \
@@ -164,7 +172,7 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
 async fn meridian(bench: &BenchContext) -> anyhow::Result<OperationStats> {
     let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
     cluster.add_agents(AGENTS, 1).await?;
-    let (board, ended) = ChatEndNotifier::new(VISITORS);
+    let (notifier, ended) = ChatEndNotifier::new(VISITORS);
     let mut agents = AgentTasks::new();
     for (n, channel) in cluster
         .channels(AGENTS, None)
@@ -173,18 +181,18 @@ async fn meridian(bench: &BenchContext) -> anyhow::Result<OperationStats> {
         .enumerate()
     {
         let (send, receive) = mpsc::channel(16);
-        let mut desk = MeridianAgent {
+        let mut agent = MeridianAgent {
             send,
             next: 0,
-            board: board.clone(),
+            notifier: notifier.clone(),
             pending: BTreeMap::new(),
         };
-        desk.sign_on(n).await?;
+        agent.sign_in(n).await?;
         let stream = AgentServiceClient::new(channel)
             .work(ReceiverStream::new(receive))
             .await?
             .into_inner();
-        agents.spawn(desk.work(stream));
+        agents.spawn(agent.work(stream));
     }
     let visitors = cluster.channels(VISITORS, None).await?;
     let visitors = visitors
@@ -193,39 +201,39 @@ async fn meridian(bench: &BenchContext) -> anyhow::Result<OperationStats> {
         .map(|(n, channel)| MeridianVisitor {
             service: VisitorServiceClient::new(channel),
             name: format!("visitor{n}"),
-            asked: 0,
+            sequence: 0,
         });
-    let felt = run_chats(bench, &cluster.pids(), agents, visitors.collect(), ended).await?;
+    let stats = run_chats(bench, &cluster.pids(), agents, visitors.collect(), ended).await?;
     cluster.stop().await;
-    Ok(felt)
+    Ok(stats)
 }
 
-/// A visitor.
+/// A visitor connected to Meridian.
 struct MeridianVisitor {
     service: VisitorServiceClient<Channel>,
     name: String,
-    asked: u64,
+    sequence: u64,
 }
 
 impl ChatSource for MeridianVisitor {
     async fn arrive(&mut self, topic: String) -> Result<(), String> {
-        self.asked += 1;
-        let ask = start_chat_request(format!("{}-{}", self.name, self.asked), topic);
-        let started = self.service.start_chat(ask).await;
+        self.sequence += 1;
+        let request = start_chat_request(format!("{}-{}", self.name, self.sequence), topic);
+        let started = self.service.start_chat(request).await;
         started.map(drop).map_err(|status| failure_reason(&status))
     }
 }
 
-/// An agent.
+/// An agent connected to Meridian.
 struct MeridianAgent {
     send: mpsc::Sender<api::AgentMessage>,
     next: u64,
-    board: Arc<ChatEndNotifier>,
+    notifier: Arc<ChatEndNotifier>,
     /// Requests in flight, by ID.
     pending: BTreeMap<u64, PendingAgentRequest>,
 }
 
-/// The chat it is about, by its topic.
+/// An agent request in flight, with its chat's topic.
 enum PendingAgentRequest {
     Accept(String, String),
     End(String),
@@ -242,7 +250,7 @@ impl MeridianAgent {
         Ok(self.next)
     }
 
-    async fn sign_on(&mut self, n: usize) -> anyhow::Result<()> {
+    async fn sign_in(&mut self, n: usize) -> anyhow::Result<()> {
         let hello = api::Hello {
             agent_id: agent_id(n),
             ..Default::default()
@@ -259,29 +267,30 @@ impl MeridianAgent {
     async fn work(mut self, mut stream: Streaming<api::ServerMessage>) -> anyhow::Result<()> {
         while let Some(message) = stream.next().await {
             match message?.event {
-                // It may come before the answer to the end of the chat before.
+                // An offer may arrive before the reply to the previous `EndChat`.
                 Some(Event::Offer(offer)) => {
-                    let chat = offer.chat.context("an offer of no chat")?;
+                    let chat = offer.chat.context("the offer has no chat")?;
                     let chat_id = chat.chat_id;
                     let accept = api::AcceptOffer {
                         chat_id: chat_id.clone(),
                         assignment: offer.assignment,
                     };
-                    let asked = self.send_action(Action::AcceptOffer(accept)).await?;
+                    let sequence = self.send_action(Action::AcceptOffer(accept)).await?;
                     self.pending
-                        .insert(asked, PendingAgentRequest::Accept(chat_id, chat.topic));
+                        .insert(sequence, PendingAgentRequest::Accept(chat_id, chat.topic));
                 }
                 Some(Event::Reply(reply)) => {
-                    let asked = reply.request_id.parse().unwrap_or(0);
+                    let sequence = reply.request_id.parse().unwrap_or(0);
                     ensure!(reply.code == 0, "{}", reply.message);
-                    match self.pending.remove(&asked) {
+                    match self.pending.remove(&sequence) {
                         Some(PendingAgentRequest::Accept(chat_id, topic)) => {
-                            let asked = self
+                            let sequence = self
                                 .send_action(Action::EndChat(api::EndChat { chat_id }))
                                 .await?;
-                            self.pending.insert(asked, PendingAgentRequest::End(topic));
+                            self.pending
+                                .insert(sequence, PendingAgentRequest::End(topic));
                         }
-                        Some(PendingAgentRequest::End(topic)) => self.board.ended(&topic),
+                        Some(PendingAgentRequest::End(topic)) => self.notifier.ended(&topic),
                         None => {}
                     }
                 }

@@ -10,19 +10,19 @@ use crate::measures::visitor::{TOPIC_BYTES, start_chat_request};
 use crate::peers::etcd::{Etcd, Putter};
 use crate::report::{GoalResult, Section, Table, figure, median};
 
-/// Clients with a connection each.
+/// Client counts. Each client has its own connection.
 const CLIENTS: [usize; 2] = [64, 256];
 /// Target throughput relative to etcd.
 const GOAL: f64 = 2.0;
 
-/// Measures both in turn.
+/// Benchmarks Meridian and etcd in alternating rounds.
 ///
 /// # Errors
-/// One of them does not start, or a client fails.
+/// A system does not start, or a client fails.
 pub async fn measure_throughput(bench: &BenchContext) -> anyhow::Result<Section> {
     let bytes =
         start_chat_request("visitor00-000000".to_owned(), "x".repeat(TOPIC_BYTES)).encoded_len();
-    let mut table = stats_table("clients", "a second");
+    let mut table = stats_table("clients", "ops/s");
     let mut reaches = Vec::new();
     let mut version = String::new();
     for clients in CLIENTS {
@@ -37,15 +37,15 @@ pub async fn measure_throughput(bench: &BenchContext) -> anyhow::Result<Section>
             peer.push(closed_loop_with_cpu(&pids, putters, bench.warm_up(), bench.window()).await?);
             etcd.stop().await?;
         }
-        for (name, felt) in [("Meridian", &own), ("etcd", &peer)] {
-            table.row(stats_row(clients, name, felt));
+        for (name, stats) in [("Meridian", &own), ("etcd", &peer)] {
+            table.row(stats_row(clients, name, stats));
         }
         let ratios = ratios(&own, &peer, OperationStats::per_second);
-        let what = format!("commands a second over etcd's puts, {clients} clients");
-        reaches.push(GoalResult::ratio_at_least(&what, &ratios, GOAL));
+        let label = format!("command throughput relative to etcd puts, {clients} clients");
+        reaches.push(GoalResult::ratio_at_least(&label, &ratios, GOAL));
     }
     Ok(Section {
-        title: "Durable commands a second".to_owned(),
+        title: "Durable write throughput".to_owned(),
         how: format!(
             "Three local nodes. Closed-loop clients have one connection each, spread over all \
              nodes. Meridian: a visitor starts and leaves a chat, one command each. etcd \
@@ -60,16 +60,16 @@ pub async fn measure_throughput(bench: &BenchContext) -> anyhow::Result<Section>
 }
 
 /// Creates a table for [`stats_row`]s, with headings for the clients and the rate.
-pub fn stats_table(who: &str, what: &str) -> Table {
+pub fn stats_table(clients_heading: &str, rate_heading: &str) -> Table {
     let columns = [
-        who,
+        clients_heading,
         "",
-        what,
-        "least",
-        "most",
+        rate_heading,
+        "min",
+        "max",
         "p50 ms",
         "p99 ms",
-        "processor us each",
+        "CPU us/op",
         "failed",
     ];
     Table::new("", &columns)

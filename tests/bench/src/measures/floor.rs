@@ -30,12 +30,12 @@ use crate::measures::BenchContext;
 use crate::peers::etcd::Putter;
 use crate::report::{GoalResult, Section};
 
-/// Times the floor.
+/// Maximum latency relative to the floor.
 const GOAL: f64 = 1.3;
-/// Bytes written, about as many as a command takes.
+/// Bytes per write, about the size of a command.
 const BYTES: usize = 200;
 
-/// One of the two servers.
+/// Options of one of the two chained servers.
 #[derive(Args, Debug)]
 pub struct Server {
     /// Server to forward writes to
@@ -47,10 +47,10 @@ pub struct Server {
 }
 
 impl Server {
-    /// Serves until it is killed, and prints where.
+    /// Prints the listen address and serves until killed.
     ///
     /// # Errors
-    /// There is no port, or no file.
+    /// The port or the file cannot be opened.
     pub async fn serve(self) -> anyhow::Result<()> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
         println!("{}", listener.local_addr()?);
@@ -64,7 +64,7 @@ impl Server {
                 WriteTarget::Disk(Mutex::new(File::create(path)?))
             }
         };
-        // Without it an answer waits for what comes next.
+        // Nagle's algorithm would delay responses.
         let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
         tonic::transport::Server::builder()
             .add_service(KvServer::new(next))
@@ -102,7 +102,7 @@ impl Kv for WriteTarget {
 struct Floor {
     servers: [Child; 2],
     uri: String,
-    // Kept: the file ends with it.
+    // Deletes the file on drop.
     _dir: tempfile::TempDir,
 }
 
@@ -131,20 +131,20 @@ async fn serve(bench: &BenchContext, arguments: [&str; 2]) -> anyhow::Result<(Ch
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()?;
-    let out = child.stdout.take().context("its words")?;
+    let out = child.stdout.take().context("the server has no stdout")?;
     let mut line = String::new();
     BufReader::new(out).read_line(&mut line).await?;
-    let address: SocketAddr = line.trim().parse().context("its address")?;
+    let address: SocketAddr = line.trim().parse().context("invalid server address")?;
     Ok((child, format!("http://{address}")))
 }
 
-/// Measures both in turn.
+/// Measures the floor and Meridian in alternating rounds.
 ///
 /// # Errors
-/// One of them does not start.
+/// A server or the cluster does not start.
 pub async fn measure_floor(bench: &BenchContext) -> anyhow::Result<Section> {
     let over = bench.window().min(Duration::from_secs(5));
-    let (mut own, mut floor, mut elsewhere): (
+    let (mut own, mut floor, mut at_follower): (
         Vec<OperationStats>,
         Vec<OperationStats>,
         Vec<OperationStats>,
@@ -158,27 +158,27 @@ pub async fn measure_floor(bench: &BenchContext) -> anyhow::Result<Section> {
         let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
         cluster.add_agents(1, 1).await?;
         let leader = cluster.leader().await?;
-        for (at, felt) in [(leader, &mut own), ((leader + 1) % 3, &mut elsewhere)] {
+        for (at, stats) in [(leader, &mut own), ((leader + 1) % 3, &mut at_follower)] {
             // Use a unique name, because repeated request IDs get cached responses.
             let channel = connect(&cluster.uris()[at]).await?;
             let visitor = BenchVisitor::new(channel, format!("visitor{at}"), TOPIC_BYTES);
-            felt.push(
+            stats.push(
                 closed_loop_with_cpu(&cluster.pids(), vec![visitor], bench.warm_up(), over).await?,
             );
         }
         cluster.stop().await;
     }
-    let mut table = stats_table("clients", "a second");
-    for (name, felt) in [
+    let mut table = stats_table("clients", "ops/s");
+    for (name, stats) in [
         ("the floor", &floor),
         ("Meridian, at the leader", &own),
-        ("Meridian, at another node", &elsewhere),
+        ("Meridian, at a follower", &at_follower),
     ] {
-        table.row(stats_row(1, name, felt));
+        table.row(stats_row(1, name, stats));
     }
-    let ratios = ratios(&own, &floor, |felt| felt.percentile_ms(50.0));
+    let ratios = ratios(&own, &floor, |stats| stats.percentile_ms(50.0));
     Ok(Section {
-        title: "One client alone".to_owned(),
+        title: "Single-client latency".to_owned(),
         how: format!(
             "One closed-loop client. The floor: two chained calls, then a write and fsync of \
              {BYTES} bytes. Meridian: a visitor starts and leaves chats on three nodes."

@@ -23,11 +23,11 @@ use crate::report::Section;
 /// Settings shared by all benchmarks.
 #[derive(Clone, Debug)]
 pub struct BenchContext {
-    /// The node's program.
+    /// Path of the node binary.
     pub node: PathBuf,
     /// Path of the follow-the-sun simulator.
     pub sun: PathBuf,
-    /// This program.
+    /// Path of this binary.
     pub own: PathBuf,
     /// Data directory, on a disk and accessible to other users.
     pub data: PathBuf,
@@ -36,10 +36,10 @@ pub struct BenchContext {
 }
 
 impl BenchContext {
-    /// A directory to keep something in, gone when dropped.
+    /// Creates a temporary directory, deleted on drop.
     ///
     /// # Errors
-    /// It cannot be made.
+    /// The directory cannot be created.
     pub fn temp_dir(&self) -> anyhow::Result<TempDir> {
         let made = tempfile::Builder::new()
             .prefix("meridian-bench-")
@@ -68,12 +68,12 @@ impl BenchContext {
     }
 }
 
-/// A part of the report.
+/// A benchmark. Each produces one section of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Benchmark {
-    /// Durable commands a second, beside etcd.
+    /// Durable write throughput, compared with etcd.
     Durable,
-    /// Whole chats, beside RabbitMQ and PostgreSQL.
+    /// Chat throughput, compared with RabbitMQ and PostgreSQL.
     Chats,
     /// Single-client latency, compared with the floor for a replicated log.
     Floor,
@@ -81,16 +81,16 @@ pub enum Benchmark {
     Overload,
     /// Scaling with clients, nodes, agents and message size.
     Scale,
-    /// Commits over a planet, and leadership that follows the sun.
+    /// Cross-region commit latency and follow-the-sun leadership.
     Planet,
-    /// One decision of the routing core.
+    /// Cost of one routing decision.
     Decision,
-    /// Memory, disk and starts.
+    /// Memory, disk usage and restart time.
     Footprint,
 }
 
 impl Benchmark {
-    /// All, in their order.
+    /// Returns all benchmarks in report order.
     pub fn all() -> Vec<Self> {
         Self::value_variants().to_vec()
     }
@@ -98,21 +98,21 @@ impl Benchmark {
     /// Returns a short description.
     pub fn description(self) -> &'static str {
         match self {
-            Self::Durable => "durable commands a second, beside etcd",
-            Self::Chats => "whole chats, beside RabbitMQ and PostgreSQL",
-            Self::Floor => "one client alone, beside the floor",
-            Self::Overload => "more than the cluster can carry",
-            Self::Scale => "clients, nodes, agents and sizes",
-            Self::Planet => "commits over a planet",
-            Self::Decision => "one decision of the routing core",
-            Self::Footprint => "memory, disk and starts",
+            Self::Durable => "durable write throughput, compared with etcd",
+            Self::Chats => "chat throughput, compared with RabbitMQ and PostgreSQL",
+            Self::Floor => "single-client latency, compared with the floor",
+            Self::Overload => "behaviour under overload",
+            Self::Scale => "scaling with clients, nodes, agents and message size",
+            Self::Planet => "cross-region commit latency",
+            Self::Decision => "routing decision cost",
+            Self::Footprint => "memory, disk usage and restart time",
         }
     }
 
-    /// Measures it.
+    /// Runs the benchmark.
     ///
     /// # Errors
-    /// Something does not start, or does not work.
+    /// A process does not start, or a measurement fails.
     pub async fn measure(self, bench: &BenchContext) -> anyhow::Result<Section> {
         match self {
             Self::Durable => durable::measure_throughput(bench).await,

@@ -23,27 +23,27 @@ use crate::report::{GoalResult, Section, Table, figure, median};
 /// Closed-loop clients that measure capacity, and connections of the open loop.
 const CLIENTS: usize = 256;
 /// Load levels as multiples of capacity.
-const PARTS: [f64; 3] = [0.5, 0.8, 3.0];
+const LOAD_LEVELS: [f64; 3] = [0.5, 0.8, 3.0];
 /// Timer resolution. Arrivals within it start together.
-const GRAIN: Duration = Duration::from_millis(1);
+const TICK: Duration = Duration::from_millis(1);
 /// Minimum share of capacity sustained under overload.
 const GOAL_RATE: f64 = 0.7;
 /// Maximum p99 latency of accepted requests, in ms.
 const GOAL_MS: f64 = 1_000.0;
-/// Times the memory that a node had before.
+/// Maximum node memory after overload, relative to before.
 const GOAL_MEMORY: f64 = 1.5;
 
-/// One round.
+/// Results of one round.
 struct Round {
     peak: f64,
-    parts: Vec<LoadLevelResult>,
+    levels: Vec<LoadLevelResult>,
 }
 
 /// Results at one load level.
 struct LoadLevelResult {
-    felt: OperationStats,
-    /// Requests that were made a second.
-    made: f64,
+    stats: OperationStats,
+    /// Requests sent per second.
+    sent: f64,
     /// Memory of the largest node before and after, in MiB.
     memory: [f64; 2],
 }
@@ -61,27 +61,27 @@ pub async fn measure_overload(bench: &BenchContext) -> anyhow::Result<Section> {
         "",
         &[
             "load / capacity",
-            "requests a second",
-            "done a second",
-            "rejected a second",
+            "requests/s",
+            "completed/s",
+            "rejected/s",
             "p50 ms",
             "p99 ms",
             "memory before, MiB",
-            "after",
+            "after, MiB",
         ],
     );
-    for (n, part) in PARTS.iter().enumerate() {
+    for (n, level) in LOAD_LEVELS.iter().enumerate() {
         let of = |value: &dyn Fn(&LoadLevelResult) -> f64| {
-            let values: Vec<f64> = rounds.iter().map(|r| value(&r.parts[n])).collect();
+            let values: Vec<f64> = rounds.iter().map(|r| value(&r.levels[n])).collect();
             figure(median(&values))
         };
         table.row([
-            format!("{part}"),
-            of(&|load| load.made),
-            of(&|load| load.felt.per_second()),
-            of(&|load| load.felt.failures() as f64 / load.felt.over.as_secs_f64()),
-            of(&|load| load.felt.percentile_ms(50.0)),
-            of(&|load| load.felt.percentile_ms(99.0)),
+            format!("{level}"),
+            of(&|load| load.sent),
+            of(&|load| load.stats.per_second()),
+            of(&|load| load.stats.failures() as f64 / load.stats.over.as_secs_f64()),
+            of(&|load| load.stats.percentile_ms(50.0)),
+            of(&|load| load.stats.percentile_ms(99.0)),
             of(&|load| load.memory[0]),
             of(&|load| load.memory[1]),
         ]);
@@ -90,19 +90,19 @@ pub async fn measure_overload(bench: &BenchContext) -> anyhow::Result<Section> {
     let reaches = vec![
         GoalResult::ratio_at_least(
             "throughput at three times capacity, relative to capacity",
-            &each(&|r| r.parts[2].felt.per_second() / r.peak),
+            &each(&|r| r.levels[2].stats.per_second() / r.peak),
             GOAL_RATE,
         ),
         GoalResult::from_rounds(
             "p99 of accepted requests at three times capacity",
-            &each(&|r| r.parts[2].felt.percentile_ms(99.0)),
+            &each(&|r| r.levels[2].stats.percentile_ms(99.0)),
             "ms",
             GOAL_MS,
             false,
         ),
         GoalResult::ratio_at_most(
             "memory after overload, relative to before",
-            &each(&|r| r.parts[2].memory[1] / r.parts[2].memory[0]),
+            &each(&|r| r.levels[2].memory[1] / r.levels[2].memory[0]),
             GOAL_MEMORY,
         ),
     ];
@@ -123,30 +123,30 @@ pub async fn measure_overload(bench: &BenchContext) -> anyhow::Result<Section> {
 
 async fn round(bench: &BenchContext) -> anyhow::Result<Round> {
     // Separate CPUs keep rejected clients from starving the nodes.
-    let kept = AffinityGuard::pin_to(Half::Servers)?;
+    let affinity = AffinityGuard::pin_to(Half::Servers)?;
     let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
-    kept.switch_to(Half::Clients)?;
+    affinity.switch_to(Half::Clients)?;
     cluster.add_agents(1, 1).await?;
     let visitors = BenchVisitor::each(cluster.channels(CLIENTS, None).await?, TOPIC_BYTES);
     let peak = closed_loop(visitors, bench.warm_up(), bench.window())
         .await?
         .per_second();
-    let mut parts = Vec::new();
-    for (n, part) in PARTS.iter().enumerate() {
+    let mut levels = Vec::new();
+    for (n, level) in LOAD_LEVELS.iter().enumerate() {
         let before = memory(&cluster)?;
         let channels = cluster.channels(CLIENTS, None).await?;
-        let (felt, made) = open_loop(bench, channels, peak * part, n).await?;
-        parts.push(LoadLevelResult {
-            felt,
-            made,
+        let (stats, sent) = open_loop(bench, channels, peak * level, n).await?;
+        levels.push(LoadLevelResult {
+            stats,
+            sent,
             memory: [before, memory(&cluster)?],
         });
     }
     cluster.stop().await;
-    Ok(Round { peak, parts })
+    Ok(Round { peak, levels })
 }
 
-/// Resident memory of the largest node, in MiB.
+/// Returns the highest resident memory of any node, in MiB.
 fn memory(cluster: &BenchCluster) -> anyhow::Result<f64> {
     let mut largest = 0.0;
     for pid in cluster.pids() {
@@ -158,89 +158,89 @@ fn memory(cluster: &BenchCluster) -> anyhow::Result<f64> {
 /// Statistics of open-loop clients.
 struct OpenLoopStats {
     /// The measurement window.
-    counts: Range<Instant>,
-    felt: Mutex<OperationStats>,
-    made: AtomicU64,
+    measured: Range<Instant>,
+    stats: Mutex<OperationStats>,
+    sent: AtomicU64,
 }
 
 impl OpenLoopStats {
-    /// Notes that a request is made.
+    /// Counts a request sent within the measurement window.
     fn record_request(&self) {
-        if self.counts.contains(&Instant::now()) {
-            self.made.fetch_add(1, Ordering::Relaxed);
+        if self.measured.contains(&Instant::now()) {
+            self.sent.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Notes its answer.
-    fn record_response(&self, meant: Instant, done: Result<(), String>) {
-        if self.counts.contains(&Instant::now()) {
-            self.felt.lock().record_operation(meant, done);
+    /// Records a response received within the measurement window.
+    fn record_response(&self, scheduled: Instant, done: Result<(), String>) {
+        if self.measured.contains(&Instant::now()) {
+            self.stats.lock().record_operation(scheduled, done);
         }
     }
 }
 
-/// Visitors who come at such a rate of requests, if each makes two. Returns how many were made a
-/// second as well.
+/// Starts visitors at `rate` requests per second, assuming two requests each. Returns the
+/// statistics and the actual request rate.
 async fn open_loop(
     bench: &BenchContext,
     channels: Vec<Channel>,
     rate: f64,
-    part: usize,
+    level: usize,
 ) -> anyhow::Result<(OperationStats, f64)> {
     let begins = Instant::now();
-    let counts = begins + bench.warm_up();
-    let ends = counts + bench.window();
+    let measured = begins + bench.warm_up();
+    let ends = measured + bench.window();
     let open = Arc::new(OpenLoopStats {
-        counts: counts..ends,
-        felt: Mutex::new(OperationStats::new(bench.window())),
-        made: AtomicU64::new(0),
+        measured: measured..ends,
+        stats: Mutex::new(OperationStats::new(bench.window())),
+        sent: AtomicU64::new(0),
     });
-    let mut came = 0u64;
-    let mut there = JoinSet::new();
-    let mut look = begins;
-    while look < ends {
-        let due = ((look - begins).as_secs_f64() * rate / 2.0) as u64;
-        while came < due {
-            came += 1;
-            let meant = begins + Duration::from_secs_f64(came as f64 * 2.0 / rate);
-            let channel = channels[came as usize % channels.len()].clone();
-            there.spawn(visit(
+    let mut arrived = 0u64;
+    let mut tasks = JoinSet::new();
+    let mut tick = begins;
+    while tick < ends {
+        let due = ((tick - begins).as_secs_f64() * rate / 2.0) as u64;
+        while arrived < due {
+            arrived += 1;
+            let scheduled = begins + Duration::from_secs_f64(arrived as f64 * 2.0 / rate);
+            let channel = channels[arrived as usize % channels.len()].clone();
+            tasks.spawn(visit(
                 channel,
-                format!("open{part}-{came}"),
-                meant,
+                format!("open{level}-{arrived}"),
+                scheduled,
                 open.clone(),
             ));
         }
-        // Those who are done make room.
-        while there.try_join_next().is_some() {}
-        look += GRAIN;
-        sleep_until(look).await;
+        // Free finished tasks.
+        while tasks.try_join_next().is_some() {}
+        tick += TICK;
+        sleep_until(tick).await;
     }
-    let all = async { while there.join_next().await.is_some() {} };
-    let gone = timeout_at(ends + RESPONSE_TIMEOUT, all).await;
-    gone.context("a visitor timed out waiting for a response")?;
-    let felt = open.felt.lock().clone().checked()?;
-    let made = open.made.load(Ordering::Relaxed) as f64;
-    Ok((felt, made / bench.window().as_secs_f64()))
+    let all = async { while tasks.join_next().await.is_some() {} };
+    let finished = timeout_at(ends + RESPONSE_TIMEOUT, all).await;
+    finished.context("a visitor timed out waiting for a response")?;
+    let stats = open.stats.lock().clone().checked()?;
+    let sent = open.sent.load(Ordering::Relaxed) as f64;
+    Ok((stats, sent / bench.window().as_secs_f64()))
 }
 
 /// Starts a chat, retries once if rejected, and leaves if accepted.
-async fn visit(channel: Channel, name: String, mut meant: Instant, open: Arc<OpenLoopStats>) {
+async fn visit(channel: Channel, name: String, mut scheduled: Instant, open: Arc<OpenLoopStats>) {
     let mut service = VisitorServiceClient::new(channel);
     for request_id in [name.clone(), format!("{name}-again")] {
         open.record_request();
-        let ask = start_chat_request(request_id, "x".repeat(TOPIC_BYTES));
-        let started = service.start_chat(ask).await;
+        let request = start_chat_request(request_id, "x".repeat(TOPIC_BYTES));
+        let started = service.start_chat(request).await;
         let chat = match started {
             Ok(started) => started.into_inner().chat.unwrap_or_default(),
             Err(status) => {
-                open.record_response(meant, Err(failure_reason(&status)));
-                meant = Instant::now();
+                open.record_response(scheduled, Err(failure_reason(&status)));
+                scheduled = Instant::now();
                 continue;
             }
         };
-        open.record_response(meant, Ok(()));
-        let meant = Instant::now();
+        open.record_response(scheduled, Ok(()));
+        let scheduled = Instant::now();
         open.record_request();
         let leave = api::LeaveChatRequest {
             request_id: format!("{name}-left"),
@@ -248,7 +248,7 @@ async fn visit(channel: Channel, name: String, mut meant: Instant, open: Arc<Ope
         };
         let left = service.leave_chat(leave).await;
         return open.record_response(
-            meant,
+            scheduled,
             left.map(drop).map_err(|status| failure_reason(&status)),
         );
     }

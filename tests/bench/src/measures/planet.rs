@@ -17,88 +17,94 @@ use crate::report::{GoalResult, Section, Table, figure, median};
 
 /// Region of each voter.
 pub const VOTER_REGIONS: [&str; 5] = ["eu", "eu", "us", "us", "ap"];
-/// Decides the jitter.
+/// Seed for the jitter.
 const SEED: u64 = 1;
-/// Clients at each node that has any.
+/// Clients per measured node.
 const CLIENTS: usize = 8;
 /// Maximum p50 latency relative to the limit.
-const GOAL_HALF: f64 = 1.1;
+const GOAL_P50: f64 = 1.1;
 /// Maximum p99 latency relative to the limit.
-const GOAL_MOST: f64 = 1.5;
-/// Longest time for leadership to be where it is to be.
-const LEADS_WITHIN: Duration = Duration::from_secs(30);
+const GOAL_P99: f64 = 1.5;
+/// Timeout for a leadership transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Results for one pair of leader and client node.
 struct PlacementResult {
     leader: usize,
     at: usize,
     limit_ms: f64,
-    felt: OperationStats,
+    stats: OperationStats,
 }
 
-/// Measures both.
+/// Measures commit latency, then compares leadership policies.
 ///
 /// # Errors
-/// None: what fails is noted, and the other goes on.
+/// Never fails: errors are recorded in the section.
 pub async fn measure_cross_region(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut section = Section {
-        title: "Over a planet".to_owned(),
+        title: "Cross-region latency".to_owned(),
         how: format!(
             "Five nodes (two in eu, two in us, one in ap) behind delay proxies. Round trips: eu-us 80 ms, us-ap 150, eu-ap 220, 1 within a region, plus up to 2 % jitter. Each measured node has {CLIENTS} local closed-loop clients that start and leave chats, all at once. The limit is the round trip to the leader plus the leader's to a majority, without jitter. Each round uses a fresh cluster. The median round is reported; goals use each round's worst placement. Nodes, proxies and clients share this machine's CPUs. "
         ),
         ..Default::default()
     };
     section.add("commits", commits(bench).await);
-    section.add("a simulated day", sun::compare_leadership(bench).await);
+    section.add(
+        "leadership simulation",
+        sun::compare_leadership(bench).await,
+    );
     Ok(section)
 }
 
-/// Commits beside the limit, round by round.
+/// Measures commit latency and compares it with the limit set by distance.
 async fn commits(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut rounds = Vec::new();
     for _ in 0..bench.rounds() {
         rounds.push(round(bench).await?);
     }
     let mut table = Table::new(
-        "Commits beside the limit",
+        "Commit latency compared with the limit",
         &[
             "leader",
             "clients at",
             "limit ms",
             "p50 ms",
-            "over the limit",
+            "ratio to limit",
             "p99 ms",
-            "over the limit",
+            "ratio to limit",
             "commits",
             "failed",
         ],
     );
     // Every round has the same placements in the same order.
-    for (n, place) in rounds[0].iter().enumerate() {
-        let each: Vec<&OperationStats> = rounds.iter().map(|places| &places[n].felt).collect();
-        let [half, most] = [50.0, 99.0].map(|part| {
-            let lengths: Vec<f64> = each.iter().map(|felt| felt.percentile_ms(part)).collect();
-            median(&lengths)
+    for (n, result) in rounds[0].iter().enumerate() {
+        let each: Vec<&OperationStats> = rounds.iter().map(|results| &results[n].stats).collect();
+        let [p50, p99] = [50.0, 99.0].map(|percentile| {
+            let latencies: Vec<f64> = each
+                .iter()
+                .map(|stats| stats.percentile_ms(percentile))
+                .collect();
+            median(&latencies)
         });
-        let commits: u64 = each.iter().map(|felt| felt.took.len()).sum();
-        let failed: u64 = each.iter().map(|felt| felt.failures()).sum();
+        let commits: u64 = each.iter().map(|stats| stats.took.len()).sum();
+        let failed: u64 = each.iter().map(|stats| stats.failures()).sum();
         table.row([
-            VOTER_REGIONS[place.leader].to_owned(),
-            place.label(),
-            figure(place.limit_ms),
-            figure(half),
-            figure(half / place.limit_ms),
-            figure(most),
-            figure(most / place.limit_ms),
+            VOTER_REGIONS[result.leader].to_owned(),
+            result.label(),
+            figure(result.limit_ms),
+            figure(p50),
+            figure(p50 / result.limit_ms),
+            figure(p99),
+            figure(p99 / result.limit_ms),
             commits.to_string(),
             failed.to_string(),
         ]);
     }
-    let worst = |part: f64| -> Vec<f64> {
-        let of = rounds.iter().map(|places| {
-            let over = places
+    let worst = |percentile: f64| -> Vec<f64> {
+        let of = rounds.iter().map(|results| {
+            let over = results
                 .iter()
-                .map(|p| p.felt.percentile_ms(part) / p.limit_ms);
+                .map(|p| p.stats.percentile_ms(percentile) / p.limit_ms);
             over.fold(0.0, f64::max)
         });
         of.collect()
@@ -109,12 +115,12 @@ async fn commits(bench: &BenchContext) -> anyhow::Result<Section> {
             GoalResult::ratio_at_most(
                 "commit p50 relative to the limit, worst placement",
                 &worst(50.0),
-                GOAL_HALF,
+                GOAL_P50,
             ),
             GoalResult::ratio_at_most(
                 "commit p99 relative to the limit, worst placement",
                 &worst(99.0),
-                GOAL_MOST,
+                GOAL_P99,
             ),
         ],
         ..Default::default()
@@ -134,19 +140,20 @@ impl PlacementResult {
     }
 }
 
-/// Each region leads in turn, and clients everywhere commit.
+/// Measures commits from every region, with the leader in each region in turn.
 async fn round(bench: &BenchContext) -> anyhow::Result<Vec<PlacementResult>> {
     let geography = Geography::default();
-    let seat = |(n, region): (usize, &&str)| NodePlacement::new(format!("node{}", n + 1), *region);
-    let seats: Vec<NodePlacement> = VOTER_REGIONS.iter().enumerate().map(seat).collect();
+    let placement =
+        |(n, region): (usize, &&str)| NodePlacement::new(format!("node{}", n + 1), *region);
+    let placements: Vec<NodePlacement> = VOTER_REGIONS.iter().enumerate().map(placement).collect();
     let stay = ["--leadership".to_owned(), "stay".to_owned()];
     let distance = Distance::Of(&geography, SEED);
-    let mut cluster = BenchCluster::start(bench, &seats, distance, &stay).await?;
-    let mut places = Vec::new();
+    let mut cluster = BenchCluster::start(bench, &placements, distance, &stay).await?;
+    let mut results = Vec::new();
     for leader in (0..VOTER_REGIONS.len()).filter(|&n| is_first(n)) {
-        lead(&mut cluster, leader).await?;
-        let mut there = JoinSet::new();
-        // The other node of the leader's region as well; elsewhere both of a region are alike.
+        move_leader(&mut cluster, leader).await?;
+        let mut tasks = JoinSet::new();
+        // Measure both nodes of the leader's region. In other regions the nodes are equivalent.
         let at = |n: &usize| is_first(*n) || VOTER_REGIONS[*n] == VOTER_REGIONS[leader];
         for at in (0..VOTER_REGIONS.len()).filter(at) {
             let named = |(n, channel)| {
@@ -157,26 +164,30 @@ async fn round(bench: &BenchContext) -> anyhow::Result<Vec<PlacementResult>> {
             let visitors = channels.into_iter().enumerate().map(named).collect();
             let (warm_up, over) = (bench.warm_up(), bench.window() * 2);
             let limit_ms = limit_ms(&geography, leader, at)?;
-            there.spawn(async move {
-                let felt = closed_loop(visitors, warm_up, over).await?;
+            tasks.spawn(async move {
+                let stats = closed_loop(visitors, warm_up, over).await?;
                 anyhow::Ok(PlacementResult {
                     leader,
                     at,
                     limit_ms,
-                    felt,
+                    stats,
                 })
             });
         }
-        let first = places.len();
-        while let Some(place) = there.join_next().await {
-            places.push(place??);
+        let first = results.len();
+        while let Some(result) = tasks.join_next().await {
+            results.push(result??);
         }
-        places[first..].sort_by_key(|place| (place.at != leader, place.at));
-        let leads = cluster.leader().await?;
-        anyhow::ensure!(leads == leader, "leadership left {}", VOTER_REGIONS[leader]);
+        results[first..].sort_by_key(|result| (result.at != leader, result.at));
+        let current_leader = cluster.leader().await?;
+        anyhow::ensure!(
+            current_leader == leader,
+            "leadership left {}",
+            VOTER_REGIONS[leader]
+        );
     }
     cluster.stop().await;
-    Ok(places)
+    Ok(results)
 }
 
 /// Returns true if node `n` is the first of its region.
@@ -184,25 +195,27 @@ fn is_first(n: usize) -> bool {
     !VOTER_REGIONS[..n].contains(&VOTER_REGIONS[n])
 }
 
-/// Hands leadership to a node.
-async fn lead(cluster: &mut BenchCluster, leader: usize) -> anyhow::Result<()> {
+/// Transfers leadership to a node and waits until all nodes agree.
+async fn move_leader(cluster: &mut BenchCluster, leader: usize) -> anyhow::Result<()> {
     let what = format!("leadership in {}", VOTER_REGIONS[leader]);
-    let led = cluster
+    let transferred = cluster
         .nodes
-        .wait_until(&what, LEADS_WITHIN, async |nodes| {
+        .wait_until(&what, TRANSFER_TIMEOUT, async |nodes| {
             let mut admin = AdminServiceClient::new(nodes[leader].channel(0));
             let node_id = nodes[leader].id;
-            let asked = admin.transfer_leader(api::TransferLeaderRequest { node_id });
-            asked.await.map_err(|status| status.message().to_owned())?;
+            let transfer = admin.transfer_leader(api::TransferLeaderRequest { node_id });
+            transfer
+                .await
+                .map_err(|status| status.message().to_owned())?;
             for node in nodes {
-                let known = node.status().await?.leader_id;
-                if known != node_id {
-                    return Err(format!("node {} takes {known} for the leader", node.id));
+                let reported = node.status().await?.leader_id;
+                if reported != node_id {
+                    return Err(format!("node {} reports {reported} as leader", node.id));
                 }
             }
             Ok(())
         });
-    led.await.context("to place the leader")
+    transferred.await.context("cannot transfer leadership")
 }
 
 /// Returns the minimum commit latency: the round trip to the leader plus the leader's to a
@@ -211,14 +224,14 @@ async fn lead(cluster: &mut BenchCluster, leader: usize) -> anyhow::Result<()> {
 /// # Errors
 /// A region is unknown.
 pub fn limit_ms(geography: &Geography, leader: usize, at: usize) -> anyhow::Result<f64> {
-    let way = |from: usize, to: usize| match from == to {
+    let rtt = |from: usize, to: usize| match from == to {
         true => Ok(Duration::ZERO),
         false => geography.round_trip(VOTER_REGIONS[from], VOTER_REGIONS[to]),
     };
-    let ways: Result<Vec<Duration>, _> = (0..VOTER_REGIONS.len()).map(|n| way(leader, n)).collect();
-    let mut ways = ways?;
-    ways.sort_unstable();
-    let limit = way(at, leader)? + ways[VOTER_REGIONS.len() / 2];
+    let rtts: Result<Vec<Duration>, _> = (0..VOTER_REGIONS.len()).map(|n| rtt(leader, n)).collect();
+    let mut rtts = rtts?;
+    rtts.sort_unstable();
+    let limit = rtt(at, leader)? + rtts[VOTER_REGIONS.len() / 2];
     Ok(limit.as_secs_f64() * 1_000.0)
 }
 
@@ -227,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_is_the_way_to_the_leader_and_from_there_to_a_majority() {
+    fn limit_sums_round_trips_to_leader_and_majority() {
         let limit = |leader, at| limit_ms(&Geography::default(), leader, at).expect("known");
         assert_eq!([limit(0, 0), limit(0, 1), limit(0, 4)], [80.0, 81.0, 300.0]);
         assert_eq!([limit(2, 2), limit(2, 4)], [80.0, 230.0]);

@@ -9,13 +9,13 @@ use crate::report::{Curves, Section, Table, figure};
 /// Parameters of one measurement.
 #[derive(Clone, Copy)]
 pub struct Point {
-    /// With a connection each, to all nodes in turn.
+    /// Number of clients. Each has its own connection, assigned to nodes round-robin.
     pub clients: usize,
-    /// On this machine.
+    /// Number of local nodes.
     pub nodes: usize,
     /// Number of offline agents that speak the visitors' language.
     pub agents: usize,
-    /// Bytes of a first message.
+    /// Size of a chat's first message, in bytes.
     pub topic: usize,
 }
 
@@ -46,48 +46,48 @@ pub async fn measure_scaling(bench: &BenchContext) -> anyhow::Result<Section> {
         ),
         ..Default::default()
     };
-    let few = |all: &[usize]| match bench.quick {
+    let select = |all: &[usize]| match bench.quick {
         true => vec![all[0], all[all.len() - 1]],
         false => all.to_vec(),
     };
-    type Grown = fn(usize) -> Point;
-    let grows: [(&str, Vec<usize>, Grown); 4] = [
-        ("clients", few(&CLIENTS), |clients| Point {
+    type MakePoint = fn(usize) -> Point;
+    let sweeps: [(&str, Vec<usize>, MakePoint); 4] = [
+        ("clients", select(&CLIENTS), |clients| Point {
             clients,
             ..USUAL
         }),
-        ("nodes", few(&NODES), |nodes| Point { nodes, ..USUAL }),
-        ("agents", few(&AGENTS[..bench.either(2, 4)]), |agents| {
+        ("nodes", select(&NODES), |nodes| Point { nodes, ..USUAL }),
+        ("agents", select(&AGENTS[..bench.either(2, 4)]), |agents| {
             Point { agents, ..USUAL }
         }),
-        ("bytes of a first message", few(&TOPIC), |topic| Point {
+        ("first message, bytes", select(&TOPIC), |topic| Point {
             topic,
             ..USUAL
         }),
     ];
-    for (what, values, grown) in grows {
-        let mut table = Table::new("", &[what, "a second", "p50 ms", "p99 ms", "failed"]);
-        let (mut rates, mut lengths) = (Vec::new(), Vec::new());
+    for (parameter, values, make_point) in sweeps {
+        let mut table = Table::new("", &[parameter, "ops/s", "p50 ms", "p99 ms", "failed"]);
+        let (mut rates, mut latencies) = (Vec::new(), Vec::new());
         for value in values {
-            let felt = measure_point(bench, grown(value)).await?;
+            let stats = measure_point(bench, make_point(value)).await?;
             table.row([
                 value.to_string(),
-                figure(felt.per_second()),
-                figure(felt.percentile_ms(50.0)),
-                figure(felt.percentile_ms(99.0)),
-                felt.failures().to_string(),
+                figure(stats.per_second()),
+                figure(stats.percentile_ms(50.0)),
+                figure(stats.percentile_ms(99.0)),
+                stats.failures().to_string(),
             ]);
-            rates.push((value as f64, felt.per_second()));
-            lengths.push((value as f64, felt.percentile_ms(99.0)));
+            rates.push((value as f64, stats.per_second()));
+            latencies.push((value as f64, stats.percentile_ms(99.0)));
         }
         section.tables.push(table);
         for (title, line, points) in [
-            ("Commands a second", "a second", rates),
-            ("Command latency p99, ms", "ms", lengths),
+            ("Commands per second", "ops/s", rates),
+            ("Command latency p99, ms", "ms", latencies),
         ] {
             section.curves.push(Curves {
                 title: title.to_owned(),
-                across: what.to_owned(),
+                across: parameter.to_owned(),
                 log: false,
                 lines: vec![(line.to_owned(), points)],
             });
@@ -96,17 +96,17 @@ pub async fn measure_scaling(bench: &BenchContext) -> anyhow::Result<Section> {
     Ok(section)
 }
 
-/// One round of it, on a fresh cluster.
+/// Measures one point for one round, on a fresh cluster.
 ///
 /// # Errors
-/// It does not start.
+/// The cluster does not start.
 pub async fn measure_point(bench: &BenchContext, point: Point) -> anyhow::Result<OperationStats> {
     let cluster = BenchCluster::start_local(bench, point.nodes, &[]).await?;
     cluster.add_agents(point.agents, 3).await?;
     let channels = cluster.channels(point.clients, None).await?;
     let visitors = BenchVisitor::each(channels, point.topic);
-    let felt =
+    let stats =
         closed_loop_with_cpu(&cluster.pids(), visitors, bench.warm_up(), bench.window()).await?;
     cluster.stop().await;
-    Ok(felt)
+    Ok(stats)
 }

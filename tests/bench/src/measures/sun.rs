@@ -16,8 +16,8 @@ use crate::measures::planet::{VOTER_REGIONS, limit_ms};
 use crate::report::{Curves, GoalResult, Section, Table, figure};
 
 /// Fixed leader regions. `None` follows the sun.
-const STAYS: [Option<&str>; 4] = [None, Some("eu"), Some("us"), Some("ap")];
-/// Part of a fixed leader's median that the follower's may take.
+const FIXED_REGIONS: [Option<&str>; 4] = [None, Some("eu"), Some("us"), Some("ap")];
+/// Maximum median latency when following the sun, relative to a fixed leader.
 const GOAL: f64 = 0.75;
 
 /// Output of the `sun` program.
@@ -29,11 +29,11 @@ struct SunOutput {
     led: Vec<(f64, String)>,
 }
 
-/// An hour of it.
+/// Results of one simulated hour.
 #[derive(Clone, Debug, Deserialize)]
 struct Hour {
     all: SunLatency,
-    /// Writes by the region in which they began.
+    /// Write counts by region of origin.
     from: BTreeMap<String, usize>,
 }
 
@@ -52,38 +52,51 @@ struct SunLatency {
 /// A simulation run fails.
 pub async fn compare_leadership(bench: &BenchContext) -> anyhow::Result<Section> {
     let (chats, hours) = bench.either((3_000, 1), (24_000, 8));
-    // None of them hears of the others: their clocks are their own.
-    let lived = STAYS.map(|stays| run_simulation(bench, chats, hours, stays));
-    let lived = futures::future::try_join_all(lived).await?;
-    let (follows, fixed) = lived.split_first().context("no day")?;
+    // Each simulation has its own clock, so parallel runs do not affect each other.
+    let simulated =
+        FIXED_REGIONS.map(|fixed_region| run_simulation(bench, chats, hours, fixed_region));
+    let simulated = futures::future::try_join_all(simulated).await?;
+    let (follows, fixed) = simulated.split_first().context("no simulation results")?;
 
     let mut table = Table::new(
-        "A day round the world",
+        "Write latency over 24 hours",
         &["leadership", "p50 ms", "mean ms", "p99 ms", "moves"],
     );
     let regions = follows.regions.keys();
     table
         .columns
         .extend(regions.map(|region| format!("p50 ms from {region}")));
-    let mut half = Vec::new();
-    for (stays, lived) in STAYS.iter().zip(&lived) {
-        let all = [lived.all.p50_ms, lived.all.mean_ms, lived.all.p99_ms];
-        let moves = lived.led.len().saturating_sub(1);
-        let from = lived.regions.values().map(|took| figure(took.p50_ms));
+    let mut p50 = Vec::new();
+    for (fixed_region, simulated) in FIXED_REGIONS.iter().zip(&simulated) {
+        let all = [
+            simulated.all.p50_ms,
+            simulated.all.mean_ms,
+            simulated.all.p99_ms,
+        ];
+        let moves = simulated.led.len().saturating_sub(1);
+        let from = simulated
+            .regions
+            .values()
+            .map(|latency| figure(latency.p50_ms));
         let cells = all.map(figure).into_iter().chain([moves.to_string()]);
-        table.row([called(*stays)].into_iter().chain(cells).chain(from));
-        let points = (0..).zip(&lived.hours);
-        let points = points.map(|(hour, lived)| (f64::from(hour), lived.all.p50_ms));
-        half.push((called(*stays), points.collect()));
+        table.row(
+            [policy_name(*fixed_region)]
+                .into_iter()
+                .chain(cells)
+                .chain(from),
+        );
+        let points = (0..).zip(&simulated.hours);
+        let points = points.map(|(hour, simulated)| (f64::from(hour), simulated.all.p50_ms));
+        p50.push((policy_name(*fixed_region), points.collect()));
     }
     let mean = |value: fn(&SunLatency) -> f64| {
-        let sum: f64 = fixed.iter().map(|lived| value(&lived.all)).sum();
+        let sum: f64 = fixed.iter().map(|simulated| value(&simulated.all)).sum();
         figure(sum / fixed.len() as f64)
     };
     let bound = LatencyBound::of(&follows.hours)?;
     for (name, cells) in [
         (
-            "the three that stay, on average",
+            "mean of the three fixed regions",
             [mean(|t| t.p50_ms), mean(|t| t.mean_ms), mean(|t| t.p99_ms)],
         ),
         (
@@ -96,25 +109,25 @@ pub async fn compare_leadership(bench: &BenchContext) -> anyhow::Result<Section>
         table.row([name.to_owned()].into_iter().chain(cells));
     }
 
-    let mut led = Table::new("Leadership moves", &["from the hour", "leads"]);
+    let mut led = Table::new("Leadership moves", &["from hour", "leader"]);
     for (hour, region) in &follows.led {
         led.row([figure(*hour), region.clone()]);
     }
-    // An operator who chooses one place weighs either.
+    // An operator may choose the fixed region by median or by mean latency.
     let least = |value: fn(&SunLatency) -> f64| {
-        let least = fixed.iter().map(|lived| &lived.all);
+        let least = fixed.iter().map(|simulated| &simulated.all);
         least.min_by(|a, b| value(a).total_cmp(&value(b)))
     };
     let by = [
-        ("median", least(|took| took.p50_ms)),
-        ("average", least(|took| took.mean_ms)),
+        ("median", least(|latency| latency.p50_ms)),
+        ("average", least(|latency| latency.mean_ms)),
     ];
     let reaches = by.into_iter().filter_map(|(by, best)| {
-        let what = format!(
+        let label = format!(
             "write p50 following the sun, relative to the fixed region with the lowest {by}"
         );
         let ratio = follows.all.p50_ms / best?.p50_ms;
-        Some(GoalResult::ratio_at_most(&what, &[ratio], GOAL))
+        Some(GoalResult::ratio_at_most(&label, &[ratio], GOAL))
     });
     Ok(Section {
         how: format!(
@@ -130,7 +143,7 @@ pub async fn compare_leadership(bench: &BenchContext) -> anyhow::Result<Section>
             title: "Write latency p50, ms".to_owned(),
             across: "hour, UTC".to_owned(),
             log: false,
-            lines: half,
+            lines: p50,
         }],
         reaches: reaches.collect(),
         ..Default::default()
@@ -146,54 +159,55 @@ struct LatencyBound {
 impl LatencyBound {
     fn of(hours: &[Hour]) -> anyhow::Result<Self> {
         let geography = Geography::default();
-        let seat = |region: &str| VOTER_REGIONS.iter().position(|seat| *seat == region);
+        let voter = |region: &str| VOTER_REGIONS.iter().position(|voter| *voter == region);
         let (mut writes, mut sum_ms) = (0, 0.0);
-        // Hour by hour, for each leader: how long the writes of each region take, and how many
-        // there are.
+        // Latency and count of each region's writes, indexed by hour and candidate leader.
         let mut choices: Vec<Vec<Vec<(f64, usize)>>> = Vec::new();
         for hour in hours {
             let mut leaders = Vec::new();
             for leader in hour.from.keys() {
-                let leader = seat(leader).context("a region of no node")?;
-                let mut took = Vec::new();
+                let leader = voter(leader).context("the region has no node")?;
+                let mut latency = Vec::new();
                 for (region, count) in &hour.from {
-                    let at = seat(region).context("a region of no node")?;
-                    // At the leader itself where it stands, else at any node there.
-                    took.push((limit_ms(&geography, leader, at)?, *count));
+                    let at = voter(region).context("the region has no node")?;
+                    // Clients in the leader's region use the leader. Others use any local node.
+                    latency.push((limit_ms(&geography, leader, at)?, *count));
                 }
-                leaders.push(took);
+                leaders.push(latency);
             }
-            let sums = leaders.iter().map(|took| sum(took));
+            let sums = leaders.iter().map(|latency| sum(latency));
             sum_ms += sums.fold(f64::INFINITY, f64::min);
             writes += hour.from.values().sum::<usize>();
             choices.push(leaders);
         }
-        let mut lengths: Vec<f64> = choices.iter().flatten().flatten().map(|t| t.0).collect();
-        lengths.sort_unstable_by(f64::total_cmp);
-        let within = |length: f64| -> usize {
+        let mut thresholds: Vec<f64> = choices.iter().flatten().flatten().map(|t| t.0).collect();
+        thresholds.sort_unstable_by(f64::total_cmp);
+        let within = |threshold: f64| -> usize {
             let most = choices.iter().map(|leaders| {
-                let within = leaders.iter().map(|took| {
-                    let soon = took.iter().filter(|(ms, _)| *ms <= length);
-                    soon.map(|(_, count)| count).sum::<usize>()
+                let within = leaders.iter().map(|latency| {
+                    let fast = latency.iter().filter(|(ms, _)| *ms <= threshold);
+                    fast.map(|(_, count)| count).sum::<usize>()
                 });
                 within.max().unwrap_or(0)
             });
             most.sum()
         };
-        let half = lengths.iter().find(|length| 2 * within(**length) >= writes);
+        let p50 = thresholds
+            .iter()
+            .find(|threshold| 2 * within(**threshold) >= writes);
         Ok(Self {
-            p50_ms: *half.context("no writes")?,
+            p50_ms: *p50.context("no writes")?,
             mean_ms: sum_ms / writes as f64,
         })
     }
 }
 
-fn sum(took: &[(f64, usize)]) -> f64 {
-    took.iter().map(|(ms, count)| ms * *count as f64).sum()
+fn sum(latency: &[(f64, usize)]) -> f64 {
+    latency.iter().map(|(ms, count)| ms * *count as f64).sum()
 }
 
-fn called(stays: Option<&str>) -> String {
-    stays.map_or("follows the sun".to_owned(), |region| {
+fn policy_name(fixed_region: Option<&str>) -> String {
+    fixed_region.map_or("follows the sun".to_owned(), |region| {
         format!("stays in {region}")
     })
 }
@@ -202,7 +216,7 @@ async fn run_simulation(
     bench: &BenchContext,
     chats: u32,
     hours: u32,
-    stays: Option<&str>,
+    fixed_region: Option<&str>,
 ) -> anyhow::Result<SunOutput> {
     let mut command = Command::new(&bench.sun);
     command
@@ -210,18 +224,18 @@ async fn run_simulation(
         .args(["--hours", &hours.to_string()])
         .stdin(Stdio::null())
         .kill_on_drop(true);
-    if let Some(region) = stays {
+    if let Some(region) = fixed_region {
         command.args(["--stays", region]);
     }
-    let ended = command.output().await;
-    let ended = ended.with_context(|| bench.sun.display().to_string())?;
+    let result = command.output().await;
+    let result = result.with_context(|| bench.sun.display().to_string())?;
     ensure!(
-        ended.status.success(),
-        "a day with leadership that {}: {}",
-        called(stays),
-        String::from_utf8_lossy(&ended.stderr).trim()
+        result.status.success(),
+        "simulation failed (leader {}): {}",
+        policy_name(fixed_region),
+        String::from_utf8_lossy(&result.stderr).trim()
     );
-    serde_json::from_slice(&ended.stdout).context("what `sun` printed")
+    serde_json::from_slice(&result.stdout).context("invalid output from `sun`")
 }
 
 #[cfg(test)]
@@ -229,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_distance_leaves_is_the_best_leader_of_each_hour() {
+    fn lower_bound_uses_the_best_leader_of_each_hour() {
         let hour = |eu, us, ap| Hour {
             all: SunLatency {
                 writes: eu + us + ap,

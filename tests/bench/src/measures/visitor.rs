@@ -1,4 +1,4 @@
-//! Visitors who ask for help and leave again: two durable commands, whatever the agents do.
+//! Visitors that start and leave chats. Each chat takes two durable commands, regardless of agents.
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -11,28 +11,28 @@ use crate::cluster::QUEUE;
 /// Bytes of the first message.
 pub const TOPIC_BYTES: usize = 100;
 
-/// Asks for help, leaves, asks again.
+/// A client that alternates between starting and leaving a chat.
 pub struct BenchVisitor {
     service: VisitorServiceClient<Channel>,
     name: String,
-    asked: u64,
+    sequence: u64,
     chat: Option<String>,
     topic: String,
 }
 
 impl BenchVisitor {
-    /// One of this name, whose first messages are so long.
+    /// Creates a visitor with first messages of `topic_bytes` bytes.
     pub fn new(channel: Channel, name: String, topic_bytes: usize) -> Self {
         Self {
             service: VisitorServiceClient::new(channel),
             name,
-            asked: 0,
+            sequence: 0,
             chat: None,
             topic: "x".repeat(topic_bytes),
         }
     }
 
-    /// As many as there are connections.
+    /// Creates one visitor per connection.
     pub fn each(channels: Vec<Channel>, topic_bytes: usize) -> Vec<Self> {
         channels
             .into_iter()
@@ -42,8 +42,8 @@ impl BenchVisitor {
     }
 
     fn request_id(&mut self) -> String {
-        self.asked += 1;
-        format!("{}-{}", self.name, self.asked)
+        self.sequence += 1;
+        format!("{}-{}", self.name, self.sequence)
     }
 }
 
@@ -69,8 +69,8 @@ impl BenchClient for BenchVisitor {
         let request_id = self.request_id();
         match self.chat.take() {
             None => {
-                let ask = start_chat_request(request_id, self.topic.clone());
-                let started = self.service.start_chat(ask).await;
+                let request = start_chat_request(request_id, self.topic.clone());
+                let started = self.service.start_chat(request).await;
                 let chat = started
                     .map_err(|status| failure_reason(&status))?
                     .into_inner()

@@ -1,4 +1,4 @@
-//! etcd, as Debian packages it.
+//! Runs etcd from its Debian package.
 
 use std::net::SocketAddr;
 
@@ -16,10 +16,10 @@ use crate::etcd::kv_client::KvClient;
 use crate::measures::BenchContext;
 use crate::measures::visitor::failure_reason;
 
-/// Each client's keys come round after so many puts.
+/// Number of keys that each client cycles through.
 const KEYS: u64 = 1_000;
 
-/// A cluster of it.
+/// An etcd cluster.
 pub struct Etcd {
     members: Vec<ProcessGroup>,
     uris: Vec<String>,
@@ -27,10 +27,10 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    /// Starts so many members, and waits until they take puts.
+    /// Starts the members and waits until each accepts a put.
     ///
     /// # Errors
-    /// It is not installed, or does not come up.
+    /// etcd is not installed or does not start.
     pub async fn start(bench: &BenchContext, members: usize) -> anyhow::Result<Self> {
         let dir = bench.temp_dir()?;
         let ports = free_ports(members * 2)?;
@@ -66,7 +66,7 @@ impl Etcd {
             etcd.members.push(spawn(&mut command, &log)?);
         }
         for uri in etcd.uris.clone() {
-            retry_until_ok("etcd to take a put", async || {
+            retry_until_ok("etcd to accept a put", async || {
                 let mut kv = KvClient::new(connect(&uri).await?);
                 let put = PutRequest {
                     key: b"first".to_vec(),
@@ -85,7 +85,7 @@ impl Etcd {
         self.uris.clone()
     }
 
-    /// Its processes; they may have children.
+    /// Returns the server process IDs, without their children.
     pub fn pids(&self) -> Vec<u32> {
         self.members.iter().filter_map(ProcessGroup::pid).collect()
     }
@@ -95,12 +95,12 @@ impl Etcd {
     /// # Errors
     /// The version query fails.
     pub async fn version(&self) -> anyhow::Result<String> {
-        let told = run(Command::new("etcd").arg("--version")).await?;
-        let first = told.lines().next().and_then(|l| l.rsplit(' ').next());
+        let output = run(Command::new("etcd").arg("--version")).await?;
+        let first = output.lines().next().and_then(|l| l.rsplit(' ').next());
         Ok(first.context("no version")?.to_owned())
     }
 
-    /// Ends it.
+    /// Stops the cluster.
     ///
     /// # Errors
     /// A process cannot be killed.
@@ -109,7 +109,7 @@ impl Etcd {
     }
 }
 
-/// Puts one value after the other.
+/// A client that sends puts sequentially.
 pub struct Putter {
     kv: KvClient<Channel>,
     number: usize,
@@ -118,7 +118,7 @@ pub struct Putter {
 }
 
 impl Putter {
-    /// As many as there are connections; key and value together are so long.
+    /// Creates one client per connection. `bytes` is the combined size of key and value.
     pub fn each(channels: Vec<Channel>, bytes: usize) -> Vec<Self> {
         channels
             .into_iter()

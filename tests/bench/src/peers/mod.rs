@@ -14,18 +14,18 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 
-/// Longest time for one of them to come up.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// Between two looks whether it has.
-const LOOK: Duration = Duration::from_millis(100);
-/// Longest time for one of them to end; then it is killed.
-const ENDS_WITHIN: Duration = Duration::from_secs(10);
+/// Timeout for a system to start.
+const START_TIMEOUT: Duration = Duration::from_secs(90);
+/// Interval between checks for readiness or exit.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time allowed for a process to exit before it is killed.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A process with all that it starts, ended when dropped.
+/// A process and its descendants, stopped on drop.
 struct ProcessGroup {
     child: Child,
     /// Stop signal: SIGKILL, unless the process must stop its children itself.
-    by: Signal,
+    stop_signal: Signal,
 }
 
 impl ProcessGroup {
@@ -33,11 +33,11 @@ impl ProcessGroup {
         self.child.id()
     }
 
-    fn end(&self) -> rustix::io::Result<()> {
+    fn send_stop_signal(&self) -> rustix::io::Result<()> {
         let pid = self.pid().and_then(|pid| i32::try_from(pid).ok());
         match pid.and_then(Pid::from_raw) {
-            Some(group) => kill_process_group(group, self.by),
-            // It is gone and waited for.
+            Some(group) => kill_process_group(group, self.stop_signal),
+            // The process has already been reaped.
             None => Ok(()),
         }
     }
@@ -45,13 +45,13 @@ impl ProcessGroup {
 
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
-        // Nothing can be done about what will not die.
-        let _ = self.end();
-        // Its directory is deleted next, and it would still write there. Nothing can be awaited
-        // here.
+        // A destructor cannot handle a failed kill.
+        let _ = self.send_stop_signal();
+        // Wait for the exit, so that the process does not write while its directory is deleted.
+        // This blocks because `drop` cannot await.
         let began = Instant::now();
-        while matches!(self.child.try_wait(), Ok(None)) && began.elapsed() < ENDS_WITHIN {
-            std::thread::park_timeout(LOOK);
+        while matches!(self.child.try_wait(), Ok(None)) && began.elapsed() < EXIT_TIMEOUT {
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     }
 }
@@ -69,22 +69,22 @@ fn spawn(command: &mut Command, log: &Path) -> anyhow::Result<ProcessGroup> {
         .spawn()
         .map(|child| ProcessGroup {
             child,
-            by: Signal::KILL,
+            stop_signal: Signal::KILL,
         })
         .with_context(|| {
-            format!("{program}: is its Debian package installed? `make bench` does it")
+            format!("{program}: is its Debian package installed? `make bench` installs it")
         })
 }
 
-/// Runs something to its end.
+/// Runs a command to completion and returns its standard output.
 async fn run(command: &mut Command) -> anyhow::Result<String> {
     let program = format!("{:?}", command.as_std());
     let done = command.stdin(Stdio::null()).kill_on_drop(true).output();
     let done = done.await.with_context(|| program.clone())?;
     if !done.status.success() {
-        let words = String::from_utf8_lossy(&done.stderr).into_owned();
-        let said = String::from_utf8_lossy(&done.stdout).into_owned();
-        bail!("{program}: {}; {words} {said}", done.status);
+        let errors = String::from_utf8_lossy(&done.stderr).into_owned();
+        let printed = String::from_utf8_lossy(&done.stdout).into_owned();
+        bail!("{program}: {}; {errors} {printed}", done.status);
     }
     Ok(String::from_utf8_lossy(&done.stdout).into_owned())
 }
@@ -92,25 +92,25 @@ async fn run(command: &mut Command) -> anyhow::Result<String> {
 /// Retries until success or timeout.
 async fn retry_until_ok<T>(
     what: &str,
-    ask: impl AsyncFn() -> anyhow::Result<T>,
+    attempt: impl AsyncFn() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let began = Instant::now();
     loop {
-        match ask().await {
+        match attempt().await {
             Ok(answer) => return Ok(answer),
-            Err(error) if began.elapsed() > PATIENCE => {
+            Err(error) if began.elapsed() > START_TIMEOUT => {
                 return Err(error.context(format!("timed out waiting for {what}")));
             }
-            Err(_) => sleep(LOOK).await,
+            Err(_) => sleep(POLL_INTERVAL).await,
         }
     }
 }
 
-/// Ends processes at once, and waits until they are gone: what they keep is thrown away.
+/// Kills the processes and waits for them to exit. Their data is discarded.
 async fn kill(processes: &mut Vec<ProcessGroup>) -> anyhow::Result<()> {
     for mut process in processes.drain(..) {
-        process.end()?;
-        match timeout(ENDS_WITHIN, process.child.wait()).await {
+        process.send_stop_signal()?;
+        match timeout(EXIT_TIMEOUT, process.child.wait()).await {
             Ok(ended) => ended.map(|_| ())?,
             Err(_) => process.child.kill().await?,
         }

@@ -1,6 +1,7 @@
-//! PostgreSQL, as Debian packages it: a table of chats, agents who take the next with
-//! `FOR UPDATE SKIP LOCKED`, and two standbys, of which one must have each commit on disk before it
-//! is answered: a majority of three, as with the others.
+//! Runs PostgreSQL from its Debian package.
+//!
+//! Agents take chats from a table with `FOR UPDATE SKIP LOCKED`. One of two standbys must fsync
+//! each commit before the response. This is a majority of three, as in the other systems.
 
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -38,15 +39,15 @@ pub struct Postgres {
     port: u16,
     programs: PathBuf,
     dir: TempDir,
-    /// One for each chat that waits, so that agents need not ask in vain.
+    /// One permit per waiting chat, so that agents need not poll.
     waiting: Arc<Semaphore>,
 }
 
 impl Postgres {
-    /// Starts them, and makes the table.
+    /// Starts the primary and standbys, and creates the table.
     ///
     /// # Errors
-    /// It is not installed, or does not come up.
+    /// PostgreSQL is not installed or does not start.
     pub async fn start(bench: &BenchContext) -> anyhow::Result<Self> {
         let dir = bench.temp_dir()?;
         std::fs::set_permissions(dir.path(), PermissionsExt::from_mode(0o777))?;
@@ -84,13 +85,13 @@ impl Postgres {
             run(&mut copy).await?;
             postgres.serve(&data, *port)?;
         }
-        // Only now: until they are there, nothing would be answered.
+        // Enable synchronous replication last, because commits would block without standbys.
         let client = postgres.connect().await?;
-        let both = format!(
+        let enable_quorum = format!(
             "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 ({})'",
             names.join(", ")
         );
-        client.batch_execute(&both).await?;
+        client.batch_execute(&enable_quorum).await?;
         client.batch_execute("SELECT pg_reload_conf()").await?;
         retry_until_ok("the standbys", async || {
             let row = client
@@ -99,14 +100,14 @@ impl Postgres {
                     &[],
                 )
                 .await?;
-            ensure!(row.get::<_, i64>(0) == STANDBYS as i64, "not yet");
+            ensure!(row.get::<_, i64>(0) == STANDBYS as i64, "the standbys are not streaming yet");
             Ok(())
         })
         .await?;
         Ok(postgres)
     }
 
-    /// A program of it, run by its user where this one is root's.
+    /// Builds a command for a PostgreSQL binary. It runs as [`USER`] if this process is root.
     fn program(&self, program: &str) -> Command {
         let program = self.programs.join(program);
         if rustix::process::geteuid().is_root() {
@@ -138,9 +139,9 @@ impl Postgres {
         }
         let log = data.with_extension("log");
         let mut process = spawn(&mut command, &log)?;
-        // It ends at once, after its children, which lead groups of their own, and gives shared
-        // memory back.
-        process.by = Signal::QUIT;
+        // On SIGQUIT the server stops its children, frees shared memory and exits immediately. The
+        // children have their own process groups.
+        process.stop_signal = Signal::QUIT;
         self.processes.push(process);
         Ok(())
     }
@@ -163,18 +164,24 @@ impl Postgres {
     pub async fn start_agents(
         &self,
         agents: usize,
-        board: &Arc<ChatEndNotifier>,
+        notifier: &Arc<ChatEndNotifier>,
     ) -> anyhow::Result<AgentTasks> {
         let mut all = AgentTasks::new();
         for n in 0..agents {
             let client = self.connect().await?;
-            let says = [
+            let statements = [
                 client.prepare(OFFER).await?,
                 client.prepare(ACCEPT).await?,
                 client.prepare(END).await?,
             ];
             let agent = i32::try_from(n)?;
-            let work = work(client, says, agent, self.waiting.clone(), board.clone());
+            let work = work(
+                client,
+                statements,
+                agent,
+                self.waiting.clone(),
+                notifier.clone(),
+            );
             all.spawn(work);
         }
         Ok(all)
@@ -198,7 +205,7 @@ impl Postgres {
         Ok(all)
     }
 
-    /// Its processes; they may have children.
+    /// Returns the server process IDs, without their children.
     pub fn pids(&self) -> Vec<u32> {
         self.processes
             .iter()
@@ -213,11 +220,11 @@ impl Postgres {
     pub async fn version(&self) -> anyhow::Result<String> {
         let client = self.connect().await?;
         let row = client.query_one("SHOW server_version", &[]).await?;
-        let told: String = row.get(0);
-        Ok(told.split(' ').next().unwrap_or_default().to_owned())
+        let reported: String = row.get(0);
+        Ok(reported.split(' ').next().unwrap_or_default().to_owned())
     }
 
-    /// Ends it.
+    /// Stops all servers.
     ///
     /// # Errors
     /// A process cannot be killed.
@@ -226,9 +233,9 @@ impl Postgres {
     }
 }
 
-/// The newest version that is installed.
+/// Returns the binary directory of the newest installed version.
 fn programs() -> anyhow::Result<PathBuf> {
-    let missing = "PostgreSQL is not installed: `make bench` does it";
+    let missing = "PostgreSQL is not installed; `make bench` installs it";
     let mut versions: Vec<(u32, PathBuf)> = std::fs::read_dir(PROGRAMS)
         .context(missing)?
         .filter_map(|entry| {
@@ -247,13 +254,13 @@ async fn work(
     [offer, accept, end]: [Statement; 3],
     agent: i32,
     waiting: Arc<Semaphore>,
-    board: Arc<ChatEndNotifier>,
+    notifier: Arc<ChatEndNotifier>,
 ) -> anyhow::Result<()> {
     loop {
         waiting.acquire().await?.forget();
         let offered = client.query_opt(&offer, &[&agent]).await?;
         let Some(row) = offered else {
-            // Locked by another who has not taken it yet; it is there again at once.
+            // Another agent has locked the row without taking it yet. Retry immediately.
             waiting.add_permits(1);
             continue;
         };
@@ -261,11 +268,11 @@ async fn work(
         for statement in [&accept, &end] {
             client.execute(statement, &[&id, &agent]).await?;
         }
-        board.ended(&topic);
+        notifier.ended(&topic);
     }
 }
 
-/// A visitor.
+/// A visitor that starts chats by inserting rows.
 pub struct Inserter {
     client: Client,
     arrive: Statement,

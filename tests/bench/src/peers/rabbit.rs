@@ -1,8 +1,7 @@
-//! RabbitMQ with quorum queues, as Debian packages it.
+//! Runs RabbitMQ from its Debian package, with quorum queues.
 //!
-//! A chat is a message that goes through three queues, each kept by all three nodes: who waits, who
-//! talks, who is done. Into each it goes by a publish that the queue confirms once a majority has
-//! it on disk.
+//! A chat is a message that passes through three queues: waiting, talking and done. Each queue is
+//! replicated to all three nodes. It confirms a publish once a majority has it on disk.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -30,26 +29,26 @@ const DONE: &str = "done";
 /// directory.
 const PROGRAMS: &str = "/usr/lib/rabbitmq/bin";
 const NODES: usize = 3;
-/// Messages kept of those that are done.
+/// Maximum length of the `done` queue.
 const DONE_MAX: i64 = 1_000;
-/// Written to disk, not only to memory.
+/// AMQP delivery mode that writes messages to disk.
 const PERSISTENT: u8 = 2;
 
-/// A cluster of it.
+/// A RabbitMQ cluster.
 pub struct Rabbit {
     processes: Vec<ProcessGroup>,
     uris: Vec<String>,
     dir: TempDir,
     epmd: u16,
-    // Kept: channels end with their connections.
+    // Dropping a connection would close its channels.
     connections: Vec<Connection>,
 }
 
 impl Rabbit {
-    /// Starts three nodes, and makes their queues.
+    /// Starts three nodes and declares the queues.
     ///
     /// # Errors
-    /// It is not installed, or does not come up.
+    /// RabbitMQ is not installed or does not start.
     pub async fn start(bench: &BenchContext) -> anyhow::Result<Self> {
         let dir = bench.temp_dir()?;
         let ports = free_ports(2 * NODES + 1)?;
@@ -92,10 +91,10 @@ impl Rabbit {
             rabbit
                 .uris
                 .push(format!("amqp://guest:guest@{}/%2f", ports[n]));
-            // One after the other: those that start at once wait for each other for a random while.
-            retry_until_ok("a node of RabbitMQ", async || {
-                let mut ask = rabbit.program("rabbitmqctl", n);
-                run(ask.args(["await_online_nodes", &(n + 1).to_string()])).await
+            // Start nodes sequentially. Nodes that start together back off for a random time.
+            retry_until_ok("a RabbitMQ node", async || {
+                let mut ctl = rabbit.program("rabbitmqctl", n);
+                run(ctl.args(["await_online_nodes", &(n + 1).to_string()])).await
             })
             .await?;
         }
@@ -140,7 +139,7 @@ impl Rabbit {
     async fn connect(&self, n: usize) -> anyhow::Result<Connection> {
         let uri = &self.uris[n % self.uris.len()];
         let connected = Connection::connect(uri, ConnectionProperties::default()).await;
-        connected.context("a connection to RabbitMQ")
+        connected.context("cannot connect to RabbitMQ")
     }
 
     async fn channel(&mut self, n: usize) -> anyhow::Result<Channel> {
@@ -161,11 +160,11 @@ impl Rabbit {
     pub async fn start_agents(
         &mut self,
         agents: usize,
-        board: &Arc<ChatEndNotifier>,
+        notifier: &Arc<ChatEndNotifier>,
     ) -> anyhow::Result<AgentTasks> {
         let mut all = AgentTasks::new();
         for n in 0..agents {
-            // A channel for each queue, so that each holds one message of it at a time.
+            // Use one channel per queue, so that an agent prefetches one message from each.
             for queue in [WAITING, TALKING] {
                 let channel = self.channel(n).await?;
                 let options = BasicConsumeOptions::default();
@@ -178,7 +177,7 @@ impl Rabbit {
                         arguments,
                     )
                     .await?;
-                all.spawn(work(channel, consumer, queue == WAITING, board.clone()));
+                all.spawn(work(channel, consumer, queue == WAITING, notifier.clone()));
             }
         }
         Ok(all)
@@ -196,7 +195,7 @@ impl Rabbit {
         Ok(all)
     }
 
-    /// Its processes; they may have children.
+    /// Returns the server process IDs, without their children.
     pub fn pids(&self) -> Vec<u32> {
         self.processes
             .iter()
@@ -209,11 +208,11 @@ impl Rabbit {
     /// # Errors
     /// The version query fails.
     pub async fn version(&self) -> anyhow::Result<String> {
-        let told = run(self.program("rabbitmqctl", 0).arg("version")).await?;
-        Ok(told.trim().to_owned())
+        let output = run(self.program("rabbitmqctl", 0).arg("version")).await?;
+        Ok(output.trim().to_owned())
     }
 
-    /// Ends it.
+    /// Stops the cluster.
     ///
     /// # Errors
     /// A process cannot be killed.
@@ -227,12 +226,12 @@ fn name(n: usize) -> String {
     format!("bench{n}@localhost")
 }
 
-/// Moves one chat after the other on, and then forgets it where it came from.
+/// Publishes each chat to the next queue, then acknowledges it in the source queue.
 async fn work(
     channel: Channel,
     mut chats: lapin::Consumer,
     is_waiting: bool,
-    board: Arc<ChatEndNotifier>,
+    notifier: Arc<ChatEndNotifier>,
 ) -> anyhow::Result<()> {
     let to = if is_waiting { TALKING } else { DONE };
     while let Some(chat) = chats.next().await {
@@ -241,7 +240,7 @@ async fn work(
         moved.map_err(anyhow::Error::msg)?;
         chat.ack(BasicAckOptions::default()).await?;
         if !is_waiting {
-            board.ended(&String::from_utf8_lossy(&chat.data));
+            notifier.ended(&String::from_utf8_lossy(&chat.data));
         }
     }
     Ok(())
@@ -263,7 +262,7 @@ async fn publish(channel: &Channel, queue: &'static str, chat: &[u8]) -> Result<
     }
 }
 
-/// A visitor.
+/// A visitor that starts chats by publishing messages.
 pub struct Publisher(Channel);
 
 impl ChatSource for Publisher {

@@ -16,15 +16,15 @@ use crate::cluster::BenchCluster;
 use crate::machine::read_proc_field;
 use crate::measures::visitor::{TOPIC_BYTES, start_chat_request};
 
-/// Clients a connection.
-const A_CONNECTION: usize = 16;
+/// Clients per connection.
+const CLIENTS_PER_CONNECTION: usize = 16;
 
 /// The command mix.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum FillMode {
     /// Only starts chats.
     Chats,
-    /// A chat, which is left again with the next command.
+    /// Alternates between starting a chat and leaving it.
     ChatsLeft,
 }
 
@@ -37,21 +37,21 @@ pub async fn fill(
     name: &str,
     clients: usize,
     commands: usize,
-    asked: FillMode,
+    mode: FillMode,
 ) -> anyhow::Result<u64> {
     let channels = cluster
-        .channels(clients.div_ceil(A_CONNECTION), None)
+        .channels(clients.div_ceil(CLIENTS_PER_CONNECTION), None)
         .await?;
     let mut tasks = JoinSet::new();
     for client in 0..clients {
-        // The first ones make what does not come out even.
-        let own = commands / clients + usize::from(client < commands % clients);
+        // The first clients send the remainder.
+        let share = commands / clients + usize::from(client < commands % clients);
         let channel = channels[client % channels.len()].clone();
         tasks.spawn(send_commands(
             channel,
             format!("{name}{client}"),
-            own,
-            asked,
+            share,
+            mode,
         ));
     }
     let mut bytes = 0;
@@ -65,37 +65,37 @@ async fn send_commands(
     channel: Channel,
     name: String,
     commands: usize,
-    asked: FillMode,
+    mode: FillMode,
 ) -> anyhow::Result<u64> {
     let mut service = VisitorServiceClient::new(channel);
     let mut bytes = 0;
     let mut chat = None;
     for n in 0..commands {
         let request_id = format!("{name}-{n}");
-        let until = Instant::now() + RESPONSE_TIMEOUT;
-        let (sent, began) = loop {
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let (sent, new_chat) = loop {
             // Retries reuse the request ID, so the command applies only once.
-            match command(&mut service, &request_id, chat.as_ref()).await {
+            match send_command(&mut service, &request_id, chat.as_ref()).await {
                 Ok(done) => break done,
-                Err(status) if is_retryable(&status) && Instant::now() < until => {
+                Err(status) if is_retryable(&status) && Instant::now() < deadline => {
                     sleep(PAUSE).await
                 }
                 Err(status) => return Err(status.into()),
             }
         };
         bytes += sent;
-        chat = began.filter(|_| asked == FillMode::ChatsLeft);
+        chat = new_chat.filter(|_| mode == FillMode::ChatsLeft);
     }
     Ok(bytes as u64)
 }
 
-/// Leaves this chat, or asks for one. Returns the bytes of the request, and the new chat.
-async fn command(
+/// Leaves the given chat, or starts one. Returns the request size and any new chat's ID.
+async fn send_command(
     service: &mut VisitorServiceClient<Channel>,
     request_id: &str,
-    leaves: Option<&String>,
+    chat_to_leave: Option<&String>,
 ) -> Result<(usize, Option<String>), Status> {
-    if let Some(chat_id) = leaves {
+    if let Some(chat_id) = chat_to_leave {
         let leave = api::LeaveChatRequest {
             request_id: request_id.to_owned(),
             chat_id: chat_id.clone(),
@@ -104,9 +104,9 @@ async fn command(
         service.leave_chat(leave).await?;
         Ok((bytes, None))
     } else {
-        let ask = start_chat_request(request_id.to_owned(), "x".repeat(TOPIC_BYTES));
-        let bytes = ask.encoded_len();
-        let started = service.start_chat(ask).await?.into_inner();
+        let request = start_chat_request(request_id.to_owned(), "x".repeat(TOPIC_BYTES));
+        let bytes = request.encoded_len();
+        let started = service.start_chat(request).await?.into_inner();
         Ok((bytes, started.chat.map(|chat| chat.chat_id)))
     }
 }
@@ -116,29 +116,29 @@ fn is_retryable(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::ResourceExhausted)
 }
 
-/// Bytes that the first node's process has had written to disk so far.
+/// Returns the bytes that the first node's process has written to disk.
 ///
 /// # Errors
-/// It does not run.
+/// The node is not running.
 pub fn bytes_written(cluster: &BenchCluster) -> anyhow::Result<u64> {
-    let pid = cluster.nodes.pid(0).context("the node does not run")?;
+    let pid = cluster.nodes.pid(0).context("the node is not running")?;
     read_proc_field(&format!("/proc/{pid}/io"), "write_bytes")
 }
 
-/// Bytes of all files in and below a directory whose names the filter lets through. Files that go
-/// meanwhile count nothing.
+/// Returns the total size of the files under `dir` that match `include`. Skips files deleted during
+/// the scan.
 ///
 /// # Errors
 /// The directory cannot be read.
-pub fn size(dir: &Path, counts: &dyn Fn(&Path) -> bool) -> anyhow::Result<u64> {
+pub fn size(dir: &Path, include: &dyn Fn(&Path) -> bool) -> anyhow::Result<u64> {
     let mut bytes = 0;
     let mut dirs = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {
         for entry in std::fs::read_dir(&dir).with_context(|| dir.display().to_string())? {
             let path = entry?.path();
             match std::fs::metadata(&path) {
-                Ok(about) if about.is_dir() => dirs.push(path),
-                Ok(about) if counts(&path) => bytes += about.len(),
+                Ok(meta) if meta.is_dir() => dirs.push(path),
+                Ok(meta) if include(&path) => bytes += meta.len(),
                 _ => {}
             }
         }
@@ -146,7 +146,7 @@ pub fn size(dir: &Path, counts: &dyn Fn(&Path) -> bool) -> anyhow::Result<u64> {
     Ok(bytes)
 }
 
-/// In MiB.
+/// Converts bytes to MiB.
 pub fn mib(bytes: u64) -> f64 {
     bytes as f64 / 1_048_576.0
 }

@@ -16,13 +16,13 @@ use crate::measures::visitor::TOPIC_BYTES;
 use crate::report::{GoalResult, Table, figure};
 
 /// Method description for the report.
-pub const HOW: &str = "In the core: a world with many agents at work, or many chats that wait, less an empty world, as \
-    allocated (counted by valgrind) and as resident memory; a chat has a first message of 100 bytes, and the answer to its \
-    request is remembered.";
-/// At most, in bytes.
+pub const HOW: &str = "Core memory: a state with many available agents or waiting chats, minus an \
+    empty state. Both allocated bytes (counted by valgrind) and resident memory are reported. \
+    Each chat has a first message of 100 bytes and a cached response.";
+/// Maximum bytes per agent or chat.
 const GOAL: f64 = 1_024.0;
 
-/// A world that is built and left standing.
+/// Options of the subprocess that builds a state and keeps it until exit.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct Hold {
     /// Number of available agents
@@ -34,10 +34,10 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Builds it, and prints how much memory this process has by then, in bytes.
+    /// Builds the state and prints this process's resident memory, in bytes.
     ///
     /// # Errors
-    /// The system does not tell.
+    /// A chat is rejected, or `/proc` cannot be read.
     pub fn run(self) -> anyhow::Result<()> {
         let mut world = World::new(self.agents, 0);
         for n in 0..self.agents {
@@ -46,10 +46,10 @@ impl Hold {
         for n in 0..self.waiting {
             let mut new = World::new_chat(n, 1);
             new.topic = "x".repeat(TOPIC_BYTES);
-            let mut ask = world.stamped(Command::StartChat(new));
-            ask.request_id = format!("visitor{n}-1");
-            let taken = world.state.apply(&ask).result;
-            anyhow::ensure!(taken.is_ok(), "chat {n} was not taken: {taken:?}");
+            let mut request = world.stamped(Command::StartChat(new));
+            request.request_id = format!("visitor{n}-1");
+            let outcome = world.state.apply(&request).result;
+            anyhow::ensure!(outcome.is_ok(), "chat {n} was rejected: {outcome:?}");
         }
         println!("{}", resident_mib(std::process::id())? * 1_048_576.0);
         // Leak the state, so that DHAT counts it at exit.
@@ -67,10 +67,10 @@ impl Hold {
         command.args(self.arguments());
         let out = run_subprocess(command).await?;
         let printed = String::from_utf8_lossy(&out.stdout);
-        printed.trim().parse().context("what it printed")
+        printed.trim().parse().context("invalid subprocess output")
     }
 
-    /// Bytes and blocks.
+    /// Returns the bytes and blocks still allocated at exit.
     async fn allocated(self, bench: &BenchContext) -> anyhow::Result<(f64, f64)> {
         let dir = bench.temp_dir()?;
         let mut command = valgrind("dhat");
@@ -82,60 +82,60 @@ impl Hold {
             .arg(&bench.own)
             .args(self.arguments());
         let out = run_subprocess(command).await?;
-        let said = String::from_utf8_lossy(&out.stderr);
-        at_end(&said).with_context(|| format!("no line `At t-end` in: {said}"))
+        let output = String::from_utf8_lossy(&out.stderr);
+        parse_dhat_summary(&output).with_context(|| format!("no line `At t-end` in: {output}"))
     }
 }
 
-/// Bytes and blocks in such a line: `==7== At t-end:   1,234 bytes in 5 blocks`.
-fn at_end(said: &str) -> Option<(f64, f64)> {
-    let line = said.lines().find_map(|l| l.split_once("At t-end:"))?.1;
+/// Parses bytes and blocks from a line such as `==7== At t-end:   1,234 bytes in 5 blocks`.
+fn parse_dhat_summary(output: &str) -> Option<(f64, f64)> {
+    let line = output.lines().find_map(|l| l.split_once("At t-end:"))?.1;
     let (bytes, blocks) = line.split_once(" bytes in ")?;
     let number = |text: &str| text.replace(',', "").trim().parse::<f64>().ok();
     Some((number(bytes)?, number(blocks.split(" block").next()?)?))
 }
 
-/// Measures both.
+/// Measures memory per agent and per waiting chat.
 pub async fn measure_core_memory(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
-    let many = bench.either(2_000, 20_000);
-    let none = Hold {
+    let count = bench.either(2_000, 20_000);
+    let empty = Hold {
         agents: 0,
         waiting: 0,
     };
-    let (bytes, blocks) = none.allocated(bench).await?;
-    let resident = none.resident(bench).await?;
-    let title = format!("Core memory per item, with {many} items, bytes");
+    let (bytes, blocks) = empty.allocated(bench).await?;
+    let resident = empty.resident(bench).await?;
+    let title = format!("Core memory per item, with {count} items, bytes");
     let columns = ["", "allocated", "allocations", "resident"];
     let mut table = Table::new(&title, &columns);
     let mut reaches = Vec::new();
-    for (what, world) in [
+    for (label, world) in [
         (
-            "an agent at work",
+            "an available agent",
             Hold {
-                agents: many,
-                ..none
+                agents: count,
+                ..empty
             },
         ),
         (
             "a waiting chat",
             Hold {
-                waiting: many,
-                ..none
+                waiting: count,
+                ..empty
             },
         ),
     ] {
-        let each = |with: f64, without: f64| (with - without) / many as f64;
+        let each = |with: f64, without: f64| (with - without) / count as f64;
         let allocated = world.allocated(bench).await?;
         let held = each(allocated.0, bytes);
         table.row([
-            what.to_owned(),
+            label.to_owned(),
             figure(held),
             figure(each(allocated.1, blocks)),
             figure(each(world.resident(bench).await?, resident)),
         ]);
-        let what = format!("allocated in the core for {what}");
+        let label = format!("allocated in the core for {label}");
         reaches.push(GoalResult::from_rounds(
-            &what,
+            &label,
             &[held],
             "bytes",
             GOAL,
@@ -150,10 +150,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_allocated_at_the_end_is_read() {
-        let said =
+    fn parses_allocations_at_exit() {
+        let output =
             "==7== Total:     9,001 bytes in 20 blocks\n==7== At t-end:  1,234 bytes in 5 blocks\n";
-        assert_eq!(at_end(said), Some((1_234.0, 5.0)));
-        assert_eq!(at_end("nothing"), None);
+        assert_eq!(parse_dhat_summary(output), Some((1_234.0, 5.0)));
+        assert_eq!(parse_dhat_summary("nothing"), None);
     }
 }

@@ -27,22 +27,22 @@ pub async fn measure_footprint(bench: &BenchContext) -> anyhow::Result<Section> 
         ),
         ..Default::default()
     };
-    for (piece, found) in [
-        ("bytes in the core", held::measure_core_memory(bench).await),
+    for (name, result) in [
+        ("core memory", held::measure_core_memory(bench).await),
         ("streams", streams::measure_idle_streams(bench).await),
-        ("starts", start::measure_restarts(bench).await),
+        ("restarts", start::measure_restarts(bench).await),
         ("snapshots", snapshot::measure_snapshots(bench).await),
         (
             "bytes written",
             written::measure_write_amplification(bench).await,
         ),
     ] {
-        let found = found.map(|(table, reaches)| Section {
+        let result = result.map(|(table, reaches)| Section {
             tables: vec![table],
             reaches,
             ..Default::default()
         });
-        section.add(piece, found);
+        section.add(name, result);
     }
     Ok(section)
 }

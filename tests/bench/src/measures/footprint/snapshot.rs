@@ -13,14 +13,14 @@ use crate::measures::BenchContext;
 use crate::report::{Table, figure, median};
 
 /// Method description for the report.
-pub const HOW: &str = "Snapshots: an operator asks for one, of configured agents and chats that wait; the file has their \
-    history as well.";
+pub const HOW: &str = "Snapshots: taken on request, with configured agents and waiting chats. \
+    The file also contains their history.";
 /// Commands in flight.
 const CLIENTS: usize = 256;
 /// Maximum calls for one snapshot. Each waits up to a minute.
 const CALLS: usize = 10;
 
-/// Measures it.
+/// Measures snapshot duration and size on a single node.
 pub async fn measure_snapshots(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let agents = bench.either(1_000, 100_000);
     let chats = bench.either(1_000, 10_000);
@@ -29,7 +29,7 @@ pub async fn measure_snapshots(bench: &BenchContext) -> anyhow::Result<Footprint
     fill(&cluster, "w", CLIENTS, chats, FillMode::Chats).await?;
     let mut took = Vec::new();
     for n in 0..bench.rounds() {
-        // Something new to write down.
+        // Change the state, so that a new snapshot is needed.
         fill(&cluster, &format!("another{n}-"), 1, 1, FillMode::Chats).await?;
         took.push(snapshot(&cluster).await?);
     }
@@ -39,7 +39,7 @@ pub async fn measure_snapshots(bench: &BenchContext) -> anyhow::Result<Footprint
     cluster.stop().await;
     let mut table = Table::new(
         "Snapshots",
-        &["agents", "waiting chats", "took, s", "most", "MiB"],
+        &["agents", "waiting chats", "median, s", "max, s", "MiB"],
     );
     table.row([
         agents.to_string(),
@@ -51,7 +51,7 @@ pub async fn measure_snapshots(bench: &BenchContext) -> anyhow::Result<Footprint
     Ok((table, Vec::new()))
 }
 
-/// Has one written, in seconds.
+/// Requests a snapshot and returns its duration, in seconds.
 async fn snapshot(cluster: &BenchCluster) -> anyhow::Result<f64> {
     let node = &cluster.nodes.nodes[0];
     let status = node.status().await.map_err(anyhow::Error::msg)?;
@@ -60,20 +60,20 @@ async fn snapshot(cluster: &BenchCluster) -> anyhow::Result<f64> {
     let mut written = None;
     for _ in 0..CALLS {
         match admin.snapshot(api::SnapshotRequest {}).await {
-            Ok(answer) => {
-                written = Some(answer.into_inner().log_index);
+            Ok(response) => {
+                written = Some(response.into_inner().log_index);
                 break;
             }
-            // It goes on, and the next call waits for the same.
+            // The snapshot continues, and the next call waits for it.
             Err(status) if status.code() == Code::DeadlineExceeded => {}
-            Err(status) => return Err(status).context("a snapshot"),
+            Err(status) => return Err(status).context("the snapshot failed"),
         }
     }
     let took = began.elapsed().as_secs_f64();
-    let covers = written.context("the snapshot takes too long")?;
+    let last_index = written.context("the snapshot timed out")?;
     ensure!(
-        covers >= status.applied_index,
-        "the snapshot ends at {covers}, before {}",
+        last_index >= status.applied_index,
+        "the snapshot ends at {last_index}, before {}",
         status.applied_index
     );
     Ok(took)

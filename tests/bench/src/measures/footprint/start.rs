@@ -22,43 +22,46 @@ pub const HOW: &str = "Restarts: a single node processes chats, gets SIGKILL, an
      in the last ten minutes.";
 /// Commands in flight.
 const CLIENTS: usize = 256;
-/// At most, in s.
+/// Maximum restart time, in s.
 const GOAL_S: f64 = 3.0;
-/// Between two attempts at a node that is not there yet.
-const PAUSE: Duration = Duration::from_millis(5);
-/// Gives up after so long.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// Interval between attempts to reach a starting node.
+const RETRY_INTERVAL: Duration = Duration::from_millis(5);
+/// Timeout for one restart.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Measures both ways.
+/// Measures restart time with and without snapshots.
 pub async fn measure_restarts(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let entries = bench.either(50_000, 1_000_000);
     let times = bench.either(1, 3);
     let mut table = Table::new(
-        "Starts after SIGKILL",
+        "Restart time after SIGKILL",
         &[
             "",
             "entries",
             "newest snapshot",
             "on disk, MiB",
-            "written, of the requests",
+            "write amplification",
             "start, s",
         ],
     );
     let mut reaches = Vec::new();
     let without = ["--snapshot-every", "1000000000"].map(str::to_owned);
-    for (name, arguments) in [("as shipped", &[][..]), ("without snapshots", &without)] {
+    for (name, arguments) in [
+        ("default settings", &[][..]),
+        ("without snapshots", &without),
+    ] {
         let mut cluster = BenchCluster::start_local(bench, 1, arguments).await?;
         let before = bytes_written(&cluster)?;
-        let asked = fill(&cluster, "v", CLIENTS, entries, FillMode::ChatsLeft).await?;
-        let amplified = (bytes_written(&cluster)? - before) as f64 / asked as f64;
+        let request_bytes = fill(&cluster, "v", CLIENTS, entries, FillMode::ChatsLeft).await?;
+        let amplification = (bytes_written(&cluster)? - before) as f64 / request_bytes as f64;
         let status = cluster.nodes.nodes[0].status().await;
         let status = status.map_err(anyhow::Error::msg)?;
-        let mut took = Vec::new();
+        let mut durations = Vec::new();
         let mut on_disk = 0;
         for n in 0..times {
             cluster.nodes.kill(0).await?;
             on_disk = size(&cluster.nodes.nodes[0].data, &|_| true)?;
-            took.push(launch(&mut cluster, n).await?.as_secs_f64());
+            durations.push(launch(&mut cluster, n).await?.as_secs_f64());
         }
         table.row([
             name.to_owned(),
@@ -68,38 +71,40 @@ pub async fn measure_restarts(bench: &BenchContext) -> anyhow::Result<FootprintR
                 index => index.to_string(),
             },
             figure(mib(on_disk)),
-            figure(amplified),
-            figure(median(&took)),
+            figure(amplification),
+            figure(median(&durations)),
         ]);
-        let what = format!("start with {} log entries, {name}", status.last_log_index);
-        reaches.push(GoalResult::from_rounds(&what, &took, "s", GOAL_S, false));
+        let label = format!("start with {} log entries, {name}", status.last_log_index);
+        reaches.push(GoalResult::from_rounds(
+            &label, &durations, "s", GOAL_S, false,
+        ));
         cluster.stop().await;
     }
     Ok((table, reaches))
 }
 
-/// Launches the only node, and returns once it has taken a chat.
+/// Launches the only node and returns the time until it accepts a chat.
 async fn launch(cluster: &mut BenchCluster, time: usize) -> anyhow::Result<Duration> {
     let uri = cluster.uris()[0].clone();
     let began = Instant::now();
     cluster.nodes.launch(0)?;
     let mut last = String::new();
-    while began.elapsed() < PATIENCE {
+    while began.elapsed() < START_TIMEOUT {
         cluster.nodes.check_running()?;
         match connect(&uri).await {
             Ok(channel) => {
-                let ask = start_chat_request(format!("start-{time}"), String::new());
-                match VisitorServiceClient::new(channel).start_chat(ask).await {
+                let request = start_chat_request(format!("start-{time}"), String::new());
+                match VisitorServiceClient::new(channel).start_chat(request).await {
                     Ok(_) => return Ok(began.elapsed()),
                     Err(status) if status.code() == Code::Unavailable => {
                         last = failure_reason(&status)
                     }
-                    Err(status) => return Err(status).context("the first chat"),
+                    Err(status) => return Err(status).context("the first chat failed"),
                 }
             }
             Err(error) => last = error.to_string(),
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
-    bail!("the node does not serve after {PATIENCE:?}: {last}")
+    bail!("the node is not serving after {START_TIMEOUT:?}: {last}")
 }

@@ -21,22 +21,22 @@ use crate::report::{GoalResult, Table, figure};
 /// Method description for the report.
 pub const HOW: &str = "Streams: growth of a single node's resident memory with idle agent streams, including \
      session state and RocksDB buffers.";
-/// Streams on one connection, where many share it.
-const A_CONNECTION: usize = 100;
-/// Opened before anything is measured, and kept.
-const FIRST: usize = 200;
-/// Connections on which streams are opened at a time.
-const AT_ONCE: usize = 16;
-/// At most, in KiB.
+/// Streams per shared connection.
+const STREAMS_PER_CONNECTION: usize = 100;
+/// Streams opened before the baseline measurement. They stay open.
+const WARM_UP_STREAMS: usize = 200;
+/// Connections that open streams concurrently.
+const CONCURRENCY: usize = 16;
+/// Maximum memory per stream, in KiB.
 const GOAL_KIB: f64 = 16.0;
 
 /// A stream that is held open; it ends when dropped.
 struct IdleStream {
-    _say: mpsc::Sender<api::AgentMessage>,
-    _hear: Streaming<api::ServerMessage>,
+    _sender: mpsc::Sender<api::AgentMessage>,
+    _responses: Streaming<api::ServerMessage>,
 }
 
-/// Measures both.
+/// Measures idle streams on shared and on dedicated connections.
 pub async fn measure_idle_streams(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let streams = bench.either(1_000, 10_000);
     let connections = bench.either(200, 2_000);
@@ -44,15 +44,15 @@ pub async fn measure_idle_streams(bench: &BenchContext) -> anyhow::Result<Footpr
         "Memory of idle streams",
         &[
             "streams",
-            "a connection",
+            "per connection",
             "before, MiB",
-            "after",
-            "each, KiB",
+            "after, MiB",
+            "per stream, KiB",
         ],
     );
     let mut reaches = Vec::new();
-    for (streams, shared) in [(streams, A_CONNECTION), (connections, 1)] {
-        let (before, after) = grown(bench, streams, shared).await?;
+    for (streams, shared) in [(streams, STREAMS_PER_CONNECTION), (connections, 1)] {
+        let (before, after) = measure_growth(bench, streams, shared).await?;
         let each = (after - before) * 1_024.0 / streams as f64;
         table.row([
             streams.to_string(),
@@ -62,9 +62,9 @@ pub async fn measure_idle_streams(bench: &BenchContext) -> anyhow::Result<Footpr
             figure(each),
         ]);
         if shared > 1 {
-            let what = format!("resident for an idle stream, {streams} of them");
+            let label = format!("resident memory per idle stream, {streams} streams");
             reaches.push(GoalResult::from_rounds(
-                &what,
+                &label,
                 &[each],
                 "KiB",
                 GOAL_KIB,
@@ -75,23 +75,27 @@ pub async fn measure_idle_streams(bench: &BenchContext) -> anyhow::Result<Footpr
     Ok((table, reaches))
 }
 
-/// Resident memory of the node without and with such streams, in MiB.
-async fn grown(bench: &BenchContext, streams: usize, shared: usize) -> anyhow::Result<(f64, f64)> {
-    // All come from one address, which gets half.
+/// Returns the node's resident memory before and after opening the streams, in MiB.
+async fn measure_growth(
+    bench: &BenchContext,
+    streams: usize,
+    shared: usize,
+) -> anyhow::Result<(f64, f64)> {
+    // All clients share one address, which may use half of each limit.
     let limits = ["--calls-max", "200000", "--connections-max", "100000"];
     let cluster = BenchCluster::start_local(bench, 1, &limits.map(str::to_owned)).await?;
-    cluster.add_agents(FIRST + streams, 3).await?;
-    let pid = cluster.nodes.pid(0).context("the node does not run")?;
-    let _first = open(&cluster, 0..FIRST, A_CONNECTION).await?;
+    cluster.add_agents(WARM_UP_STREAMS + streams, 3).await?;
+    let pid = cluster.nodes.pid(0).context("the node is not running")?;
+    let _first = open(&cluster, 0..WARM_UP_STREAMS, STREAMS_PER_CONNECTION).await?;
     let before = resident_mib(pid)?;
-    let open = open(&cluster, FIRST..FIRST + streams, shared).await?;
+    let open = open(&cluster, WARM_UP_STREAMS..WARM_UP_STREAMS + streams, shared).await?;
     ensure!(open.len() == streams, "streams were lost");
     let after = resident_mib(pid)?;
     cluster.stop().await;
     Ok((before, after))
 }
 
-/// Opens a stream for each of these agents, so many on a connection.
+/// Opens one stream per agent, with `shared` streams per connection.
 async fn open(
     cluster: &BenchCluster,
     agents: Range<usize>,
@@ -101,18 +105,18 @@ async fn open(
     let mut all = Vec::new();
     let mut tasks: JoinSet<anyhow::Result<Vec<IdleStream>>> = JoinSet::new();
     for first in agents.clone().step_by(shared) {
-        if tasks.len() == AT_ONCE
+        if tasks.len() == CONCURRENCY
             && let Some(opened) = tasks.join_next().await
         {
             all.extend(opened??);
         }
-        let some = first..agents.end.min(first + shared);
+        let batch = first..agents.end.min(first + shared);
         let uri = uri.clone();
         tasks.spawn(async move {
             let mut service = AgentServiceClient::new(connect(&uri).await?);
             let mut opened = Vec::new();
-            for n in some {
-                opened.push(sign_on(&mut service, n).await?);
+            for n in batch {
+                opened.push(sign_in(&mut service, n).await?);
             }
             Ok(opened)
         });
@@ -123,29 +127,33 @@ async fn open(
     Ok(all)
 }
 
-/// Returns once the node has welcomed them.
-async fn sign_on(
+/// Opens the stream of agent `n` and waits for `Welcome`.
+async fn sign_in(
     service: &mut AgentServiceClient<tonic::transport::Channel>,
     n: usize,
 ) -> anyhow::Result<IdleStream> {
-    let (say, said) = mpsc::channel(1);
+    let (sender, receiver) = mpsc::channel(1);
     let hello = api::Hello {
         agent_id: agent_id(n),
         ..Default::default()
     };
-    say.send(api::AgentMessage {
-        request_id: "1".to_owned(),
-        action: Some(Action::Hello(hello)),
-    })
-    .await?;
-    let mut hear = service.work(ReceiverStream::new(said)).await?.into_inner();
-    let first = hear.message().await?.and_then(|m| m.event);
+    sender
+        .send(api::AgentMessage {
+            request_id: "1".to_owned(),
+            action: Some(Action::Hello(hello)),
+        })
+        .await?;
+    let mut responses = service
+        .work(ReceiverStream::new(receiver))
+        .await?
+        .into_inner();
+    let first = responses.message().await?.and_then(|m| m.event);
     ensure!(
         matches!(first, Some(Event::Welcome(_))),
-        "agent {n} was not welcomed: {first:?}"
+        "agent {n} received no Welcome: {first:?}"
     );
     Ok(IdleStream {
-        _say: say,
-        _hear: hear,
+        _sender: sender,
+        _responses: responses,
     })
 }

@@ -7,10 +7,11 @@ use crate::measures::BenchContext;
 use crate::report::{Table, figure};
 
 /// Method description for the report.
-pub const HOW: &str = "Bytes written: what the kernel counts for the node's process, in whole pages, over the bytes of the \
-    requests; one entry alone costs a sync and a page of its own, many at a time share them.";
+pub const HOW: &str = "Write amplification: bytes written by the node's process, divided by \
+    request bytes. The kernel counts whole pages. A single entry costs one fsync and one page; \
+    batched entries share them.";
 
-/// Measures it with few clients and with many.
+/// Measures write amplification at several client counts.
 pub async fn measure_write_amplification(bench: &BenchContext) -> anyhow::Result<FootprintResult> {
     let mut table = Table::new(
         "Bytes written by a node",
@@ -19,7 +20,7 @@ pub async fn measure_write_amplification(bench: &BenchContext) -> anyhow::Result
             "commands",
             "requests, MiB",
             "written, MiB",
-            "of the requests",
+            "write amplification",
         ],
     );
     for (clients, commands) in [
@@ -29,15 +30,15 @@ pub async fn measure_write_amplification(bench: &BenchContext) -> anyhow::Result
     ] {
         let cluster = BenchCluster::start_local(bench, 1, &[]).await?;
         let before = bytes_written(&cluster)?;
-        let asked = fill(&cluster, "v", clients, commands, FillMode::ChatsLeft).await?;
+        let request_bytes = fill(&cluster, "v", clients, commands, FillMode::ChatsLeft).await?;
         let bytes = bytes_written(&cluster)? - before;
         cluster.stop().await;
         table.row([
             clients.to_string(),
             commands.to_string(),
-            figure(mib(asked)),
+            figure(mib(request_bytes)),
             figure(mib(bytes)),
-            figure(bytes as f64 / asked as f64),
+            figure(bytes as f64 / request_bytes as f64),
         ]);
     }
     Ok((table, Vec::new()))
