@@ -1,6 +1,9 @@
-//! Writes an organisation as the file of `meridian apply -f`: `cargo run -p meridian-traffic
-//! --example world -- 300 1 > config.yaml` (agents, seed). Languages with hours in the coming week
-//! of 2026-11-23 in which nobody fluent is on shift are reported on standard error.
+//! Prints a generated organisation as a configuration file for `meridian apply -f`.
+//!
+//! The arguments are the number of agents and the seed:
+//! `cargo run -p meridian-traffic --example world -- 300 1 > config.yaml`
+//!
+//! Standard error lists languages that lack a fluent agent at some hour in the week of 2026-11-23.
 
 use meridian_traffic::coverage::coverage;
 use meridian_traffic::format::Level;
@@ -21,7 +24,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let week = coverage(&organisation, 1_795_392_000_000, 168, Level::Fluent)?;
     for language in week.on_shift.keys() {
         if let Some(gaps) = week.gaps(language).filter(|g| *g > 0) {
-            eprintln!("{language}: nobody fluent on shift in {gaps} of 168 hours");
+            eprintln!("{language}: no fluent agent on shift in {gaps} of 168 hours");
         }
     }
     print!("{}", organisation.to_yaml()?);

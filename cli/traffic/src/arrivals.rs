@@ -1,19 +1,19 @@
-//! Chats that arrive over a span of time and follow the sun.
+//! Generates chat arrivals that follow the sun over a time span.
 //!
-//! # The model
-//! - **When.** An inhomogeneous Poisson process, given its number of events: each territory's
-//!   intensity is its people online times [`diurnal`] at its local time, times [`DAY_OFF_FACTOR`]
-//!   on weekends and public holidays ([`Shape::World`]). The arrival times are drawn in order as
-//!   uniform order statistics and mapped through the cumulated intensity, so that memory does not
-//!   grow with the count.
-//! - **Who.** A visitor's first language follows the territory's first choices; others are added
-//!   with the probability that somebody there reads them. Some visitors return.
-//! - **Patience** is log-normal, [`PATIENCE`] unless told otherwise: a tenth leaves within 50 s, a
-//!   tenth waits longer than 8.5 minutes. The median is the figure the project plans with; the form
-//!   is our choice.
-//! - **Talk** is log-normal, [`TALK`] unless told otherwise; that service times are log-normal was
-//!   found by Brown, Gans, Mandelbaum et al., "Statistical Analysis of a Telephone Call Center"
-//!   (Journal of the American Statistical Association, 2005).
+//! # Model
+//! - **Arrival times** form an inhomogeneous Poisson process with a fixed number of events. A
+//!   territory's intensity is its online population times [`diurnal`] at its local time.
+//!   [`DAY_OFF_FACTOR`] scales it on weekends and public holidays ([`ArrivalPattern::World`]).
+//!   Times are sampled in order as uniform order statistics and mapped through the cumulative
+//!   intensity. Memory therefore does not grow with the count.
+//! - **Visitors** get a first language by the territory's first-choice shares. Each other language
+//!   is added with the probability that a resident reads it. Some visitors return.
+//! - **Patience** is log-normal, by default [`PATIENCE`]. A tenth of visitors leave within 50 s,
+//!   and a tenth wait longer than 8.5 minutes. The median is the project's planning figure. The
+//!   distribution is our choice.
+//! - **Chat duration** is log-normal, by default [`TALK`]. For log-normal service times, see Brown,
+//!   Gans, Mandelbaum et al., "Statistical Analysis of a Telephone Call Center" (Journal of the
+//!   American Statistical Association, 2005).
 
 use std::collections::VecDeque;
 
@@ -26,38 +26,38 @@ use crate::organisation::SkillLevel;
 use crate::topics::{TOPICS, Topic};
 use crate::world::{Demographics, Territory};
 
-/// Longest span, in days.
+/// Maximum span, in days.
 pub const SPAN_DAYS_MAX: i64 = 400;
-/// Most arrivals in a span.
+/// Maximum number of arrivals in a span.
 pub const COUNT_MAX: u64 = 100_000_000;
 /// Default time that visitors wait before leaving.
 pub const PATIENCE: LogNormal = LogNormal {
     median_ms: 160_000,
     deviation: 0.9,
 };
-/// Shortest and longest patience, in ms.
+/// Minimum and maximum patience, in ms.
 pub const PATIENCE_MS: (u32, u32) = (5_000, 3_600_000);
 /// Default chat duration.
 pub const TALK: LogNormal = LogNormal {
     median_ms: 540_000,
     deviation: 0.6,
 };
-/// Shortest and longest talk, in ms.
+/// Minimum and maximum chat duration, in ms.
 pub const TALK_MS: (u32, u32) = (20_000, 7_200_000);
-/// Intensity on weekends and public holidays, as a share of a working day's; our assumption.
+/// Assumed intensity on weekends and public holidays, relative to a working day.
 pub const DAY_OFF_FACTOR: f64 = 0.55;
-/// Most languages of one visitor.
+/// Maximum number of languages per visitor.
 pub const LANGUAGES_MAX: usize = 3;
 
-/// Relative intensity at each full local hour, 100 = the peak. Our assumption: asleep until six, a
-/// first hump before noon, a second in the afternoon, a shoulder in the evening.
+/// Assumed relative intensity at each full local hour, with a maximum of 100. It is low until
+/// 06:00, peaks before noon and in the afternoon, and plateaus in the evening.
 const HOURLY: [f64; 24] = [
     10.0, 6.0, 4.0, 3.0, 3.0, 5.0, 10.0, 22.0, 45.0, 75.0, 95.0, 100.0, 92.0, 88.0, 93.0, 92.0,
     86.0, 78.0, 70.0, 66.0, 64.0, 55.0, 38.0, 20.0,
 ];
 
-/// Relative intensity at a local minute of the day: straight lines between the full hours, peak 100
-/// at eleven, least 3 between three and four.
+/// Returns the relative intensity at a local minute of the day, interpolated linearly between
+/// hours. The maximum is 100 at 11:00. The minimum is 3, from 03:00 to 04:00.
 pub fn diurnal(minute: u32) -> f64 {
     let (hour, part) = (minute as usize / 60 % 24, f64::from(minute % 60) / 60.0);
     HOURLY[hour] + (HOURLY[(hour + 1) % 24] - HOURLY[hour]) * part
@@ -73,7 +73,7 @@ const RECENT_VISITORS_MAX: usize = 64;
 pub struct LogNormal {
     /// Median, in ms.
     pub median_ms: u32,
-    /// Deviation of the logarithm; 0 = all alike.
+    /// Standard deviation of the logarithm. With 0, all durations are equal.
     pub deviation: f64,
 }
 
@@ -90,9 +90,9 @@ pub enum ArrivalPattern {
 /// Restricts a stream to a region or queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ArrivalFilter {
-    /// Visitors of this region; `None` = of all.
+    /// The visitors' region. `None` allows all regions.
     pub region: Option<RegionId>,
-    /// Chats about what this queue serves, one of [`TOPICS`]'s; `None` = about anything.
+    /// A queue named in [`TOPICS`]. `None` allows all queues.
     pub queue: Option<&'static str>,
 }
 
@@ -110,13 +110,13 @@ impl ArrivalFilter {
 pub struct ArrivalParameters {
     /// The same seed gives the same arrivals.
     pub seed: u64,
-    /// Begin, UTC milliseconds.
+    /// Start time, UTC milliseconds.
     pub from_ms: i64,
     /// Length, 1 ms to [`SPAN_DAYS_MAX`] days.
     pub span_ms: i64,
     /// Number of arrivals, at most [`COUNT_MAX`].
     pub count: u64,
-    /// Share of chats whose visitor was here before, percent 0..=100.
+    /// Percentage of chats from returning visitors, 0..=100.
     pub returning_percent: u32,
     /// Variation of the rate over time.
     pub shape: ArrivalPattern,
@@ -131,7 +131,7 @@ pub struct ArrivalParameters {
 }
 
 impl ArrivalParameters {
-    /// A whole UTC day with 15 % returning visitors.
+    /// Returns parameters for a whole UTC day with 15 % returning visitors.
     pub fn day(seed: u64, from_ms: i64, count: u64) -> Self {
         Self {
             seed,
@@ -148,12 +148,12 @@ impl ArrivalParameters {
     }
 }
 
-/// One chat that arrives.
+/// An arriving chat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arrival {
-    /// UTC milliseconds; never earlier than that of the arrival before.
+    /// Arrival time, UTC milliseconds. Never decreases within a stream.
     pub at_ms: i64,
-    /// ISO 3166 code of where the visitor is.
+    /// ISO 3166 code of the visitor's territory.
     pub territory: String,
     /// The cluster region the visitor connects to.
     pub region: RegionId,
@@ -161,7 +161,7 @@ pub struct Arrival {
     pub languages: Vec<String>,
     /// The queue.
     pub queue: String,
-    /// Skills wanted, at most one.
+    /// Required skills, at most one.
     pub skills: Vec<SkillLevel>,
     /// 0 (lowest) ..= 9 (urgent).
     pub priority: u32,
@@ -187,9 +187,9 @@ pub enum ArrivalsError {
         field: &'static str,
         /// Rejected value.
         given: i128,
-        /// Smallest allowed.
+        /// Minimum allowed value.
         min: i128,
-        /// Largest allowed.
+        /// Maximum allowed value.
         max: i128,
     },
     /// The filter excludes all visitors.
@@ -197,20 +197,20 @@ pub enum ArrivalsError {
     NoVisitors,
 }
 
-/// The stream of arrivals, in order of time; yields exactly the count that was asked for.
+/// A stream of exactly the requested number of arrivals, in time order.
 #[derive(Clone, Debug)]
 pub struct Arrivals<'w> {
     world: &'w Demographics,
     parameters: ArrivalParameters,
     draw: Draw,
     /// Intensity summed over all territories up to the end of each bin.
-    cumulated: Vec<f64>,
+    cumulative: Vec<f64>,
     bin: usize,
     /// Each territory's intensity in `bin`.
     weights: Vec<f64>,
-    /// Position on 0..1 of the last arrival in the cumulated intensity.
+    /// Position of the last arrival in the cumulative intensity, in 0..1.
     position: f64,
-    left: u64,
+    remaining: u64,
     visitors: Vec<RecentVisitors>,
 }
 
@@ -221,7 +221,7 @@ struct RecentVisitors {
 }
 
 impl<'w> Arrivals<'w> {
-    /// Prepares a span.
+    /// Creates a stream of arrivals.
     ///
     /// # Errors
     /// [`ArrivalsError`] for a parameter out of bounds.
@@ -238,7 +238,7 @@ impl<'w> Arrivals<'w> {
         )?;
         check_bounds("count", p.count.into(), 0, COUNT_MAX.into())?;
         check_bounds("returning_percent", p.returning_percent.into(), 0, 100)?;
-        // What the calendar computes, less the span.
+        // The whole span must fit in the range of `Timestamp`.
         let (min, max) = (
             Timestamp::MIN.as_millisecond(),
             Timestamp::MAX.as_millisecond(),
@@ -255,43 +255,43 @@ impl<'w> Arrivals<'w> {
             check_bounds("deviation, in thousandths", thousandths, 0, 5_000)?;
         }
 
-        let cumulated = cumulative_intensity(world, p);
-        let some = cumulated.last().is_some_and(|all| *all > 0.0);
+        let cumulative = cumulative_intensity(world, p);
+        let has_visitors = cumulative.last().is_some_and(|all| *all > 0.0);
         let topics: f64 = TOPICS.iter().map(|t| p.only.topic_weight(t)).sum();
-        if p.count > 0 && !(some && topics > 0.0) {
+        if p.count > 0 && !(has_visitors && topics > 0.0) {
             return Err(ArrivalsError::NoVisitors);
         }
         Ok(Self {
             world,
             draw: Draw::new(p.seed, 2),
-            cumulated,
+            cumulative,
             bin: 0,
             weights: weights(world, p, p.from_ms),
             position: 0.0,
-            left: p.count,
+            remaining: p.count,
             visitors: vec![RecentVisitors::default(); world.territories().len()],
             parameters,
         })
     }
 
-    /// The next of `left` ordered uniform draws on the rest of 0..1, mapped to time. The smallest
-    /// of n uniforms is 1 - U^(1/n).
+    /// Samples the next of `remaining` ordered uniform values in the rest of 0..1 and maps it to a
+    /// time. The minimum of n uniform values is 1 - U^(1/n).
     fn next_time(&mut self) -> i64 {
         let u = 1.0 - self.draw.unit();
-        let step = libm::exp(libm::log(u) / self.left as f64);
+        let step = libm::exp(libm::log(u) / self.remaining as f64);
         self.position = 1.0 - (1.0 - self.position) * step;
 
-        let target = self.position * self.cumulated[self.cumulated.len() - 1];
+        let target = self.position * self.cumulative[self.cumulative.len() - 1];
         let first = self.bin;
-        while self.bin + 1 < self.cumulated.len() && self.cumulated[self.bin] <= target {
+        while self.bin + 1 < self.cumulative.len() && self.cumulative[self.bin] <= target {
             self.bin += 1;
         }
         let start = self.parameters.from_ms + self.bin as i64 * BIN_MS;
         if self.bin != first {
             self.weights = weights(self.world, &self.parameters, start);
         }
-        let before = self.bin.checked_sub(1).map_or(0.0, |b| self.cumulated[b]);
-        let part = (target - before) / (self.cumulated[self.bin] - before);
+        let before = self.bin.checked_sub(1).map_or(0.0, |b| self.cumulative[b]);
+        let part = (target - before) / (self.cumulative[self.bin] - before);
         let end = self.parameters.from_ms + self.parameters.span_ms;
         let width = (end - start).min(BIN_MS);
         (start + (part * width as f64) as i64).clamp(start, end - 1)
@@ -319,11 +319,11 @@ impl Iterator for Arrivals<'_> {
     type Item = Arrival;
 
     fn next(&mut self) -> Option<Arrival> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return None;
         }
         let at_ms = self.next_time();
-        self.left -= 1;
+        self.remaining -= 1;
         let territory = self.draw.weighted(self.weights.iter().copied());
         let (number, languages) = self.visitor(territory);
         let home = &self.world.territories()[territory];
@@ -335,7 +335,7 @@ impl Iterator for Arrivals<'_> {
             skill: skill.to_owned(),
             level,
         });
-        // Most are ordinary; some pay for being preferred; a few are urgent; a few can wait.
+        // Priorities with their percentages: normal, premium, urgent and low.
         const PRIORITIES: [(u32, f64); 4] = [(3, 85.0), (6, 10.0), (9, 3.0), (1, 2.0)];
         let greeting = &self.world.people(&languages[0]).greeting;
         Some(Arrival {
@@ -355,7 +355,7 @@ impl Iterator for Arrivals<'_> {
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.left as usize, Some(self.left as usize))
+        (self.remaining as usize, Some(self.remaining as usize))
     }
 }
 
@@ -420,7 +420,7 @@ pub fn expected_arrivals(
     }
 }
 
-/// Intensity summed over all territories up to the end of each bin.
+/// Returns the intensity summed over all territories up to the end of each bin.
 fn cumulative_intensity(world: &Demographics, p: &ArrivalParameters) -> Vec<f64> {
     let bins = (p.span_ms + BIN_MS - 1) / BIN_MS;
     let mut sum = 0.0;
@@ -435,7 +435,7 @@ fn cumulative_intensity(world: &Demographics, p: &ArrivalParameters) -> Vec<f64>
     (0..bins).map(one).collect()
 }
 
-/// Each territory's intensity in the bin that begins at a UTC time, taken in its middle.
+/// Returns each territory's intensity at the midpoint of the bin that starts at `start_ms` (UTC).
 fn weights(world: &Demographics, p: &ArrivalParameters, start_ms: i64) -> Vec<f64> {
     let middle = Timestamp::from_millisecond(start_ms + BIN_MS / 2).unwrap_or(Timestamp::MAX);
     let hour = |territory: &Territory| {

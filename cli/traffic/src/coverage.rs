@@ -20,7 +20,7 @@ pub enum CoverageError {
         /// Its zone.
         zone: String,
     },
-    /// The time is beyond what the calendar computes.
+    /// A time is outside the supported range.
     #[error("the span leaves the calendar's range (years -9999 to 9999)")]
     OutOfRange,
 }
@@ -28,7 +28,7 @@ pub enum CoverageError {
 /// Agents on shift by language and hour.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage {
-    /// Begin of the first hour, UTC milliseconds.
+    /// Start of the first hour, UTC milliseconds.
     pub from_ms: i64,
     /// For each language, agents on shift at half past each hour.
     pub on_shift: BTreeMap<String, Vec<u32>>,
@@ -101,7 +101,7 @@ pub fn is_open(schedule: &OrgSchedule, zone: &TimeZone, at: Timestamp) -> bool {
             .any(|(from, to)| to <= from && minute < to.minutes())
 }
 
-/// The shifts that begin on a local date.
+/// Returns the shifts that start on a local date.
 fn hours(schedule: &OrgSchedule, date: Date) -> Vec<(TimeOfDay, TimeOfDay)> {
     if let Some(exception) = schedule.exceptions.iter().find(|e| e.date == date) {
         return exception.hours.iter().map(|h| (h.from, h.to)).collect();

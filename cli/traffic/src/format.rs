@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 /// Error from parsing a scalar value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
-    /// Not one of the words that are known.
+    /// The value is not an allowed keyword.
     #[error("'{given}' is not one of: {known}")]
     Unknown {
         /// Rejected value.
         given: String,
-        /// The words that are known.
+        /// Allowed keywords.
         known: String,
     },
     /// Not a time of day.
@@ -25,7 +25,7 @@ pub enum FormatError {
     Duration(String),
 }
 
-macro_rules! words {
+macro_rules! keyword_enum {
     ($(#[$doc:meta])* $name:ident { $($(#[$each:meta])* $variant:ident = $word:literal),+ $(,)? }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -33,10 +33,10 @@ macro_rules! words {
         pub enum $name { $($(#[$each])* $variant),+ }
 
         impl $name {
-            /// All of them, in order.
+            /// All variants, in order.
             pub const ALL: &[Self] = &[$(Self::$variant),+];
 
-            /// The word in the file.
+            /// Returns the keyword used in the configuration file.
             pub fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $word),+ }
             }
@@ -59,7 +59,7 @@ macro_rules! words {
     };
 }
 
-words! {
+keyword_enum! {
     /// A region of the organisation and of the cluster.
     RegionId {
         /// Europe, Africa and Western Asia.
@@ -70,7 +70,7 @@ words! {
         Ap = "ap",
     }
 }
-words! {
+keyword_enum! {
     /// A day of the week.
     Day {
         /// Monday.
@@ -89,16 +89,16 @@ words! {
         Sun = "sun",
     }
 }
-words! {
+keyword_enum! {
     /// Language proficiency, in ascending order.
     Level {
         /// Through machine translation.
         Translated = "translated",
-        /// Gets by.
+        /// Working proficiency.
         Working = "working",
-        /// At ease.
+        /// Fluent speaker.
         Fluent = "fluent",
-        /// Mother tongue.
+        /// Native speaker.
         Native = "native",
     }
 }
@@ -131,14 +131,14 @@ pub struct TimeOfDay {
 }
 
 impl TimeOfDay {
-    /// The full hour; taken modulo 24.
+    /// Creates a time on the full hour, modulo 24.
     pub const fn hour(hour: u16) -> Self {
         Self {
             minutes: hour % 24 * 60,
         }
     }
 
-    /// Minutes since local midnight, 0..=1439.
+    /// Returns the minutes since local midnight, 0..=1439.
     pub const fn minutes(self) -> u16 {
         self.minutes
     }
@@ -167,7 +167,7 @@ impl FromStr for TimeOfDay {
     }
 }
 
-/// A length of time in milliseconds, written `20s`, `2m40s` or `0s`.
+/// A duration in milliseconds, written `20s`, `2m40s` or `0s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Duration {
@@ -181,7 +181,7 @@ impl Duration {
     /// The zero duration.
     pub const ZERO: Self = Self { ms: 0 };
 
-    /// Whole seconds.
+    /// Creates a duration from whole seconds.
     pub const fn secs(seconds: u64) -> Self {
         Self { ms: seconds * 1000 }
     }
@@ -206,22 +206,22 @@ impl fmt::Display for Duration {
 impl FromStr for Duration {
     type Err = FormatError;
     fn from_str(text: &str) -> Result<Self, FormatError> {
-        let refused = || FormatError::Duration(text.to_owned());
+        let invalid = || FormatError::Duration(text.to_owned());
         let (mut rest, mut ms, mut smallest) = (text, 0u64, u64::MAX);
         while !rest.is_empty() {
             let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-            let number: u64 = rest[..digits].parse().map_err(|_| refused())?;
+            let number: u64 = rest[..digits].parse().map_err(|_| invalid())?;
             rest = &rest[digits..];
             let letters = rest.bytes().take_while(u8::is_ascii_alphabetic).count();
             let unit = UNITS.iter().find(|(u, _)| *u == &rest[..letters]);
             // Units must descend, so typos such as 1m2m or 5s1h are rejected.
-            let (_, unit) = unit.filter(|(_, u)| *u < smallest).ok_or_else(refused)?;
-            let part = number.checked_mul(*unit).ok_or_else(refused)?;
-            (ms, smallest) = (ms.checked_add(part).ok_or_else(refused)?, *unit);
+            let (_, unit) = unit.filter(|(_, u)| *u < smallest).ok_or_else(invalid)?;
+            let part = number.checked_mul(*unit).ok_or_else(invalid)?;
+            (ms, smallest) = (ms.checked_add(part).ok_or_else(invalid)?, *unit);
             rest = &rest[letters..];
         }
         if smallest == u64::MAX {
-            return Err(refused());
+            return Err(invalid());
         }
         Ok(Self { ms })
     }

@@ -1,8 +1,8 @@
-//! A support organisation from the world and a seed.
+//! Generates a support organisation from demographic data and a seed.
 //!
-//! The served languages are those with the most people online. Each gets agents in proportion to
-//! its people, but at least [`AGENTS_PER_LANGUAGE_MIN`], who live where the language is spoken,
-//! work local shifts there, and speak what people there speak besides.
+//! It serves the languages with the largest online populations. Each gets agents in proportion to
+//! its population, but at least [`AGENTS_PER_LANGUAGE_MIN`]. Agents live where their language is
+//! spoken, work local shifts, and may speak other local languages.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +14,15 @@ use crate::organisation::*;
 use crate::topics::{BILLING, GENERAL, SKILLS, TECHNICAL};
 use crate::world::{Demographics, Territory};
 
-/// Most agents generated at once.
+/// Maximum number of generated agents.
 pub const AGENTS_MAX: u32 = 100_000;
-/// Most languages served: with those an agent speaks they stay within 32 on one agent.
+/// Maximum number of served languages. With its own languages, an agent then has at most 32.
 pub const LANGUAGES_MAX: u32 = 28;
-/// Every served language has this many agents at least: one each for the early, late, night,
-/// weekend and weekend night shift. In one zone and without holidays these leave no hour of the
-/// week open; a language's agents live in several zones, so the smaller ones have gaps, which
-/// [`crate::coverage`] counts.
+/// Minimum agents per language: one each for the early, late, night, weekend and weekend night
+/// shift.
+///
+/// These shifts cover the whole week in one zone, except holidays. A language's agents live in
+/// several zones, so smaller languages have gaps. [`crate::coverage`] counts them.
 pub const AGENTS_PER_LANGUAGE_MIN: u32 = 5;
 
 /// Parameters of a generated organisation.
@@ -55,9 +56,9 @@ pub enum GenerateError {
         field: &'static str,
         /// Rejected value.
         given: u32,
-        /// Smallest allowed.
+        /// Minimum allowed value.
         min: u32,
-        /// Largest allowed.
+        /// Maximum allowed value.
         max: u32,
     },
 }
@@ -130,8 +131,9 @@ fn check_bounds(field: &'static str, given: u32, min: u32, max: u32) -> Result<(
     })
 }
 
-/// The served languages with how many agents each: the minimum, then the rest in proportion to
-/// people by largest remainder (Hamilton's method), ties by order.
+/// Returns the served languages and their agent counts. Each gets the minimum. The rest are
+/// apportioned by population, by largest remainder (Hamilton's method). The earlier language wins
+/// ties.
 fn agents_per_language(world: &Demographics, agents: u32, languages: u32) -> Vec<(String, u32)> {
     let most = languages.min(agents / AGENTS_PER_LANGUAGE_MIN) as usize;
     let top: Vec<_> = world.languages().into_iter().take(most).collect();
@@ -164,8 +166,8 @@ enum LocalShift {
     WeekendNight,
 }
 
-/// The order in which a language's agents take shifts: the first five cover the whole week of one
-/// zone, but for its holidays.
+/// Shift assignment order for a language's agents. The first five cover the whole week in one zone,
+/// except holidays.
 const SHIFTS: [LocalShift; 11] = [
     LocalShift::Early,
     LocalShift::Late,
@@ -188,7 +190,7 @@ fn shift(days: Vec<Day>, from: u16, to: u16) -> OrgShift {
     }
 }
 
-/// The days moved by some days of the week, in the week's order.
+/// Shifts each day by `by` days and sorts the result.
 fn rotate_days(days: &[Day], by: i64) -> Vec<Day> {
     let mut days: Vec<Day> = days
         .iter()
@@ -240,7 +242,7 @@ impl LocalShift {
     }
 }
 
-/// The day before Christmas and before New Year end at one o'clock where the next day is a holiday.
+/// Returns exceptions that end Christmas Eve and New Year's Eve at 13:00 if a holiday follows.
 fn short_days(home: &Territory) -> Vec<OrgException> {
     let holidays = home.holidays.iter();
     let feasts = holidays.filter(|d| (d.month(), d.day()) == (12, 25) || d.day_of_year() == 1);
@@ -275,7 +277,7 @@ fn generate_agent(
             languages.push(LanguageLevel { language, level });
         }
     };
-    // Support desks hire for English, so it is likelier than in the street.
+    // Support teams hire for English, so agents speak it more often than the general population.
     if draw.chance(0.85) {
         add("en", second_level(draw));
     }
@@ -285,7 +287,7 @@ fn generate_agent(
             add(&spoken.language, second_level(draw));
         }
     }
-    // Every eighth works with machine translation and reaches every served language.
+    // Every eighth agent covers all served languages through machine translation.
     if nth % 8 == 7 {
         for (language, _) in served {
             add(language, Level::Translated);
@@ -295,7 +297,7 @@ fn generate_agent(
     let mut skills = Vec::new();
     let mut queues = vec![GENERAL.to_owned()];
     for (kind, (queue, known)) in SKILLS.iter().enumerate() {
-        // In turn: billing, technical, both; so that each language has both early on.
+        // Cycle through billing, technical and both, so that even small teams cover both.
         let turn = nth as usize % 3;
         if turn == 2 || turn == kind {
             queues.push((*queue).to_owned());
@@ -334,7 +336,7 @@ fn workspace() -> OrgWorkspace {
         language: language.to_owned(),
         accept: accept.iter().map(|l| (*l).to_owned()).collect(),
     };
-    // Pairs that most readers of the first understand in writing, and the other script or variety.
+    // Fallbacks are languages that most readers also understand, or another script or variety.
     let fallbacks = vec![
         fallback("be", &["ru"]),
         fallback("ca", &["es"]),
@@ -354,8 +356,8 @@ fn workspace() -> OrgWorkspace {
     OrgWorkspace { name, fallbacks }
 }
 
-/// Regions in the order of the sun, with working days of twelve hours that leave no gap between
-/// them in summer or winter: 00-12, 06/07-19 and 12/13-01 UTC.
+/// Returns the regions from east to west. Their twelve-hour working days leave no gap in summer or
+/// winter: 00-12, 06/07-19 and 12/13-01 UTC.
 fn regions() -> Vec<(OrgRegion, OrgSchedule)> {
     let zones = [
         (RegionId::Ap, "Asia/Singapore"),
@@ -380,7 +382,7 @@ fn regions() -> Vec<(OrgRegion, OrgSchedule)> {
     zones.into_iter().map(one).collect()
 }
 
-/// Billing rests on Sundays, so that the out-of-hours answer is seen too.
+/// Returns the billing schedule. It closes on Sundays to exercise the out-of-hours answer.
 fn billing_hours() -> OrgSchedule {
     let days = rotate_days(&Day::ALL[..6], 0);
     OrgSchedule {
@@ -464,8 +466,8 @@ mod tests {
     #[test]
     fn first_five_shifts_cover_the_week() {
         let world = Demographics::load().expect("the crate's data");
-        // Monday 2026-06-15 00:00 UTC, and half past each hour from then on: no clock changes that
-        // week.
+        // Sample at half past each hour from Monday 2026-06-15 00:00 UTC. That week has no clock
+        // changes.
         let begin = 1_781_481_600_000;
         for home in world.territories() {
             let crew = SHIFTS[..5].iter().map(|shift| OrgSchedule {
@@ -477,7 +479,7 @@ mod tests {
                 let at = jiff::Timestamp::from_millisecond(begin + hour * 3_600_000 + 1_800_000);
                 let at = at.expect("an instant");
                 let works = |s: &OrgSchedule| is_open(s, &home.zone, at);
-                assert!(crew.iter().any(works), "{}: nobody at {at}", home.code);
+                assert!(crew.iter().any(works), "{}: no agent at {at}", home.code);
             }
         }
     }

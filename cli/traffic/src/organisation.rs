@@ -1,8 +1,8 @@
-//! The organisation: what `meridian apply -f config.yaml` reads.
+//! The configuration file format of `meridian apply -f config.yaml`.
 //!
-//! [`Organisation::to_yaml`] writes the file and [`Organisation::from_yaml`] reads it; unknown
-//! fields are refused. Optional fields may be left out. [`crate::generate::generate`] makes one
-//! from a seed.
+//! [`Organisation::to_yaml`] writes the file and [`Organisation::from_yaml`] reads it. Unknown
+//! fields are rejected. Optional fields may be omitted. [`crate::generate::generate`] builds an
+//! organisation from a seed.
 
 use std::collections::BTreeSet;
 
@@ -12,15 +12,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::{Day, Duration, Level, RegionId, TimeOfDay};
 
-/// Everything `meridian apply` puts.
+/// A complete configuration for `meridian apply`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Organisation {
     /// Workspace settings.
     pub workspace: OrgWorkspace,
-    /// Regions, in the order of the sun.
+    /// Regions, from east to west.
     pub regions: Vec<OrgRegion>,
-    /// Weekly plans, by id.
+    /// Weekly schedules, sorted by ID.
     pub schedules: Vec<OrgSchedule>,
     /// Queues.
     pub queues: Vec<OrgQueue>,
@@ -32,20 +32,20 @@ pub struct Organisation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OrgWorkspace {
-    /// Shown to people; 1..=128 bytes.
+    /// Display name, 1..=128 bytes.
     pub name: String,
     /// Languages acceptable in place of another once a step allows it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fallbacks: Vec<OrgFallback>,
 }
 
-/// Languages acceptable in place of one.
+/// Fallbacks for one language.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OrgFallback {
-    /// The wanted one, a canonical tag.
+    /// Canonical tag of the requested language.
     pub language: String,
-    /// The acceptable ones, best first.
+    /// Acceptable substitutes, best first.
     pub accept: Vec<String>,
 }
 
@@ -57,11 +57,11 @@ pub struct OrgRegion {
     pub id: RegionId,
     /// IANA zone.
     pub zone: String,
-    /// Its working day.
+    /// ID of the schedule with the region's working hours.
     pub schedule: String,
 }
 
-/// A weekly plan in a zone.
+/// A weekly schedule in a time zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OrgSchedule {
@@ -69,35 +69,35 @@ pub struct OrgSchedule {
     pub id: String,
     /// IANA zone.
     pub zone: String,
-    /// The week; several a day are a split shift.
+    /// Weekly shifts. Several on one day form a split shift.
     pub week: Vec<OrgShift>,
     /// Local dates on which no shift begins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holidays: Vec<Date>,
-    /// Local dates with hours of their own.
+    /// Local dates with special hours.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exceptions: Vec<OrgException>,
 }
 
-/// The same hours on some days of the week.
+/// A shift that repeats on some days of the week.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OrgShift {
-    /// The days it begins.
+    /// Days on which the shift starts.
     pub days: Vec<Day>,
-    /// Begin, local.
+    /// Local start time.
     pub from: TimeOfDay,
-    /// End, local; at or before `from` it is on the next day.
+    /// Local end time. It falls on the next day if it is not after `from`.
     pub to: TimeOfDay,
 }
 
-/// A local date with hours of its own.
+/// A local date with special hours.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OrgException {
     /// The date.
     pub date: Date,
-    /// Its hours; none = closed.
+    /// Opening hours. Empty means closed.
     pub hours: Vec<OrgHours>,
 }
 
@@ -105,9 +105,9 @@ pub struct OrgException {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OrgHours {
-    /// Begin, local.
+    /// Local start time.
     pub from: TimeOfDay,
-    /// End, local; at or before `from` it is on the next day.
+    /// Local end time. It falls on the next day if it is not after `from`.
     pub to: TimeOfDay,
 }
 
@@ -117,22 +117,22 @@ pub struct OrgHours {
 pub struct OrgQueue {
     /// Id.
     pub id: String,
-    /// Opening hours; none = always open.
+    /// ID of the schedule with the opening hours. `None` means always open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// Relaxation steps. Their waiting times start at 0 and strictly increase.
     pub steps: Vec<OrgStep>,
-    /// An unanswered offer is withdrawn after this; 1 s to 1 h.
+    /// Time until an unanswered offer is withdrawn; 1 s to 1 h.
     pub offer_timeout: Duration,
-    /// Wrap-up ends by itself after this; at most 1 h.
+    /// Time until wrap-up ends automatically; at most 1 h.
     pub wrap_up: Duration,
     /// Wait after which a chat gets the out-of-hours answer; 1 s to 24 h.
     pub wait_max: Duration,
-    /// Most chats waiting; 1..=1,000,000.
+    /// Maximum number of waiting chats; 1..=1,000,000.
     pub waiting_max: u32,
     /// Waiting time that gains one point of priority; 0 = none.
     pub ageing: Duration,
-    /// Target of the first answer.
+    /// Target time to the first answer.
     pub answer_target: Duration,
     /// Additional queue for unanswered chats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -145,13 +145,13 @@ pub struct OrgQueue {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OrgStep {
-    /// Waiting time from which it holds.
+    /// Waiting time after which the step applies.
     pub after: Duration,
-    /// Level the agent must speak a language of the chat at.
+    /// Minimum proficiency of the agent in one of the chat's languages.
     pub language_level: Level,
     /// True if the visitor's other languages and the workspace's fallbacks count.
     pub fallback_languages: bool,
-    /// Taken off every wanted skill level.
+    /// Amount subtracted from each required skill level.
     pub skill_levels_off: u32,
     /// Regions whose agents may take the chat; empty = all.
     #[serde(default)]
@@ -162,9 +162,9 @@ pub struct OrgStep {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OrgOverflow {
-    /// Waiting time from which it holds.
+    /// Waiting time after which a chat overflows.
     pub after: Duration,
-    /// The other queue.
+    /// ID of the overflow queue.
     pub queue: String,
 }
 
@@ -174,16 +174,16 @@ pub struct OrgOverflow {
 pub struct OrgAgent {
     /// Id.
     pub id: String,
-    /// Shown to visitors; 1..=128 bytes.
+    /// Name shown to visitors; 1..=128 bytes.
     pub name: String,
     /// Home region.
     pub region: RegionId,
-    /// Shift; none = whenever available.
+    /// ID of the shift schedule. With `None`, the agent works whenever available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
-    /// Languages, 1..=32, none twice.
+    /// Distinct languages, 1..=32.
     pub languages: Vec<LanguageLevel>,
-    /// Skills, at most 64, none twice.
+    /// Distinct skills, at most 64.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skills: Vec<SkillLevel>,
     /// Queues served, at least one.
@@ -208,27 +208,27 @@ pub struct LanguageLevel {
 pub struct SkillLevel {
     /// Skill name.
     pub skill: String,
-    /// 1..=10.
+    /// Skill level, 1..=10.
     pub level: u32,
 }
 
 /// Error from reading, writing or validating an organisation.
 #[derive(Debug, thiserror::Error)]
 pub enum OrganisationError {
-    /// The file is not YAML of this form.
+    /// The file is not valid YAML or does not match the schema.
     #[error("the file cannot be read: {0}")]
     Read(#[from] serde_saphyr::Error),
     /// The file could not be written.
     #[error("the file cannot be written: {0}")]
     Write(#[from] serde_saphyr::ser::Error),
-    /// A field names something that is not there.
+    /// A field refers to a missing object.
     #[error("{field}: there is no {what} '{id}'")]
     Missing {
         /// The field.
         field: String,
         /// Kind of the missing object.
         what: &'static str,
-        /// The name.
+        /// ID of the missing object.
         id: String,
     },
     /// An ID, language, skill or queue is duplicated.
@@ -250,7 +250,7 @@ pub enum OrganisationError {
 }
 
 impl Organisation {
-    /// The file's text.
+    /// Serializes the organisation as YAML.
     ///
     /// # Errors
     /// [`OrganisationError::Write`].
@@ -258,7 +258,7 @@ impl Organisation {
         Ok(serde_saphyr::to_string(self)?)
     }
 
-    /// Reads a file's text; does not [`check`](Self::check) it.
+    /// Parses YAML without running [`check`](Self::check).
     ///
     /// # Errors
     /// [`OrganisationError::Read`], also for an unknown field.
@@ -266,15 +266,15 @@ impl Organisation {
         Ok(serde_saphyr::from_str(text)?)
     }
 
-    /// A schedule by id.
+    /// Looks up a schedule by ID.
     pub fn schedule(&self, id: &str) -> Option<&OrgSchedule> {
         self.schedules.iter().find(|s| s.id == id)
     }
 
-    /// Checks references, doubles and the bounds stated on the fields.
+    /// Checks references, duplicates and the documented bounds of each field.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// The first invalid field.
     pub fn check(&self) -> Result<(), OrganisationError> {
         let schedules = unique_ids("schedules", self.schedules.iter().map(|s| s.id.as_str()))?;
         let queues = unique_ids("queues", self.queues.iter().map(|q| q.id.as_str()))?;

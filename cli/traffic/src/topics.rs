@@ -1,10 +1,10 @@
 //! Chat topics with their queues, required skills and first messages.
 
-/// Everything without a better place.
+/// Queue for topics that need no specialist.
 pub const GENERAL: &str = "general";
-/// Invoices, payments, refunds.
+/// Queue for invoices, payments and refunds.
 pub const BILLING: &str = "billing";
-/// Faults and set-up.
+/// Queue for faults and setup.
 pub const TECHNICAL: &str = "technical";
 
 /// A kind of chat.
@@ -12,11 +12,11 @@ pub const TECHNICAL: &str = "technical";
 pub struct Topic {
     /// The visitor's concern in English; written by hand.
     pub text: &'static str,
-    /// The queue it goes to.
+    /// Target queue.
     pub queue: &'static str,
-    /// The skill wanted and its level, if any.
+    /// Required skill and level, if any.
     pub skill: Option<(&'static str, u32)>,
-    /// Its share of all chats, percent.
+    /// Percentage of all chats.
     pub percent: u32,
 }
 
@@ -34,8 +34,8 @@ const fn topic(
     }
 }
 
-/// All kinds of chats; the percents sum to 100. The mix is our assumption: a general line that
-/// takes half, and two lines of specialists.
+/// All topics. The percentages sum to 100. We assume that the general queue gets half and two
+/// specialist queues share the rest.
 pub const TOPICS: [Topic; 12] = [
     topic(16, GENERAL, None, "Where is my order?"),
     topic(12, GENERAL, None, "I have a question before I buy"),

@@ -12,10 +12,11 @@ use crate::format::{Day, RegionId};
 pub struct LanguageShare {
     /// Canonical BCP-47 tag, such as `pt-BR`.
     pub language: String,
-    /// People whose first choice it is, per mille of those online. A territory's sum is 1000.
+    /// Share of the online population that prefers this language, per mille. A territory's shares
+    /// sum to 1000.
     pub first_permille: u32,
-    /// People who read it at all, percent; a territory's sum exceeds 100 where people speak
-    /// several.
+    /// Percentage of the population that reads this language. The sum exceeds 100 in multilingual
+    /// territories.
     pub speaks_percent: u32,
 }
 
@@ -26,31 +27,31 @@ pub struct Territory {
     pub code: String,
     /// English name.
     pub name: String,
-    /// The cluster region that is nearest by geography.
+    /// The geographically nearest cluster region.
     pub region: RegionId,
-    /// Its main zone.
+    /// Main time zone.
     pub zone: TimeZone,
     /// The zone's IANA name.
     pub zone_name: String,
-    /// The days most people do not work, one or two.
+    /// Weekend days, one or two.
     pub weekend: Vec<Day>,
-    /// People.
+    /// Total population.
     pub population: u64,
-    /// Of them online, per mille.
+    /// Share of the population that is online, per mille.
     pub online_permille: u32,
-    /// Languages, the most common first choice first; 1 to 6.
+    /// One to six languages, by descending first-choice share.
     pub languages: Vec<LanguageShare>,
     /// Public holidays of 2026 and 2027 as local dates; empty where none are known.
     pub holidays: BTreeSet<Date>,
 }
 
 impl Territory {
-    /// People online.
+    /// Returns the online population.
     pub fn online(&self) -> u64 {
         self.population * u64::from(self.online_permille) / 1000
     }
 
-    /// People online whose first choice is `language`.
+    /// Returns the online population that prefers `language`.
     pub fn online_in(&self, language: &str) -> u64 {
         let spoken = self.languages.iter().find(|l| l.language == language);
         spoken.map_or(0, |l| self.online() * u64::from(l.first_permille) / 1000)
@@ -81,12 +82,12 @@ pub struct Demographics {
 /// Malformed bundled data, caused by a bug in `build.py`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DemographicsError {
-    /// A line does not have the form its header states.
+    /// A line does not match the file's header.
     #[error("{file}, line {line}: {what}; run world/build.py again")]
     Line {
-        /// The file, below `world/`.
+        /// File name, relative to `world/`.
         file: &'static str,
-        /// Counted from 1.
+        /// Line number, starting at 1.
         line: usize,
         /// Description of the problem.
         what: String,
@@ -125,27 +126,27 @@ impl Demographics {
         })
     }
 
-    /// All territories, the most people online first.
+    /// Returns all territories, by descending online population.
     pub fn territories(&self) -> &[Territory] {
         &self.territories
     }
 
-    /// A territory by its ISO 3166 code.
+    /// Looks up a territory by its ISO 3166 code.
     pub fn territory(&self, code: &str) -> Option<&Territory> {
         self.territories.iter().find(|t| t.code == code)
     }
 
-    /// Names and greeting of a language; English ones where a language has none.
+    /// Returns a language's names and greeting, falling back to English.
     ///
     /// # Panics
-    /// Never with the crate's own data: it has English.
+    /// Panics if English is missing. The bundled data includes it.
     pub fn people(&self, language: &str) -> &NamesAndGreeting {
         let found = self.people.get(language).or_else(|| self.people.get("en"));
         found.expect("people.tsv has English")
     }
 
-    /// Languages with the people online whose first choice they are, most people first, ties by
-    /// tag.
+    /// Returns each language with the online population that prefers it. Sorts by descending
+    /// population, then by tag.
     pub fn languages(&self) -> Vec<(String, u64)> {
         let mut sums = BTreeMap::<&str, u64>::new();
         for territory in &self.territories {
@@ -218,7 +219,7 @@ fn parse_language_share(text: &str) -> Result<LanguageShare, String> {
     })
 }
 
-/// `fri-sat` as the days from the first to the last.
+/// Parses an inclusive range of days, such as `fri-sat`.
 fn weekend(text: &str) -> Result<Vec<Day>, String> {
     let (first, last) = text.split_once('-').ok_or("weekend without a dash")?;
     let (first, last): (Day, Day) = (parse(first)?, parse(last)?);

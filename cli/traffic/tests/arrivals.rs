@@ -1,4 +1,4 @@
-//! Arrivals: the same for a seed, in order, in bounds, and following the sun.
+//! Tests that arrivals are deterministic, ordered, within bounds, and follow the sun.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use meridian_traffic::arrivals::*;
 use meridian_traffic::generate::{self, generate};
 use meridian_traffic::world::Demographics;
 
-/// Tuesday 2026-11-24 00:00 UTC, a holiday nowhere we look.
+/// Tuesday 2026-11-24 00:00 UTC, not a holiday in any tested territory.
 const TUESDAY_MS: i64 = 1_795_478_400_000;
 
 fn world() -> Demographics {
@@ -20,7 +20,7 @@ fn arrivals(parameters: ArrivalParameters) -> Vec<Arrival> {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_bytes_and_another_seed_others() {
+fn seed_determines_arrivals() {
     let bytes = |seed| {
         let all = arrivals(ArrivalParameters::day(seed, TUESDAY_MS, 2_000));
         serde_json::to_vec(&all).expect("json")
@@ -55,7 +55,7 @@ fn times_are_ordered_and_inside_the_span() {
 #[test]
 fn rejects_parameters_out_of_bounds() {
     let day = ArrivalParameters::day(1, TUESDAY_MS, 1);
-    let wrong = [
+    let invalid = [
         ArrivalParameters {
             span_ms: 0,
             ..day.clone()
@@ -92,7 +92,7 @@ fn rejects_parameters_out_of_bounds() {
         },
         ArrivalParameters {
             only: ArrivalFilter {
-                queue: Some("nobody's"),
+                queue: Some("unknown"),
                 region: None,
             },
             ..day.clone()
@@ -103,14 +103,14 @@ fn rejects_parameters_out_of_bounds() {
         },
     ];
     let world = world();
-    for parameters in wrong {
-        let refused = Arrivals::new(&world, parameters.clone());
-        assert!(refused.is_err(), "{parameters:?}");
+    for parameters in invalid {
+        let result = Arrivals::new(&world, parameters.clone());
+        assert!(result.is_err(), "{parameters:?}");
     }
 }
 
-/// The middle of a territory's arrivals, in its local time, falls into its day; in UTC the three
-/// are hours apart and in the order of the sun.
+/// Each territory's arrivals peak in its local daytime. In UTC the peaks are hours apart, from east
+/// to west.
 #[test]
 fn the_peak_follows_the_sun() {
     let world = world();
@@ -135,7 +135,7 @@ fn the_peak_follows_the_sun() {
         assert!(night * 8 < day, "{code}: {night} at night, {day} by day");
         peaks.push(busiest(&utc));
     }
-    // Local 10 and 15 o'clock are nearly as busy, so the order is that of the humps, hours apart.
+    // Local 10:00 and 15:00 are almost equally busy, so check only the order of the peaks.
     assert!(peaks[0] < peaks[1] && peaks[1] < peaks[2], "{peaks:?}");
 }
 
@@ -208,7 +208,7 @@ fn every_field_is_in_bounds() {
 }
 
 #[test]
-fn patience_has_its_median_and_some_visitors_return() {
+fn median_patience_and_return_rate_match_parameters() {
     let all = arrivals(ArrivalParameters::day(4, TUESDAY_MS, 50_000));
     let mut patience: Vec<u32> = all.iter().map(|a| a.patience_ms).collect();
     patience.sort();
@@ -228,7 +228,7 @@ fn patience_has_its_median_and_some_visitors_return() {
     let same = |c: &Vec<&Arrival>| c.windows(2).all(|p| p[0].languages == p[1].languages);
     assert!(
         chats.values().all(same),
-        "who returns speaks the same languages"
+        "returning visitors must keep their languages"
     );
 }
 
@@ -246,7 +246,7 @@ fn the_curve_is_continuous_and_peaks_at_eleven() {
 }
 
 #[test]
-fn a_flat_stream_keeps_its_rate() {
+fn flat_pattern_has_a_constant_rate() {
     let all = arrivals(ArrivalParameters {
         shape: ArrivalPattern::Flat,
         ..ArrivalParameters::day(6, TUESDAY_MS, 48_000)
@@ -255,7 +255,7 @@ fn a_flat_stream_keeps_its_rate() {
     for arrival in &all {
         hours[((arrival.at_ms - TUESDAY_MS) / 3_600_000) as usize] += 1;
     }
-    // Six deviations of a count of 2,000.
+    // Allow six standard deviations for a count of 2,000.
     assert!(hours.iter().all(|n| n.abs_diff(2_000) < 270), "{hours:?}");
 }
 
@@ -287,9 +287,9 @@ fn filters_and_merges_streams() {
         count: 500,
         ..day.clone()
     };
-    let alone = arrivals(rush.clone());
+    let rush_only = arrivals(rush.clone());
     assert!(
-        alone
+        rush_only
             .iter()
             .all(|a| Some(a.region) == only.region && Some(a.queue.as_str()) == only.queue)
     );
@@ -297,13 +297,13 @@ fn filters_and_merges_streams() {
     let both: Vec<Arrival> = merge_arrivals(streams.into()).collect();
     assert_eq!(both.len(), 100_500);
     assert!(both.windows(2).all(|a| a[0].at_ms <= a[1].at_ms));
-    let names: BTreeSet<&str> = alone.iter().map(|a| a.visitor.as_str()).collect();
-    let met = both
+    let names: BTreeSet<&str> = rush_only.iter().map(|a| a.visitor.as_str()).collect();
+    let matching = both
         .iter()
         .filter(|a| names.contains(a.visitor.as_str()))
         .count();
     assert_eq!(
-        met, 500,
+        matching, 500,
         "visitor IDs of different streams must not collide"
     );
 }

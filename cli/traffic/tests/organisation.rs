@@ -1,4 +1,4 @@
-//! The generated organisation: sound, the same for a seed, and its coverage as it is.
+//! Tests the validity, determinism and language coverage of generated organisations.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ fn organisation(parameters: OrganisationParameters) -> Organisation {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_file_and_another_seed_another() {
+fn seed_determines_the_organisation() {
     let text = |seed| {
         let parameters = OrganisationParameters {
             seed,
@@ -50,18 +50,18 @@ fn yaml_round_trips_and_rejects_unknown_fields() {
         );
     }
     let text = text.replacen("capacity:", "capacities:", 1);
-    let refused = Organisation::from_yaml(&text);
-    assert!(matches!(refused, Err(OrganisationError::Read(_))));
+    let result = Organisation::from_yaml(&text);
+    assert!(matches!(result, Err(OrganisationError::Read(_))));
 }
 
 #[test]
-fn every_size_is_sound() {
+fn every_size_is_valid() {
     for agents in [5, 6, 97, 300, 5_000] {
         let organisation = organisation(OrganisationParameters {
             agents,
             ..OrganisationParameters::default()
         });
-        organisation.check().expect("sound");
+        organisation.check().expect("valid");
         assert_eq!(organisation.agents.len(), agents as usize);
         assert!(
             organisation
@@ -81,20 +81,20 @@ fn rejects_parameters_out_of_bounds() {
             agents,
             languages,
         };
-        let refused = generate(&world, parameters);
-        assert!(matches!(refused, Err(GenerateError::OutOfBounds { .. })));
+        let result = generate(&world, parameters);
+        assert!(matches!(result, Err(GenerateError::OutOfBounds { .. })));
     }
 }
 
 #[test]
-fn check_finds_what_is_wrong() {
-    let sound = organisation(OrganisationParameters::default());
-    let message = |spoil: fn(&mut Organisation)| {
-        let mut spoilt = sound.clone();
-        spoil(&mut spoilt);
-        spoilt.check().expect_err("spoilt").to_string()
+fn check_reports_the_invalid_field() {
+    let valid = organisation(OrganisationParameters::default());
+    let message = |corrupt: fn(&mut Organisation)| {
+        let mut invalid = valid.clone();
+        corrupt(&mut invalid);
+        invalid.check().expect_err("invalid").to_string()
     };
-    let agent = &sound.agents[0].id;
+    let agent = &valid.agents[0].id;
     assert_eq!(
         message(|o| o.agents[0].queues[0] = "nowhere".to_owned()),
         format!("agents[{agent}].queues: there is no queue 'nowhere'")
@@ -135,7 +135,7 @@ fn zones_resolve_and_languages_are_canonical() {
 }
 
 #[test]
-fn agents_live_in_all_regions_and_shifts_are_of_all_kinds() {
+fn generates_all_regions_and_shift_kinds() {
     let organisation = organisation(OrganisationParameters::default());
     for region in RegionId::ALL {
         assert!(organisation.agents.iter().any(|a| a.region == *region));
@@ -177,8 +177,11 @@ fn each_served_language_is_covered_at_some_hour() {
     for (language, hours) in &week.on_shift {
         assert_eq!(hours.len(), 168);
         let gaps = week.gaps(language).expect("a language");
-        println!("{language}: nobody in {gaps} of 168 hours");
-        assert!(gaps < 168 / 2, "{language}: nobody in {gaps} of 168 hours");
+        println!("{language}: no agent in {gaps} of 168 hours");
+        assert!(
+            gaps < 168 / 2,
+            "{language}: no agent in {gaps} of 168 hours"
+        );
     }
     let fluent = coverage(&organisation, MONDAY_MS, 168, Level::Fluent).expect("coverage");
     assert_eq!(fluent.gaps("en"), Some(0));

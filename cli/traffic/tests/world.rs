@@ -1,4 +1,4 @@
-//! The data is what its header says.
+//! Tests that the bundled data matches its documented format.
 
 use jiff::civil::{Date, date};
 use meridian_traffic::format::{Day, RegionId};
@@ -9,7 +9,7 @@ fn world() -> Demographics {
 }
 
 #[test]
-fn shares_sum_up() {
+fn language_shares_sum_to_1000() {
     for territory in world().territories() {
         let sum: u32 = territory.languages.iter().map(|l| l.first_permille).sum();
         assert_eq!(sum, 1000, "{}", territory.code);
@@ -33,10 +33,10 @@ fn shares_sum_up() {
 }
 
 #[test]
-fn territories_are_ordered_by_people_online_and_lie_in_all_regions() {
+fn territories_are_sorted_and_cover_all_regions() {
     let world = world();
     assert_eq!(world.territories().len(), 80);
-    // The percent in the file is rounded as written, so neighbours may differ by that.
+    // The file rounds percentages, so adjacent territories may differ by the rounding error.
     assert!(
         world
             .territories()
@@ -93,7 +93,7 @@ fn holidays_and_weekends_are_known() {
 }
 
 #[test]
-fn the_languages_of_most_people_come_first() {
+fn languages_are_sorted_by_population() {
     let languages = world().languages();
     assert!(languages.windows(2).all(|l| l[0].1 >= l[1].1));
     let top: Vec<&str> = languages.iter().take(4).map(|l| l.0.as_str()).collect();
