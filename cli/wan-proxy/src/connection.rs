@@ -19,7 +19,7 @@ use crate::link::{Control, Counters, Cut};
 pub const WINDOW_BYTES: usize = 4 << 20;
 /// Maximum chunks in flight per connection and direction. A chunk is the result of one read.
 pub const WINDOW_CHUNKS: usize = 8_192;
-/// Largest chunk.
+/// Maximum chunk size.
 const CHUNK_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +39,7 @@ impl Control {
     }
 }
 
-/// Carries one accepted connection until both directions have ended, an end is reset, or the link
-/// is.
+/// Proxies an accepted connection until both directions close, or a peer or the link resets it.
 pub(crate) async fn serve_connection(
     mut client: TcpStream,
     mut control: watch::Receiver<Control>,
@@ -56,7 +55,7 @@ pub(crate) async fn serve_connection(
         }
     };
     let ended = tokio::select! {
-        // A reset comes first, so that nothing slips through a link that is cut.
+        // Check for a reset first, so that no bytes pass through a cut link.
         biased;
         () = reset => CloseKind::Broken,
         ended = proxy_streams(&mut client, &mut server, &mut control, counters, seed) => ended,
@@ -70,7 +69,7 @@ pub(crate) async fn serve_connection(
 }
 
 enum CloseKind {
-    /// Both directions ended in order.
+    /// Both directions closed cleanly.
     Orderly,
     /// A peer disconnected or was unreachable.
     Broken,
@@ -85,7 +84,7 @@ async fn proxy_streams(
 ) -> CloseKind {
     let shape = control.borrow().shape;
     sleep(shape.delay * 2).await;
-    // A handshake needs both ways.
+    // A handshake needs both directions.
     let Ok(target) = control
         .wait_for(|c| c.cut.is_none())
         .await
@@ -97,7 +96,7 @@ async fn proxy_streams(
         return CloseKind::Broken;
     };
     let server = server.insert(connected);
-    // Distance is the only thing that may hold back a small message.
+    // Disable Nagle's algorithm, so that only the link delays small messages.
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
     let (client_read, client_write) = client.split();
     let (server_read, server_write) = server.split();
@@ -105,7 +104,7 @@ async fn proxy_streams(
         direction,
         control: control.clone(),
         bytes,
-        draw: jitter_rng(seed, direction),
+        rng: jitter_rng(seed, direction),
         read,
         write,
     };
@@ -130,21 +129,21 @@ async fn proxy_streams(
     }
 }
 
-/// Jitter of one direction of one connection of one link.
+/// Creates the jitter generator for one link, connection and direction.
 fn jitter_rng((link, connection): (u64, u64), direction: Direction) -> ChaCha8Rng {
-    let mut draw = ChaCha8Rng::seed_from_u64(link);
-    draw.set_stream(connection * 2 + u64::from(direction == Direction::Backward));
-    draw
+    let mut rng = ChaCha8Rng::seed_from_u64(link);
+    rng.set_stream(connection * 2 + u64::from(direction == Direction::Backward));
+    rng
 }
 
 /// Outcome of one direction's writer.
 enum PumpOutcome {
     All,
-    /// The receiving end went away before.
+    /// The receiver closed before all bytes were delivered.
     Partial,
 }
 
-/// The sending end reset the connection; all it sent before has been passed on.
+/// The sender reset the connection. All its earlier bytes have been forwarded.
 struct ResetByPeer;
 
 /// An item in flight.
@@ -153,16 +152,16 @@ enum LinkPayload {
     Bytes(Vec<u8>, OwnedSemaphorePermit),
     /// The sender has finished.
     End,
-    /// The sender reset.
+    /// The sender reset the connection.
     Reset,
 }
 
-/// One direction.
+/// Forwards one direction of a connection.
 struct Pump<'a> {
     direction: Direction,
     control: watch::Receiver<Control>,
     bytes: &'a AtomicU64,
-    draw: ChaCha8Rng,
+    rng: ChaCha8Rng,
     read: ReadHalf<'a>,
     write: WriteHalf<'a>,
 }
@@ -172,7 +171,7 @@ impl Pump<'_> {
         let (sender, receiver) = mpsc::channel(WINDOW_CHUNKS);
         let schedule = DeliverySchedule {
             control: self.control.clone(),
-            draw: self.draw,
+            rng: self.rng,
             idle_at: Instant::now(),
             last: Instant::now(),
         };
@@ -186,13 +185,13 @@ impl Pump<'_> {
         );
         tokio::select! {
             written = writing => written,
-            // Having read everything, wait for it to be written.
+            // After the reader finishes, wait for the writer.
             never = async { reading.await; std::future::pending().await } => never,
         }
     }
 }
 
-/// Reads, stamps and queues until the sender ends or the receiver is gone.
+/// Reads, timestamps and queues chunks until the sender or the receiver closes.
 async fn read_chunks(
     mut from: ReadHalf<'_>,
     mut schedule: DeliverySchedule,
@@ -201,28 +200,28 @@ async fn read_chunks(
     let window = Arc::new(Semaphore::new(WINDOW_BYTES));
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
-        let (arrives, cargo, last) = match from.read(&mut buffer).await {
+        let (arrives, payload, last) = match from.read(&mut buffer).await {
             Ok(0) => (schedule.arrival(0), LinkPayload::End, true),
             Err(_) => (schedule.arrival(0), LinkPayload::Reset, true),
             Ok(count) => {
                 let arrives = schedule.arrival(count);
-                let share = window.clone().acquire_many_owned(count as u32).await;
+                let permit = window.clone().acquire_many_owned(count as u32).await;
                 // The window is never closed while it is borrowed here.
-                let Ok(share) = share else { return };
+                let Ok(permit) = permit else { return };
                 (
                     arrives,
-                    LinkPayload::Bytes(buffer[..count].to_vec(), share),
+                    LinkPayload::Bytes(buffer[..count].to_vec(), permit),
                     false,
                 )
             }
         };
-        if queue.send((arrives, cargo)).await.is_err() || last {
+        if queue.send((arrives, payload)).await.is_err() || last {
             return;
         }
     }
 }
 
-/// Writes each chunk when its time has come and the link is not cut.
+/// Writes each chunk once it is due and the link is not cut.
 async fn write_chunks(
     mut to: WriteHalf<'_>,
     mut control: watch::Receiver<Control>,
@@ -230,7 +229,7 @@ async fn write_chunks(
     bytes: &AtomicU64,
     mut queue: mpsc::Receiver<(Instant, LinkPayload)>,
 ) -> Result<PumpOutcome, ResetByPeer> {
-    while let Some((arrives, cargo)) = queue.recv().await {
+    while let Some((arrives, payload)) = queue.recv().await {
         sleep_until(arrives).await;
         if control
             .wait_for(|c| !c.blocks_direction(direction))
@@ -239,8 +238,8 @@ async fn write_chunks(
         {
             return Ok(PumpOutcome::Partial);
         }
-        match cargo {
-            LinkPayload::Bytes(chunk, _share) => {
+        match payload {
+            LinkPayload::Bytes(chunk, _permit) => {
                 if to.write_all(&chunk).await.is_err() {
                     return Ok(PumpOutcome::Partial);
                 }
@@ -260,10 +259,11 @@ async fn write_chunks(
 /// Computes when chunks arrive.
 struct DeliverySchedule {
     control: watch::Receiver<Control>,
-    draw: ChaCha8Rng,
+    rng: ChaCha8Rng,
     /// Time at which all bytes read so far have been sent at the rate limit.
     idle_at: Instant,
-    /// The latest arrival so far: none may overtake it, whatever the jitter or a new delay says.
+    /// Latest arrival time so far. Later chunks never arrive earlier, despite jitter or delay
+    /// changes.
     last: Instant,
 }
 
@@ -275,8 +275,8 @@ impl DeliverySchedule {
             let nanos = count as u128 * 1_000_000_000 / u128::from(rate.get());
             self.idle_at += Duration::from_nanos(nanos as u64);
         }
-        let part = (self.draw.next_u32() >> 8) as f64 / f64::from(1 << 24);
-        let arrives = self.idle_at + shape.delay + shape.jitter.mul_f64(part);
+        let fraction = (self.rng.next_u32() >> 8) as f64 / f64::from(1 << 24);
+        let arrives = self.idle_at + shape.delay + shape.jitter.mul_f64(fraction);
         self.last = self.last.max(arrives);
         self.last
     }

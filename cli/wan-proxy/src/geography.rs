@@ -1,4 +1,4 @@
-//! Regions, the round trips between them, and the links of a cluster spread over them.
+//! Derives a cluster's links from the round-trip times between its regions.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,20 +17,21 @@ pub enum GeographyError {
 /// A node's region and address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeLocation {
-    /// The node's name; it becomes the ends of the links' names.
+    /// Node name, used in link IDs.
     pub node: String,
-    /// Its region.
+    /// The node's region.
     pub region: String,
     /// Listen address.
     pub address: SocketAddr,
 }
 
-/// Round trips between regions. The default is eu-us 80 ms, us-ap 150 ms, eu-ap 220 ms, 1 ms inside
-/// a region and 2 % jitter: round numbers of the order that public clouds have between such
-/// regions.
+/// Round-trip times between regions.
+///
+/// The defaults approximate public clouds: eu-us 80 ms, us-ap 150 ms, eu-ap 220 ms. They use 1 ms
+/// within a region and 2 % jitter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Geography {
-    /// By pair of regions, the lesser name first.
+    /// Round-trip times by sorted pair of region names.
     round_trips: BTreeMap<(String, String), Duration>,
     local: Duration,
     jitter_percent: u32,
@@ -46,8 +47,8 @@ impl Default for Geography {
 }
 
 impl Geography {
-    /// No regions yet: the round trip inside a region, and the jitter in percent of the one-way
-    /// delay.
+    /// Creates a geography without regions. `local` is the round trip within a region. Jitter is a
+    /// percentage of the one-way delay.
     pub fn new(local: Duration, jitter_percent: u32) -> Self {
         Self {
             round_trips: BTreeMap::new(),
@@ -62,7 +63,7 @@ impl Geography {
         self
     }
 
-    /// The round trip between two regions, or inside one.
+    /// Returns the round trip between two regions, or within one.
     ///
     /// # Errors
     /// [`GeographyError::Unknown`].
@@ -76,14 +77,14 @@ impl Geography {
         Err(GeographyError::Unknown(one.to_owned(), other.to_owned()))
     }
 
-    /// One link for each ordered pair of different nodes: n·(n-1) links.
+    /// Returns one link per ordered pair of distinct nodes, n·(n-1) in total.
     ///
     /// # Errors
     /// [`GeographyError::Unknown`].
-    pub fn links(&self, places: &[NodeLocation]) -> Result<Vec<LinkSpec>, GeographyError> {
+    pub fn links(&self, locations: &[NodeLocation]) -> Result<Vec<LinkSpec>, GeographyError> {
         let mut links = Vec::new();
-        for from in places {
-            for to in places.iter().filter(|to| to.node != from.node) {
+        for from in locations {
+            for to in locations.iter().filter(|to| to.node != from.node) {
                 let delay = self.round_trip(&from.region, &to.region)? / 2;
                 links.push(LinkSpec {
                     id: LinkId::new(&from.node, &to.node),
@@ -124,17 +125,19 @@ mod tests {
 
     #[test]
     fn every_ordered_pair_has_a_link() {
-        let place = |node: &str, region: &str, port| NodeLocation {
+        let location = |node: &str, region: &str, port| NodeLocation {
             node: node.to_owned(),
             region: region.to_owned(),
             address: ([127, 0, 0, 1], port).into(),
         };
-        let places = [
-            place("a", "eu", 1),
-            place("b", "eu", 2),
-            place("c", "ap", 3),
+        let locations = [
+            location("a", "eu", 1),
+            location("b", "eu", 2),
+            location("c", "ap", 3),
         ];
-        let links = Geography::default().links(&places).expect("known regions");
+        let links = Geography::default()
+            .links(&locations)
+            .expect("known regions");
         let names: Vec<String> = links.iter().map(|l| l.id.to_string()).collect();
         assert_eq!(names, ["a->b", "a->c", "b->a", "b->c", "c->a", "c->b"]);
         assert_eq!(links[1].target.port(), 3);

@@ -1,4 +1,4 @@
-//! One link: its settings, its listener and the connections through it.
+//! Settings, statistics and accept loop of a link.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -13,20 +13,20 @@ use tokio::task::JoinSet;
 
 use crate::connection;
 
-/// Most connections through one link; further ones wait in the listener's backlog.
+/// Maximum connections per link. Further connections wait in the listener's backlog.
 pub const CONNECTIONS_MAX: usize = 1_024;
 
 /// Identifies a link by source and destination.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId {
-    /// The side that connects.
+    /// Name of the client side.
     pub from: String,
-    /// The side that is connected to.
+    /// Name of the target side.
     pub to: String,
 }
 
 impl LinkId {
-    /// The link from one side to the other.
+    /// Creates a link ID.
     pub fn new(from: impl Into<String>, to: impl Into<String>) -> Self {
         let (from, to) = (from.into(), to.into());
         Self { from, to }
@@ -42,16 +42,16 @@ impl fmt::Display for LinkId {
 /// Delay, jitter and rate limit of a link, equal in both directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct LinkShape {
-    /// One way. A round trip takes twice as long.
+    /// One-way delay. A round trip takes twice as long.
     pub delay: Duration,
-    /// Each chunk is late by up to this much more, evenly drawn from the seed; order is kept.
+    /// Maximum extra delay per chunk, sampled uniformly from the seed. Order is preserved.
     pub jitter: Duration,
-    /// Bytes a second for each connection and direction; `None` = unlimited.
+    /// Bytes per second for each connection and direction. `None` means unlimited.
     pub rate: Option<NonZeroU64>,
 }
 
 impl LinkShape {
-    /// A one-way delay and nothing else.
+    /// Creates a shape with a one-way delay, no jitter and no rate limit.
     pub fn delay_ms(ms: u64) -> Self {
         Self {
             delay: Duration::from_millis(ms),
@@ -66,20 +66,20 @@ pub enum Cut {
     /// Silently holds bytes and new connections until the link is healed, like a lost route. A full
     /// window causes back-pressure. Peers notice only through their own timeouts.
     Hold,
-    /// As `Hold`, but only for bytes from the side that connected; bytes to it still pass. New
-    /// connections are held, as a handshake needs both ways.
+    /// Holds only bytes from the client to the target. New connections are also held, because a
+    /// handshake needs both directions.
     HoldForward,
-    /// As `Hold`, but only for bytes to the side that connected.
+    /// Holds only bytes from the target to the client. New connections are also held.
     HoldBackward,
-    /// A dead host or a firewall that answers: all connections are reset at once, bytes under way
-    /// are dropped, and a new connection is reset as soon as it is made.
+    /// Immediately resets existing and new connections, like a dead host or a rejecting firewall.
+    /// Bytes in flight are dropped.
     Reset,
 }
 
 /// Configuration of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkSpec {
-    /// Its name.
+    /// Link ID.
     pub id: LinkId,
     /// Address to forward to.
     pub target: SocketAddr,
@@ -92,11 +92,11 @@ pub struct LinkSpec {
 pub struct LinkStats {
     /// Connections accepted so far.
     pub accepted: u64,
-    /// Connections held now.
+    /// Connections currently open.
     pub open: u64,
     /// Bytes written to the target.
     pub forward_bytes: u64,
-    /// Bytes written to the sides that connected.
+    /// Bytes written to clients.
     pub backward_bytes: u64,
 }
 
@@ -120,7 +120,7 @@ impl Counters {
     }
 }
 
-/// Counts a connection as open for as long as it lives, however it ends.
+/// Counts a connection as open until dropped.
 struct OpenConnectionGuard(Arc<Counters>);
 
 impl OpenConnectionGuard {
@@ -137,7 +137,7 @@ impl Drop for OpenConnectionGuard {
     }
 }
 
-/// A link's settings as its connections see them.
+/// A link's current settings, shared with its connections.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Control {
     pub(crate) target: SocketAddr,
@@ -145,7 +145,7 @@ pub(crate) struct Control {
     pub(crate) cut: Option<Cut>,
 }
 
-/// Accepts until it is aborted; the connections live inside and end with it.
+/// Accepts connections until aborted. Aborting also closes all accepted connections.
 pub(crate) async fn accept_connections(
     listener: TcpListener,
     control: watch::Receiver<Control>,

@@ -23,7 +23,7 @@ pub enum WanError {
         /// The OS error.
         source: io::Error,
     },
-    /// Two links have the same name.
+    /// Two links have the same ID.
     #[error("duplicate link {0}")]
     Twice(LinkId),
     /// There is no such link.
@@ -46,10 +46,10 @@ struct Link {
 }
 
 impl Wan {
-    /// Opens a loopback port for each link and forwards from then on. The seed decides the jitter.
+    /// Opens a loopback port for each link and starts forwarding. The seed determines the jitter.
     ///
     /// # Errors
-    /// [`WanError::Listen`], [`WanError::Twice`]; nothing stays open then.
+    /// [`WanError::Listen`] or [`WanError::Twice`]. No port stays open after an error.
     pub async fn start(
         links: impl IntoIterator<Item = LinkSpec>,
         seed: u64,
@@ -74,7 +74,7 @@ impl Wan {
                 cut: None,
             });
             let counters = Arc::new(Counters::default());
-            // An odd factor spreads the links over the seeds (the golden ratio in 64 bits).
+            // An odd multiplier (the 64-bit golden ratio) gives each link a distinct seed.
             let seed = seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
             wan.tasks.spawn(link::accept_connections(
                 listener,
@@ -107,7 +107,7 @@ impl Wan {
         Ok(())
     }
 
-    /// The links, in order.
+    /// Returns the link IDs in sorted order.
     pub fn ids(&self) -> impl Iterator<Item = &LinkId> {
         self.links.keys()
     }
@@ -128,7 +128,7 @@ impl Wan {
         Ok(self.link(id)?.counters.read())
     }
 
-    /// Forwards new connections elsewhere, as when a node came back on another port.
+    /// Changes the target of new connections, for example after a node restarts on another port.
     ///
     /// # Errors
     /// [`WanError::Unknown`].
@@ -136,8 +136,8 @@ impl Wan {
         self.update_control(id, |c| c.target = target)
     }
 
-    /// Changes delay, jitter and rate for all bytes read from now on. Bytes under way keep their
-    /// time, and none overtakes them.
+    /// Changes delay, jitter and rate for bytes read from now on. Bytes in flight keep their
+    /// arrival time, and order is preserved.
     ///
     /// # Errors
     /// [`WanError::Unknown`].
@@ -145,7 +145,7 @@ impl Wan {
         self.update_control(id, |c| c.shape = shape)
     }
 
-    /// As [`set_shape`](Self::set_shape) for the one-way delay alone.
+    /// Changes only the one-way delay. See [`set_shape`](Self::set_shape).
     ///
     /// # Errors
     /// [`WanError::Unknown`].
@@ -161,7 +161,7 @@ impl Wan {
         self.update_control(id, |c| c.cut = Some(cut))
     }
 
-    /// Undoes a cut. Held bytes and connections go on; what was reset stays so.
+    /// Heals a link. Held bytes and connections resume. Reset connections stay closed.
     ///
     /// # Errors
     /// [`WanError::Unknown`].
@@ -177,14 +177,14 @@ impl Wan {
             .count()
     }
 
-    /// Undoes all cuts.
+    /// Heals all links.
     pub fn heal_all(&self) {
         for link in self.links.values() {
             link.control.send_modify(|c| c.cut = None);
         }
     }
 
-    /// Closes everything and waits until it is closed; dropping does not wait.
+    /// Closes all ports and connections. Unlike dropping, it waits for completion.
     pub async fn close(mut self) {
         self.tasks.shutdown().await;
     }

@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 const MS: Duration = Duration::from_millis(1);
-/// Long enough that a working link has answered, short enough to wait for.
+/// A short timeout within which a working link responds.
 const NEVER: Duration = Duration::from_millis(300);
 
 fn id() -> LinkId {
@@ -28,7 +28,7 @@ async fn listen() -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-/// A link and both ends of one connection through it: the side that connected, then the target's.
+/// Returns a link with the client and server ends of one connection through it.
 async fn connected(shape: LinkShape) -> (Wan, TcpStream, TcpStream) {
     let (listener, target) = listen().await;
     let wan = start(target, shape).await;
@@ -58,7 +58,7 @@ async fn read_u32(stream: &mut TcpStream) -> u32 {
     stream.read_u32().await.expect("a number")
 }
 
-/// Answers each number with itself.
+/// Echoes each number.
 fn echo(mut server: TcpStream) -> tokio::task::JoinHandle<()> {
     tokio::spawn(async move {
         while let Ok(number) = server.read_u32().await {
@@ -88,7 +88,7 @@ async fn a_round_trip_takes_at_least_both_delays_and_follows_changes() {
 }
 
 /// Allowance for scheduling and timer resolution.
-const LATE: Duration = Duration::from_millis(15);
+const TOLERANCE: Duration = Duration::from_millis(15);
 const TRIES: u32 = 20;
 
 /// Measures the one-way latency.
@@ -100,21 +100,21 @@ async fn one_way(from: &mut TcpStream, to: &mut TcpStream, number: u32) -> Durat
 }
 
 #[tokio::test]
-async fn each_direction_takes_its_delay_and_hardly_more() {
+async fn one_way_latency_matches_the_delay() {
     let (_wan, mut client, mut server) = connected(LinkShape::delay_ms(40)).await;
-    let (mut there, mut back) = (Duration::MAX, Duration::MAX);
+    let (mut forward, mut backward) = (Duration::MAX, Duration::MAX);
     for number in 0..TRIES {
-        there = there.min(one_way(&mut client, &mut server, number).await);
-        back = back.min(one_way(&mut server, &mut client, number).await);
+        forward = forward.min(one_way(&mut client, &mut server, number).await);
+        backward = backward.min(one_way(&mut server, &mut client, number).await);
     }
-    for (way, took) in [("there", there), ("back", back)] {
-        assert!(took >= 40 * MS, "{way}: {took:?}");
-        assert!(took < 40 * MS + LATE, "{way}: {took:?}");
+    for (direction, latency) in [("forward", forward), ("backward", backward)] {
+        assert!(latency >= 40 * MS, "{direction}: {latency:?}");
+        assert!(latency < 40 * MS + TOLERANCE, "{direction}: {latency:?}");
     }
 }
 
 #[tokio::test]
-async fn a_round_trip_takes_hardly_more_than_both_delays_and_the_jitter() {
+async fn round_trip_is_bounded_by_delay_and_jitter() {
     let shape = LinkShape {
         jitter: 10 * MS,
         ..LinkShape::delay_ms(30)
@@ -125,13 +125,13 @@ async fn a_round_trip_takes_hardly_more_than_both_delays_and_the_jitter() {
     for number in 0..TRIES {
         best = best.min(round_trip(&mut client, number).await);
     }
-    assert!(best >= 60 * MS && best < 80 * MS + LATE, "{best:?}");
+    assert!(best >= 60 * MS && best < 80 * MS + TOLERANCE, "{best:?}");
     wan.set_shape(&id(), LinkShape::default())
         .expect("the link");
     for number in 0..TRIES {
         best = best.min(round_trip(&mut client, number).await);
     }
-    assert!(best < LATE, "without a delay {best:?}");
+    assert!(best < TOLERANCE, "without a delay {best:?}");
 }
 
 #[tokio::test]
@@ -163,8 +163,8 @@ async fn order_is_kept_under_jitter_and_when_the_delay_falls() {
     }
 }
 
-/// A thousand messages at once take about one delay, not a thousand. Compared with twenty round
-/// trips one after the other on the same link, so that a slow machine is slow in both.
+/// A thousand pipelined messages take about one delay. The baseline is twenty sequential round
+/// trips on the same link, so a slow machine affects both.
 #[tokio::test]
 async fn messages_are_pipelined() {
     let (_wan, mut client, server) = connected(LinkShape::delay_ms(25)).await;
@@ -196,7 +196,7 @@ async fn messages_are_pipelined() {
 }
 
 #[tokio::test]
-async fn a_rate_limit_takes_its_time() {
+async fn rate_limit_slows_delivery() {
     let shape = LinkShape {
         rate: NonZeroU64::new(100_000),
         ..LinkShape::default()
@@ -227,7 +227,7 @@ async fn held_bytes_wait_for_healing_and_arrive_in_order() {
 }
 
 #[tokio::test]
-async fn one_way_cuts_let_the_other_way_pass() {
+async fn one_way_cuts_block_only_one_direction() {
     let (wan, mut client, mut server) = connected(LinkShape::default()).await;
     wan.cut(&id(), Cut::HoldForward).expect("the link");
     server.write_u32(1).await.expect("written");
@@ -280,32 +280,32 @@ async fn half_close_follows_the_last_byte() {
     client.write_u32(1).await.expect("written");
     client.shutdown().await.expect("half closed");
     assert_eq!(read_u32(&mut server).await, 1);
-    assert_eq!(server.read(&mut [0]).await.expect("the end"), 0);
+    assert_eq!(server.read(&mut [0]).await.expect("EOF"), 0);
     assert!(begin.elapsed() >= 20 * MS);
 
     server.write_u32(2).await.expect("the other way is open");
     assert_eq!(read_u32(&mut client).await, 2);
     drop(server);
-    assert_eq!(client.read(&mut [0]).await.expect("the end"), 0);
+    assert_eq!(client.read(&mut [0]).await.expect("EOF"), 0);
     eventually_open(&wan, 0).await;
 }
 
 #[tokio::test]
-async fn a_reset_travels_behind_the_last_byte() {
+async fn reset_follows_the_last_byte() {
     let (wan, mut client, mut server) = connected(LinkShape::delay_ms(20)).await;
     client.write_u32(1).await.expect("written");
-    // Let the proxy read it: a reset drops what the receiving kernel holds unread.
+    // Let the proxy read first, because a reset discards unread bytes in the receiving kernel.
     tokio::time::sleep(10 * MS).await;
     client.set_zero_linger().expect("no linger");
     drop(client);
     assert_eq!(read_u32(&mut server).await, 1);
     let end = server.read(&mut [0]).await;
-    assert!(end.is_err(), "a reset is no orderly end: {end:?}");
+    assert!(end.is_err(), "expected a reset: {end:?}");
     eventually_open(&wan, 0).await;
 }
 
 #[tokio::test]
-async fn a_target_that_is_not_there_resets_and_may_come_back_elsewhere() {
+async fn unreachable_target_resets_and_can_be_replaced() {
     let (listener, target) = listen().await;
     drop(listener);
     let wan = start(target, LinkShape::default()).await;
@@ -321,7 +321,7 @@ async fn a_target_that_is_not_there_resets_and_may_come_back_elsewhere() {
     assert_eq!(read_u32(&mut client).await, 9);
 }
 
-/// A sender into a held link stops: what it could write is what the window and the kernel hold.
+/// Writes to a held link block once the window and the kernel buffers are full.
 #[tokio::test]
 async fn memory_is_bounded_by_back_pressure() {
     let (wan, mut client, mut server) = connected(LinkShape::default()).await;
@@ -362,7 +362,7 @@ async fn dropping_closes_ports_and_connections() {
 }
 
 #[tokio::test]
-async fn names_are_checked() {
+async fn rejects_duplicate_and_unknown_links() {
     let (_listener, target) = listen().await;
     let link = || LinkSpec {
         id: id(),
@@ -380,11 +380,11 @@ async fn names_are_checked() {
 #[tokio::test]
 async fn isolates_and_heals_a_region() {
     let mut listeners = Vec::new();
-    let mut places = Vec::new();
+    let mut locations = Vec::new();
     for region in ["eu", "us", "ap"] {
         let (listener, address) = listen().await;
         listeners.push(listener);
-        places.push(NodeLocation {
+        locations.push(NodeLocation {
             node: region.to_owned(),
             region: region.to_owned(),
             address,
@@ -394,7 +394,7 @@ async fn isolates_and_heals_a_region() {
         .with("eu", "us", 2 * MS)
         .with("us", "ap", 4 * MS)
         .with("eu", "ap", 6 * MS);
-    let links = near.links(&places).expect("known regions");
+    let links = near.links(&locations).expect("known regions");
     let wan = Wan::start(links, 1).await.expect("links");
     assert_eq!(wan.ids().count(), 6);
     let cut = wan.cut_where(Cut::Hold, |l| (l.from == "ap") != (l.to == "ap"));
