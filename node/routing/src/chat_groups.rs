@@ -129,6 +129,7 @@ impl State {
             }
         }
         rows.waiting[stage].insert((order, id.clone()));
+        let is_first = rows.waiting[stage].first().is_some_and(|(_, c)| c == id);
         let order_of_queue = index.order.entry(queue.clone()).or_default();
         order_of_queue.insert((order, id.clone()));
         if waits {
@@ -136,7 +137,35 @@ impl State {
             arrivals.insert((arrived, id.clone()));
         }
         self.work.chat_groups.insert((at, stage));
+        // Only the first chat of a group reserves capacity.
+        if is_first {
+            self.recheck_reservation(at, stage);
+        }
         (at, stage, order)
+    }
+
+    /// Marks for matching the agents who may have reserved capacity for a group of heavy chats.
+    fn recheck_reservation(&mut self, chat_group: ChatGroupId, stage: usize) {
+        let index = &self.index;
+        let rows = &index.chat_groups[chat_group];
+        if rows.key.weight > 1 {
+            let ready = |r: &&EligibleGroup| !index.agent_groups[r.agent_group].ready.is_empty();
+            let fits = rows.fits[stage].iter().filter(ready);
+            self.work.agent_groups.extend(fits.map(|r| r.agent_group));
+        }
+    }
+
+    /// Rechecks the reservations of heavy chats at affected steps.
+    ///
+    /// A condition that stops holding can put an agent out of a heavy chat's reach. Lighter chats
+    /// may then use the reserved capacity.
+    pub(crate) fn recheck_reservations(&mut self, is_affected: impl Fn(&ResolvedStep) -> bool) {
+        let heavy = self.index.heavy.iter().copied();
+        let affected = heavy
+            .filter(|&(group, stage)| is_affected(&self.index.chat_groups[group].steps[stage]));
+        for (chat_group, stage) in affected.collect::<Vec<_>>() {
+            self.recheck_reservation(chat_group, stage);
+        }
     }
 
     /// Removes a chat from its group. Frees an empty group if there are more than
@@ -147,15 +176,10 @@ impl State {
         stage: usize,
         key: &(i64, ChatId),
     ) {
+        self.recheck_reservation(chat_group, stage);
         let index = &mut self.index;
         let rows = &mut index.chat_groups[chat_group];
         rows.waiting[stage].remove(key);
-        if rows.key.weight > 1 {
-            // Agents may have reserved capacity for this chat.
-            let ready = |r: &&EligibleGroup| !index.agent_groups[r.agent_group].ready.is_empty();
-            let fits = rows.fits[stage].iter().filter(ready);
-            self.work.agent_groups.extend(fits.map(|r| r.agent_group));
-        }
         if !rows.waiting[stage].is_empty() {
             return;
         }

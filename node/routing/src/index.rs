@@ -337,8 +337,8 @@ impl State {
         }
     }
 
-    /// Updates the at-work counts for an agent. Marks for matching the chats that their departure
-    /// may unblock.
+    /// Updates the at-work counts for an agent. Marks for matching the chats that the change may
+    /// unblock.
     pub(crate) fn set_at_work(&mut self, id: &AgentId, at_work: bool) {
         let index = &mut self.index;
         let Some(row) = index.agents.get_mut(id) else {
@@ -381,7 +381,11 @@ impl State {
         for queue in left {
             self.recheck_overflow(queue);
         }
-        if !at_work {
+        if at_work {
+            // The agent may end an overflow, staff an earlier tier or activate a transfer's
+            // exclusion.
+            self.recheck_reservations(|_| true);
+        } else {
             let transferred = self.index.transferred.iter();
             let chat_groups = transferred.filter_map(|chat| self.index.chat_group_of(chat));
             self.work.chat_groups.extend(chat_groups);

@@ -149,6 +149,7 @@ impl State {
 
     /// Marks for matching the chat groups whose overflow conditions depend on this queue.
     pub(crate) fn recheck_overflow(&mut self, queue: &QueueId) {
+        self.recheck_reservations(|step| step.conditions().any(|c| c.queue == *queue));
         let chat_groups = self
             .index
             .overflow_dependents

@@ -1,6 +1,7 @@
 //! Property tests with random valid and invalid commands. They check the invariants, atomic
 //! rejection, and determinism across replicas and restarts.
 
+mod regressions;
 #[allow(dead_code)] // each test uses its part
 mod support;
 

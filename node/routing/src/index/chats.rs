@@ -135,7 +135,12 @@ impl State {
             if let Some(set) = index.arrivals.get_mut(&chat.queue) {
                 set.remove(&(chat.arrived, id.clone()));
             }
+            let (queue, length) = (chat.queue.clone(), index.line_length(&chat.queue));
             self.leave_chat_group(chat_group, stage, &key);
+            self.recheck_reservations(|step| {
+                step.conditions()
+                    .any(|c| c.waiting_min == length + 1 && c.queue == queue)
+            });
         }
         holders
     }

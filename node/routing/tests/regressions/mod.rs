@@ -1,0 +1,73 @@
+//! Minimal cases of bugs that were fixed.
+
+use meridian_routing::invariants;
+use meridian_routing::model::Phase;
+
+use crate::assert_invariant;
+use crate::support::Play;
+
+/// Eve has one of two units free. Bob is signed on, but not available.
+const SETUP: &str = "\
+schedule always spans=0s-900h
+region eu always
+workspace acme
+queue q hold=5m ageing=30s
+queue other
+agent eve eu langs=en queues=q cap=2
+agent bob eu langs=de queues=other cap=2
+clock 1h
+open bob
+open eve
+available eve
+chat first q langs=en
+accept eve first";
+
+fn run_script(play: &mut Play, script: &str) {
+    for line in script.lines() {
+        let output = play.line(line).concat();
+        assert!(!output.contains("refused"), "{line}: {output}");
+        assert_invariant(invariants::check(&play.state), line);
+    }
+}
+
+/// Asserts that `reserve` blocks Eve's free unit, and that a light chat gets it after `release`.
+fn assert_reservation_ends(reserve: &str, release: &str) {
+    for light in ["chat light q langs=en", "chat light q langs=en owner=eve"] {
+        let mut play = Play::default();
+        for script in [SETUP, reserve, "wait 30s", light] {
+            run_script(&mut play, script);
+        }
+        assert_eq!(play.state.chats()[&"light".into()].phase, Phase::Waiting);
+        run_script(&mut play, release);
+        assert_eq!(play.state.load(&"eve".into()), 2, "{light}");
+    }
+}
+
+#[test]
+fn reservation_ends_when_the_overflowing_queue_gets_an_agent() {
+    assert_reservation_ends(
+        "queue other overflow=q@0s/nobody\nchat heavy other langs=en weight=2",
+        "available bob",
+    );
+}
+
+#[test]
+fn reservation_ends_when_the_overflowing_queue_shrinks() {
+    assert_reservation_ends(
+        "queue other overflow=q@0s/size2\nchat heavy other langs=en weight=2\nchat c other langs=de",
+        "leave c",
+    );
+}
+
+#[test]
+fn reservation_ends_when_the_heavy_chat_leaves() {
+    assert_reservation_ends("chat heavy q langs=en weight=2", "leave heavy");
+}
+
+#[test]
+fn reservation_ends_when_a_new_heavy_chat_goes_first() {
+    assert_reservation_ends(
+        "chat heavy q langs=en weight=2",
+        "chat urgent q langs=en weight=2 priority=9",
+    );
+}
