@@ -92,7 +92,7 @@ impl State {
         for command in [open, available] {
             let stamped = StampedCommand {
                 index: copy.meta.index + 1,
-                at: copy.meta.now,
+                at: copy.meta.stamp_of(copy.meta.now),
                 request_id: String::new(),
                 request_digest: [0; 32],
                 actor: String::new(),
