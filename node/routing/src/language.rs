@@ -183,7 +183,9 @@ mod tests {
                 actor: String::new(),
                 command,
             };
-            state.apply(&stamped).effects
+            let outcome = state.apply(&stamped);
+            outcome.result.expect("the change is valid");
+            outcome.effects
         };
         let named = ResolvedLanguage {
             language: "en-AQ".into(),
@@ -192,7 +194,7 @@ mod tests {
             region: "AQ".to_owned(),
             group: 0,
             paradigm: false,
-            near: vec![],
+            near: vec![("en-Latn".to_owned(), 0)],
             regions: vec![],
             elsewhere: 0,
         };
