@@ -43,7 +43,7 @@ pub fn apply(data: &[u8]) {
                 Ok((stamped, _)) => stamped.command,
                 Err(_) => continue,
             },
-            60..63 => Command::Configure(source.vec_of(3, gen_change)),
+            61..63 => Command::Configure(source.vec_of(3, gen_change)),
             n => fuzzer.gen_command(n, &mut source),
         };
         let actor = source.choose(&["", "v1", "v2", "sup", "agent a1"]);

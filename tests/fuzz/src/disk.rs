@@ -13,7 +13,7 @@ use meridian_node::replica;
 use meridian_node::storage::keys::{self, MetaKey};
 use meridian_node::storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
 use meridian_node::storage::{Batch, Db, MemoryStorage, StorageError, record};
-use meridian_proto::log::v1 as pb;
+use meridian_proto::log::{SCHEMA, v1 as pb};
 use openraft::RaftLogReader as _;
 use openraft::storage::RaftLogStorage as _;
 use prost::Message as _;
@@ -331,6 +331,7 @@ fn split_by_family(records: &[(i32, pb::KeyValue)]) -> (Vec<KeyValueBytes>, Vec<
 /// Generates frames with valid checksums in arbitrary order.
 fn gen_frames(source: &mut FuzzInput<'_>) -> Vec<u8> {
     let mut file = b"MRDNSNAP\x01".to_vec();
+    file.extend(SCHEMA.to_be_bytes());
     let mut count = 0;
     for n in 0..1 + source.below(6) {
         // A header first and then records, as a rule.
@@ -419,4 +420,17 @@ fn check_snapshot_round_trip(dir: &Path, source: &mut FuzzInput<'_>) {
         "damage at {at} goes unnoticed"
     );
     assert!(ensure_empty(dir).is_err());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generated_frames_pass_the_file_preamble() {
+        let dir = TempDir::new().expect("a directory");
+        let path = dir.path().join("framed");
+        std::fs::write(&path, gen_frames(&mut FuzzInput::new(&[]))).expect("a file");
+        SnapshotFile::open(&path).expect("an empty header");
+    }
 }
