@@ -19,6 +19,8 @@ use meridian_workload::history_checker::HistoryChecker;
 use meridian_workload::operator::{OPERATOR, form_cluster};
 use meridian_workload::trace::Trace;
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -40,6 +42,8 @@ struct ThreeRegionCluster {
     visitor_regions: Arc<Mutex<Vec<RegionNode>>>,
     /// Response times since they were last taken.
     waits: Arc<Mutex<Vec<Duration>>>,
+    /// The task that runs the visitors, and its stop signal.
+    visitors: Option<(JoinHandle<()>, oneshot::Sender<()>)>,
     _dir: tempfile::TempDir,
 }
 
@@ -84,6 +88,7 @@ impl ThreeRegionCluster {
             machines,
             visitor_regions: Arc::new(Mutex::new(vec![EU])),
             waits: Arc::default(),
+            visitors: None,
             _dir: dir,
         }
     }
@@ -94,7 +99,7 @@ impl ThreeRegionCluster {
             fsync_p999_ms: 30,
             ..sim_settings()
         };
-        let cluster = Self::start_idle(node_settings, Duration::from_millis(1)).await;
+        let mut cluster = Self::start_idle(node_settings, Duration::from_millis(1)).await;
         cluster
             .wait_until("the feature level is in force", 30, async || {
                 let status = cluster
@@ -114,12 +119,25 @@ impl ThreeRegionCluster {
             .apply(world)
             .await
             .expect("the configuration is applied");
-        tokio::spawn(run_visitors(
+        let (stop, stopped) = oneshot::channel();
+        let visitors = tokio::spawn(run_visitors(
             cluster.net.clone(),
             cluster.visitor_regions.clone(),
             cluster.waits.clone(),
+            stopped,
         ));
+        cluster.visitors = Some((visitors, stop));
         cluster
+    }
+
+    /// Stops new visitors. Asserts that every visitor could start and leave their chat.
+    async fn assert_no_chat_lost(mut self) {
+        let (visitors, stop) = self.visitors.take().expect("visitors are running");
+        drop(stop);
+        let finished = timeout(Duration::from_secs(60), visitors).await;
+        finished
+            .expect("no visitor hangs")
+            .expect("no visitor fails");
     }
 
     fn admin(&self, at: RegionNode) -> AdminServiceClient<Channel> {
@@ -202,11 +220,12 @@ impl ThreeRegionCluster {
     }
 }
 
-/// Starts and leaves chats forever. Leaving succeeds only if the acknowledged chat was not lost.
+/// Starts and leaves chats until stopped. Panics if an acknowledged chat was lost.
 async fn run_visitors(
     net: SimNetwork,
     come_from: Arc<Mutex<Vec<RegionNode>>>,
     waits: Arc<Mutex<Vec<Duration>>>,
+    mut stopped: oneshot::Receiver<()>,
 ) {
     let person = |region: usize| ClientHost {
         number: region as u64,
@@ -214,12 +233,13 @@ async fn run_visitors(
     };
     let channels = [EU, US, AP].map(|(region, node)| (node, net.channel(person(region), node)));
     let channels = BTreeMap::from(channels);
+    let mut visitors = JoinSet::new();
     for number in 0_usize.. {
         let from = come_from.lock().clone();
         let (_, node) = from[number % from.len()];
         let way = channels[&node].clone();
         let waits = waits.clone();
-        tokio::spawn(async move {
+        visitors.spawn(async move {
             let mut client = VisitorServiceClient::new(way);
             let began = Instant::now();
             let request = StartChatRequest {
@@ -239,8 +259,15 @@ async fn run_visitors(
             };
             client.leave_chat(request).await.expect("known");
         });
-        sleep(Duration::from_millis(500)).await;
+        if timeout(Duration::from_millis(500), &mut stopped)
+            .await
+            .is_ok()
+        {
+            break;
+        }
     }
+    // Propagates the panic of any visitor.
+    visitors.join_all().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -300,6 +327,7 @@ async fn leadership_follows_writes_without_flapping() {
     cluster.wait_leader_in(US, 300).await;
     cluster.set_visitor_regions(&[EU, US]);
     cluster.assert_stable_for(240).await;
+    cluster.assert_no_chat_lost().await;
 }
 
 /// Regression test: a campaign rejected at the very end of the lease led to split votes.
@@ -377,4 +405,5 @@ async fn leadership_returns_to_the_pinned_region() {
     assert_eq!(cluster.leadership(US).await.pin, None);
     cluster.wait_leader_in(EU, 240).await;
     cluster.assert_stable_for(60).await;
+    cluster.assert_no_chat_lost().await;
 }
