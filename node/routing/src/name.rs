@@ -157,7 +157,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn names_are_the_texts_they_were_made_of_in_the_same_order(
+        fn names_preserve_text_and_ordering(
             // A small alphabet gives common prefixes. It includes the padding byte of short names.
             a in "[\0a-bé]{0,26}", b in "[\0a-bé]{0,26}", all in ".{0,40}",
         ) {

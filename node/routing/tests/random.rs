@@ -245,7 +245,7 @@ fn cases() -> u32 {
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
     #[test]
-    fn invariants_hold_whatever_happens(steps in prop::collection::vec(arbitrary_step(), 1..400)) {
+    fn random_commands_preserve_invariants(steps in prop::collection::vec(arbitrary_step(), 1..400)) {
         let (mut one, mut two) = (configured_runner(), configured_runner());
         let mut seen = invariants::TransitionChecker::default();
         for (n, step) in steps.iter().enumerate() {
@@ -279,7 +279,7 @@ proptest! {
 
     /// After all agents leave, every chat eventually closes, whatever its phase.
     #[test]
-    fn every_chat_ends_or_has_a_date(steps in prop::collection::vec(arbitrary_step(), 1..60)) {
+    fn all_chats_close_after_agents_leave(steps in prop::collection::vec(arbitrary_step(), 1..60)) {
         let mut play = configured_runner();
         for step in &steps {
             let todo = match step {
@@ -325,7 +325,7 @@ proptest! {
     /// Two clusters apply the same commands, one with a clock 8 hours ahead. After the time is
     /// corrected, their states are identical.
     #[test]
-    fn a_corrected_time_is_as_if_it_had_always_been_right(steps in prop::collection::vec(arbitrary_step(), 1..200), corrected in 0..200usize) {
+    fn corrected_clock_matches_accurate_clock(steps in prop::collection::vec(arbitrary_step(), 1..200), corrected in 0..200usize) {
         // User-chosen times do not shift, so skip commands that depend on them.
         let chosen = |line: &str| ["schedule", "clock", "shut queue", "settime"].iter().any(|word| line.starts_with(word));
         let (mut right, mut wrong) = (Play::default(), Play::default());
