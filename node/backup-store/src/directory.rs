@@ -1,4 +1,8 @@
 //! Backups in a directory.
+//!
+//! The `LocalFileSystem` of `object_store` does not suffice:
+//! - It creates files with the default mode. Backups contain secrets, so they need mode 0600.
+//! - Its streamed upload replaces an existing file. Only an upload from memory can be exclusive.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};

@@ -392,6 +392,19 @@ mod tests {
         check.digest()
     }
 
+    #[cfg(unix)]
+    #[tokio::test]
+    async fn only_the_owner_can_read_a_backup_file() {
+        use std::os::unix::fs::PermissionsExt as _;
+
+        let dir = tempfile::tempdir().unwrap();
+        let store = BackupStore::new(dir.path()).unwrap();
+        let upload = store.start_backup("a.backup", digest(b"")).await.unwrap();
+        upload.unwrap().finish().await.unwrap();
+        let metadata = dir.path().join("a.backup").metadata().unwrap();
+        assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
+    }
+
     #[tokio::test]
     async fn directory_rejects_incomplete_and_conflicting_backups() {
         let dir = tempfile::tempdir().unwrap();
