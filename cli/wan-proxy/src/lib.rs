@@ -26,9 +26,11 @@
 mod connection;
 mod geography;
 mod link;
+mod listener;
 mod wan;
 
 pub use connection::{WINDOW_BYTES, WINDOW_CHUNKS};
 pub use geography::{Geography, GeographyError, Place};
-pub use link::{CONNECTIONS_MAX, Cut, LinkId, LinkSpec, LinkStats, Shape};
+pub use link::{Cut, LinkId, LinkSpec, LinkStats, Shape};
+pub use listener::CONNECTIONS_MAX;
 pub use wan::{Wan, WanError};

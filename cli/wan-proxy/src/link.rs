@@ -1,20 +1,10 @@
-//! One link: its settings, its listener and the connections through it.
+//! The settings and counters of one link.
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-
-use tokio::net::TcpListener;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-
-use crate::connection;
-
-/// Most connections through one link; further ones wait in the listener's backlog.
-pub const CONNECTIONS_MAX: usize = 1_024;
 
 /// A link's name: who connects through it to whom.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -105,8 +95,8 @@ pub struct LinkStats {
 /// Counters behind [`LinkStats`].
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
-    accepted: AtomicU64,
-    open: AtomicU64,
+    pub(crate) accepted: AtomicU64,
+    pub(crate) open: AtomicU64,
     pub(crate) forward_bytes: AtomicU64,
     pub(crate) backward_bytes: AtomicU64,
 }
@@ -122,57 +112,10 @@ impl Counters {
     }
 }
 
-/// Counts a connection as open for as long as it lives, however it ends.
-struct Open(Arc<Counters>);
-
-impl Open {
-    fn new(counters: &Arc<Counters>) -> Self {
-        counters.accepted.fetch_add(1, Relaxed);
-        counters.open.fetch_add(1, Relaxed);
-        Self(counters.clone())
-    }
-}
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.0.open.fetch_sub(1, Relaxed);
-    }
-}
-
 /// A link's settings as its connections see them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Control {
     pub(crate) target: SocketAddr,
     pub(crate) shape: Shape,
     pub(crate) cut: Option<Cut>,
-}
-
-/// Accepts until it is aborted; the connections live inside and end with it.
-pub(crate) async fn run(
-    listener: TcpListener,
-    control: watch::Receiver<Control>,
-    counters: Arc<Counters>,
-    seed: u64,
-) {
-    let mut connections = JoinSet::new();
-    let mut number = 0;
-    loop {
-        tokio::select! {
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                Ok((client, _)) => {
-                    let open = Open::new(&counters);
-                    let (control, counters) = (control.clone(), counters.clone());
-                    connections.spawn(async move {
-                        connection::serve(client, control, &counters, (seed, number)).await;
-                        drop(open);
-                    });
-                    number += 1;
-                }
-                // Out of file descriptors or aborted by the peer: neither is cured by trying at
-                // once.
-                Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
-            },
-            Some(_) = connections.join_next(), if !connections.is_empty() => {}
-        }
-    }
 }

@@ -10,7 +10,8 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::link::{self, Control, Counters, Cut, LinkId, LinkSpec, LinkStats, Shape};
+use crate::link::{Control, Counters, Cut, LinkId, LinkSpec, LinkStats, Shape};
+use crate::listener;
 
 /// Why a link could not be made or switched.
 #[derive(Debug, thiserror::Error)]
@@ -77,7 +78,7 @@ impl Wan {
             // An odd factor spreads the links over the seeds (the golden ratio in 64 bits).
             let seed = seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
             wan.tasks
-                .spawn(link::run(listener, receiver, counters.clone(), seed));
+                .spawn(listener::run(listener, receiver, counters.clone(), seed));
             let link = Link {
                 address,
                 control,

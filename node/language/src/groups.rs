@@ -1,7 +1,7 @@
 //! Region groups. All regions in a group have the same CLDR distance to any other region. Computing
 //! a distance therefore needs only the group.
 
-use crate::rule::{pattern_matches, rule_distance};
+use crate::matcher::{pattern_matches, rule_distance};
 use crate::table::REGIONS;
 
 /// The group for languages whose regions CLDR does not distinguish.

@@ -58,6 +58,7 @@
 mod error;
 mod groups;
 mod list;
+mod matcher;
 mod rule;
 mod table;
 mod tag;

@@ -1,7 +1,7 @@
 //! Spoken and desired languages, and the distance between them.
 
 use crate::groups;
-use crate::rule::rule_distance;
+use crate::matcher::rule_distance;
 use crate::table::{LANGUAGES, PARADIGMS, REGIONS, SCRIPTS};
 use crate::tag::{ExpandedTag, canonical, expand_tag};
 use crate::{LanguageError, REACH};

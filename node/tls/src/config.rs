@@ -4,22 +4,17 @@ use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::UnixTime;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
+use crate::crypto::provider;
 use crate::error::{TlsError, describe_certificate_error};
 use crate::files::Pem;
 use crate::identity::{Identity, node_name};
 use crate::selection::{CaHintVerifier, CertificateSelector};
-
-/// Returns the cryptography provider used everywhere.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
-}
 
 fn library_error(error: impl std::fmt::Display) -> TlsError {
     TlsError::Library(error.to_string())

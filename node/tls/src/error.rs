@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error};
 
-use crate::identity::NODE_SUFFIX;
+use crate::x509::NODE_SUFFIX;
 
 /// An error while using or creating certificates.
 #[derive(Debug, thiserror::Error)]

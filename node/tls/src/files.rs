@@ -8,7 +8,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
-use crate::config::provider;
+use crate::crypto::provider;
 use crate::error::TlsError;
 use crate::x509::CertificateInfo;
 

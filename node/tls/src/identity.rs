@@ -10,10 +10,8 @@
 use rustls::pki_types::ServerName;
 
 use crate::error::TlsError;
-use crate::x509::{CertificateInfo, SubjectAltName};
+use crate::x509::{CertificateInfo, NODE_SUFFIX, SubjectAltName};
 
-/// Suffix of the DNS names of nodes.
-pub(crate) const NODE_SUFFIX: &str = ".meridian";
 const SCHEME: &str = "meridian://";
 /// The longest name or role, in bytes.
 const NAME_BYTES_MAX: usize = 64;

@@ -12,6 +12,7 @@
 pub mod address;
 pub mod ca;
 pub mod config;
+mod crypto;
 pub mod dial;
 mod error;
 pub mod files;

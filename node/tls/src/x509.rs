@@ -6,6 +6,9 @@ use std::net::IpAddr;
 use jiff::Timestamp;
 use x509_parser::prelude::{ASN1Time, FromDer, GeneralName, X509Certificate, X509Name};
 
+/// Suffix of the DNS names of nodes.
+pub(crate) const NODE_SUFFIX: &str = ".meridian";
+
 /// The parsed fields of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateInfo {
