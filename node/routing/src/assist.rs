@@ -6,13 +6,14 @@
 use std::sync::Arc;
 
 use crate::chat::unknown_object;
+use crate::command::TransferTo;
 use crate::effect::{Answer, Reject};
-use crate::explain::EventKind;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
 use crate::state::{Chat, EntityKey, State};
-use crate::transfer::{ResolvedTarget, TransferTo};
+use crate::timeline::EventKind;
+use crate::transfer::ResolvedTarget;
 
 /// The parameters of an assist request.
 pub(crate) struct AssistParams<'a> {

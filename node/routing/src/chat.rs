@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::command::NewChat;
 use crate::effect::{Answer, Reject, UnmetPreference};
-use crate::explain::EventKind;
 use crate::ids::*;
 use crate::index::{Deadline, move_deadline};
 use crate::limits::*;
@@ -12,6 +11,7 @@ use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::preference::Preferences;
 use crate::state::{Chat, EntityKey, LastAgent, State};
+use crate::timeline::EventKind;
 
 /// A new chat that may be started.
 pub(crate) struct Admission {

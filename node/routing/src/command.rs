@@ -1,16 +1,11 @@
 //! The commands that change the state, and their stateless validation.
 
 use crate::access::{ApiKey, Digest, Secret};
-use crate::checks::{check_id, check_resolved, check_unique};
-use crate::effect::Reject;
 pub use crate::emergency_close::CloseTarget;
 use crate::ids::*;
 use crate::language::ResolvedLanguage;
-use crate::limits::*;
 use crate::model::*;
 use crate::nodes::Invitation;
-use crate::offer::{check_length, check_range};
-pub use crate::transfer::TransferTo;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -344,197 +339,6 @@ impl Command {
     }
 }
 
-impl Command {
-    /// Validates lengths, counts and bounds, without the state.
-    ///
-    /// Nodes call this before proposing, so that oversized commands are not replicated. The core
-    /// calls it again because it does not trust the proposer.
-    ///
-    /// # Errors
-    /// [`Reject::Invalid`] with the first invalid field.
-    pub fn validate(&self) -> Result<(), Reject> {
-        let id = |field: &str, id: &str| check_length(field, id, 1, ID_BYTES_MAX);
-        let chat_id = |chat: &ChatId| check_length("chat_id", chat.as_str(), 1, CHAT_ID_BYTES_MAX);
-        let node_id = |node: NodeId| check_range("node_id", node, 1, u64::MAX);
-        match self {
-            Self::StartChat(new) => new.validate(),
-            Self::LeaveChat { chat } => chat_id(chat),
-            Self::RateChat {
-                chat,
-                stars,
-                comment,
-            } => {
-                chat_id(chat)?;
-                check_range("stars", (*stars).into(), 1, 5)?;
-                check_length("comment", comment, 0, TEXT_BYTES_MAX)
-            }
-            Self::OpenSession {
-                agent,
-                node,
-                grace_ms,
-                ..
-            } => {
-                id("agent_id", agent.as_str())?;
-                check_range("node", *node, 1, u64::MAX)?;
-                let (least, most) = GRACE_MS;
-                check_range("grace_ms", (*grace_ms).into(), least.into(), most.into())
-            }
-            Self::LoseSession { agent, .. }
-            | Self::CloseSession { agent, .. }
-            | Self::SetPresence { agent, .. } => id("agent_id", agent.as_str()),
-            Self::AcceptOffer { agent, chat, .. }
-            | Self::EndChat { agent, chat, .. }
-            | Self::FinishWrapUp { agent, chat, .. } => {
-                id("agent_id", agent.as_str())?;
-                chat_id(chat)
-            }
-            Self::DeclineOffer {
-                agent,
-                chat,
-                reason,
-                ..
-            } => {
-                id("agent_id", agent.as_str())?;
-                chat_id(chat)?;
-                check_length("reason", reason, 0, REASON_BYTES_MAX)
-            }
-            Self::TransferChat {
-                agent,
-                chat,
-                to,
-                note,
-                ..
-            } => {
-                id("agent_id", agent.as_str())?;
-                chat_id(chat)?;
-                to.validate("to")?;
-                check_length("note", note, 0, TEXT_BYTES_MAX)
-            }
-            Self::RequestAssist {
-                agent,
-                chat,
-                purpose,
-                to,
-                patience_ms,
-                note,
-                ..
-            } => {
-                id("agent_id", agent.as_str())?;
-                chat_id(chat)?;
-                if *purpose == Purpose::Relief {
-                    return Err(Reject::Invalid {
-                        field: "purpose".into(),
-                        problem: "relief is automatic at the end of a shift".into(),
-                        fix: "request a handover".into(),
-                    });
-                }
-                to.validate("to")?;
-                if *patience_ms != 0 {
-                    let (least, most) = PATIENCE_MS;
-                    let given = (*patience_ms).into();
-                    check_range("patience_ms", given, least.into(), most.into())?;
-                }
-                check_length("note", note, 0, TEXT_BYTES_MAX)
-            }
-            Self::VisitorSeen { chat, node } | Self::VisitorGone { chat, node } => {
-                chat_id(chat)?;
-                check_range("node", *node, 1, u64::MAX)
-            }
-            Self::LeaveMessage {
-                chat,
-                text,
-                contact,
-                ..
-            } => {
-                chat_id(chat)?;
-                check_length("text", text, 0, TEXT_BYTES_MAX)?;
-                check_length("contact", contact, 1, CONTACT_BYTES_MAX)
-            }
-            Self::Escalate {
-                agent, chat, track, ..
-            } => {
-                id("agent_id", agent.as_str())?;
-                chat_id(chat)?;
-                check_id("channel", &track.channel)?;
-                check_length("reference", &track.reference, 1, CONTACT_BYTES_MAX)?;
-                let (least, most) = TRACKED_MS;
-                let due = track.due_ms.into();
-                check_range("due_ms", due, least.into(), most.into())?;
-                check_length("note", &track.note, 0, TEXT_BYTES_MAX)
-            }
-            Self::CloseTracked { chat, outcome } => {
-                chat_id(chat)?;
-                check_length("outcome", outcome, 0, TEXT_BYTES_MAX)
-            }
-            Self::EmergencyClose {
-                target: what, why, ..
-            } => {
-                match what {
-                    CloseTarget::Queue(queue) => id("queue_id", queue.as_str())?,
-                    CloseTarget::Region(region) => id("region_id", region.as_str())?,
-                }
-                check_length("reason", why, 0, REASON_BYTES_MAX)
-            }
-            Self::Supervise { chat, .. } => chat_id(chat),
-            Self::MoveChat { chat, to, note } => {
-                chat_id(chat)?;
-                to.validate("to")?;
-                check_length("note", note, 0, TEXT_BYTES_MAX)
-            }
-            Self::Configure(changes) => check_range(
-                "changes",
-                count_requested_changes(changes),
-                0,
-                CHANGES_MAX as u64,
-            ),
-            Self::PinLeader {
-                region: Some(region),
-            } => id("region_id", region.as_str()),
-            Self::PutApiKey(key) => {
-                check_id("id", &key.id)?;
-                check_length("role", &key.role, 1, ROLE_BYTES_MAX)?;
-                check_length("acts_for", &key.acts_for, 0, NAME_BYTES_MAX)
-            }
-            Self::RemoveApiKey { id: key } => id("id", key),
-            Self::Record { what } => check_length("action", what, 1, AUDIT_BYTES_MAX),
-            Self::DrainNodes { nodes, within_ms } => {
-                check_range("nodes", nodes.len() as u64, 1, NODES_MAX as u64)?;
-                nodes.iter().try_for_each(|node| node_id(*node))?;
-                let (least, most) = DRAIN_MS;
-                let within = within_ms.unwrap_or(least).into();
-                check_range("within_ms", within, least.into(), most.into())
-            }
-            Self::InviteNode { node, invitation } => {
-                node_id(*node)?;
-                invitation.replaces.map_or(Ok(()), node_id)
-            }
-            Self::EndInvitation { node, why } => {
-                node_id(*node)?;
-                check_length("reason", why, 1, REASON_BYTES_MAX)
-            }
-            Self::SetTime { to } => {
-                // A negative time is as wrong as 0.
-                let to = u64::try_from(*to).unwrap_or(0);
-                check_range("to_ms", to, 1, TIME_MAX.unsigned_abs())
-            }
-            Self::PinLeader { region: None }
-            | Self::SignTokens { .. }
-            | Self::NodeLost { .. }
-            | Self::Tick
-            | Self::SetFeatureLevel { .. } => Ok(()),
-        }
-    }
-}
-
-/// Stateless validation of a part of a command.
-pub(crate) trait Validate {
-    /// Checks lengths, counts and bounds.
-    ///
-    /// # Errors
-    /// [`Reject::Invalid`] with the first field at fault, under `at`.
-    fn validate(&self, at: &str) -> Result<(), Reject>;
-}
-
 /// Counts the changes that the caller requested. Excludes version preconditions and language data
 /// added by the proposer.
 pub(crate) fn count_requested_changes(changes: &[ConfigChange]) -> u64 {
@@ -545,57 +349,6 @@ pub(crate) fn count_requested_changes(changes: &[ConfigChange]) -> u64 {
         )
     };
     changes.iter().filter(is_requested).count() as u64
-}
-
-impl NewChat {
-    fn validate(&self) -> Result<(), Reject> {
-        check_length("chat_id", self.chat.as_str(), 1, ID_BYTES_MAX)?;
-        check_length("queue_id", self.queue.as_str(), 1, ID_BYTES_MAX)?;
-        let count = self.languages.len() as u64;
-        check_range("languages", count, 1, CHAT_LANGUAGES_MAX as u64)?;
-        for (i, language) in self.languages.iter().enumerate() {
-            let field = format!("languages[{i}]");
-            check_length(&field, language.language.as_str(), 2, LANGUAGE_BYTES_MAX)?;
-            check_range(
-                &format!("{field}.weight"),
-                language.weight.into(),
-                1,
-                LANGUAGE_WEIGHT_MAX.into(),
-            )?;
-        }
-        let count = self.resolved.len() as u64;
-        check_range("resolved", count, 0, CHAT_LANGUAGES_MAX as u64)?;
-        for (i, resolved) in self.resolved.iter().enumerate() {
-            check_resolved(resolved, &format!("resolved[{i}]"))?;
-        }
-        if let Some(region) = &self.region {
-            check_length("region_id", region.as_str(), 1, ID_BYTES_MAX)?;
-        }
-        check_length("visitor_id", &self.visitor, 0, NAME_BYTES_MAX)?;
-        let count = self.skills.len() as u64;
-        check_range("skills", count, 0, CHAT_SKILLS_MAX as u64)?;
-        for (i, skill) in self.skills.iter().enumerate() {
-            check_id(&format!("skills[{i}].skill"), skill.skill.as_str())?;
-            let field = format!("skills[{i}].level");
-            check_range(&field, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
-        }
-        check_unique("skills", ".skill", self.skills.iter().map(|s| &s.skill))?;
-        check_range("priority", self.priority.into(), 0, PRIORITY_MAX.into())?;
-        check_range("weight", self.weight.into(), 0, WEIGHT_MAX.into())?;
-        for (field, word) in [("channel", &self.channel), ("kind", &self.kind)] {
-            if !word.is_empty() {
-                check_id(field, word)?;
-            }
-        }
-        if let Some(owner) = &self.owner {
-            check_length("owner_agent_id", owner.as_str(), 1, ID_BYTES_MAX)?;
-        }
-        if self.lease_ms != 0 {
-            let (least, most) = LEASE_MS;
-            check_range("lease_ms", self.lease_ms.into(), least.into(), most.into())?;
-        }
-        check_length("topic", &self.topic, 0, TEXT_BYTES_MAX)
-    }
 }
 
 /// One change of configuration. `Put` adds or replaces the whole object.
@@ -662,4 +415,34 @@ pub struct NewChat {
     /// The chat ends if the visitor's page is disconnected for this many ms; within
     /// `limits::LEASE_MS`. 0 = asynchronous: the visitor may return days later.
     pub lease_ms: u32,
+}
+
+/// The target of a transfer, move or assist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransferTo {
+    /// The waiting line of a queue.
+    Queue(QueueId),
+    /// A named agent first; after one unanswered offer, the chat's queue.
+    Agent(AgentId),
+    /// Agents of the chat's queue who have these skills in addition to those already required.
+    Skills(Vec<SkillLevel>),
+    /// The agents of a region, exclusively for a time.
+    Region(RegionHold),
+}
+
+impl std::fmt::Display for TransferTo {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Queue(queue) => write!(f, "queue '{queue}'"),
+            Self::Agent(agent) => write!(f, "agent '{agent}'"),
+            Self::Skills(skills) => {
+                let names: Vec<_> = skills
+                    .iter()
+                    .map(|s| format!("{} {}", s.skill, s.level))
+                    .collect();
+                write!(f, "skills '{}'", names.join(", "))
+            }
+            Self::Region(to) => write!(f, "region '{}'", to.region),
+        }
+    }
 }

@@ -6,10 +6,10 @@ use crate::checks::PendingConfig;
 use crate::command::{ConfigChange, count_requested_changes};
 use crate::effect::{Answer, Effect, Reject};
 use crate::emergency_close::CloseTarget;
-use crate::explain::EventKind;
 use crate::ids::*;
 use crate::model::*;
 use crate::state::{AgentState, EntityKey, State};
+use crate::timeline::EventKind;
 use crate::version::ConfigVersion;
 
 impl State {

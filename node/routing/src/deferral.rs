@@ -9,24 +9,13 @@
 //! | the visitor's page is gone | when the page returns, or when the visitor leaves a contact |
 
 use crate::effect::Reject;
-use crate::explain::{EventKind, TimelineEvent};
 use crate::ids::*;
 use crate::index::ChatGroupRows;
 use crate::limits::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
-use crate::state::{Chat, State};
-
-/// The expected return of a chat that cannot be served now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReturnTime {
-    /// At an opening or at the start of a shift.
-    At(Millis),
-    /// An eligible agent is on shift, but busy or away.
-    Busy,
-    /// No eligible agent has a known upcoming shift.
-    Unknown,
-}
+use crate::state::{Chat, ReturnTime, State};
+use crate::timeline::{EventKind, TimelineEvent};
 
 impl State {
     /// Returns the queue if it is open, otherwise the nearest open overflow queue. Ignores overflow

@@ -19,14 +19,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::chat::Admission;
 use crate::command::NewChat;
-use crate::deferral::ReturnTime;
 use crate::effect::Reject;
 use crate::eligibility::ChatGroup;
 use crate::ids::*;
 use crate::index::{AgentGroupId, ChatGroupRows};
 use crate::limits::ESTIMATE_GROUPS_MAX;
 use crate::matching::MatchResult;
-use crate::state::{Chat, State};
+use crate::state::{Chat, ReturnTime, State};
 
 /// An estimated wait, in ms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use crate::effect::{Answer, Effect, Reject};
-use crate::explain::{EventKind, TimelineEvent};
 use crate::ids::*;
 use crate::limits::*;
 use crate::matching::AgentRank;
@@ -11,6 +10,7 @@ use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::reason::Candidate;
 use crate::state::{AgentState, Chat, EntityKey, State};
+use crate::timeline::{EventKind, TimelineEvent};
 
 impl State {
     /// Offers a waiting chat to agents, best first, and reserves capacity of each. The first to

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use crate::chat::unknown_object;
 use crate::effect::{Answer, Effect, Reject};
-use crate::explain::EventKind;
 use crate::ids::*;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::state::{AgentState, State};
+use crate::timeline::EventKind;
 
 impl State {
     fn agent(&self, id: &AgentId) -> Result<&AgentState, Reject> {

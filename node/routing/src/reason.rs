@@ -6,11 +6,8 @@
 use std::fmt;
 
 use crate::eligibility::{FALLBACK, HoldScope, Ineligibility, POSITION_WEIGHT, RELATED};
-use crate::explain::DecisionRule;
 use crate::ids::*;
-use crate::matching::AgentRank;
 use crate::model::*;
-use crate::state::Chat;
 
 /// An agent considered for a chat. `Display` explains the verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,6 +115,67 @@ pub enum DecisionReason {
     Id,
 }
 
+/// A rule that excludes or ranks an agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DecisionRule {
+    /// Not available.
+    Presence = 1,
+    /// Off shift.
+    Shift = 2,
+    /// No free capacity.
+    Capacity = 3,
+    /// Does not serve a queue in reach.
+    Queue = 4,
+    /// Does not speak a language well enough.
+    Language = 5,
+    /// Lacks a skill.
+    Skill = 6,
+    /// Region not allowed at this step.
+    Region = 7,
+    /// Recently declined or ignored the chat.
+    Declined = 8,
+    /// Spoke with the visitor last.
+    Sticky = 9,
+    /// Better language.
+    LanguageRank = 10,
+    /// Region earlier in sun order.
+    Sun = 11,
+    /// Less occupied.
+    Occupancy = 12,
+    /// Longer idle.
+    Idle = 13,
+    /// All else equal: the smaller id.
+    Id = 14,
+    /// Named as the target of a transfer.
+    Named = 15,
+    /// Nearer queue: fewer overflow hops away.
+    Hop = 16,
+    /// Lower rank in the queue, or a rank not allowed at this step.
+    Rank = 17,
+    /// Region that the step prefers.
+    PreferredRegion = 18,
+    /// Skills that the step prefers.
+    PreferredSkill = 19,
+    /// Higher levels in the wanted skills.
+    SkillLevel = 20,
+    /// Least recently offered a chat.
+    Turn = 21,
+    /// Farther behind their share.
+    Share = 22,
+    /// Reached the chat limit for the queue.
+    QueueCap = 23,
+    /// The chat is held for other agents.
+    Held = 24,
+    /// The overflow conditions do not currently hold.
+    Overflow = 25,
+    /// The chat belongs to them.
+    Owner = 26,
+    /// Eligible at an earlier step.
+    Step = 27,
+    /// Bots rank before people, but are excluded once a bot has transferred or declined the chat.
+    Bot = 28,
+}
+
 impl Candidate {
     /// Returns the deciding rule.
     pub fn rule(&self) -> DecisionRule {
@@ -170,36 +228,6 @@ impl Candidate {
         self.verdict != CandidateVerdict::Refused
     }
 
-    /// Builds the chosen candidate, with the first rule that beat the runner-up. Reports them as
-    /// the only free agent only if `all_seen`.
-    pub(crate) fn chosen(
-        chat: &Chat,
-        strategy: Strategy,
-        best: &AgentRank,
-        next: Option<&AgentRank>,
-        all_seen: bool,
-    ) -> Self {
-        let belongs = chat.affinity().filter(|_| best.sticky == 0);
-        let reason = match (next, belongs) {
-            (Some(next), _) => deciding_reason(chat, strategy, best, next, best),
-            (None, Some(belongs)) => DecisionReason::Affinity(belongs),
-            (None, None) if all_seen => DecisionReason::OnlyFreeAgent(best.fit.language),
-            (None, None) => DecisionReason::Language(best.fit.language),
-        };
-        Self::new(&best.agent, CandidateVerdict::Chosen, reason)
-    }
-
-    /// Builds an eligible candidate that ranked below `best`.
-    pub(crate) fn runner_up(
-        chat: &Chat,
-        strategy: Strategy,
-        best: &AgentRank,
-        other: &AgentRank,
-    ) -> Self {
-        let reason = deciding_reason(chat, strategy, best, other, other);
-        Self::new(&other.agent, CandidateVerdict::Eligible, reason)
-    }
-
     /// Builds a candidate that cannot take the chat.
     pub(crate) fn rejected(agent: &AgentId, reason: DecisionReason) -> Self {
         Self::new(agent, CandidateVerdict::Refused, reason)
@@ -214,7 +242,7 @@ impl Candidate {
         )
     }
 
-    fn new(agent: &AgentId, verdict: CandidateVerdict, reason: DecisionReason) -> Self {
+    pub(crate) fn new(agent: &AgentId, verdict: CandidateVerdict, reason: DecisionReason) -> Self {
         Self {
             agent: agent.clone(),
             verdict,
@@ -252,72 +280,6 @@ impl Candidate {
             _ => self.rejection_order().0,
         }
     }
-}
-
-impl Chat {
-    /// Returns the named owner, or else the visitor's last agent.
-    pub(crate) fn preferred_agent(&self) -> Option<&AgentId> {
-        self.owner.as_ref().or(self.last_agent.as_ref())
-    }
-
-    /// Returns the reason the chat has a preferred agent, if it has one.
-    pub(crate) fn affinity(&self) -> Option<Affinity> {
-        let owner = self.owner.as_ref().map(|_| Affinity::Owner);
-        owner.or(self.last_agent.as_ref().map(|_| Affinity::Last))
-    }
-}
-
-/// Returns the first rule that ranks `best` before `other`, with the value of `subject`, one of the
-/// two.
-fn deciding_reason(
-    chat: &Chat,
-    strategy: Strategy,
-    best: &AgentRank,
-    other: &AgentRank,
-    subject: &AgentRank,
-) -> DecisionReason {
-    let (fit, a, b) = (subject.fit, best.fit, other.fit);
-    if best.sticky != other.sticky {
-        return DecisionReason::Affinity(chat.affinity().unwrap_or(Affinity::Last));
-    }
-    if a.tier != b.tier {
-        return DecisionReason::Step;
-    }
-    if a.person != b.person {
-        return DecisionReason::Bot(fit.person == 0);
-    }
-    if a.hop != b.hop {
-        return DecisionReason::Hop(fit.hop);
-    }
-    if a.rank != b.rank {
-        return DecisionReason::Rank(fit.rank);
-    }
-    if a.language != b.language {
-        return DecisionReason::Language(fit.language);
-    }
-    if a.region != b.region {
-        return DecisionReason::Region;
-    }
-    if a.missing_skills != b.missing_skills {
-        return DecisionReason::MissingSkills(fit.missing_skills);
-    }
-    if a.skill_gap != b.skill_gap {
-        return DecisionReason::SkillGap(fit.skill_gap);
-    }
-    if best.sun != other.sun {
-        return DecisionReason::Sun((subject.sun as u64).saturating_add(1));
-    }
-    if best.strategy_key != other.strategy_key {
-        return match strategy {
-            Strategy::RoundRobin => DecisionReason::Turn,
-            Strategy::Weighted => DecisionReason::Share,
-            _ => DecisionReason::Occupancy(subject.strategy_key),
-        };
-    }
-    if best.idle_since != other.idle_since {
-        return DecisionReason::Idle;
-    }
-    DecisionReason::Id
 }
 
 impl fmt::Display for Candidate {

@@ -3,30 +3,17 @@
 use std::fmt;
 
 use crate::chat::unknown_object;
-use crate::command::Validate;
+use crate::command::TransferTo;
 use crate::effect::{Answer, Reject};
 use crate::eligibility::{AgentGroup, Fit};
-use crate::explain::EventKind;
 use crate::ids::*;
 use crate::limits::*;
 use crate::matching::AgentRank;
 use crate::model::*;
-use crate::offer::{check_length, check_range};
+use crate::offer::check_range;
 use crate::reason::Candidate;
 use crate::state::{Chat, State};
-
-/// The target of a transfer, move or assist.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TransferTo {
-    /// The waiting line of a queue.
-    Queue(QueueId),
-    /// A named agent first; after one unanswered offer, the chat's queue.
-    Agent(AgentId),
-    /// Agents of the chat's queue who have these skills in addition to those already required.
-    Skills(Vec<SkillLevel>),
-    /// The agents of a region, exclusively for a time.
-    Region(RegionHold),
-}
+use crate::timeline::EventKind;
 
 /// A validated transfer target.
 pub(crate) enum ResolvedTarget {
@@ -34,51 +21,6 @@ pub(crate) enum ResolvedTarget {
     Queue { place: Option<QueueId> },
     /// An agent with free capacity.
     Agent(AgentId),
-}
-
-impl fmt::Display for TransferTo {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Queue(queue) => write!(f, "queue '{queue}'"),
-            Self::Agent(agent) => write!(f, "agent '{agent}'"),
-            Self::Skills(skills) => {
-                let names: Vec<_> = skills
-                    .iter()
-                    .map(|s| format!("{} {}", s.skill, s.level))
-                    .collect();
-                write!(f, "skills '{}'", names.join(", "))
-            }
-            Self::Region(to) => write!(f, "region '{}'", to.region),
-        }
-    }
-}
-
-impl Validate for TransferTo {
-    fn validate(&self, at: &str) -> Result<(), Reject> {
-        match self {
-            Self::Queue(queue) => {
-                check_length(&format!("{at}.queue_id"), queue.as_str(), 1, ID_BYTES_MAX)
-            }
-            Self::Agent(other) => {
-                check_length(&format!("{at}.agent_id"), other.as_str(), 1, ID_BYTES_MAX)
-            }
-            Self::Skills(skills) => {
-                let field = format!("{at}.skills");
-                check_range(&field, skills.len() as u64, 1, CHAT_SKILLS_MAX as u64)?;
-                crate::checks::check_skills(&field, skills, CHAT_SKILLS_MAX)
-            }
-            Self::Region(to) => {
-                check_length(
-                    &format!("{at}.region_id"),
-                    to.region.as_str(),
-                    1,
-                    ID_BYTES_MAX,
-                )?;
-                let hold = to.hold_ms.into();
-                check_range(&format!("{at}.hold_ms"), hold, 1, DAY_MS.into())
-            }
-        }
-    }
 }
 
 impl TransferTo {

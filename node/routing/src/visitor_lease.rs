@@ -4,11 +4,11 @@
 //! an agent answers. An escalated chat is tracked until it is closed externally.
 
 use crate::effect::{Answer, Reject};
-use crate::explain::EventKind;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
 use crate::state::State;
+use crate::timeline::EventKind;
 
 impl State {
     /// Records that the visitor's page is connected to `node`.

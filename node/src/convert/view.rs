@@ -7,13 +7,14 @@ use meridian_routing::audit::AuditEntry;
 use meridian_routing::effect::UnmetPreference;
 use meridian_routing::emergency_close::{CloseTarget, EmergencyClose};
 use meridian_routing::estimated_wait::WaitRange;
-use meridian_routing::explain::{DecisionRule, EventKind, TimelineEvent};
 use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
 use meridian_routing::nodes::{Invitation, NodeDrain};
 use meridian_routing::reason::Candidate;
+use meridian_routing::reason::DecisionRule;
 use meridian_routing::state::{AgentState, Chat, State};
+use meridian_routing::timeline::{EventKind, TimelineEvent};
 use meridian_routing::version::{ConfigVersion, EditKind, UndoEntry};
 
 /// Converts a presence to the API enum.

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use meridian_language::{FAR, NEAR};
 use meridian_routing::command::StampedCommand;
-use meridian_routing::explain::EventKind;
 use meridian_routing::ids::Millis;
 use meridian_routing::state::{EntityKey, State};
+use meridian_routing::timeline::EventKind;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};

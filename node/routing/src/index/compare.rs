@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ChatGroupId, Index};
+use super::{ChatGroupId, Index, QueueCounts};
 use crate::eligibility::ChatGroup;
-use crate::state::QueueCounts;
 
 impl Index {
     /// Compares two indexes, ignoring the ids of agent groups and chat groups.

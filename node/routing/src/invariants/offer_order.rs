@@ -1,10 +1,10 @@
 //! Invariant 8: chats are offered in serving order.
 
 use super::matched::may_take;
-use crate::explain::EventKind;
 use crate::ids::{AgentId, ChatId, Millis};
 use crate::reason::DecisionReason;
 use crate::state::{Chat, State};
+use crate::timeline::EventKind;
 
 /// A chat's position in line. If it is unchanged, the chat has waited continuously.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

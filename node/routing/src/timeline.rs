@@ -2,7 +2,6 @@
 
 use crate::ids::*;
 use crate::reason::Candidate;
-use crate::state::{Chat, State};
 
 /// An event in a chat's timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,99 +115,4 @@ impl EventKind {
         Self::Escalated,
         Self::Overdue,
     ];
-}
-
-/// A rule that excludes or ranks an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DecisionRule {
-    /// Not available.
-    Presence = 1,
-    /// Off shift.
-    Shift = 2,
-    /// No free capacity.
-    Capacity = 3,
-    /// Does not serve a queue in reach.
-    Queue = 4,
-    /// Does not speak a language well enough.
-    Language = 5,
-    /// Lacks a skill.
-    Skill = 6,
-    /// Region not allowed at this step.
-    Region = 7,
-    /// Recently declined or ignored the chat.
-    Declined = 8,
-    /// Spoke with the visitor last.
-    Sticky = 9,
-    /// Better language.
-    LanguageRank = 10,
-    /// Region earlier in sun order.
-    Sun = 11,
-    /// Less occupied.
-    Occupancy = 12,
-    /// Longer idle.
-    Idle = 13,
-    /// All else equal: the smaller id.
-    Id = 14,
-    /// Named as the target of a transfer.
-    Named = 15,
-    /// Nearer queue: fewer overflow hops away.
-    Hop = 16,
-    /// Lower rank in the queue, or a rank not allowed at this step.
-    Rank = 17,
-    /// Region that the step prefers.
-    PreferredRegion = 18,
-    /// Skills that the step prefers.
-    PreferredSkill = 19,
-    /// Higher levels in the wanted skills.
-    SkillLevel = 20,
-    /// Least recently offered a chat.
-    Turn = 21,
-    /// Farther behind their share.
-    Share = 22,
-    /// Reached the chat limit for the queue.
-    QueueCap = 23,
-    /// The chat is held for other agents.
-    Held = 24,
-    /// The overflow conditions do not currently hold.
-    Overflow = 25,
-    /// The chat belongs to them.
-    Owner = 26,
-    /// Eligible at an earlier step.
-    Step = 27,
-    /// Bots rank before people, but are excluded once a bot has transferred or declined the chat.
-    Bot = 28,
-}
-
-impl State {
-    /// Builds an event at the current time, for [`Chat::push_event`].
-    pub(crate) fn new_event(
-        &self,
-        kind: EventKind,
-        agent: Option<&AgentId>,
-        detail: &str,
-    ) -> TimelineEvent {
-        let (index, at) = (self.meta.index, self.meta.now);
-        TimelineEvent {
-            index,
-            at,
-            version: self.meta.version,
-            kind,
-            agent: agent.cloned(),
-            detail: detail.to_owned(),
-            candidates: Vec::new(),
-        }
-    }
-}
-
-impl Chat {
-    pub(crate) fn push_event(&mut self, event: TimelineEvent) {
-        if self.events.len() >= crate::limits::EVENTS_MAX {
-            // Keep the first event and drop the oldest of the rest.
-            self.events.remove(1);
-        }
-        // Most waiting chats have one event. The default capacity of four would be half of their
-        // memory.
-        self.events.reserve_exact(1);
-        self.events.push(event);
-    }
 }

@@ -3,17 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use super::next_step::NextStep;
 use crate::chat::unknown_object;
 use crate::command::{Command, StampedCommand};
-use crate::deferral::ReturnTime;
 use crate::effect::{Effect, Reject};
-use crate::explain::DecisionRule;
 use crate::ids::*;
 use crate::limits::GRACE_MS;
 use crate::model::*;
-use crate::next_step::NextStep;
-use crate::reason::Candidate;
-use crate::state::{Chat, State};
+use crate::reason::{Candidate, DecisionRule};
+use crate::state::{Chat, ReturnTime, State};
 
 /// The reasons a chat is waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]

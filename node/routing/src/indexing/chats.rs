@@ -2,21 +2,13 @@
 
 use std::sync::Arc;
 
-use super::{ChatGroupId, Deadline, Index};
-use crate::explain::TimelineEvent;
 use crate::ids::*;
+use crate::index::{ChatRow, Deadline, Index};
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::service_level::MINUTE_MS;
 use crate::state::{Chat, EntityKey, State};
-
-/// Index data of a chat that cannot be recomputed from the chat itself.
-#[derive(Clone, Debug)]
-pub(crate) struct ChatRow {
-    /// The group, step and sort key of a chat in line.
-    pub chat_group: Option<(ChatGroupId, usize, i64)>,
-    pub deadlines: Box<[(Millis, Deadline)]>,
-}
+use crate::timeline::TimelineEvent;
 
 impl Index {
     /// Increments or decrements the queue's count for the chat's phase.

@@ -1,0 +1,128 @@
+//! Closes and reopens queues and regions.
+
+use crate::chat::unknown_object;
+use crate::effect::{Answer, Reject};
+use crate::emergency_close::{CloseTarget, EmergencyClose};
+use crate::ids::*;
+use crate::index::{Deadline, move_deadline};
+use crate::limits::TIME_MAX;
+use crate::state::{EntityKey, State};
+
+impl State {
+    /// Returns all emergency closes.
+    pub fn emergency_closes(&self) -> impl Iterator<Item = (&CloseTarget, &EmergencyClose)> {
+        self.emergency_closes.iter()
+    }
+
+    pub(crate) fn queue_emergency_close(&self, queue: &QueueId) -> Option<&EmergencyClose> {
+        let mut shut = self.active_emergency_closes();
+        let shut = shut.find(|(shut, _)| matches!(shut, CloseTarget::Queue(id) if id == queue));
+        shut.map(|(_, close)| close)
+    }
+
+    pub(crate) fn is_region_closed(&self, region: &RegionId) -> bool {
+        let mut shut = self.active_emergency_closes();
+        shut.any(|(shut, _)| matches!(shut, CloseTarget::Region(id) if id == region))
+    }
+
+    /// Returns the closes in effect; usually none, so scanning is cheap. Excludes expired ones, so
+    /// the order of simultaneous deadlines does not matter.
+    fn active_emergency_closes(&self) -> impl Iterator<Item = (&CloseTarget, &EmergencyClose)> {
+        let now = self.meta.now;
+        self.emergency_closes
+            .iter()
+            .filter(move |(_, c)| c.until > now)
+    }
+
+    /// Starts an emergency close, or ends it if `until` is 0.
+    pub(crate) fn set_emergency_close(
+        &mut self,
+        target: &CloseTarget,
+        until: Millis,
+        why: &str,
+        by: &str,
+    ) -> Result<Answer, Reject> {
+        match target {
+            CloseTarget::Queue(id) if !self.queues.contains_key(id) => {
+                return Err(unknown_object("queue_id", "queue", id.as_str()));
+            }
+            CloseTarget::Region(id) if !self.regions.contains_key(id) => {
+                return Err(unknown_object("region_id", "region", id.as_str()));
+            }
+            _ => {}
+        }
+        let now = self.meta.now;
+        if until != 0 && until <= now {
+            return Err(Reject::Invalid {
+                field: "until_ms".into(),
+                problem: format!("{until} is in the past"),
+                fix: format!("give a time after {now}, or none to close until opened again"),
+            });
+        }
+        self.remove_emergency_close(target);
+        if until != 0 {
+            let until = until.min(TIME_MAX);
+            let close = EmergencyClose {
+                until,
+                why: why.to_owned(),
+                by: by.to_owned(),
+            };
+            self.emergency_closes.insert(target.clone(), close);
+            let due = &mut self.index.deadlines;
+            move_deadline(due, None, Some(until), || Deadline::Reopen(target.clone()));
+        }
+        self.work
+            .dirty
+            .push(EntityKey::EmergencyClose(target.clone()));
+        self.work.configured = true;
+        self.on_emergency_close_changed(target);
+        Ok(Answer::Done)
+    }
+
+    /// Ends an emergency close that has expired.
+    pub(crate) fn reopen(&mut self, target: &CloseTarget) {
+        self.remove_emergency_close(target);
+        self.work.configured = true;
+        self.on_emergency_close_changed(target);
+    }
+
+    pub(crate) fn remove_emergency_close(&mut self, target: &CloseTarget) {
+        if let Some(close) = self.emergency_closes.remove(target) {
+            let (due, before) = (&mut self.index.deadlines, Some(close.until));
+            move_deadline(due, before, None, || Deadline::Reopen(target.clone()));
+            self.work
+                .dirty
+                .push(EntityKey::EmergencyClose(target.clone()));
+        }
+    }
+
+    /// Updates chats and agents after the target was closed or reopened.
+    fn on_emergency_close_changed(&mut self, target: &CloseTarget) {
+        match target {
+            CloseTarget::Region(region) => {
+                let agents = self.agents.values();
+                let theirs = agents.filter(|a| a.config.region == *region);
+                let ids: Vec<AgentId> = theirs.map(|a| a.config.id.clone()).collect();
+                for agent in ids {
+                    self.refresh_agent(&agent);
+                    self.work.touched.push(agent.clone());
+                    if self.is_region_closed(region) {
+                        self.withdraw_offers(&agent, "the region was closed");
+                    }
+                }
+            }
+            CloseTarget::Queue(queue) if self.queue_emergency_close(queue).is_some() => {
+                let waiting = self.index.order.get(queue);
+                let waiting: Vec<ChatId> = waiting
+                    .into_iter()
+                    .flatten()
+                    .map(|(_, id)| id.clone())
+                    .collect();
+                for chat in waiting {
+                    self.enqueue_or_defer(&chat, self.nearest_open_queue_id(queue));
+                }
+            }
+            CloseTarget::Queue(_) => self.reschedule_deferred_chats(),
+        }
+    }
+}

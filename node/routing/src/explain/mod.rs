@@ -1,0 +1,7 @@
+//! Explains routing decisions: past, pending and hypothetical.
+
+mod candidates;
+mod events;
+pub mod next_step;
+mod reason;
+pub mod what_if;

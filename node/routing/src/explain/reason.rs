@@ -1,0 +1,105 @@
+//! Finds the rule that ranked one agent above another.
+
+use crate::ids::AgentId;
+use crate::matching::AgentRank;
+use crate::model::*;
+use crate::reason::{Affinity, Candidate, CandidateVerdict, DecisionReason};
+use crate::state::Chat;
+
+impl Candidate {
+    /// Builds the chosen candidate, with the first rule that beat the runner-up. Reports them as
+    /// the only free agent only if `all_seen`.
+    pub(crate) fn chosen(
+        chat: &Chat,
+        strategy: Strategy,
+        best: &AgentRank,
+        next: Option<&AgentRank>,
+        all_seen: bool,
+    ) -> Self {
+        let belongs = chat.affinity().filter(|_| best.sticky == 0);
+        let reason = match (next, belongs) {
+            (Some(next), _) => deciding_reason(chat, strategy, best, next, best),
+            (None, Some(belongs)) => DecisionReason::Affinity(belongs),
+            (None, None) if all_seen => DecisionReason::OnlyFreeAgent(best.fit.language),
+            (None, None) => DecisionReason::Language(best.fit.language),
+        };
+        Self::new(&best.agent, CandidateVerdict::Chosen, reason)
+    }
+
+    /// Builds an eligible candidate that ranked below `best`.
+    pub(crate) fn runner_up(
+        chat: &Chat,
+        strategy: Strategy,
+        best: &AgentRank,
+        other: &AgentRank,
+    ) -> Self {
+        let reason = deciding_reason(chat, strategy, best, other, other);
+        Self::new(&other.agent, CandidateVerdict::Eligible, reason)
+    }
+}
+
+impl Chat {
+    /// Returns the named owner, or else the visitor's last agent.
+    pub(crate) fn preferred_agent(&self) -> Option<&AgentId> {
+        self.owner.as_ref().or(self.last_agent.as_ref())
+    }
+
+    /// Returns the reason the chat has a preferred agent, if it has one.
+    pub(crate) fn affinity(&self) -> Option<Affinity> {
+        let owner = self.owner.as_ref().map(|_| Affinity::Owner);
+        owner.or(self.last_agent.as_ref().map(|_| Affinity::Last))
+    }
+}
+
+/// Returns the first rule that ranks `best` before `other`, with the value of `subject`, one of the
+/// two.
+fn deciding_reason(
+    chat: &Chat,
+    strategy: Strategy,
+    best: &AgentRank,
+    other: &AgentRank,
+    subject: &AgentRank,
+) -> DecisionReason {
+    let (fit, a, b) = (subject.fit, best.fit, other.fit);
+    if best.sticky != other.sticky {
+        return DecisionReason::Affinity(chat.affinity().unwrap_or(Affinity::Last));
+    }
+    if a.tier != b.tier {
+        return DecisionReason::Step;
+    }
+    if a.person != b.person {
+        return DecisionReason::Bot(fit.person == 0);
+    }
+    if a.hop != b.hop {
+        return DecisionReason::Hop(fit.hop);
+    }
+    if a.rank != b.rank {
+        return DecisionReason::Rank(fit.rank);
+    }
+    if a.language != b.language {
+        return DecisionReason::Language(fit.language);
+    }
+    if a.region != b.region {
+        return DecisionReason::Region;
+    }
+    if a.missing_skills != b.missing_skills {
+        return DecisionReason::MissingSkills(fit.missing_skills);
+    }
+    if a.skill_gap != b.skill_gap {
+        return DecisionReason::SkillGap(fit.skill_gap);
+    }
+    if best.sun != other.sun {
+        return DecisionReason::Sun((subject.sun as u64).saturating_add(1));
+    }
+    if best.strategy_key != other.strategy_key {
+        return match strategy {
+            Strategy::RoundRobin => DecisionReason::Turn,
+            Strategy::Weighted => DecisionReason::Share,
+            _ => DecisionReason::Occupancy(subject.strategy_key),
+        };
+    }
+    if best.idle_since != other.idle_since {
+        return DecisionReason::Idle;
+    }
+    DecisionReason::Id
+}

@@ -1,0 +1,415 @@
+//! The durable entities of the state.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::access::{ApiKey, Digest, Secret};
+use crate::audit::AuditChain;
+use crate::effect::{Answer, Reject};
+use crate::emergency_close::{CloseTarget, EmergencyClose};
+use crate::ids::*;
+use crate::language::ResolvedLanguage;
+use crate::model::*;
+use crate::mutants::{self, Mutant};
+use crate::name::Name;
+use crate::nodes::{Invitation, NodeDrain};
+use crate::pin::LeadershipPin;
+use crate::service_level::QueueStats;
+use crate::timeline::TimelineEvent;
+
+/// Cluster-wide metadata: time, log position and totals.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Meta {
+    /// The cluster's time: that of the last command.
+    pub now: Millis,
+    /// Offset added to every leader timestamp, in ms; see [`crate::command::Command::SetTime`].
+    pub correction: Millis,
+    /// Log index of the last command.
+    pub index: u64,
+    /// Sequence number of the next cached request.
+    pub request_next: u64,
+    /// The highest epoch of any removed agent. A new agent's epochs start above it.
+    pub epoch_floor: Epoch,
+    /// Number of the current [`crate::version::ConfigVersion`]; 0 = never configured.
+    pub version: u64,
+    /// The [`crate::feature_level`] of the cluster.
+    pub feature_level: u32,
+    /// The leadership pin, if any.
+    pub pin: Option<LeadershipPin>,
+    /// The head of the audit chain.
+    pub audit: AuditChain,
+    /// Nodes that are drained.
+    pub drains: BTreeMap<NodeId, NodeDrain>,
+    /// Nodes that may join.
+    pub invited: BTreeMap<NodeId, Invitation>,
+    /// Chat counts since the cluster was created.
+    pub totals: Totals,
+}
+
+impl Default for Meta {
+    fn default() -> Self {
+        Self {
+            now: 0,
+            correction: 0,
+            index: 0,
+            request_next: 0,
+            epoch_floor: 0,
+            version: 0,
+            feature_level: 1,
+            pin: None,
+            audit: AuditChain::default(),
+            drains: BTreeMap::new(),
+            invited: BTreeMap::new(),
+            totals: Totals::default(),
+        }
+    }
+}
+
+/// Cumulative chat counts. `accepted` = `answered + abandoned + expired` + open chats.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Chats started.
+    pub accepted: u64,
+    /// Chats closed after an agent answered.
+    pub answered: u64,
+    /// Chats whose visitor left before an answer.
+    pub abandoned: u64,
+    /// Chats that exceeded the maximum age.
+    pub expired: u64,
+    /// Number of deferrals.
+    pub deferrals: u64,
+    /// Offers made.
+    pub offers: u64,
+}
+
+/// An agent's configuration and session state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AgentState {
+    /// As configured.
+    pub config: Agent,
+    /// The current presence.
+    pub presence: Presence,
+    /// The presence to restore when a lost session resumes.
+    pub presence_before: Presence,
+    /// Epoch of the current session; 0 = never had one.
+    pub epoch: Epoch,
+    /// Epoch of the last fresh session, which all later ones resumed; 0 = unknown.
+    pub epoch_first: Epoch,
+    /// The node holding the session; 0 = none.
+    pub node: NodeId,
+    /// Grace the session asked for.
+    pub grace_ms: u32,
+    /// Time at which a lost session's chats are requeued.
+    pub grace_until: Millis,
+    /// Offers ignored in a row.
+    pub ignored: u32,
+    /// Time of the last ignored offer. Concurrent offers count once.
+    pub ignored_at: Millis,
+    /// True if the agent takes chats off shift too, until they sign off or choose a presence
+    /// without it.
+    pub overtime: bool,
+    /// Time the agent last accepted, released or declined a chat. The longest idle agent is
+    /// preferred.
+    pub idle_since: Millis,
+    /// Load above capacity left over from a lowered capacity; no new chat is offered meanwhile.
+    pub excess: u32,
+    /// Log index of the agent's last offer, for round robin; 0 = none.
+    pub turn: u64,
+    /// The stride-scheduling pass. Each offer adds [`crate::limits::STRIDE`] divided by the share.
+    pub pass: u64,
+    /// Counters since the agent was created.
+    pub tally: AgentCounters,
+    /// Start of the current work period without a break; 0 = not at work.
+    pub working_since: Millis,
+    /// When they last stopped working.
+    pub stopped_at: Millis,
+    /// True if they were reminded that a break is due.
+    pub break_due: bool,
+}
+
+impl AgentState {
+    /// Creates an offline agent whose sessions start after `epoch`.
+    pub(crate) fn new(config: Agent, epoch: Epoch) -> Self {
+        Self {
+            config,
+            presence: Presence::Offline,
+            presence_before: Presence::Offline,
+            epoch,
+            epoch_first: 0,
+            node: 0,
+            grace_ms: 0,
+            grace_until: 0,
+            ignored: 0,
+            ignored_at: 0,
+            overtime: false,
+            idle_since: 0,
+            excess: 0,
+            turn: 0,
+            pass: 0,
+            tally: AgentCounters::default(),
+            working_since: 0,
+            stopped_at: 0,
+            break_due: false,
+        }
+    }
+}
+
+/// An agent's cumulative counters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AgentCounters {
+    /// Offers made to them.
+    pub offers: u64,
+    /// Offers accepted.
+    pub accepted: u64,
+    /// Offers declined.
+    pub declined: u64,
+    /// Offers that timed out.
+    pub ignored: u64,
+    /// Chats handled to completion.
+    pub handled: u64,
+    /// Time from their acceptance to the end of wrap-up, in ms.
+    pub handle_ms: u64,
+}
+
+/// A chat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Chat {
+    /// Id.
+    pub id: ChatId,
+    /// The queue it waits in or was served from.
+    pub queue: QueueId,
+    /// The lifecycle phase.
+    pub phase: Phase,
+    /// The visitor's languages, best first.
+    pub languages: Vec<WantedLanguage>,
+    /// The visitor's region, when known.
+    pub region: Option<RegionId>,
+    /// The visitor's id; may be empty.
+    pub visitor: String,
+    /// Skills wanted, ordered by skill.
+    pub skills: Vec<SkillLevel>,
+    /// 0..=9.
+    pub priority: u32,
+    /// True for a VIP visitor.
+    pub vip: bool,
+    /// Channel by which it came.
+    pub channel: String,
+    /// Kind; may be empty.
+    pub kind: String,
+    /// Capacity units.
+    pub weight: u32,
+    /// True if it may take an agent's extra units.
+    pub interrupting: bool,
+    /// The agent named as owner when the chat started.
+    pub owner: Option<AgentId>,
+    /// The visitor's previous agent, if the queue was sticky at arrival.
+    pub last_agent: Option<AgentId>,
+    /// The region to try first.
+    pub region_hold: Option<RegionHold>,
+    /// True if bots are excluded because a bot transferred or declined the chat.
+    pub people_only: bool,
+    /// For an assist: the parent chat and the purpose. An assist is routed like a chat, is visible
+    /// only to agents, and ends with its parent.
+    pub assist: Option<(ChatId, Purpose)>,
+    /// For an assist: the maximum wait in ms; 0 = the queue's maximum.
+    pub patience_ms: u32,
+    /// Number of assists requested so far, used for their ids.
+    pub assist_count: u32,
+    /// A live chat ends if the visitor's page is disconnected for this many ms. 0 = asynchronous:
+    /// the visitor may return days later.
+    pub lease_ms: u32,
+    /// The connection state of the visitor's page.
+    pub page: PageState,
+    /// The visitor's offline message; may be empty.
+    pub message: String,
+    /// The visitor's contact details, such as a phone number; may be empty.
+    pub contact: String,
+    /// When the visitor wants to be called back; 0 = as soon as possible, or not asked for.
+    pub call_back: Millis,
+    /// Supervisors who take part, in the order they came.
+    pub watchers: Vec<Watcher>,
+    /// The reachable queue through which its agent was found; empty until first offered.
+    pub via: QueueId,
+    /// The wait estimated at arrival, in ms, if any.
+    pub estimate_ms: Option<u32>,
+    /// First message.
+    pub topic: String,
+    /// The note from the last transfer.
+    pub note: String,
+    /// Arrival time; never changes.
+    pub arrived: Millis,
+    /// Start of the current wait. Relaxation counts from here.
+    pub since: Millis,
+    /// Counts offers; fences late answers.
+    pub assignment: u64,
+    /// Number of deferrals.
+    pub deferrals: u32,
+    /// Excluded agents, each with the end of the exclusion.
+    pub refusals: Vec<(AgentId, Millis)>,
+    /// The agent who transferred the chat. They are excluded until this time, while another
+    /// eligible agent is at work.
+    pub transferred_by: Option<(AgentId, Millis)>,
+    /// When an agent first took it; 0 = not yet.
+    pub answered: Millis,
+    /// The agent who accepted it last.
+    pub answered_by: Option<AgentId>,
+    /// When it closed; 0 = open.
+    pub closed: Millis,
+    /// The visitor's rating, 1..=5; 0 = none.
+    pub stars: u32,
+    /// The visitor's rating comment.
+    pub comment: String,
+    /// The timeline.
+    pub events: Vec<TimelineEvent>,
+    /// Log index of the last command that changed it.
+    pub index: u64,
+}
+
+/// The agent a visitor spoke with last.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LastAgent {
+    /// The agent.
+    pub agent: AgentId,
+    /// Time until which the agent is preferred.
+    pub until: Millis,
+}
+
+/// A successful request with its cached answer. Rejected requests change nothing and are not
+/// cached, so retries are evaluated again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CachedRequest {
+    /// The caller.
+    pub actor: Name,
+    /// The id the caller chose.
+    pub id: Name,
+    /// Digest of the whole request, to detect reuse of the id.
+    pub digest: Digest,
+    /// Time of the command.
+    pub at: Millis,
+    /// Log index of the executed command.
+    pub index: u64,
+    /// The cached answer.
+    pub answer: Answer,
+}
+
+impl CachedRequest {
+    /// Rejects a request that reuses the id with different content, so that the answer cannot leak.
+    ///
+    /// # Errors
+    /// [`Reject::Conflict`].
+    pub fn check_repeat(&self, digest: &Digest) -> Result<(), Reject> {
+        if self.digest == *digest || mutants::is(Mutant::RepeatsUncompared) {
+            return Ok(());
+        }
+        Err(Reject::Conflict(format!(
+            "request id '{}' was used for a request with other content; give each request an id of its own",
+            self.id
+        )))
+    }
+}
+
+/// Identifies one durable entity.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EntityKey {
+    /// [`Meta`].
+    Meta,
+    /// [`Workspace`].
+    Workspace,
+    /// [`Region`].
+    Region(RegionId),
+    /// [`Schedule`].
+    Schedule(ScheduleId),
+    /// [`Queue`].
+    Queue(QueueId),
+    /// [`AgentState`].
+    Agent(AgentId),
+    /// [`Chat`].
+    Chat(ChatId),
+    /// [`LastAgent`] of a visitor.
+    Visitor(String),
+    /// [`CachedRequest`] by number.
+    Request(u64),
+    /// [`ResolvedLanguage`] of a tag.
+    Language(Language),
+    /// [`QueueStats`] of a queue.
+    Stats(QueueId),
+    /// [`EmergencyClose`] of a queue or region.
+    EmergencyClose(CloseTarget),
+    /// [`ApiKey`] by name.
+    ApiKey(String),
+    /// The signing key for visitor tokens.
+    TokenSecret,
+}
+
+/// One durable part of the state. Restoring from all of them gives the same state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Entity {
+    /// See [`EntityKey::Meta`].
+    Meta(Meta),
+    /// See [`EntityKey::Workspace`].
+    Workspace(Workspace),
+    /// See [`EntityKey::Region`].
+    Region(Region),
+    /// See [`EntityKey::Schedule`].
+    Schedule(Schedule),
+    /// See [`EntityKey::Queue`].
+    Queue(Queue),
+    /// See [`EntityKey::Agent`].
+    Agent(Arc<AgentState>),
+    /// See [`EntityKey::Chat`].
+    Chat(Arc<Chat>),
+    /// See [`EntityKey::Visitor`].
+    Visitor(String, LastAgent),
+    /// See [`EntityKey::Request`].
+    Request(u64, Arc<CachedRequest>),
+    /// See [`EntityKey::Language`].
+    Language(ResolvedLanguage),
+    /// See [`EntityKey::Stats`].
+    Stats(QueueId, QueueStats),
+    /// See [`EntityKey::EmergencyClose`].
+    EmergencyClose(CloseTarget, EmergencyClose),
+    /// See [`EntityKey::ApiKey`].
+    ApiKey(ApiKey),
+    /// See [`EntityKey::TokenSecret`].
+    TokenSecret(Secret),
+}
+
+impl Chat {
+    /// Returns the chat's owner, or the agents it is offered to.
+    pub fn holders(&self) -> &[AgentId] {
+        match &self.phase {
+            Phase::Offered { to, .. } => to,
+            Phase::Active { agent } | Phase::WrapUp { agent, .. } => std::slice::from_ref(agent),
+            Phase::Waiting | Phase::Deferred { .. } | Phase::Tracked { .. } | Phase::Closed(_) => {
+                &[]
+            }
+        }
+    }
+    /// Returns true if the chat can be offered. A chat past the maximum wait stays in line unless
+    /// its page is disconnected.
+    pub fn in_line(&self) -> bool {
+        let waited = self.deferred() == Some(DeferralReason::MaxWait)
+            && !mutants::is(Mutant::DeferredLeavesLine);
+        self.phase == Phase::Waiting || (waited && !self.page_gone())
+    }
+    /// Returns the reason if the chat is deferred.
+    pub fn deferred(&self) -> Option<DeferralReason> {
+        match self.phase {
+            Phase::Deferred { why, .. } => Some(why),
+            _ => None,
+        }
+    }
+    /// Returns true if the chat is live and the visitor's page is disconnected.
+    pub(crate) fn page_gone(&self) -> bool {
+        self.lease_ms > 0 && !matches!(self.page, PageState::Connected(_))
+    }
+    /// Returns true if the chat is closed.
+    pub fn is_closed(&self) -> bool {
+        matches!(self.phase, Phase::Closed(_))
+    }
+    /// Removes the lease, so that the chat outlives the visitor's page.
+    pub(crate) fn make_asynchronous(&mut self) {
+        self.lease_ms = 0;
+        self.page = PageState::Unknown;
+    }
+}
