@@ -96,7 +96,7 @@ impl TransitionChecker {
     /// Shifts the saved timestamps after a correction of the cluster's time.
     fn apply_time_correction(&mut self, correction: Millis) {
         let by = correction.saturating_sub(self.correction);
-        self.now = shift_time(self.now, by);
+        self.now = self.now.saturating_add(by);
         for known in self.chats.values_mut() {
             known.arrived = shift_time(known.arrived, by);
         }

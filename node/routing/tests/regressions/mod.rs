@@ -1,6 +1,7 @@
 //! Minimal cases of bugs that were fixed.
 
 use meridian_routing::invariants;
+use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::Phase;
 
 use crate::assert_invariant;
@@ -82,4 +83,13 @@ fn what_if_runs_at_the_corrected_time() {
     run_script(&mut play, "available bob");
     let phases: Vec<_> = predicted.offered.iter().map(|c| &c.phase).collect();
     assert_eq!(phases, [&play.state.chats()[&"c".into()].phase]);
+}
+
+#[test]
+fn checker_accepts_a_correction_from_the_largest_time() {
+    let mut play = Play::default();
+    run_script(&mut play, &format!("settime {TIME_MAX}ms"));
+    let mut checker = invariants::TransitionChecker::from_state(&play.state);
+    run_script(&mut play, "settime 1h");
+    assert_invariant(checker.check_next(&play.state), "settime 1h");
 }
