@@ -21,9 +21,11 @@
 mod connection;
 mod geography;
 mod link;
+mod listener;
 mod wan;
 
 pub use connection::{WINDOW_BYTES, WINDOW_CHUNKS};
 pub use geography::{Geography, GeographyError, NodeLocation};
-pub use link::{CONNECTIONS_MAX, Cut, LinkId, LinkShape, LinkSpec, LinkStats};
+pub use link::{Cut, LinkId, LinkShape, LinkSpec, LinkStats};
+pub use listener::CONNECTIONS_MAX;
 pub use wan::{Wan, WanError};

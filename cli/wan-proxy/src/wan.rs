@@ -10,7 +10,8 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::link::{self, Control, Counters, Cut, LinkId, LinkShape, LinkSpec, LinkStats};
+use crate::link::{Control, Counters, Cut, LinkId, LinkShape, LinkSpec, LinkStats};
+use crate::listener;
 
 /// Error from creating or changing a link.
 #[derive(Debug, thiserror::Error)]
@@ -76,7 +77,7 @@ impl Wan {
             let counters = Arc::new(Counters::default());
             // An odd multiplier (the 64-bit golden ratio) gives each link a distinct seed.
             let seed = seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-            wan.tasks.spawn(link::accept_connections(
+            wan.tasks.spawn(listener::accept_connections(
                 listener,
                 receiver,
                 counters.clone(),
