@@ -1,24 +1,26 @@
-# Meridian: `make demo` and `make test` set up what they need. DEMO="--seed 2 --stay" passes arguments to the demo.
-# One target directory outside the checkout, so that RocksDB is compiled once and every clone reuses it.
+# `make demo` and `make test` install what they need. Pass arguments to the demo with
+# `DEMO="--seed 2 --stay"`.
+
+# The target directory is outside the checkout, so that all clones share one RocksDB build.
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/meridian-target
 SHELL := /bin/bash
 
-# First what compiles RocksDB faster; last the programs of tests on networks, ip and iptables.
+# deploy/faster speeds up the RocksDB build. Network tests need ip and iptables from sbin.
 export PATH := $(CURDIR)/deploy/faster:$(PATH):/usr/sbin:/sbin
 
-.PHONY: help setup demo test test-observe test-deploy deb image chart chart-landed schema release rocksdb bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
+.PHONY: help setup demo test test-observe test-deploy deb image chart chart-update schema release rocksdb bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
 
-setup: ## install what the build needs (says what)
+setup: ## install the build dependencies
 	@bash deploy/setup.sh
 
-demo: setup ## play a day round the world on three nodes, lose a region, audit every chat
+demo: setup ## simulate a day on three nodes, fail a region, and check every chat
 	cargo build --locked -p meridian-node -p meridian-cli
 	$(CARGO_TARGET_DIR)/debug/meridian demo $(DEMO)
 
-test: setup ## format check, protos, lints, all tests
+test: setup ## check formatting, protos and lints, and run all tests
 	@bash deploy/prometheus.sh
 	@bash deploy/clients.sh
 	cargo fmt --all --check
@@ -28,84 +30,84 @@ test: setup ## format check, protos, lints, all tests
 	cargo test --workspace --locked
 	@$(MAKE) --no-print-directory pure deny
 
-test-observe: setup ## dashboards, alerts and the table of metrics against real nodes and a real Prometheus; REWRITE=1 writes the table
+test-observe: setup ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
 	@bash deploy/prometheus.sh
 	cargo test --workspace --locked --test integration dashboards
 
-# Programs of another build are taken as they are: make test-deploy MERIDIAN_BIN=DIRECTORY
+# To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
 
-deb: $(SHIPPED) ## the Debian package
+deb: $(SHIPPED) ## build the Debian package
 	@bash deploy/deb/build.sh
 
-image: $(SHIPPED) ## the container image, by docker, podman or buildah
+image: $(SHIPPED) ## build the container image with docker, podman or buildah
 	@bash deploy/container/build.sh
 
-test-deploy: $(SHIPPED) ## quick start, upgrade and disasters, typed from the pages on clean machines; a cluster in containers; needs root
+test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, and the Compose cluster; needs root
 	@bash deploy/test/run.sh
 
-chart: ## check the Helm chart, and the plain manifests made of it
+chart: ## check the Helm chart and the manifests generated from it
 	@bash deploy/helm/check.sh
 
-chart-landed: ## the same, and write the plain manifests anew
+chart-update: ## check the Helm chart and regenerate the manifests
 	@bash deploy/helm/check.sh write
 
-schema: setup ## check the style of the protos
+schema: setup ## lint the protos
 	@bash deploy/schema.sh
 
-# Its disks are simulated too, so it waits for no RocksDB.
+# The simulator uses simulated disks, so it does not need RocksDB.
 SIMULATION = cargo build --locked --release -p meridian-sim --bin sim
 
-sim: setup ## 10,000 simulated days with faults, new seeds; SIM="--seeds 200", "--seed 7 --trace" or "--seed 7 --shrink"
+sim: setup ## run 10,000 simulations with faults and new seeds; SIM="--seeds 200", "--seed 7 --trace" or "--seed 7 --shrink"
 	$(SIMULATION)
 	$(CARGO_TARGET_DIR)/release/sim $(or $(SIM),--seeds 10000)
 
-sim-mutants: setup ## deliberate bugs, one after another, until a simulated day shows each
+sim-mutants: setup ## check that the simulator catches each deliberate bug; RUNS=1000 at most per bug
 	$(SIMULATION) --features mutants
-	$(CARGO_TARGET_DIR)/release/sim --seed 1 --mutants $(or $(DAYS),1000)
+	$(CARGO_TARGET_DIR)/release/sim --seed 1 --mutants $(or $(RUNS),1000)
 
-chaos: measured ## real nodes in networks of their own, 500 rounds of faults; about an hour; CHAOS="--rounds 20 --trace"
+chaos: measured ## run 500 rounds of faults on real nodes in network namespaces; about an hour; CHAOS="--rounds 20 --trace"
 	$(CARGO_TARGET_DIR)/release/chaos --out $(CARGO_TARGET_DIR)/chaos $(CHAOS)
 
-bench: bench-build ## measure all, beside etcd, RabbitMQ and PostgreSQL, 40 minutes; BENCH="--only durable,chats"
+bench: bench-build ## benchmark against etcd, RabbitMQ and PostgreSQL; about 40 minutes; BENCH="--only durable,chats"
 	$(CARGO_TARGET_DIR)/release/bench --out target/bench $(BENCH)
 
-bench-quick: bench-build ## the same, once and short: shows that all of it works
+bench-quick: bench-build ## run each benchmark briefly, as a smoke test
 	$(CARGO_TARGET_DIR)/release/bench --out target/bench --quick $(BENCH)
 
 bench-build: measured
 	@bash deploy/bench-peers.sh
 
-# The programs as they ship, and what holds them to their promises and figures: in one build, or the node is compiled once for each.
+# Builds the release binaries and the test tools together, so that the node compiles only once.
 measured: rocksdb
 	$(SHIP) -p meridian-node -p meridian-cli -p meridian-bench -p meridian-chaos -p meridian-sim \
 	--bin meridian-node --bin meridian --bin bench --bin chaos --bin sun
 
-release: rocksdb ## the programs as they ship
+release: rocksdb ## build the release binaries
 	$(SHIP) -p meridian-node -p meridian-cli
 
-# RocksDB is linked as the profile of the tests made it, optimised as well, and not compiled once more.
-# The whole workspace chooses the features, as it does for the tests: one package alone would have much compiled anew.
+# Release builds reuse the test profile's RocksDB library, which is already optimised.
+# --workspace selects the same features as the tests do, which avoids recompiling dependencies.
 rocksdb: setup
 	cargo build --locked --workspace --bin meridian-node
 SHIP = made=$$(ls -t $(CARGO_TARGET_DIR)/debug/build/librocksdb-sys-*/out/librocksdb.a | head -n 1) && \
 	ROCKSDB_LIB_DIR=$$(dirname $$made) ROCKSDB_STATIC=1 cargo build --locked --release
 
-million: ## a million random commands against the routing core, every invariant after each; about half an hour
+million: ## check the routing invariants after each of a million random commands; about 30 minutes
 	PROPTEST_CASES=5000 cargo test --locked -p meridian-routing --test random
 
-# What was found stays outside the checkout; an input worth keeping is copied to tests/fuzz/corpus by hand.
+# Findings are stored outside the checkout. Copy inputs worth keeping to tests/fuzz/corpus.
 FUZZED := $(CARGO_TARGET_DIR)/fuzzed
-fuzz: ## inputs that break a reader of bytes or text, sought by coverage; FUZZ="apply raft", SECONDS=60 each
+fuzz: ## run coverage-guided fuzzing on the parsers and decoders; FUZZ="apply raft", SECONDS=60 each
 	@cargo fuzz --version >/dev/null 2>&1 || \
 	{ echo "cargo-fuzz is not installed: cargo install cargo-fuzz --locked" >&2; exit 1; }
 	@cd tests/fuzz/libfuzzer && for target in $(or $(FUZZ),$$(cargo fuzz list --fuzz-dir .)); do \
-	found=$(FUZZED)/$$target; mkdir -p $$found/corpus; echo "$$target: what breaks it is kept in $$found"; \
+	found=$(FUZZED)/$$target; mkdir -p $$found/corpus; echo "$$target: failing inputs are saved in $$found"; \
 	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/fuzz cargo fuzz run --fuzz-dir . -s none $$target $$found/corpus ../corpus/$$target -- \
 	-artifact_prefix=$$found/ -max_total_time=$(or $(SECONDS),60) -max_len=4096 -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
 	|| exit 1; done
 
-pure: ## the routing core's dependencies hold no runtime, clock or randomness
+pure: ## check that the routing core depends on no runtime, clock or randomness
 	@tree=$$(cargo tree --locked -e normal -p meridian-routing --prefix none) || exit 1; \
 	if grep -E '^(tokio|mio|rand[a-z_]*|getrandom|chrono|time|jiff|rocksdb|tonic|openraft) ' <<<"$$tree"; \
 	then echo "the routing core must stay pure" >&2; exit 1; fi
@@ -113,8 +115,8 @@ pure: ## the routing core's dependencies hold no runtime, clock or randomness
 fmt: ## format the sources
 	cargo fmt --all
 
-lint: setup ## clippy with warnings as errors
+lint: setup ## run clippy with warnings as errors
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 
-deny: ## check the licences, sources and versions of all crates, and known holes in them
+deny: ## check the licences, sources, versions and security advisories of all crates
 	@bash deploy/deny.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs what benchmarks stand beside Meridian: etcd, RabbitMQ and PostgreSQL as Debian packages them, and what counts
-# instructions. None of them is started as a service. Safe to run again.
+# Installs the Debian packages that the benchmarks compare against: etcd, RabbitMQ and PostgreSQL.
+# Also installs valgrind, to count instructions. Starts no services. Safe to run again.
 set -euo pipefail
 
 need=()

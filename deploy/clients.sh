@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Brings what the example clients of docs/clients are made with and run on, and what checks the OpenAPI document, pinned and beside the
-# build. Safe to run again.
+# Installs the pinned dependencies of docs/clients and the OpenAPI validator into the target
+# directory. Safe to run again.
 set -euo pipefail
 cd "$(dirname "$0")/../docs/clients"
 
@@ -14,5 +14,5 @@ python3 -m venv "$tools/python"
 "$tools/python/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: -r python/requirements.txt "$validator"
 cp typescript/package.json "$tools/typescript"
 npm install --prefix "$tools/typescript" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
-# Last, so that nobody takes half of it for all.
+# Write the marker last, so that a partial installation does not count as complete.
 echo "$wanted" >"$tools/brought"

@@ -1,4 +1,5 @@
-# A cluster of three regions on one machine, to look round: every node in a container of its own, over TLS. docs/deployment.md has what to type.
+# A three-region trial cluster on one machine, with one container per node and TLS. See
+# docs/deployment.md for the commands.
 name: meridian
 
 x-node: &node
@@ -7,7 +8,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # It hands leadership and agents on to others first.
+  # The node transfers leadership and agents before it stops.
   stop_grace_period: 60s
   healthcheck:
     test: [CMD, meridian, cluster, ready, --endpoint, "https://localhost:7001"]
@@ -47,7 +48,7 @@ services:
     volumes: ["ap:/data", "certs:/certs:ro"]
     ports: ["127.0.0.1:7003:7001"]
 
-  # The command line, as the operator ana.
+  # The CLI, authenticated as the operator ana.
   desk:
     image: ${MERIDIAN_IMAGE:-meridian:0.1.0}
     profiles: [desk]
@@ -63,5 +64,5 @@ volumes:
   eu:
   us:
   ap:
-  # The authority's key as well: fit for one machine alone.
+  # Also holds the CA key, so use this setup only on a single machine.
   certs:

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Checks all crates by deny.toml: licences, sources and versions, and known holes where the database of these can be reached. Brings cargo-deny,
-# pinned, beside the build. Safe to run again.
+# Checks the licences, sources and versions of all crates against deny.toml. Also checks security
+# advisories if their database is reachable. Installs a pinned cargo-deny into the target directory.
+# Safe to run again.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,7 +9,7 @@ version=0.20.2
 tools="${CARGO_TARGET_DIR:-$HOME/.cache/meridian-target}/tools/cargo-deny-$version"
 deny="$tools/bin/cargo-deny"
 if [ ! -x "$deny" ]; then
-  echo "deny: building cargo-deny $version into $tools, which takes some minutes, once"
+  echo "deny: building cargo-deny $version into $tools (first run only; takes a few minutes)"
   CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$tools" --target-dir "$tools/build" "cargo-deny@$version"
   rm -r "$tools/build"
 fi
@@ -17,5 +18,5 @@ fi
 if timeout 60 "$deny" fetch db >/dev/null 2>&1; then
   "$deny" --log-level error --locked --offline check advisories
 else
-  echo "deny: the database of known holes cannot be reached: advisories are not checked"
+  echo "deny: the advisory database is unreachable; skipping the advisory check"
 fi

@@ -1,22 +1,22 @@
 #!/usr/bin/env bash
-# Installs the Debian packages named, and says so. None of them starts a service. Does nothing without names.
+# Prints and installs the given Debian packages, if any, without starting their services.
 set -euo pipefail
 [ $# -gt 0 ] || exit 0
 
 as_root=()
 if [ "$(id -u)" != 0 ]; then
   command -v sudo >/dev/null || {
-    echo "install: neither root nor sudo; as root, run: apt-get install -y $*" >&2
+    echo "install: needs root or sudo; as root, run: apt-get install -y $*" >&2
     exit 1
   }
   as_root=(sudo)
 fi
 command -v apt-get >/dev/null || {
-  echo "install: no apt-get here; install what these Debian packages hold: $*" >&2
+  echo "install: apt-get not found; install the equivalents of these Debian packages: $*" >&2
   exit 1
 }
 echo "install: Debian packages: $*"
-# Packages start their services unless this says no; what an operator has set stays.
+# policy-rc.d stops packages from starting their services. Keep an existing policy.
 policy=/usr/sbin/policy-rc.d
 if [ ! -e "$policy" ]; then
   printf '#!/bin/sh\nexit 101\n' | "${as_root[@]}" install -m 755 /dev/stdin "$policy"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the style of the protos with buf, which comes from npm, pinned, beside the build.
+# Lints the protos with buf. Installs a pinned version from npm into the target directory.
 set -euo pipefail
 cd "$(dirname "$0")/../proto"
 

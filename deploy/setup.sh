@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what building Meridian needs on Debian or Ubuntu, and says so. Safe to run again.
+# Prints and installs the missing build dependencies on Debian or Ubuntu. Safe to run again.
 set -euo pipefail
 
 need=()
@@ -9,16 +9,16 @@ command -v make >/dev/null || need+=(make)
 { compgen -G '/usr/lib/llvm-*/lib/libclang*.so*' || true; } | grep -v cpp >/dev/null \
   && compgen -G '/usr/lib/llvm-*/lib/clang/*/include/stddef.h' >/dev/null \
   || need+=(libclang-dev)
-# It compiles RocksDB faster (deploy/faster).
+# clang compiles RocksDB faster (see deploy/faster).
 command -v clang++ >/dev/null || need+=(clang)
 
-# What checks the protos comes by npm, and so do the example clients or by pip; tests call nodes by curl, and read what they say by jq.
+# buf needs npm, and the example clients need npm and pip. Tests use curl and jq.
 command -v npm >/dev/null || need+=(npm)
 command -v curl >/dev/null || need+=(curl)
 command -v jq >/dev/null || need+=(jq)
 python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv)
 
-# Tests on real processes give each a network of its own, and wrong clocks.
+# Tests with real processes use network namespaces and skewed clocks.
 command -v unshare >/dev/null || need+=(util-linux)
 command -v ip >/dev/null || [ -x /usr/sbin/ip ] || need+=(iproute2)
 command -v iptables >/dev/null || [ -x /usr/sbin/iptables ] || need+=(iptables)

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Builds the container image with docker, podman or buildah, whichever is there, and asks no registry: build.sh [IMAGE], by default
-# meridian:VERSION. Takes the programs of `make release`, or those in MERIDIAN_BIN.
+# Usage: build.sh [IMAGE]
+# Builds the container image with docker, podman or buildah, without contacting a registry. IMAGE
+# defaults to meridian:VERSION. Uses the binaries in MERIDIAN_BIN, or those from `make release`.
 set -euo pipefail
 
 bin="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/meridian-target}/release}")"
 [ -x "$bin/meridian" ] && [ -x "$bin/meridian-node" ] || {
-  echo "container: $bin has no meridian and meridian-node; make release builds them" >&2
+  echo "container: $bin lacks meridian or meridian-node; make release builds them" >&2
   exit 1
 }
 here="$(dirname "$(realpath "$0")")"
@@ -16,22 +17,22 @@ trap 'rm -rf "$work"' EXIT
 root="$work/root"
 install -D -t "$root/usr/bin" "$bin/meridian" "$bin/meridian-node"
 strip --strip-debug "$root"/usr/bin/*
-# The loader and every library, where the loader looks for them.
+# Copy the dynamic loader and all libraries to their original paths.
 ldd "$bin/meridian" "$bin/meridian-node" | grep -o '/[^ :]*\.so[^ ]*' | sort -u | while read -r library; do
   install -D "$library" "$root$library"
 done
 install -D -m 644 -t "$root/usr/share/meridian/examples" "$here"/../examples/*.yaml
-# By which stores of backups and a company's sign-on are trusted.
+# Root certificates for backup stores and OIDC providers.
 install -D -m 644 /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/ca-certificates.crt"
 echo 'meridian:x:10001:10001::/data:/usr/bin/meridian' >"$root/etc/passwd"
 install -d "$work"/volumes/{data,certs} -m 700
 install -d -m 1777 "$root/tmp"
 
 for tool in ${MERIDIAN_BUILD_WITH:-docker podman buildah}; do
-  # A client without its engine does not count.
+  # Skip a tool whose engine is not running.
   "$tool" info >/dev/null 2>&1 || continue
   "$tool" build -f "$here/Containerfile" -t "$image" "$work"
   exit
 done
-echo "container: none of docker, podman and buildah works here" >&2
+echo "container: no working docker, podman or buildah found" >&2
 exit 1

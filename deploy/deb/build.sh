@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Makes the Debian package: build.sh [DIRECTORY] puts it there, or beside the programs. Those of `make release` are taken, or of
-# MERIDIAN_BIN. Nothing but dpkg's own tools is needed, and no root.
+# Usage: build.sh [DIRECTORY]
+# Builds the Debian package in DIRECTORY, by default next to the binaries. Uses the binaries in
+# MERIDIAN_BIN, or those from `make release`. Needs only the dpkg tools, and no root.
 set -euo pipefail
 
 bin="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/meridian-target}/release}")"
@@ -25,7 +26,7 @@ put 755 usr/bin "$bin/meridian" "$bin/meridian-node"
 strip --strip-debug "$root"/usr/bin/*
 put 644 usr/lib/systemd/system deploy/systemd/meridian-node.service
 install -D -m 644 deploy/deb/sysusers.conf "$root/usr/lib/sysusers.d/meridian.conf"
-# Certificates and node.env are the operator's.
+# The operator provides the certificates and node.env.
 mkdir -p "$root/etc/meridian" "$root/usr/share/meridian"
 cp -r deploy/examples deploy/observe "$root/usr/share/meridian/"
 doc=usr/share/doc/meridian
@@ -33,12 +34,12 @@ put 644 "$doc" docs/*.md README.md ARCHITECTURE.md SECURITY.md
 put 644 "$doc/runbooks" docs/runbooks/*.md
 put 644 "$doc/clients/python" docs/clients/python/*.{py,txt}
 put 644 "$doc/clients/typescript" docs/clients/typescript/*.{ts,json,yaml}
-# Three of them stand beside docs/ in the sources. No page may lead to one that is not there.
+# Three pages come from outside docs/. Adjust the links, then check that none is broken.
 sed -i -E 's#\]\((\.\./|docs/)#](#g' "$root/$doc"/*.md
 (cd "$root/$doc" && grep -Ero '\]\([^):#]+[)#]' --include='*.md' . | while IFS=: read -r page link; do
   link="${link#](}"
   [ -e "$(dirname "$page")/${link%?}" ] || {
-    echo "deb: $page leads to ${link%?}, which is not in the package" >&2
+    echo "deb: $page links to ${link%?}, which is not in the package" >&2
     exit 1
   }
 done)
@@ -55,7 +56,7 @@ completion zsh zsh/vendor-completions/_meridian
 gzip -9n "$root"/usr/share/man/man1/*
 
 put 755 DEBIAN deploy/deb/postinst deploy/deb/prerm deploy/deb/postrm
-# What the programs are linked with, by the packages of this machine. The tool wants to stand beside a source package.
+# Find the packages that provide the linked libraries. dpkg-shlibdeps requires debian/control.
 mkdir "$work/debian" && touch "$work/debian/control"
 depends="$(cd "$work" && dpkg-shlibdeps -O root/usr/bin/* | sed -n 's/^shlibs:Depends=//p')"
 sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@DEPENDS@/$depends/" \

@@ -1,8 +1,9 @@
-# A support team in three regions that follows the sun: one begins its day before another ends its own, so somebody who speaks English is at work at every
-# hour of the year. `meridian sun show --file` draws it; docs/settings.md has every field, and policy.yaml beside this file says all of them.
+# A follow-the-sun support team in three regions. The shifts cover English at every hour of the
+# year. `meridian sun show --file` displays the coverage.
+# docs/settings.md describes every field, and policy.yaml in this directory uses them all.
 workspace:
   name: First cluster
-  # Whoever asks for these when nobody who speaks them is at work is soon served in English.
+  # These languages fall back to English after a short wait.
   fallbacks:
     - {language: de, accept: [en]}
     - {language: es, accept: [en]}
@@ -53,7 +54,7 @@ agents:
     languages: [{language: zh, level: native}, {language: en, level: fluent}]
     queues: [support]
     capacity: 3
-  # Without a schedule: at work whenever he is signed on.
+  # An agent without a schedule is on duty whenever signed on.
   - id: bruno
     name: Bruno
     region: us

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Checks the chart: helm's own opinion, the schemas of the oldest and the newest Kubernetes it is for, and that deploy/kubernetes is what it
-# makes of its defaults. `check.sh write` writes that anew, after the same checks.
+# Lints the chart and validates it against the oldest and newest supported Kubernetes schemas.
+# Checks that deploy/kubernetes matches the chart's default output. `check.sh write` regenerates it
+# instead.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH="$(bash test/tools.sh):$PATH"
 
 made="$(mktemp)"
 trap 'rm -f "$made"' EXIT
-valid() { # what was made fits the schemas
+valid() { # validates the rendered manifests
   for version in 1.31 1.37; do
     kubernetes-validate --strict --quiet --kubernetes-version "$version" "$made"
   done
@@ -18,18 +19,18 @@ valid
 helm template meridian helm/meridian --namespace meridian --set platformAssignsUser=true >"$made"
 valid
 if grep -E 'runAsUser|runAsGroup|fsGroup:' "$made"; then
-  echo "chart: platformAssignsUser leaves something of user and group in it" >&2
+  echo "chart: a user or group is set despite platformAssignsUser" >&2
   exit 1
 fi
 {
-  echo '# Made by deploy/helm/check.sh of the chart beside it: change that, not this.'
+  echo '# Generated from deploy/helm/meridian by "make chart-update". Do not edit.'
   helm template meridian helm/meridian --namespace meridian
 } >"$made"
 valid
 if [ "${1:-}" = write ]; then
   cp "$made" kubernetes/meridian.yaml
-  echo "chart: written: deploy/kubernetes/meridian.yaml"
+  echo "chart: wrote deploy/kubernetes/meridian.yaml"
 elif ! cmp -s "$made" kubernetes/meridian.yaml; then
-  echo "chart: deploy/kubernetes/meridian.yaml is not what the chart makes; make chart-landed writes it" >&2
+  echo "chart: deploy/kubernetes/meridian.yaml is out of date; run make chart-update" >&2
   exit 1
 fi

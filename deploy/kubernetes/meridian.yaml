@@ -1,4 +1,4 @@
-# Made by deploy/helm/check.sh of the chart beside it: change that, not this.
+# Generated from deploy/helm/meridian by "make chart-update". Do not edit.
 ---
 # Source: meridian/templates/guards.yaml
 apiVersion: networking.k8s.io/v1
@@ -27,7 +27,7 @@ spec:
 
 ---
 # Source: meridian/templates/guards.yaml
-# Machines are emptied one node at a time, whatever its region.
+# Allows only one pod eviction at a time, across all regions.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -45,7 +45,7 @@ spec:
 
 ---
 # Source: meridian/templates/services.yaml
-# For clients: any node that takes people in.
+# Routes clients to any ready node.
 apiVersion: v1
 kind: Service
 metadata:
@@ -63,7 +63,7 @@ spec:
 
 ---
 # Source: meridian/templates/services.yaml
-# For nodes: each by its own name, also while it starts.
+# Gives each node a DNS name for its peers, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -98,7 +98,8 @@ spec:
   ordinals:
     start: 1
   podManagementPolicy: Parallel
-  # Regions know nothing of each other's updates, and would restart at once: docs/deployment.md has the way, one pod after another.
+  # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
+  # docs/deployment.md.
   updateStrategy:
     type: OnDelete
   selector:
@@ -115,7 +116,7 @@ spec:
         meridian/region: eu
     spec:
       automountServiceAccountToken: false
-      # It hands leadership and agents on to others first.
+      # The node transfers leadership and agents before it stops.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -158,7 +159,7 @@ spec:
             - {name: clients, containerPort: 7001}
             - {name: peers, containerPort: 7101}
             - {name: metrics, containerPort: 9101}
-          # It reads its log first, which takes a while after a crash.
+          # The node replays its log at startup, which can be slow after a crash.
           startupProbe:
             httpGet: {path: /healthz, port: metrics, scheme: HTTPS}
             periodSeconds: 5
@@ -187,7 +188,7 @@ spec:
             - {name: data, mountPath: /data}
             - {name: certs, mountPath: /certs, readOnly: true}
       volumes:
-        # Of the region's nodes alone. New files get here while everything runs.
+        # Holds only this region's certificates. Renewals arrive without a restart.
         - name: certs
           projected:
             defaultMode: 0440
@@ -223,7 +224,8 @@ spec:
   ordinals:
     start: 2
   podManagementPolicy: Parallel
-  # Regions know nothing of each other's updates, and would restart at once: docs/deployment.md has the way, one pod after another.
+  # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
+  # docs/deployment.md.
   updateStrategy:
     type: OnDelete
   selector:
@@ -240,7 +242,7 @@ spec:
         meridian/region: us
     spec:
       automountServiceAccountToken: false
-      # It hands leadership and agents on to others first.
+      # The node transfers leadership and agents before it stops.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -283,7 +285,7 @@ spec:
             - {name: clients, containerPort: 7001}
             - {name: peers, containerPort: 7101}
             - {name: metrics, containerPort: 9101}
-          # It reads its log first, which takes a while after a crash.
+          # The node replays its log at startup, which can be slow after a crash.
           startupProbe:
             httpGet: {path: /healthz, port: metrics, scheme: HTTPS}
             periodSeconds: 5
@@ -312,7 +314,7 @@ spec:
             - {name: data, mountPath: /data}
             - {name: certs, mountPath: /certs, readOnly: true}
       volumes:
-        # Of the region's nodes alone. New files get here while everything runs.
+        # Holds only this region's certificates. Renewals arrive without a restart.
         - name: certs
           projected:
             defaultMode: 0440
@@ -348,7 +350,8 @@ spec:
   ordinals:
     start: 3
   podManagementPolicy: Parallel
-  # Regions know nothing of each other's updates, and would restart at once: docs/deployment.md has the way, one pod after another.
+  # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
+  # docs/deployment.md.
   updateStrategy:
     type: OnDelete
   selector:
@@ -365,7 +368,7 @@ spec:
         meridian/region: ap
     spec:
       automountServiceAccountToken: false
-      # It hands leadership and agents on to others first.
+      # The node transfers leadership and agents before it stops.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -408,7 +411,7 @@ spec:
             - {name: clients, containerPort: 7001}
             - {name: peers, containerPort: 7101}
             - {name: metrics, containerPort: 9101}
-          # It reads its log first, which takes a while after a crash.
+          # The node replays its log at startup, which can be slow after a crash.
           startupProbe:
             httpGet: {path: /healthz, port: metrics, scheme: HTTPS}
             periodSeconds: 5
@@ -437,7 +440,7 @@ spec:
             - {name: data, mountPath: /data}
             - {name: certs, mountPath: /certs, readOnly: true}
       volumes:
-        # Of the region's nodes alone. New files get here while everything runs.
+        # Holds only this region's certificates. Renewals arrive without a restart.
         - name: certs
           projected:
             defaultMode: 0440

@@ -1,5 +1,6 @@
-# When somebody must look at Meridian. Each alert has a page of its own under docs/runbooks, and a test in alerts_test.yml.
-# critical: visitors are lost, or soon will be: wake somebody. warning: look at it within the day.
+# Alerts for Meridian. Each has a runbook in docs/runbooks and a test in alerts_test.yml.
+# critical: visitors are being lost, or soon will be. Page the on-call engineer.
+# warning: investigate within a day.
 groups:
   - name: meridian-cluster
     rules:
@@ -8,7 +9,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
           runbook_url: docs/runbooks/node-down.md
 
       - alert: MeridianNoLeader
@@ -16,7 +17,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Nobody leads cluster {{ $labels.meridian_cluster }}: no chat is taken in"
+          summary: "Cluster {{ $labels.meridian_cluster }} has no leader and cannot accept chats"
           runbook_url: docs/runbooks/no-leader.md
 
       - alert: MeridianNoFaultTolerance
@@ -24,7 +25,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.meridian_cluster }} stops with the next voter that is lost"
+          summary: "Cluster {{ $labels.meridian_cluster }} stops if one more voter fails"
           runbook_url: docs/runbooks/no-fault-tolerance.md
 
       - alert: MeridianNodeNotReady
@@ -32,7 +33,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.meridian_node }} in {{ $labels.meridian_region }} takes no agents"
+          summary: "Node {{ $labels.meridian_node }} in {{ $labels.meridian_region }} is not ready to accept agents"
           runbook_url: docs/runbooks/node-not-ready.md
 
       - alert: MeridianCertificateExpires
@@ -47,7 +48,7 @@ groups:
         expr: max by (meridian_cluster) (increase(meridian_raft_leader_changes_total[15m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: "The leader of {{ $labels.meridian_cluster }} changed {{ $value | humanize }} times in a quarter of an hour"
+          summary: "The leader of {{ $labels.meridian_cluster }} changed {{ $value | humanize }} times in 15 minutes"
           runbook_url: docs/runbooks/leader-changes.md
 
       - alert: MeridianPeerLatencyHigh
@@ -59,8 +60,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            From node {{ $labels.meridian_node }} to node {{ $labels.member }} and back takes {{ $value | humanizeDuration }},
-            longer than heartbeats may
+            The round trip from node {{ $labels.meridian_node }} to node {{ $labels.member }} takes {{ $value | humanizeDuration }},
+            which exceeds the heartbeat timeout
           runbook_url: docs/runbooks/peer-latency-high.md
 
       - alert: MeridianReplicaLagging
@@ -75,7 +76,7 @@ groups:
           runbook_url: docs/runbooks/replica-lagging.md
 
       - alert: MeridianReplicasDiverged
-        # Hashes of the same minute of the log, of the last five of them.
+        # Compares state hashes for each of the last five minutes of the log.
         expr: >
           count by (meridian_cluster) (
             max by (meridian_cluster, minute) (last_over_time(meridian_state_hash[5m]))
@@ -83,7 +84,7 @@ groups:
           ) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Replicas of {{ $labels.meridian_cluster }} hold different states"
+          summary: "Replicas of {{ $labels.meridian_cluster }} have diverged"
           runbook_url: docs/runbooks/replicas-diverged.md
 
       - alert: MeridianClockSkew
@@ -113,7 +114,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the writes to {{ $labels.meridian_cluster }} come to nothing"
+          summary: "{{ $value | humanizePercentage }} of the writes to {{ $labels.meridian_cluster }} fail"
           runbook_url: docs/runbooks/writes-failing.md
 
       - alert: MeridianCallsFailing
@@ -124,7 +125,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.rpc_method }} fail"
+          summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.rpc_method }} fail"
           runbook_url: docs/runbooks/calls-failing.md
 
       - alert: MeridianClientsRejected
@@ -133,14 +134,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.meridian_node }} refuses clients ({{ $labels.kind }}, {{ $labels.reason }})"
+          summary: "Node {{ $labels.meridian_node }} is rejecting clients ({{ $labels.kind }}, {{ $labels.reason }})"
           runbook_url: docs/runbooks/clients-rejected.md
 
       - alert: MeridianNodeLimitReached
         expr: sum by (meridian_cluster, meridian_node, kind) (increase(meridian_rejected_total{reason="node"}[5m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Node {{ $labels.meridian_node }} is full: it refuses every further {{ $labels.kind }}"
+          summary: "Node {{ $labels.meridian_node }} is full: it rejects every new {{ $labels.kind }}"
           runbook_url: docs/runbooks/node-limit-reached.md
 
   - name: meridian-storage
@@ -155,14 +156,14 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of node {{ $labels.meridian_node }} takes {{ $value | humanizeDuration }} for a sync"
+          summary: "The disk of node {{ $labels.meridian_node }} takes {{ $value | humanizeDuration }} for an fsync"
           runbook_url: docs/runbooks/fsync-slow.md
 
       - alert: MeridianStorageStalls
         expr: sum by (meridian_cluster, meridian_node) (increase(meridian_storage_stalls_total[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The database of node {{ $labels.meridian_node }} cannot keep up, and holds writes back"
+          summary: "The database of node {{ $labels.meridian_node }} is stalling writes"
           runbook_url: docs/runbooks/storage-stalls.md
 
       - alert: MeridianDiskNearlyFull
@@ -176,12 +177,12 @@ groups:
   - name: meridian-routing
     rules:
       - alert: MeridianOldestWait
-        # People leave after about 2 min 40 s.
+        # Visitors typically leave after about 2 min 40 s.
         expr: max by (meridian_cluster, queue) (meridian_queue_oldest_wait_seconds) > 160
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Somebody has waited for {{ $value | humanizeDuration }} in queue {{ $labels.queue }}"
+          summary: "A visitor has waited for {{ $value | humanizeDuration }} in queue {{ $labels.queue }}"
           runbook_url: docs/runbooks/oldest-wait.md
 
       - alert: MeridianServiceLevel
@@ -191,7 +192,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Queue {{ $labels.queue }} answers {{ $value | humanizePercentage }} in time, less than it promises"
+          summary: "Queue {{ $labels.queue }} answers {{ $value | humanizePercentage }} in time, below its target"
           runbook_url: docs/runbooks/service-level.md
 
       - alert: MeridianLanguageUncovered
@@ -199,7 +200,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Nobody at work can take who waits for '{{ $labels.language }}' in queue {{ $labels.queue }}"
+          summary: "No agent on duty can take chats in language '{{ $labels.language }}' in queue {{ $labels.queue }}"
           runbook_url: docs/runbooks/language-uncovered.md
 
       - alert: MeridianQueueNearlyFull
@@ -209,5 +210,5 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Queue {{ $labels.queue }} is {{ $value | humanizePercentage }} full; then chats are refused"
+          summary: "Queue {{ $labels.queue }} is {{ $value | humanizePercentage }} full; a full queue rejects new chats"
           runbook_url: docs/runbooks/queue-nearly-full.md

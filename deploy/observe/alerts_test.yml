@@ -1,4 +1,5 @@
-# promtool test rules alerts_test.yml: every alert fires when it should, and not before.
+# Checks that every alert fires when it should, and not before.
+# Run with: promtool test rules alerts_test.yml
 rule_files: [alerts.yml]
 evaluation_interval: 30s
 tests:
@@ -14,12 +15,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: meridian, instance: "a:9101"}
             exp_annotations:
-              summary: a:9101 does not answer
+              summary: a:9101 is unreachable
               runbook_url: docs/runbooks/node-down.md
 
   - interval: 30s
     input_series:
-      # One node of c lost sight of its leader, which is another alert's business; nobody of d knows one.
+      # In c, only one node has no leader; another alert covers that. In d, no node has one.
       - {series: 'meridian_raft_leader{meridian_cluster="c", meridian_node="1"}', values: '2x20'}
       - {series: 'meridian_raft_leader{meridian_cluster="c", meridian_node="2"}', values: '0x20'}
       - {series: 'meridian_raft_leader{meridian_cluster="d", meridian_node="1"}', values: '1 0x20'}
@@ -31,7 +32,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, meridian_cluster: d}
             exp_annotations:
-              summary: "Nobody leads cluster d: no chat is taken in"
+              summary: "Cluster d has no leader and cannot accept chats"
               runbook_url: docs/runbooks/no-leader.md
 
   - interval: 30s
@@ -45,7 +46,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c}
             exp_annotations:
-              summary: Cluster c stops with the next voter that is lost
+              summary: Cluster c stops if one more voter fails
               runbook_url: docs/runbooks/no-fault-tolerance.md
 
   - interval: 30s
@@ -59,7 +60,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", meridian_region: eu}
             exp_annotations:
-              summary: Node 1 in eu takes no agents
+              summary: Node 1 in eu is not ready to accept agents
               runbook_url: docs/runbooks/node-not-ready.md
 
   - interval: 5m
@@ -79,7 +80,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'meridian_raft_leader_changes_total{meridian_cluster="c", meridian_node="1"}', values: '1x15 1+1x15'}
-      # Once, after the sun.
+      # A single follow-the-sun transfer.
       - {series: 'meridian_raft_leader_changes_total{meridian_cluster="d", meridian_node="1"}', values: '1x15 2x15'}
     alert_rule_test:
       - {alertname: MeridianLeaderChanges, eval_time: 15m}
@@ -88,14 +89,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c}
             exp_annotations:
-              summary: The leader of c changed 15 times in a quarter of an hour
+              summary: The leader of c changed 15 times in 15 minutes
               runbook_url: docs/runbooks/leader-changes.md
 
   - interval: 1m
     input_series:
       - {series: 'meridian_peer_round_trip_seconds{meridian_cluster="c", meridian_node="1", member="2", voter="true"}', values: '0.3x20'}
       - {series: 'meridian_peer_round_trip_seconds{meridian_cluster="c", meridian_node="1", member="3", voter="true"}', values: '0.1x20'}
-      # Who has no vote may be anywhere.
+      # The latency limit does not apply to learners.
       - {series: 'meridian_peer_round_trip_seconds{meridian_cluster="c", meridian_node="1", member="4", voter="false"}', values: '0.9x20'}
       - {series: 'meridian_peer_round_trip_limit_seconds{meridian_cluster="c", meridian_node="1"}', values: '0.25x20'}
     alert_rule_test:
@@ -105,7 +106,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", member: "2", voter: "true"}
             exp_annotations:
-              summary: From node 1 to node 2 and back takes 300ms, longer than heartbeats may
+              summary: The round trip from node 1 to node 2 takes 300ms, which exceeds the heartbeat timeout
               runbook_url: docs/runbooks/peer-latency-high.md
 
   - interval: 1m
@@ -126,7 +127,7 @@ tests:
 
   - interval: 30s
     input_series:
-      # Node 2 comes to each minute later, and to the same state.
+      # Node 2 reaches each minute later, but with the same state.
       - {series: 'meridian_state_hash{meridian_cluster="c", meridian_node="1", minute="7"}', values: '11 11 _ _ _ _'}
       - {series: 'meridian_state_hash{meridian_cluster="c", meridian_node="2", minute="7"}', values: '_ _ 11 11 _ _'}
       - {series: 'meridian_state_hash{meridian_cluster="c", meridian_node="1", minute="8"}', values: '_ _ 12 12 _ _'}
@@ -139,12 +140,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, meridian_cluster: d}
             exp_annotations:
-              summary: Replicas of d hold different states
+              summary: Replicas of d have diverged
               runbook_url: docs/runbooks/replicas-diverged.md
 
   - interval: 30s
     input_series:
-      # The moment of a test's first sample is 0.
+      # The first sample of a test has timestamp 0.
       - {series: 'meridian_clock_seconds{meridian_cluster="c", meridian_node="1"}', values: '0+30x30'}
       - {series: 'meridian_clock_seconds{meridian_cluster="c", meridian_node="2"}', values: '2+30x30'}
       - {series: 'meridian_clock_seconds{meridian_cluster="d", meridian_node="1"}', values: '9+30x30'}
@@ -177,7 +178,7 @@ tests:
     input_series:
       - {series: 'meridian_write_duration_seconds_count{meridian_cluster="c", command="chat", result="done"}', values: '0+90x30'}
       - {series: 'meridian_write_duration_seconds_count{meridian_cluster="c", command="chat", result="unavailable"}', values: '0+10x30'}
-      # What the rules refuse is no fault.
+      # Writes rejected by routing rules are not failures.
       - {series: 'meridian_write_duration_seconds_count{meridian_cluster="d", command="chat", result="done"}', values: '0+90x30'}
       - {series: 'meridian_write_duration_seconds_count{meridian_cluster="d", command="chat", result="rejected"}', values: '0+10x30'}
     alert_rule_test:
@@ -187,14 +188,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, meridian_cluster: c}
             exp_annotations:
-              summary: 10% of the writes to c come to nothing
+              summary: 10% of the writes to c fail
               runbook_url: docs/runbooks/writes-failing.md
 
   - interval: 1m
     input_series:
       - {series: 'rpc_server_call_duration_seconds_count{meridian_cluster="c", rpc_method="A/B", rpc_response_status_code="OK"}', values: '0+75x30'}
       - {series: 'rpc_server_call_duration_seconds_count{meridian_cluster="c", rpc_method="A/B", rpc_response_status_code="INTERNAL"}', values: '0+25x30'}
-      # A mistake of whoever asks.
+      # A client error.
       - {series: 'rpc_server_call_duration_seconds_count{meridian_cluster="c", rpc_method="A/C", rpc_response_status_code="INVALID_ARGUMENT"}', values: '0+25x30'}
     alert_rule_test:
       - {alertname: MeridianCallsFailing, eval_time: 4m}
@@ -203,7 +204,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, rpc_method: A/B}
             exp_annotations:
-              summary: 25% of the calls of A/B fail
+              summary: 25% of the calls to A/B fail
               runbook_url: docs/runbooks/calls-failing.md
 
   - interval: 1m
@@ -217,7 +218,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", kind: call, reason: address}
             exp_annotations:
-              summary: Node 1 refuses clients (call, address)
+              summary: Node 1 is rejecting clients (call, address)
               runbook_url: docs/runbooks/clients-rejected.md
 
   - interval: 1m
@@ -231,7 +232,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, meridian_cluster: c, meridian_node: "1", kind: connection}
             exp_annotations:
-              summary: "Node 1 is full: it refuses every further connection"
+              summary: "Node 1 is full: it rejects every new connection"
               runbook_url: docs/runbooks/node-limit-reached.md
 
   - interval: 1m
@@ -251,7 +252,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
-              summary: The disk of node 1 takes 150ms for a sync
+              summary: The disk of node 1 takes 150ms for an fsync
               runbook_url: docs/runbooks/fsync-slow.md
 
   - interval: 1m
@@ -265,7 +266,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
-              summary: The database of node 1 cannot keep up, and holds writes back
+              summary: The database of node 1 is stalling writes
               runbook_url: docs/runbooks/storage-stalls.md
 
   - interval: 1m
@@ -296,14 +297,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, meridian_cluster: c, queue: sales}
             exp_annotations:
-              summary: Somebody has waited for 4m 0s in queue sales
+              summary: A visitor has waited for 4m 0s in queue sales
               runbook_url: docs/runbooks/oldest-wait.md
 
   - interval: 1m
     input_series:
       - {series: 'meridian_queue_service_level_ratio{meridian_cluster="c", meridian_node="1", queue="sales"}', values: '0.7x20'}
       - {series: 'meridian_queue_service_level_target_ratio{meridian_cluster="c", meridian_node="1", queue="sales"}', values: '0.8x20'}
-      # It promises nothing.
+      # This queue has no target.
       - {series: 'meridian_queue_service_level_ratio{meridian_cluster="c", meridian_node="1", queue="support"}', values: '0.1x20'}
     alert_rule_test:
       - {alertname: MeridianServiceLevel, eval_time: 9m}
@@ -312,7 +313,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, queue: sales}
             exp_annotations:
-              summary: Queue sales answers 70% in time, less than it promises
+              summary: Queue sales answers 70% in time, below its target
               runbook_url: docs/runbooks/service-level.md
 
   - interval: 30s
@@ -326,7 +327,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, queue: sales, language: fi}
             exp_annotations:
-              summary: Nobody at work can take who waits for 'fi' in queue sales
+              summary: No agent on duty can take chats in language 'fi' in queue sales
               runbook_url: docs/runbooks/language-uncovered.md
 
   - interval: 30s
@@ -343,5 +344,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, meridian_cluster: c, queue: sales}
             exp_annotations:
-              summary: Queue sales is 90% full; then chats are refused
+              summary: Queue sales is 90% full; a full queue rejects new chats
               runbook_url: docs/runbooks/queue-nearly-full.md

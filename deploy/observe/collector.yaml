@@ -1,40 +1,43 @@
-# An OpenTelemetry collector beside Meridian: nodes send it traces and metrics (--otlp https://COLLECTOR:4317), and it hands traces
-# on, as OTLP, to what keeps them, and shows the metrics to Prometheus under the names that nodes show them under themselves, so that
-# dashboards and alerts are the same either way. Scrape nodes or the collector, not both.
+# OpenTelemetry collector for Meridian. Nodes send it traces and metrics
+# (`--otlp https://COLLECTOR:4317`). It forwards traces over OTLP and exposes metrics to Prometheus.
+# Metric names match those of the nodes, so the same dashboards and alerts work.
+# Scrape either the nodes or the collector, not both.
 receivers:
   otlp:
     protocols:
       grpc:
         endpoint: 0.0.0.0:4317
-        # Its own certificate, for the name that nodes call it by, and the authority of the nodes' (their --ca), so that nobody else sends
-        # anything. A collector that stands on each node's machine needs none of it: let it listen on 127.0.0.1.
+        # The certificate must match the host name that nodes connect to. The client CA is the
+        # nodes' --ca, which keeps other senders out. A collector on each node's machine can listen
+        # on 127.0.0.1 without TLS.
         tls: {cert_file: /etc/otelcol/tls.crt, key_file: /etc/otelcol/tls.key, client_ca_file: /etc/otelcol/ca.crt}
 
 processors:
   memory_limiter: {check_interval: 1s, limit_percentage: 75, spike_limit_percentage: 20}
   batch: {timeout: 1s}
-  # A trace in which something went wrong or was slow is kept, and one in twenty of the others: decided after a while, so every span
-  # of a trace must come to the same collector. An agent may answer later than that, which then goes the way of the rest.
+  # Keeps failed and slow traces, and 5% of the others. The decision is delayed, so all spans of a
+  # trace must reach the same collector. Late spans, such as an agent's answer, follow the cached
+  # decision.
   tail_sampling:
     decision_wait: 20s
     decision_cache: {sampled_cache_size: 500000, non_sampled_cache_size: 500000}
     policies:
       - {name: wrong, type: status_code, status_code: {status_codes: [ERROR]}}
-      # Each span by itself: from a visitor's call to the answer it always takes longer.
+      # Checks single spans. A whole trace includes the wait for an agent, so it is always slow.
       - name: slow
         type: ottl_condition
         ottl_condition: {error_mode: ignore, span: ["end_time_unix_nano - start_time_unix_nano > 1000000000"]}
       - {name: others, type: probabilistic, probabilistic: {sampling_percentage: 5}}
 
 exporters:
-  # Whatever keeps your traces and speaks OTLP.
+  # Any trace backend that supports OTLP.
   otlp/traces:
     endpoint: ${env:TRACES_ENDPOINT}
   prometheus:
     endpoint: 0.0.0.0:9464
-    # Cluster, node and region become labels of every metric, as they are where nodes are scraped.
+    # Adds cluster, node and region labels to every metric, as a direct scrape does.
     resource_to_telemetry_conversion: {enabled: true}
-    # Longer than nodes wait between two sendings (a minute).
+    # Must exceed the nodes' export interval of one minute.
     metric_expiration: 3m
 
 extensions:

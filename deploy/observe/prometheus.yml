@@ -1,4 +1,5 @@
-# Scrapes Meridian and watches over it. Give it the addresses of your nodes (--metrics-listen); all else is ready to run:
+# Scrapes Meridian and evaluates its alerts. Set `targets` to the --metrics-listen addresses of your
+# nodes, then run:
 # prometheus --config.file=prometheus.yml
 global:
   scrape_interval: 15s
@@ -7,9 +8,9 @@ global:
 rule_files: [alerts.yml]
 
 scrape_configs:
-  # The alert on nodes that are down knows them by this name.
+  # MeridianNodeDown depends on this job name.
   - job_name: meridian
-    # Where nodes have certificates:
+    # If the nodes use TLS:
     # scheme: https
     # tls_config: {ca_file: ca.pem}
     static_configs:

@@ -1,23 +1,24 @@
 #!/usr/bin/env bash
-# machines.sh CLEAN DIR: four machines and a desk, each a copy of CLEAN on which systemd runs, in a network that nothing outside sees; then
-# somebody types at the desk (desk.sh). Runs in namespaces of its own, which run.sh makes.
+# Usage: machines.sh CLEAN DIR
+# Boots four systemd machines and an operator workstation on an isolated network, each a copy of
+# CLEAN. Then runs desk.sh on the workstation. run.sh starts this script in separate namespaces.
 set -euo pipefail
 clean="$1"
 dir="$2"
 
-# What machines note here is nobody else's.
+# Keep the machines' runtime files separate from the host's.
 mount -t tmpfs tmpfs /run
-# One hierarchy of control groups, with a branch for each machine.
+# Use one cgroup hierarchy, with a child group for each machine.
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 branch="/sys/fs/cgroup/$(basename "$dir")"
 mkdir "$branch"
-ended() {
+stop_machines() {
   echo 1 >"$branch/cgroup.kill"
   wait
   while grep -q 'populated 1' "$branch/cgroup.events"; do sleep 0.1; done
   find "$branch" -depth -type d -exec rmdir {} \;
 }
-trap ended EXIT
+trap stop_machines EXIT
 ip link add lan type bridge
 ip link set lan up
 
@@ -34,6 +35,6 @@ machine() { # NAME ADDRESS OPTION...
 for n in 1 2 3 4; do
   machine "node$n" "10.0.0.$n" --boot </dev/null >"$dir/node$n.log" 2>&1 &
 done
-# The desk needs no systemd: somebody just types there.
+# The workstation only runs commands, so it does not need systemd.
 (machine desk 10.0.0.100 --as-pid2 --pipe --bind-ro="$PWD:/meridian" --bind-ro="$dir/old:/old" --bind-ro="$dir/new:/new" \
   bash /meridian/deploy/test/desk.sh </dev/null)

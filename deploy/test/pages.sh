@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154
-# Types the commands of a page of docs/ word for word. Sourced by the tests; `docs` says where the pages are.
+# Runs the commands of a documentation page verbatim. Tests source this file and set `docs` to the
+# documentation directory.
 typed=()
 
 fail() {
@@ -7,7 +8,7 @@ fail() {
   exit 1
 }
 
-# Blocks of shell under a heading of a page; without one, those of the whole page.
+# Prints the shell blocks under HEADING, or those of the whole page.
 commands() { # PAGE [HEADING]
   awk -v heading="${2:-}" '
     /^## / { here = substr($0, 4) }
@@ -17,8 +18,8 @@ commands() { # PAGE [HEADING]
   ' "$docs/$1.md"
 }
 
-# Types them in this shell, so that variables last.
-type_in() { # PAGE [HEADING]
+# Runs a page's commands in the current shell, so that variables persist.
+run_page() { # PAGE [HEADING]
   local code
   code="$(commands "$@")"
   [ -n "$code" ] || fail "$1 has no commands under '${2:-}'"
@@ -28,10 +29,10 @@ type_in() { # PAGE [HEADING]
   . <(printf 'set -x\n%s\n{ set +x; } 2>/dev/null\n' "$code")
 }
 
-# Every line of a page must have been typed.
-all_typed() { # PAGE
+# Fails unless every command of the page has been run.
+assert_page_covered() { # PAGE
   local line
   while IFS= read -r line; do
-    grep -xF -- "$line" <(printf '%s\n' "${typed[@]}") >/dev/null || fail "$1: nobody typed: $line"
+    grep -xF -- "$line" <(printf '%s\n' "${typed[@]}") >/dev/null || fail "$1: command was not run: $line"
   done < <(commands "$1")
 }

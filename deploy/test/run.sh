@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Types the quick start and the runbooks word for word, on clean machines with the Debian package. Takes the programs of `make release`, or
-# those in MERIDIAN_BIN. Needs root.
+# Runs the quick start and the runbooks verbatim, on clean machines with the Debian package. Uses
+# the binaries in MERIDIAN_BIN, or those from `make release`. Needs root.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export PATH="$PATH:/usr/sbin:/sbin"
@@ -20,7 +20,7 @@ command -v runc >/dev/null || need+=(runc)
 bash deploy/install.sh "${need[@]}"
 PATH="$(bash deploy/test/tools.sh):$PATH"
 
-# What every machine begins as: the system on which the programs were linked. Made once.
+# Build the base image once, from the OS release on which the binaries were linked.
 suite="$(. /etc/os-release && echo "$VERSION_CODENAME")"
 clean="$cache/tools/clean-$suite"
 mkdir -p "$cache/tools" "$cache/tmp"
@@ -31,7 +31,7 @@ if [ ! -d "$clean" ]; then
     tail -n 5 "$cache/tmp/debootstrap.log" >&2
     exit 1
   }
-  # Whoever is on one of them may log in on the others.
+  # Allow SSH logins between the machines.
   mkdir -p -m 700 "$clean.new/root/.ssh"
   chroot "$clean.new" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
   cp "$clean.new/root/.ssh/id_ed25519.pub" "$clean.new/root/.ssh/authorized_keys"
@@ -43,19 +43,19 @@ dir="$(mktemp -d -p "$cache/tmp" deploy.XXXXXX)"
 trap 'rm -rf --one-file-system "$dir"' EXIT
 mkdir "$dir/new" "$dir/old"
 bash deploy/deb/build.sh "$dir/new"
-# An older package of the same programs.
+# Repackage the same binaries with an older version number.
 dpkg-deb --raw-extract "$dir"/new/*.deb "$dir/older"
 sed -i 's/^Version: .*/&~older/' "$dir/older/DEBIAN/control"
 dpkg-deb --root-owner-group -Zzstd --build "$dir/older" "$dir/old"
 
-# In namespaces that end with this process, and all that was started in them.
-alone() { # COMMAND...
+# Runs a script in new namespaces. All processes in them exit with this one.
+run_isolated() { # COMMAND...
   unshare --net --mount --pid --fork --kill-child --mount-proc bash "$@" || {
     trap - EXIT
-    echo "test-deploy: it failed; what the machines said is in $dir" >&2
+    echo "test-deploy: failed; the machine logs are in $dir" >&2
     exit 1
   }
 }
-alone deploy/test/machines.sh "$clean" "$dir"
+run_isolated deploy/test/machines.sh "$clean" "$dir"
 mkdir "$dir/containers"
-alone deploy/test/containers.sh "$dir/containers"
+run_isolated deploy/test/containers.sh "$dir/containers"

@@ -4,5 +4,5 @@ description: Routes live chats across regions
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-# Pods know their number by a label that older ones do not set.
+# Pods read their node ID from the pod-index label, which older versions do not set.
 kubeVersion: ">=1.31.0-0"

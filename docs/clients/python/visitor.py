@@ -1,6 +1,7 @@
-"""A visitor asks for a chat, follows it, and leaves a message when nobody can take it at once.
+"""Starts a chat, watches it, and leaves a message if no agent is free.
 
-python visitor.py [HOST:PORT]; a cluster that asks who calls is shown the API key in MERIDIAN_TOKEN.
+Usage: python visitor.py [HOST:PORT]
+Set MERIDIAN_TOKEN to an API key if the cluster requires authentication.
 """
 
 import os
@@ -14,12 +15,15 @@ from livechat.v1 import visitor_pb2_grpc
 
 
 def bearer(token):
-    """What shows the node who calls."""
+    """Returns the authorization metadata for a token."""
     return [("authorization", f"Bearer {token}")] if token else []
 
 
 def request_id():
-    """Names one request. A repeat with it gets the first answer, and nothing is done twice. It is random: who repeats it gets the chat."""
+    """Returns an idempotency key: a retry with the same ID gets the original response.
+
+    The ID must be random, because repeating it gives access to the chat.
+    """
     return str(uuid.uuid4())
 
 
@@ -37,7 +41,7 @@ def main(node):
             metadata=bearer(os.environ.get("MERIDIAN_TOKEN")),
         )
         chat_id = started.chat.chat_id
-        # Opens this chat and no other, so it may be given to the visitor's page.
+        # This token grants access to this chat only, so the visitor's page may hold it.
         own = bearer(started.token)
         message = visitor.LeaveMessageRequest(
             request_id=request_id(),

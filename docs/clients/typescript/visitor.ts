@@ -1,7 +1,8 @@
-// A visitor asks for a chat, follows it, and leaves a message when nobody can take it at once.
+// Starts a chat, watches it, and leaves a message if no agent is free.
 //
-// node visitor.js [URL]; a cluster that asks who calls is shown the API key in MERIDIAN_TOKEN. In a browser all of it is the same but
-// the last lines, and crypto.randomUUID is there by itself.
+// Usage: node visitor.js [URL]
+// Set MERIDIAN_TOKEN to an API key if the cluster requires authentication.
+// In a browser, only the last lines differ, and crypto.randomUUID needs no import.
 
 import { randomUUID } from "node:crypto";
 import { ConnectError, createClient } from "@connectrpc/connect";
@@ -9,14 +10,15 @@ import { createGrpcWebTransport } from "@connectrpc/connect-web";
 import { ChatPhase } from "./gen/livechat/v1/types_pb.js";
 import { VisitorService } from "./gen/livechat/v1/visitor_pb.js";
 
-/** What shows the node who calls. */
+/** Returns the authorization header for a token. */
 function bearer(token?: string): { headers: HeadersInit } {
   return { headers: token ? { authorization: `Bearer ${token}` } : {} };
 }
 
 async function visit(node: string, key?: string): Promise<void> {
   const visitors = createClient(VisitorService, createGrpcWebTransport({ baseUrl: node }));
-  // A repeat with the same request id gets the first answer, and nothing is done twice. It is random: who repeats it gets the chat.
+  // The request ID is an idempotency key: a retry with the same ID gets the original response. It
+  // must be random, because repeating it gives access to the chat.
   const started = await visitors.startChat(
     {
       requestId: randomUUID(),
@@ -27,7 +29,7 @@ async function visit(node: string, key?: string): Promise<void> {
     bearer(key),
   );
   const chatId = started.chat!.chatId;
-  // Opens this chat and no other, so it may be given to the visitor's page.
+  // This token grants access to this chat only, so the visitor's page may hold it.
   const own = bearer(started.token);
   const message = {
     requestId: randomUUID(),

@@ -1,4 +1,4 @@
-{{- /* What belongs to this release. */ -}}
+{{- /* Selector labels of this release. */ -}}
 {{- define "meridian.selector" -}}
 app.kubernetes.io/name: meridian
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -9,7 +9,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- end }}
 
-{{- /* Numbers of a region's nodes. */ -}}
+{{- /* IDs of a region's nodes. */ -}}
 {{- define "meridian.numbers" -}}
 {{ range untilStep (int .first) (int (add .first .nodes)) 1 }}{{ . }} {{ end }}
 {{- end }}

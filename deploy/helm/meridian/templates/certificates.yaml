@@ -18,9 +18,9 @@ spec:
     rotationPolicy: Always
   usages: [digital signature, server auth, client auth]
   dnsNames:
-    # By which the others know it; in no DNS.
+    # The node's identity for its peers. It needs no DNS record.
     - node-{{ . }}.{{ $.Values.cluster }}.meridian
-    # By which clients reach it.
+    # Names that clients connect to.
     - {{ $.Release.Name }}
     - {{ $.Release.Name }}.{{ $.Release.Namespace }}.svc
     - localhost

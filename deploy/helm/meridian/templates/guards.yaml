@@ -1,4 +1,4 @@
-# Machines are emptied one node at a time, whatever its region.
+# Allows only one pod eviction at a time, across all regions.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -2,7 +2,7 @@
 {{- range $region := .Values.regions }}
 {{- $numbers := include "meridian.numbers" $region | trim | splitList " " }}
 {{- range $numbers }}
-{{- if hasKey $taken . }}{{ fail (printf "regions: node %s is in %s and in %s; let one of them begin at another number" . (get $taken .) $region.name) }}{{ end }}
+{{- if hasKey $taken . }}{{ fail (printf "regions: node %s is in both %s and %s; change 'first' in one of them" . (get $taken .) $region.name) }}{{ end }}
 {{- $_ := set $taken . $region.name }}
 {{- end }}
 ---
@@ -18,7 +18,8 @@ spec:
   ordinals:
     start: {{ $region.first }}
   podManagementPolicy: Parallel
-  # Regions know nothing of each other's updates, and would restart at once: docs/deployment.md has the way, one pod after another.
+  # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
+  # docs/deployment.md.
   updateStrategy:
     type: OnDelete
   selector:
@@ -32,7 +33,7 @@ spec:
         meridian/region: {{ $region.name }}
     spec:
       automountServiceAccountToken: false
-      # It hands leadership and agents on to others first.
+      # The node transfers leadership and agents before it stops.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -90,7 +91,7 @@ spec:
             - {name: clients, containerPort: 7001}
             - {name: peers, containerPort: 7101}
             - {name: metrics, containerPort: 9101}
-          # It reads its log first, which takes a while after a crash.
+          # The node replays its log at startup, which can be slow after a crash.
           startupProbe:
             httpGet: {path: /healthz, port: metrics, scheme: HTTPS}
             periodSeconds: 5
@@ -118,7 +119,7 @@ spec:
             - {name: public, mountPath: /public, readOnly: true}
             {{- end }}
       volumes:
-        # Of the region's nodes alone. New files get here while everything runs.
+        # Holds only this region's certificates. Renewals arrive without a restart.
         - name: certs
           projected:
             defaultMode: 0440

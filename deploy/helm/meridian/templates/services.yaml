@@ -1,4 +1,4 @@
-# For clients: any node that takes people in.
+# Routes clients to any ready node.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,7 +11,7 @@ spec:
   ports:
     - {name: grpc, port: 7001, targetPort: clients}
 ---
-# For nodes: each by its own name, also while it starts.
+# Gives each node a DNS name for its peers, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
