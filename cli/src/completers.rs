@@ -1,18 +1,18 @@
 //! Dynamic shell completion for the names of agents, queues and other objects.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::{Command, FromArgMatches as _};
 use clap_complete::CompleteEnv;
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
-use crate::args::{Cli, GlobalArgs};
 use crate::client::{ClusterClient, MESSAGE_BYTES_MAX, supervisor_client};
 use crate::error::CliError;
-use crate::settings::{ContextsFile, SettingSources, resolve_settings};
+use crate::settings::{GlobalArgs, SettingSources, resolve_settings};
 use crate::view::{phase_word, presence_word};
 
 /// Environment variable that the completion script sets to request candidates.
@@ -22,22 +22,14 @@ const COMPLETION_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum number of candidates; the API's largest page size.
 const NAMES_MAX: u32 = 1_000;
 
+/// Builds the command tree. Completers need it to parse the line, but clap passes them nothing.
+static BUILD_COMMAND: OnceLock<fn() -> Command> = OnceLock::new();
+
 /// Answers a shell's completion request and exits. Does nothing on a normal invocation.
-pub fn complete() {
-    CompleteEnv::with_factory(Cli::command)
+pub fn complete(build_command: fn() -> Command) {
+    CompleteEnv::with_factory(*BUILD_COMMAND.get_or_init(|| build_command))
         .var(COMPLETE_ENV_VAR)
         .complete();
-}
-
-/// Completes context names, without contacting a cluster.
-pub fn context_names() -> ArgValueCandidates {
-    ArgValueCandidates::new(|| {
-        let contexts = ContextsFile::load().unwrap_or_default().contexts;
-        let named = |(name, saved): (String, crate::settings::ContextSettings)| {
-            candidate_with_help(name, saved.endpoints.join(", "))
-        };
-        contexts.into_iter().map(named).collect()
-    })
 }
 
 /// Completes agent ids.
@@ -201,7 +193,7 @@ where
 /// Resolves the settings of the partial command line, which follows `--` in the process arguments.
 fn parse_partial_args() -> Option<GlobalArgs> {
     let words = std::env::args_os().skip_while(|word| *word != "--").skip(1);
-    let line = Cli::command().ignore_errors(true);
+    let line = BUILD_COMMAND.get()?().ignore_errors(true);
     let matches = line.try_get_matches_from(words).ok()?;
     let mut global = GlobalArgs::from_arg_matches(&matches).ok()?;
     global.origins = SettingSources::new(&matches);

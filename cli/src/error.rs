@@ -7,9 +7,7 @@ use serde::Serialize;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use crate::output::{Format, Painter};
-
-/// Exit codes. They are stable for scripts, and listed in `meridian --help`.
+/// Exit codes. They are stable for scripts, and listed in `meridian options`.
 pub mod exit {
     /// Success.
     pub const OK: u8 = 0;
@@ -28,7 +26,7 @@ pub mod exit {
     /// `meridian wait` timed out.
     pub const TIMED_OUT: u8 = 7;
 
-    /// The table as `--help` shows it.
+    /// The table as `meridian options` shows it.
     pub const HELP: &str = "\
 Exit codes:
   0  success
@@ -255,15 +253,6 @@ impl CliError {
         }
     }
 
-    /// Renders the error for stderr, with a trailing newline. Uses JSON if the output format is
-    /// JSON.
-    pub fn render(&self, format: Format, paint: Painter) -> String {
-        match format {
-            Format::Json => format!("{}\n", self.to_json()),
-            Format::Table | Format::Yaml => self.render_text(paint),
-        }
-    }
-
     /// Returns the error and all its details as JSON, under the key `error`.
     pub fn to_json(&self) -> serde_json::Value {
         serde_json::json!({ "error": self.to_report() })
@@ -283,7 +272,7 @@ impl CliError {
         match self {
             CliError::Usage(_) => report.code = "usage",
             CliError::NotFound(_) => report.code = code_name(Code::NotFound),
-            CliError::TimedOut(_) => report.code = "late",
+            CliError::TimedOut(_) => report.code = "timed_out",
             CliError::Failed(_) | CliError::Stopped(_) | CliError::OutputClosed => {}
             CliError::Unreachable { tried, .. } => {
                 report.code = "unreachable";
@@ -307,7 +296,8 @@ impl CliError {
         report
     }
 
-    fn render_text(&self, paint: Painter) -> String {
+    /// Renders the error for stderr, with a trailing newline. `label` precedes the message.
+    pub fn render_text(&self, label: &str) -> String {
         let mut text = String::new();
         // Writing to a String cannot fail.
         let mut line = |t: String| {
@@ -319,13 +309,16 @@ impl CliError {
                 violations,
             } => {
                 violations.iter().for_each(|v| line(v.to_string()));
-                line(format!("{} {summary}", paint.error("error:")));
+                line(format!("{label} {summary}"));
             }
             CliError::Unreachable { tried, .. } => {
-                line(format!("{} {self}", paint.error("error:")));
-                tried
-                    .iter()
-                    .for_each(|(endpoint, error)| line(format!("  {endpoint}: {error}")));
+                line(format!("{label} {self}"));
+                for (endpoint, error) in tried {
+                    line(match error == common_reason(tried) {
+                        true => format!("  tried {endpoint}"),
+                        false => format!("  {endpoint}: {error}"),
+                    });
+                }
                 // An error that mentions an option already includes its fix.
                 if tried.iter().all(|(_, why)| !why.contains("--")) {
                     line(
@@ -336,13 +329,23 @@ impl CliError {
             }
             CliError::Server(error) => {
                 let word = code_name(error.code);
+                // The message often repeats a violation. Prefer the one with a file position.
+                let mut violations: Vec<_> = error.violations.iter().collect();
+                let repeated = violations
+                    .iter()
+                    .position(|v| error.message.ends_with(&v.description));
+                let problem = match repeated.map(|at| violations.remove(at)) {
+                    Some(violation) if violation.file.is_some() => violation.to_string(),
+                    _ => error.message.clone(),
+                };
                 line(format!(
-                    "{} {self} ({word}, from {})",
-                    paint.error("error:"),
+                    "{label} {problem} ({word}, from {})",
                     error.endpoint
                 ));
-                error.violations.iter().for_each(|v| line(format!("  {v}")));
-                if let Some(reason) = &error.reason {
+                violations.iter().for_each(|v| line(format!("  {v}")));
+                if let Some(reason) = &error.reason
+                    && !(reason.reason.eq_ignore_ascii_case(word) && reason.metadata.is_empty())
+                {
                     line(format!("  reason: {}", reason.reason));
                     reason
                         .metadata
@@ -357,7 +360,7 @@ impl CliError {
                     line(format!("hint: {hint}"));
                 }
             }
-            _ => line(format!("{} {self}", paint.error("error:"))),
+            _ => line(format!("{label} {self}")),
         }
         text
     }
@@ -402,5 +405,42 @@ pub fn code_name(code: Code) -> &'static str {
         Code::Unavailable => "unavailable",
         Code::DataLoss => "data_loss",
         Code::Unauthenticated => "unauthenticated",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tonic_types::ErrorDetails;
+
+    #[test]
+    fn server_error_states_the_problem_once() {
+        let mut details = ErrorDetails::with_bad_request_violation("id", "no such key");
+        details.set_error_info("NOT_FOUND", "meridian", []);
+        let status = Status::with_error_details(Code::NotFound, "id: no such key", details);
+        let mut error = Box::new(ServerError::new(&status, "n1"));
+        assert_eq!(
+            CliError::Server(error.clone()).render_text("error:"),
+            "error: id: no such key (not_found, from n1)\n"
+        );
+        error.violations[0].file = Some("a.yaml".into());
+        assert_eq!(
+            CliError::Server(error).render_text("error:"),
+            "error: a.yaml: id: no such key (not_found, from n1)\n"
+        );
+    }
+
+    #[test]
+    fn unreachable_states_each_cause_once() {
+        for second in ["refused", "timed out"] {
+            let tried = vec![
+                ("n1".into(), "refused".into()),
+                ("n2".into(), second.into()),
+            ];
+            let text = CliError::Unreachable { tried }.render_text("error:");
+            for part in ["n1", "n2", "refused", second] {
+                assert_eq!(text.matches(part).count(), 1, "{text}");
+            }
+        }
     }
 }

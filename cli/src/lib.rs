@@ -1,6 +1,7 @@
 //! The Meridian command line. It uses only the public API and works with any node.
 
 pub mod args;
+mod cli;
 pub mod client;
 pub mod commands;
 pub mod completers;
@@ -8,6 +9,7 @@ pub mod config_file;
 pub mod credentials;
 pub mod demo;
 pub mod error;
+mod help;
 pub mod node_binary;
 pub mod output;
 #[cfg(test)]
@@ -20,13 +22,16 @@ pub mod view;
 use std::io::Write as _;
 use std::process::ExitCode;
 
+use clap::CommandFactory as _;
+
+use crate::cli::Cli;
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{Format, Output};
 
 /// Parses and runs the command, prints any error, and returns the exit code.
 pub fn main() -> ExitCode {
-    completers::complete();
-    let mut cli = args::Cli::parse_or_exit();
+    completers::complete(Cli::command);
+    let mut cli = Cli::parse_or_exit();
     let resolved = match cli.command.is_local() {
         true => Ok(()),
         false => settings::resolve_settings(&mut cli.global),
@@ -41,13 +46,17 @@ pub fn main() -> ExitCode {
     };
     let outcome = resolved
         .and_then(|()| runtime.enable_all().build().map_err(CliError::from))
-        .and_then(|runtime| runtime.block_on(commands::run(cli, output)));
+        .and_then(|runtime| runtime.block_on(cli::run(cli, output)));
     let Err(failure) = outcome else {
         return ExitCode::from(error::exit::OK);
     };
     if !matches!(failure, CliError::OutputClosed | CliError::Stopped(_)) {
+        let text = match format {
+            Format::Json => format!("{}\n", failure.to_json()),
+            Format::Table | Format::Yaml => failure.render_text(&paint.error("error:")),
+        };
         // If stderr is closed, the exit code still reports the error.
-        let _ = std::io::stderr().write_all(failure.render(format, paint).as_bytes());
+        let _ = std::io::stderr().write_all(text.as_bytes());
     }
     ExitCode::from(failure.exit_code())
 }

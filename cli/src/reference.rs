@@ -6,12 +6,12 @@ use std::fmt::Write as _;
 
 use clap::{Arg, ArgAction, Command, CommandFactory as _};
 
-use crate::args::Cli;
+use crate::cli::Cli;
 use crate::error::exit;
 
 /// Renders every command with its arguments. Global options appear only under the root command.
 fn render_reference() -> String {
-    let mut root = Cli::command().disable_help_subcommand(true);
+    let mut root = crate::help::append_examples(Cli::command()).disable_help_subcommand(true);
     root.build();
     let mut text = String::new();
     render_command(&mut text, &root, "meridian");
@@ -35,8 +35,7 @@ fn render_command(text: &mut String, command: &Command, path: &str) {
     for arg in args {
         line(format!("- {}", format_argument(arg)));
     }
-    // The page covers the root command's trailing help text by hand.
-    let after = command.get_after_help().filter(|_| !top);
+    let after = command.get_after_help();
     if let Some(after) = after {
         line(format!("\n```\n{after}\n```"));
     }

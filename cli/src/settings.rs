@@ -4,15 +4,18 @@
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use clap::ArgMatches;
 use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
+use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use serde::{Deserialize, Serialize};
 
-use crate::args::GlobalArgs;
-use crate::credentials::Token;
+use crate::client::ClusterClient;
+use crate::credentials::{CredentialArgs, Token};
 use crate::error::{CliError, Violation};
-use crate::output::OutputMode;
+use crate::output::{ColorMode, OutputMode};
+use crate::time::parse_timeout;
 
 /// The clap ids of `--context` and of the settings that a context can store.
 pub const SETTINGS: [&str; 9] = [
@@ -26,6 +29,79 @@ pub const SETTINGS: [&str; 9] = [
     "token_file",
     "output",
 ];
+
+/// Options accepted by every command.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Global options")]
+pub struct GlobalArgs {
+    /// Context to use instead of the current one; an empty name selects no context
+    #[arg(long, value_name = "NAME", env = "MERIDIAN_CONTEXT", global = true, add = context_names())]
+    pub context: Option<String>,
+    /// Nodes to try in order, as https://HOST:PORT (http:// without TLS)
+    #[arg(
+        long = "endpoint",
+        value_name = "URL",
+        env = "MERIDIAN_ENDPOINTS",
+        global = true
+    )]
+    #[arg(value_delimiter = ',', default_value = "127.0.0.1:7001")]
+    pub endpoints: Vec<String>,
+    /// TLS and authentication options.
+    #[command(flatten)]
+    pub trust: CredentialArgs,
+    /// Timeout for one request, including retries on all endpoints; 1ms to 1h
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_timeout)]
+    #[arg(global = true)]
+    pub timeout: Duration,
+    /// Output format
+    #[arg(short, long, value_enum, default_value = "table", global = true)]
+    #[arg(env = "MERIDIAN_OUTPUT", value_name = "FORMAT")]
+    pub output: OutputMode,
+    /// Coloured output
+    #[arg(
+        long,
+        value_enum,
+        value_name = "WHEN",
+        default_value = "auto",
+        global = true
+    )]
+    pub color: ColorMode,
+    /// Print only ids, and no notes
+    #[arg(short, long, global = true)]
+    pub quiet: bool,
+    /// Report each endpoint that fails before trying the next
+    #[arg(short, long, global = true, conflicts_with = "quiet")]
+    pub verbose: bool,
+    /// The source of each setting.
+    #[arg(skip)]
+    pub origins: SettingSources,
+}
+
+impl GlobalArgs {
+    /// Returns a command that has only the global options.
+    pub fn to_command() -> clap::Command {
+        Self::augment_args(clap::Command::new("meridian"))
+    }
+
+    /// Builds a client for the configured endpoints.
+    ///
+    /// # Errors
+    /// Returns [`CliError::Usage`] if an endpoint or a certificate is invalid.
+    pub fn build_client(&self) -> Result<ClusterClient, CliError> {
+        ClusterClient::new(&self.endpoints, &self.trust, self.timeout, self.verbose)
+    }
+}
+
+/// Completes context names, without contacting a cluster.
+pub fn context_names() -> ArgValueCandidates {
+    ArgValueCandidates::new(|| {
+        let contexts = ContextsFile::load().unwrap_or_default().contexts;
+        let named = |(name, saved): (String, ContextSettings)| {
+            CompletionCandidate::new(name).help(Some(saved.endpoints.join(", ").into()))
+        };
+        contexts.into_iter().map(named).collect()
+    })
+}
 
 /// The source of a setting, in ascending order of precedence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -321,7 +397,7 @@ pub fn resolve_credential(global: &mut GlobalArgs) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::Cli;
+    use crate::cli::Cli;
     use clap::{CommandFactory as _, FromArgMatches as _};
 
     const FILE: &str = r#"

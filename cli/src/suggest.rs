@@ -4,10 +4,12 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 
 /// Words that people try, and the command that does it.
-const SYNONYMS: [(&str, &str); 8] = [
+const SYNONYMS: &[(&str, &str)] = &[
+    ("closures", "emergency close"),
     ("health", "doctor"),
     ("log", "cluster log-level"),
     ("logs", "cluster log-level"),
+    ("logs", "audit list"),
     ("nodes", "cluster members"),
     ("ps", "top"),
     ("rollback", "config history"),
@@ -24,9 +26,14 @@ pub fn suggest(mut error: Error, program: &Command) -> Error {
         return error;
     }
     let mut found = Vec::new();
-    find_commands(program, typed, "", &mut found);
-    let synonym = SYNONYMS.iter().find(|(word, _)| word == typed);
-    found.extend(synonym.map(|(_, command)| (*command).to_owned()));
+    let name = match typed.as_str() {
+        "remove" | "rm" => "delete",
+        "ls" => "list",
+        name => name,
+    };
+    find_commands(program, name, "", &mut found);
+    let synonyms = SYNONYMS.iter().filter(|(word, _)| word == typed);
+    found.extend(synonyms.map(|(_, command)| (*command).to_owned()));
     if !found.is_empty() {
         error.insert(
             ContextKind::SuggestedSubcommand,
@@ -53,10 +60,10 @@ mod tests {
     use clap::CommandFactory as _;
 
     use super::*;
-    use crate::args::Cli;
+    use crate::cli::Cli;
 
     fn error_for(typed: &str) -> String {
-        let wrong = Cli::command().try_get_matches_from(["meridian", typed]);
+        let wrong = Cli::command().try_get_matches_from(format!("meridian {typed}").split(' '));
         suggest(wrong.unwrap_err(), &Cli::command()).to_string()
     }
 
@@ -64,6 +71,15 @@ mod tests {
     fn suggests_nested_commands_and_synonyms() {
         let status = error_for("status");
         assert!(status.contains("'cluster status'"), "{status}");
+        for (typed, expected) in [
+            ("cluster restore", "'backup restore'"),
+            ("context remove", "'context delete'"),
+            ("cluster members remove", "'cluster members delete'"),
+            ("agent work", "'agents'"),
+        ] {
+            let error = error_for(typed);
+            assert!(error.contains(expected), "{error}");
+        }
         let logs = error_for("logs");
         assert!(logs.contains("'cluster log-level'"), "{logs}");
         assert!(

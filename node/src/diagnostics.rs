@@ -596,7 +596,7 @@ fn check_emergency_closes(state: &State, found: &mut Vec<Finding>) {
             severity: Severity::Notice.into(),
             kind: kind.to_owned(),
             problem: format!("emergency close by {}: {}", closure.by, closure.why),
-            fix: format!("`meridian closures open --{kind} {id}` opens it again"),
+            fix: format!("`meridian emergency reopen --{kind} {id}` opens it again"),
             id,
         });
     }

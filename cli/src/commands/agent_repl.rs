@@ -1,4 +1,4 @@
-//! Parses the interactive commands of `meridian agent work`.
+//! Parses the interactive commands of `meridian agents work`.
 
 use std::time::Duration;
 

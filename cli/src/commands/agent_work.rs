@@ -1,10 +1,10 @@
-//! `meridian agent work`: runs one agent session, to test routing manually.
+//! `meridian agents work`: runs one agent session, to test routing manually.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
@@ -27,17 +27,7 @@ use crate::view::{AgentStateView, ChatView, OfferView};
 /// Timeout for the reply to a sign-off.
 const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Subcommands that act as an agent.
-#[derive(Debug, Subcommand)]
-pub enum AgentCommand {
-    /// Sign on as an agent and handle chats
-    ///
-    /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
-    /// list them. Ctrl-C or SIGTERM signs off.
-    Work(AgentWorkArgs),
-}
-
-/// Arguments of `meridian agent work`.
+/// Arguments of `meridian agents work`.
 #[derive(Debug, Args)]
 pub struct AgentWorkArgs {
     /// Agent to sign on as
@@ -241,8 +231,7 @@ fn wrap_action(action: Action) -> api::AgentMessage {
 /// # Errors
 /// Fails if the first attempt reaches no node, the agent is rejected, or another session takes
 /// over.
-pub async fn run(context: &Context, command: AgentCommand) -> Result<(), CliError> {
-    let AgentCommand::Work(work) = command;
+pub async fn run(context: &Context, work: AgentWorkArgs) -> Result<(), CliError> {
     let grace_ms = u32::try_from(work.grace.as_millis()).unwrap_or(u32::MAX);
     let mut console = AgentConsole {
         auto: work.auto,

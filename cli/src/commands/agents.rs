@@ -4,7 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use tonic::Streaming;
 
-use super::{Context, pagination, watch, what_if};
+use super::{Context, agent_work, pagination, watch, what_if};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::{NodeResponse, supervisor_client};
 use crate::completers;
@@ -37,6 +37,11 @@ enum AgentsSubcommand {
     WhatIf(what_if::WhatIfArgs),
     /// Show how evenly chats were distributed among agents
     Fairness(what_if::FairnessArgs),
+    /// Sign on as an agent and handle chats, for manual testing
+    ///
+    /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
+    /// list them. Ctrl-C or SIGTERM signs off.
+    Work(agent_work::AgentWorkArgs),
 }
 
 #[derive(Debug, Args)]
@@ -109,6 +114,7 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
         Some(AgentsSubcommand::Fairness(args)) => {
             return what_if::show_fairness(context, args).await;
         }
+        Some(AgentsSubcommand::Work(args)) => return agent_work::run(context, args).await,
         None => command.list,
     };
     let region_id = list.region.unwrap_or_default();

@@ -16,16 +16,9 @@ use crate::view::ChangesView;
 
 /// Apply a configuration file
 #[derive(Debug, Args)]
-#[command(
-    before_help = "\
-Example:
-  meridian config show queue sales > sales.yaml    # then edit it
-  meridian apply -f sales.yaml --dry-run           # shows what would change
-  meridian apply -f sales.yaml",
-    after_help = "\
-Omitted objects and fields are unchanged. An empty value (`[]`, `0s`, `~`) clears a field.
-With --prune the file is the whole configuration. Field reference: docs/settings.md"
-)]
+#[command(after_help = "\
+Omitted objects and fields are unchanged. An empty value (`[]`, `0s`, `~`) clears a field. \
+With --prune the file is the whole configuration. Field reference: docs/settings.md")]
 pub struct ApplyCommand {
     /// Configuration file; - reads standard input
     #[arg(short, long, value_name = "PATH")]
@@ -57,7 +50,7 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
             let plan = send_apply(context, &command, &file, None, true).await?;
             if plan.removed > 0 {
                 output.print_note(plan.render_diff(output.paint_err).trim_end());
-                confirm::confirm(&format!("Remove {}?", plan.format_removed()), false)?;
+                confirm::confirm(&format!("Delete {}?", plan.format_removed()), false)?;
             }
         }
         send_apply(context, &command, &file, None, command.dry_run).await?

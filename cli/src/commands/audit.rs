@@ -17,7 +17,7 @@ use crate::time::rfc3339;
 const PAGE_SIZE: u32 = 500;
 
 const AFTER_HELP: &str = "\
-Each record has a digest over its content and the previous record. Store the last digest that
+Each record has a digest over its content and the previous record. Store the last digest that \
 `verify` prints outside the cluster. Later, check that no record up to it has changed:
   meridian audit verify --checkpoint 1203:9f86d081884c7d65...";
 

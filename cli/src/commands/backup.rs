@@ -1,5 +1,4 @@
-//! `meridian backup`: creates and lists backups. Restoring runs on the new node's machine: see
-//! `meridian cluster restore`.
+//! `meridian backup`: creates, lists and restores backups.
 
 use std::path::PathBuf;
 
@@ -15,6 +14,7 @@ use meridian_proto::livechat::v1::backup_response::Part;
 use serde::Serialize;
 use tonic::Streaming;
 
+use super::restore::{self, RestoreArgs};
 use super::{Context, stop_signal};
 use crate::error::{CliError, ServerError};
 use crate::output::{DisplayClock, TableCell, Tabular};
@@ -34,6 +34,11 @@ pub enum BackupCommand {
     Create(CreateBackupArgs),
     /// List the backups in a directory or S3; needs no cluster
     List(ListBackupsArgs),
+    /// Create the first node of a new cluster from a backup
+    ///
+    /// Works offline and does not affect the original cluster. Nodes of the two clusters reject
+    /// each other.
+    Restore(RestoreArgs),
 }
 
 /// Arguments of `meridian backup create`.
@@ -41,7 +46,7 @@ pub enum BackupCommand {
 #[command(after_help = S3_HELP)]
 pub struct CreateBackupArgs {
     /// Target directory or s3://BUCKET/PREFIX; the file is named after the cluster and log index
-    #[arg(value_name = "PLACE", default_value = ".")]
+    #[arg(value_name = "LOCATION", default_value = ".")]
     place: PathBuf,
     /// Back up the state at this time, such as 2026-11-25T14:30Z, within the node's replay
     /// retention
@@ -57,7 +62,7 @@ pub struct CreateBackupArgs {
 #[command(after_help = S3_HELP)]
 pub struct ListBackupsArgs {
     /// Directory or s3://BUCKET/PREFIX
-    #[arg(value_name = "PLACE", default_value = ".")]
+    #[arg(value_name = "LOCATION", default_value = ".")]
     place: PathBuf,
 }
 
@@ -128,6 +133,7 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<(), CliErr
                 .output
                 .print_document(&written, || format_backup(&written))
         }
+        BackupCommand::Restore(args) => restore::restore_backup(&context.output, args).await,
         BackupCommand::List(list) => {
             let store = BackupStore::new(&list.place)?;
             let kept = store.list().await?.into_iter().map(|kept| BackupRow {
@@ -149,7 +155,7 @@ fn format_backup(written: &BackupOutput) -> String {
     };
     format!(
         "{} {holds} '{}' up to log index {} ({}), {} bytes from {}\nTo restore it: meridian \
-         cluster restore --help",
+         backup restore --help",
         written.file,
         written.cluster_id,
         written.log_index,

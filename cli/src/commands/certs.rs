@@ -15,10 +15,6 @@ use crate::output::{DisplayClock, Output, TableCell, Tabular, Tone};
 use crate::time::rfc3339;
 
 const AFTER_HELP: &str = "\
-Example for three nodes and one operator:
-  meridian certs init
-  meridian certs node 1 --address 10.0.0.1      # repeat for nodes 2 and 3
-  meridian certs client ana --role operator
 Give each node ca.pem and its own certificate and key. Never store ca.key on a node.";
 
 /// Subcommands of `meridian certs`.

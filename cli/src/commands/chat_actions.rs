@@ -124,7 +124,7 @@ pub struct CloseTrackedArgs {
     outcome: String,
 }
 
-/// Arguments of `meridian chats outlook`.
+/// Arguments of `meridian chats estimate-wait`.
 #[derive(Debug, Args)]
 pub struct EstimateWaitArgs {
     #[command(flatten)]
@@ -148,8 +148,8 @@ pub(super) async fn estimate_wait(
             .estimate_wait(request)
             .await
     });
-    let outlook = call.await?.value;
-    for ignored in &outlook.ignored {
+    let estimate = call.await?.value;
+    for ignored in &estimate.ignored {
         let api::IgnoredPreference {
             field,
             value,
@@ -159,9 +159,9 @@ pub(super) async fn estimate_wait(
             .output
             .print_note(&format!("ignored {field} '{value}': {reason}"));
     }
-    let outlook = AvailabilityView::from(outlook);
-    context.output.print_document(&outlook, || {
-        outlook.describe_availability(&DisplayClock::system())
+    let estimate = AvailabilityView::from(estimate);
+    context.output.print_document(&estimate, || {
+        estimate.describe_availability(&DisplayClock::system())
     })
 }
 

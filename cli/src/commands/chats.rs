@@ -31,7 +31,7 @@ pub enum ChatsCommand {
     /// Start a chat as a visitor
     Start(StartChatArgs),
     /// Estimate the wait for a new chat, without starting one
-    Outlook(chat_actions::EstimateWaitArgs),
+    EstimateWait(chat_actions::EstimateWaitArgs),
     /// Leave a message or request a callback as a visitor
     Message(chat_actions::LeaveMessageArgs),
     /// Monitor, whisper in or join a chat as a supervisor
@@ -222,7 +222,7 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::Watch { chat_id } => watch_chat(context, chat_id).await,
         ChatsCommand::Start(start_args) => start_chat(context, start_args).await,
         ChatsCommand::Leave { chat_id } => leave_chat(context, chat_id).await,
-        ChatsCommand::Outlook(args) => chat_actions::estimate_wait(context, args).await,
+        ChatsCommand::EstimateWait(args) => chat_actions::estimate_wait(context, args).await,
         ChatsCommand::Message(message) => chat_actions::leave_message(context, message).await,
         ChatsCommand::Supervise(args) => chat_actions::supervise_chat(context, args).await,
         ChatsCommand::Move(args) => chat_actions::move_chat(context, args).await,

@@ -8,7 +8,7 @@ use serde::Serialize;
 use tonic::transport::Channel;
 
 use super::nodes::{self, DrainArgs, InviteArgs};
-use super::restore::{self, RecoverArgs, RestoreArgs};
+use super::restore::{self, RecoverArgs};
 use super::set_time::{self, SetTimeArgs};
 use super::{Context, confirm, new_request_id, ready, watch};
 use crate::args::{ActorArgs, WatchArgs};
@@ -71,11 +71,6 @@ pub enum ClusterCommand {
     ///
     /// Never start the old cluster's nodes again. Old and new nodes reject each other.
     Recover(RecoverArgs),
-    /// Create the first node of a new cluster from a backup
-    ///
-    /// Works offline and does not affect the original cluster. Nodes of the two clusters reject
-    /// each other.
-    Restore(RestoreArgs),
     /// Correct the cluster's time, forwards or backwards
     ///
     /// `meridian doctor` reports a wrong time. Arrival times and deadlines shift with the
@@ -127,8 +122,8 @@ enum MembersSubcommand {
         #[arg(add = completers::node_ids())]
         node_id: u64,
     },
-    /// Remove a voter or a learner; drain it first if it has clients
-    Remove {
+    /// Delete a voter or a learner; drain it first if it has clients
+    Delete {
         /// Node id
         #[arg(add = completers::node_ids())]
         node_id: u64,
@@ -239,7 +234,6 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
         ClusterCommand::Recover(command) => {
             restore::recover_cluster(&context.output, command).await
         }
-        ClusterCommand::Restore(command) => restore::restore_backup(&context.output, command).await,
         ClusterCommand::SetTime(command) => set_time::run(context, command).await,
         ClusterCommand::LogLevel(command) => run_log_level(context, command).await,
     }
@@ -343,8 +337,8 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
             });
             call.await?.value.members
         }
-        MembersSubcommand::Remove { node_id, yes } => {
-            confirm::confirm(&format!("Remove node {node_id} from the cluster?"), yes)?;
+        MembersSubcommand::Delete { node_id, yes } => {
+            confirm::confirm(&format!("Delete node {node_id} from the cluster?"), yes)?;
             let request = api::RemoveMemberRequest { node_id };
             let call = cluster.call(request, async |channel, request| {
                 admin_client(channel).remove_member(request).await

@@ -19,11 +19,7 @@ use crate::view::{ChangesView, ConfigVersionView};
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
     /// Print all or part of the configuration, in the format of `meridian apply`
-    #[command(after_help = "To change one agent:
-  meridian config show agent ana > ana.yaml           # then edit it
-  meridian apply -f ana.yaml
-
-To roll back to an earlier version:
+    #[command(after_help = "To roll back to an earlier version:
   meridian config show --version 7 > old.yaml
   meridian apply -f old.yaml --prune --dry-run        # preview the changes
   meridian apply -f old.yaml --prune")]

@@ -2,25 +2,18 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory as _, Subcommand};
+use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::confirm::confirm;
-use crate::args::{Cli, GlobalArgs};
-use crate::completers;
 use crate::error::CliError;
 use crate::output::{DisplayClock, Output, TableCell, Tabular, Tone};
 use crate::settings::{
-    ContextSettings, ContextsFile, SETTINGS, SettingSource, resolve_credential, resolve_settings,
+    ContextSettings, ContextsFile, GlobalArgs, SETTINGS, SettingSource, context_names,
+    resolve_credential, resolve_settings,
 };
 
 const AFTER_HELP: &str = "\
-Examples:
-  meridian context add prod --endpoint https://eu:7001 --ca ca.pem --cert ana.pem --key ana.key
-  meridian context use prod
-  meridian cluster status                  # uses prod
-  meridian --context lab cluster status    # uses lab for this command
-
 A context's credentials are sent only to its own endpoints, unless you pass --context.";
 
 /// Subcommands of `meridian context`.
@@ -36,13 +29,13 @@ pub enum ContextCommand {
     /// Switch the current context
     Use {
         /// Context name, or - for the previous context
-        #[arg(add = completers::context_names())]
+        #[arg(add = context_names())]
         name: String,
     },
     /// Delete a context
-    Remove {
+    Delete {
         /// Context name
-        #[arg(add = completers::context_names())]
+        #[arg(add = context_names())]
         name: String,
         /// Skip the confirmation prompt
         #[arg(long)]
@@ -176,7 +169,7 @@ pub fn run(output: &Output, global: GlobalArgs, command: ContextCommand) -> Resu
             report_switch(output, &global, &name);
             Ok(())
         }
-        ContextCommand::Remove { name, yes } => {
+        ContextCommand::Delete { name, yes } => {
             contexts.get(&name)?;
             confirm(&format!("Delete context '{name}'?"), yes)?;
             contexts.contexts.remove(&name);
@@ -313,7 +306,7 @@ fn setting_value(global: &GlobalArgs, id: &str) -> Option<String> {
 }
 
 fn describe_source(global: &GlobalArgs, id: &str) -> String {
-    let command = Cli::command();
+    let command = GlobalArgs::to_command();
     let option = command.get_arguments().find(|arg| arg.get_id() == id);
     let long = option.and_then(|arg| arg.get_long()).unwrap_or(id);
     let variable = option.and_then(|arg| arg.get_env());

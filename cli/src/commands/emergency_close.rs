@@ -1,4 +1,4 @@
-//! `meridian closures`: emergency closes, which override opening hours.
+//! `meridian emergency`: emergency closes, which override opening hours.
 
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
@@ -16,7 +16,7 @@ use crate::time::{parse_millis, rfc3339};
 /// The end of the year 9999, which means "until reopened".
 const INDEFINITE_MS: i64 = 253_402_300_799_999;
 
-/// Subcommands of `meridian closures`.
+/// Subcommands of `meridian emergency`.
 #[derive(Debug, Subcommand)]
 pub enum EmergencyCloseCommand {
     /// List active emergency closes
@@ -24,10 +24,10 @@ pub enum EmergencyCloseCommand {
     /// Close a queue or a region now, overriding its opening hours
     Close(CloseArgs),
     /// End the emergency close of a queue or a region
-    Open(ReopenArgs),
+    Reopen(ReopenArgs),
 }
 
-/// Arguments of `meridian closures list`.
+/// Arguments of `meridian emergency list`.
 #[derive(Debug, Args)]
 pub struct ListClosesArgs {
     #[command(flatten)]
@@ -36,7 +36,7 @@ pub struct ListClosesArgs {
     read: ConsistencyArgs,
 }
 
-/// Arguments of `meridian closures close`.
+/// Arguments of `meridian emergency close`.
 #[derive(Debug, Args)]
 pub struct CloseArgs {
     #[command(flatten)]
@@ -51,7 +51,7 @@ pub struct CloseArgs {
     actor: ActorArgs,
 }
 
-/// Arguments of `meridian closures open`.
+/// Arguments of `meridian emergency reopen`.
 #[derive(Debug, Args)]
 pub struct ReopenArgs {
     #[command(flatten)]
@@ -162,7 +162,7 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
             };
             send_close_request(context, request).await?
         }
-        EmergencyCloseCommand::Open(open) => {
+        EmergencyCloseCommand::Reopen(open) => {
             let request = api::SetEmergencyCloseRequest {
                 request_id: new_request_id(),
                 actor: open.actor.name,

@@ -15,8 +15,6 @@ use crate::output::{DisplayClock, TableCell, Tabular, Tone};
 use crate::time::{parse_millis, rfc3339};
 
 const AFTER_HELP: &str = "\
-Example for a web server that starts chats for its visitors:
-  meridian keys create website --role visitor
 Send the key with --token or as `authorization: Bearer`. See docs/security.md for the roles.";
 
 /// Subcommands of `meridian keys`.

@@ -2,17 +2,13 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory as _};
+use clap::{Args, Command};
 
-use crate::args::Cli;
 use crate::error::CliError;
 use crate::output::Output;
 
 /// Arguments of `meridian man`.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Example:\n  meridian man ~/.local/share/man/man1\n  man meridian-chats-explain"
-)]
 pub struct ManCommand {
     /// Output directory; created if missing
     #[arg(value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
@@ -23,11 +19,11 @@ pub struct ManCommand {
 ///
 /// # Errors
 /// Fails if the pages cannot be written.
-pub fn run(output: &Output, command: &ManCommand) -> Result<(), CliError> {
+pub fn run(output: &Output, command: &ManCommand, root: Command) -> Result<(), CliError> {
     let folder = command.folder.display();
     let write = || {
         std::fs::create_dir_all(&command.folder)?;
-        clap_mangen::generate_to(Cli::command(), &command.folder)
+        clap_mangen::generate_to(root, &command.folder)
     };
     write().map_err(|error| CliError::Failed(format!("cannot write to {folder}: {error}")))?;
     output.print_note(&format!(

@@ -1,4 +1,4 @@
-//! `meridian cluster recover` and `meridian cluster restore`: create the first node of a new
+//! `meridian cluster recover` and `meridian backup restore`: create the first node of a new
 //! cluster.
 //!
 //! Only the node binary can open the storage. This module asks for confirmation and runs that
@@ -36,7 +36,7 @@ pub struct RecoverArgs {
     yes: bool,
 }
 
-/// Arguments of `meridian cluster restore`.
+/// Arguments of `meridian backup restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
     /// Backup file or s3://BUCKET/KEY; see `meridian backup create --help` for S3 settings

@@ -17,11 +17,12 @@ use tonic::codegen::Service as _;
 use tonic::transport::Uri;
 
 use super::{Context, agents, audit, cluster, config, context as contexts, doctor, queues};
-use crate::args::{ConsistencyArgs, GlobalArgs};
+use crate::args::ConsistencyArgs;
 use crate::config_file::ConfigYaml;
 use crate::credentials::CredentialArgs;
 use crate::error::CliError;
 use crate::output::Output;
+use crate::settings::GlobalArgs;
 use crate::view::{AgentStateView, LeadershipView, QueueStateView};
 use scrub::Scrubber;
 
@@ -41,7 +42,7 @@ If a part could not be collected, its file gives the reason under `error`.
 const AFTER_HELP: &str = "\
 Pass every node with --endpoint.
 
-Included: versions, node status, doctor findings, configuration, queues, agents, leadership,
+Included: versions, node status, doctor findings, configuration, queues, agents, leadership, \
 log levels, recent audit records and CLI settings. People appear under per-bundle pseudonyms.
 Excluded: chats, free text, tokens, and all addresses except those of nodes.";
 

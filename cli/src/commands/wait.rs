@@ -21,11 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 const AFTER_HELP: &str = "\
---timeout limits the wait (default 10s, at most 1h). On timeout the exit code is 7.
-
-Examples:
-  meridian wait cluster --for healthy --timeout 1m
-  meridian wait chat $(meridian chats start --queue support --language pt -q) --for accepted";
+--timeout limits the wait (default 10s, at most 1h). On timeout the exit code is 7.";
 
 /// Subcommands of `meridian wait`.
 #[derive(Debug, Subcommand)]

@@ -192,7 +192,7 @@ async fn prints_cluster_changes() {
     let removed = meridian(&[
         "cluster",
         "members",
-        "remove",
+        "delete",
         "3",
         "--yes",
         "--endpoint",
@@ -238,7 +238,7 @@ async fn chats_start_suggests_the_watch_command() {
 async fn an_agent_works_and_signs_off() {
     let node = MockNode::start(Script::default()).await;
     let args = [
-        "agent",
+        "agents",
         "work",
         "--agent",
         "ana",
@@ -306,6 +306,6 @@ async fn completion_and_version_need_no_cluster() {
     let script = meridian(&["completion", "bash"]).await;
     assert!(out(&script).contains("meridian"));
     assert!(out(&meridian(&["--version"]).await).starts_with("meridian 0."));
-    let help = out(&meridian(&["--help"]).await);
+    let help = out(&meridian(&["options"]).await);
     assert!(help.contains("3  no endpoint answered in time"), "{help}");
 }

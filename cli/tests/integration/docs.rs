@@ -51,7 +51,7 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
         "cli/tests/integration/backup_store.rs",
     ),
     (
-        "meridian cluster restore",
+        "meridian backup restore",
         "cli/tests/integration/restore.rs",
     ),
     (
@@ -78,7 +78,7 @@ const REPORT_FINDINGS: [&str; 3] = [
 ];
 /// Commands that prompt for confirmation.
 const NEED_CONFIRMATION: [&str; 5] = [
-    "meridian cluster members remove",
+    "meridian cluster members delete",
     "meridian config show --version 1 > former.yaml; meridian apply",
     "meridian drill leader",
     "meridian keys delete",

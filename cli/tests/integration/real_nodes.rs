@@ -234,7 +234,7 @@ async fn agent_can_accept_a_requeued_chat() {
     let member = format!("1=eu-west@{}", node.peer);
     cli(&["cluster", "init", "--member", &member]).await;
     cli(&["apply", "-f", &test_config_path()]).await;
-    let mut agent = command(&[&["agent", "work", "--agent", "bruno"], &common[..]].concat());
+    let mut agent = command(&[&["agents", "work", "--agent", "bruno"], &common[..]].concat());
     let mut agent = agent.stdin(Stdio::piped()).spawn().unwrap();
     let (mut keys, stdout) = (agent.stdin.take().unwrap(), agent.stdout.take().unwrap());
     let (sender, mut lines) = tokio::sync::mpsc::unbounded_channel();
@@ -351,7 +351,7 @@ async fn support_bundle_has_no_personal_data() {
         "call me sesquipedalian",
     ];
     cli(&[&["chats", "message", id], &contact[..]].concat()).await;
-    let away = ["closures", "close", "--queue", "sales", "--reason"];
+    let away = ["emergency", "close", "--queue", "sales", "--reason"];
     cli(&[&away[..], &["Zelda is ill, 203.0.113.9"]].concat()).await;
     let key = ["keys", "create", "quux-laptop", "--role", "visitor"];
     let key = out(&cli(&[&key[..], &["--for", "xaver"]].concat()).await);

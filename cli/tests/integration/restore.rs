@@ -133,7 +133,7 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
 
     let to = second.display().to_string();
     let restore = [
-        ["cluster", "restore"],
+        ["backup", "restore"],
         ["--from", &backup],
         ["--data", &to],
         ["--node-id", "8"],

@@ -73,9 +73,9 @@ async fn adds_uses_overrides_and_removes_a_context() {
     assert_eq!(used, (&true.into(), &false.into()), "{list}");
     assert_eq!(list[1]["shows"], "a token");
 
-    let gone = cli(&["context", "remove", "two"]).await;
+    let gone = cli(&["context", "delete", "two"]).await;
     assert!(err(&gone).contains("give --yes"), "{}", err(&gone));
-    cli(&["context", "remove", "two", "--yes"]).await;
+    cli(&["context", "delete", "two", "--yes"]).await;
     let missing = cli(&["agents", "--context", "two"]).await;
     assert_eq!(missing.status.code(), Some(5));
     assert!(
@@ -112,10 +112,10 @@ async fn prints_name_and_wide_formats() {
         "{one}"
     );
     assert!(one.contains("session        4\n"), "{one}");
-    let closed = cli(&["closures", "list"]).await;
+    let closed = cli(&["emergency", "list"]).await;
     assert!(closed.contains("queue   sales  by hand"), "{closed}");
     assert_eq!(
-        cli(&["closures", "list", "-o", "name"]).await,
+        cli(&["emergency", "list", "-o", "name"]).await,
         "queue/sales\nregion/eu\n"
     );
 }

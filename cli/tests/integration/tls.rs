@@ -240,7 +240,7 @@ async fn routes_chats_during_certificate_rotation() {
     let [ca, cert, key] = ["ca.pem", "ana.pem", "ana.key"].map(|f| certs.path(f));
     let mut agent = Command::new(env!("CARGO_BIN_EXE_meridian"));
     agent.args([
-        "agent",
+        "agents",
         "work",
         "--agent",
         "bruno",

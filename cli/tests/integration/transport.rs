@@ -183,7 +183,7 @@ async fn usage_errors_exit_2() {
         &["agents", "--timeout", "2h"],
         &["nonsense"],
         &["apply", "-f", "/nowhere/config.yaml"],
-        &["cluster", "members", "remove", "3"],
+        &["cluster", "members", "delete", "3"],
     ] {
         assert_eq!(meridian(args).await.status.code(), Some(2), "{args:?}");
     }

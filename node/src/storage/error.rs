@@ -25,7 +25,7 @@ pub enum StorageError {
     },
     /// A restore or recovery was interrupted.
     #[error(
-        "{} was left incomplete by an interrupted `restore` or `recover`: empty it and run the \
+        "{} was left incomplete by an interrupted `restore` or `cluster recover`: empty it and run the \
          command again",
         dir.display()
     )]

@@ -1,0 +1,219 @@
+//! Parses the command line and dispatches the top-level commands.
+
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+
+use crate::commands::{
+    Context, agents, apply, audit, backup, certs, chats, cluster, completion, config, context,
+    doctor, drill, emergency_close, hours, keys, load, man, queues, sun, support, top, wait,
+};
+use crate::error::CliError;
+use crate::help;
+use crate::output::Output;
+use crate::settings::{GlobalArgs, SettingSources};
+use crate::suggest::suggest;
+
+/// Manage a Meridian cluster: chats, agents, queues, configuration and members.
+#[derive(Debug, Parser)]
+#[command(name = "meridian", version)]
+#[command(propagate_version = false, arg_required_else_help = true)]
+pub struct Cli {
+    /// Options accepted by every command.
+    #[command(flatten)]
+    pub global: GlobalArgs,
+    /// The command to run.
+    #[command(subcommand)]
+    pub command: CliCommand,
+}
+
+impl Cli {
+    /// Parses the process arguments. Prints the error and exits if they are invalid.
+    pub fn parse_or_exit() -> Self {
+        let matches = help::lay_out_pages(Self::command()).try_get_matches();
+        let matches = matches.unwrap_or_else(|error| suggest(error, &Self::command()).exit());
+        let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        cli.global.origins = SettingSources::new(&matches);
+        cli
+    }
+}
+
+/// The top-level commands.
+#[derive(Debug, Subcommand)]
+pub enum CliCommand {
+    /// Show a live dashboard of queues, chats, agents and nodes
+    ///
+    /// Needs a terminal of at least 80x24. During an outage it shows the last known data with its
+    /// age, and keeps retrying. Press ? for help.
+    Top(top::TopCommand),
+    /// Check health and manage members, leadership and recovery
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Create, list and restore backups
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
+    /// Check the cluster for problems and risks, and suggest fixes
+    ///
+    /// Pass every node with --endpoint. Exits with 1 if there is a warning or a critical finding.
+    Doctor(doctor::DoctorCommand),
+    /// Wait for a state of the cluster, a chat, an agent or a queue
+    #[command(subcommand)]
+    Wait(wait::WaitCommand),
+    /// Collect diagnostics into one archive, without personal data
+    SupportBundle(support::SupportCommand),
+    /// Fail over the live cluster, measure the impact, and undo it
+    #[command(subcommand)]
+    Drill(drill::DrillCommand),
+    /// List and inspect agents, or work as one
+    Agents(agents::AgentsCommand),
+    /// List and inspect queues
+    Queues(queues::QueuesCommand),
+    /// Close a queue or a region in an emergency, or reopen it
+    #[command(subcommand)]
+    Emergency(emergency_close::EmergencyCloseCommand),
+    /// List, explain, watch and start chats
+    #[command(subcommand)]
+    Chats(chats::ChatsCommand),
+    /// Apply a configuration file
+    Apply(apply::ApplyCommand),
+    /// Show the configuration and its history, or delete objects
+    #[command(subcommand)]
+    Config(config::ConfigCommand),
+    /// Check, preview and import working hours (offline)
+    #[command(subcommand)]
+    Hours(hours::HoursCommand),
+    /// Show follow-the-sun language coverage and find gaps
+    #[command(subcommand)]
+    Sun(sun::SunCommand),
+    /// Create a private CA and issue node and client certificates
+    #[command(subcommand)]
+    Certs(certs::CertsCommand),
+    /// Manage API keys
+    #[command(subcommand)]
+    Keys(keys::KeysCommand),
+    /// List and verify the audit log
+    #[command(subcommand)]
+    Audit(audit::AuditCommand),
+    /// Simulate a day of chats and a region outage on a local cluster
+    Demo(crate::demo::DemoCommand),
+    /// Run a load test against a test cluster and report latencies
+    Load(load::LoadCommand),
+    /// Manage contexts: saved endpoints and credentials
+    #[command(subcommand)]
+    Context(context::ContextCommand),
+    /// Print a shell completion script
+    Completion(completion::CompletionCommand),
+    /// Generate manual pages
+    Man(man::ManCommand),
+    /// List the global options, environment variables and exit codes
+    Options,
+}
+
+impl CliCommand {
+    /// True if the command needs a multi-threaded runtime.
+    pub fn needs_multiple_threads(&self) -> bool {
+        matches!(self, Self::Load(_))
+    }
+
+    /// True if the command uses no configured cluster. It must work even with an invalid contexts
+    /// file.
+    pub fn is_local(&self) -> bool {
+        match self {
+            Self::Completion(_) | Self::Man(_) | Self::Context(_) => true,
+            Self::Demo(_) | Self::Hours(_) | Self::Certs(_) | Self::Options => true,
+            // With `--file`, the configuration does not come from a cluster.
+            Self::Sun(command) => command.config_path().is_some(),
+            _ => false,
+        }
+    }
+}
+
+/// Dispatches the parsed command.
+///
+/// # Errors
+/// Returns the command's error.
+pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
+    let global = cli.global;
+    if cli.command.is_local() {
+        return match cli.command {
+            CliCommand::Completion(command) => completion::run(&output, &command),
+            CliCommand::Man(command) => {
+                man::run(&output, &command, help::append_examples(Cli::command()))
+            }
+            CliCommand::Options => output.print_text(&help::render_options_page()),
+            CliCommand::Context(command) => context::run(&output, global, command),
+            // The demo starts its own cluster.
+            CliCommand::Demo(command) => crate::demo::run(&output, command).await,
+            CliCommand::Hours(command) => hours::run(&output, command),
+            CliCommand::Certs(command) => certs::run(&output, command),
+            CliCommand::Sun(command) => sun::run_file(&output, &command),
+            _ => Ok(()),
+        };
+    }
+    let context = Context {
+        cluster: global.build_client()?,
+        output,
+    };
+    match cli.command {
+        CliCommand::Top(command) => top::run(&context, &command).await,
+        CliCommand::Cluster(command) => cluster::run(&context, command).await,
+        CliCommand::Doctor(command) => doctor::run(&context, &command).await,
+        CliCommand::Drill(command) => drill::run(&context, command).await,
+        CliCommand::Wait(command) => wait::run(&context, command).await,
+        CliCommand::SupportBundle(command) => support::run(&context, &global, command).await,
+        CliCommand::Backup(command) => backup::run(&context, command).await,
+        CliCommand::Agents(command) => agents::run(&context, command).await,
+        CliCommand::Queues(command) => queues::run(&context, command).await,
+        CliCommand::Chats(command) => chats::run(&context, command).await,
+        CliCommand::Emergency(command) => emergency_close::run(&context, command).await,
+        CliCommand::Apply(command) => apply::run(&context, command).await,
+        CliCommand::Sun(command) => sun::run(&context, &command).await,
+        CliCommand::Config(command) => config::run(&context, command).await,
+        CliCommand::Load(command) => load::run(&context, command).await,
+        CliCommand::Keys(command) => keys::run(&context, command).await,
+        CliCommand::Audit(command) => audit::run(&context, &command).await,
+        // Local commands are handled above.
+        CliCommand::Completion(_) | CliCommand::Man(_) | CliCommand::Context(_) => Ok(()),
+        CliCommand::Demo(_) | CliCommand::Hours(_) | CliCommand::Certs(_) | CliCommand::Options => {
+            Ok(())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clap_definition_is_valid() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn runbook_commands_parse() {
+        let pages = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/runbooks");
+        let mut typed = 0;
+        for page in std::fs::read_dir(pages).unwrap() {
+            let path = page.unwrap().path();
+            let text = std::fs::read_to_string(&path).unwrap();
+            for line in text.lines().filter(|line| line.starts_with("meridian ")) {
+                // A shell operator ends the command.
+                let words = shlex::split(line).unwrap().into_iter();
+                let words =
+                    words.take_while(|word| !["||", "&&", "|", "&"].contains(&word.as_str()));
+                if let Err(wrong) = Cli::try_parse_from(words) {
+                    panic!("{}: {line}: {wrong}", path.display());
+                }
+                typed += 1;
+            }
+        }
+        assert!(typed > 40, "{typed} commands");
+    }
+
+    #[test]
+    fn every_setting_of_a_context_is_an_option() {
+        let command = Cli::command();
+        for id in crate::settings::SETTINGS {
+            let arg = command.get_arguments().find(|arg| arg.get_id() == id);
+            assert!(arg.is_some_and(|arg| arg.get_env().is_some()), "{id}");
+        }
+    }
+}
