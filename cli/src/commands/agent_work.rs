@@ -295,12 +295,13 @@ async fn open_session(
         .cluster
         .open_stream(hello, async |channel, request| {
             let (send, receive) = mpsc::channel(64);
-            // The channel is new, so this cannot block.
-            let _ = send
-                .send(wrap_action(Action::Hello(request.into_inner())))
-                .await;
-            let mut client = AgentServiceClient::new(channel);
-            let stream = client.work(ReceiverStream::new(receive)).await?;
+            // Keep the request's metadata, which carries the token.
+            let request = request.map(|hello| {
+                // The channel is new, so it has room.
+                let _ = send.try_send(wrap_action(Action::Hello(hello)));
+                ReceiverStream::new(receive)
+            });
+            let stream = AgentServiceClient::new(channel).work(request).await?;
             Ok(Response::new((send, stream.into_inner())))
         });
     open.await

@@ -1,13 +1,11 @@
 //! `meridian apply`.
 
-use std::io::Read as _;
-
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tonic::Code;
 
-use super::{Context, config, confirm, new_request_id};
+use super::{Context, config, confirm, new_request_id, read_input};
 use crate::args::ActorArgs;
 use crate::client::MESSAGE_BYTES_MAX;
 use crate::config_file::ConfigFile;
@@ -41,7 +39,7 @@ pub struct ApplyCommand {
 /// # Errors
 /// Fails if the file is invalid, the request fails, or the user declines.
 pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliError> {
-    let (name, text) = read_input(&command.file)?;
+    let (name, text) = read_input("--file", &command.file)?;
     let output = &context.output;
     let changes = if command.prune {
         let file = ConfigFile::parse(&name, &text)?;
@@ -115,15 +113,4 @@ async fn send_apply(
         .await
         .map_err(|failure| file.locate_violations(failure))?;
     Ok(ChangesView::new(dry_run, answer.value))
-}
-
-fn read_input(path: &str) -> Result<(String, String), CliError> {
-    if path == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        return Ok(("stdin".to_owned(), text));
-    }
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| CliError::Usage(format!("--file: cannot read {path}: {error}")))?;
-    Ok((path.to_owned(), text))
 }

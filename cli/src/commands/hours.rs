@@ -5,7 +5,6 @@ mod lint;
 mod preview;
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
 
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
@@ -163,18 +162,6 @@ fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliErro
     let today = || Timestamp::now().to_zoned_datetime(zone.clone()).date();
     let first = from.unwrap_or_else(today);
     Ok((zone, first))
-}
-
-/// Returns a file's display name and content. `-` means standard input.
-pub(super) fn read_input(path: &str) -> Result<(String, String), CliError> {
-    if path == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        return Ok(("stdin".to_owned(), text));
-    }
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| CliError::Usage(format!("FILE: cannot read {path}: {error}")))?;
-    Ok((path.to_owned(), text))
 }
 
 /// Parses a date argument.

@@ -71,3 +71,14 @@ pub(crate) async fn stop_signal() -> CliError {
 fn new_request_id() -> String {
     uuid::Uuid::now_v7().to_string()
 }
+
+/// Returns a file's display name and content. `-` means standard input. Errors name `argument`.
+fn read_input(argument: &str, path: &str) -> Result<(String, String), CliError> {
+    if path == "-" {
+        let text = std::io::read_to_string(std::io::stdin())?;
+        return Ok(("stdin".to_owned(), text));
+    }
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| CliError::Usage(format!("{argument}: cannot read {path}: {error}")))?;
+    Ok((path.to_owned(), text))
+}

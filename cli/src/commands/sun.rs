@@ -13,7 +13,7 @@ use jiff::{Timestamp, ZonedDateTime};
 use meridian_calendar::Millis;
 use meridian_proto::livechat::v1 as api;
 
-use super::{Context, config, hours};
+use super::{Context, config, hours, read_input};
 use crate::args::ConsistencyArgs;
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
@@ -101,7 +101,7 @@ pub async fn run(context: &Context, command: &SunCommand) -> Result<(), CliError
 /// # Errors
 /// Fails if the file is invalid or there are gaps.
 pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), CliError> {
-    let (name, text) = hours::read_input(command.config_path().unwrap_or("-"))?;
+    let (name, text) = read_input("--file", command.config_path().unwrap_or("-"))?;
     let file = ConfigFile::parse(&name, &text)?;
     file.reject_dangling(None)?;
     report_coverage(output, command, &file.configuration)

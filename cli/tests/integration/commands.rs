@@ -243,6 +243,7 @@ async fn an_agent_works_and_signs_off() {
         "--agent",
         "ana",
         "--auto",
+        "--token=mkey.ana.secret",
         "--talk",
         "50ms",
         "--endpoint",
@@ -287,6 +288,8 @@ async fn an_agent_works_and_signs_off() {
             "signed off",
         ]
     );
+    let authorization = node.script().agent_authorization.clone();
+    assert_eq!(authorization.unwrap(), "Bearer mkey.ana.secret");
     let did = node.script().agent_actions.clone();
     assert_eq!(
         did,

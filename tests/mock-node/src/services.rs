@@ -507,6 +507,7 @@ impl AgentService for MockServices {
         request: Request<Streaming<AgentMessage>>,
     ) -> MockResult<Self::WorkStream> {
         self.record_request()?;
+        self.script().agent_authorization = request.metadata().get("authorization").cloned();
         let mut inbox = request.into_inner();
         let (send, receive) = mpsc::channel(16);
         let node = self.clone();

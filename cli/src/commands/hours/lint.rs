@@ -8,7 +8,8 @@ use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 use tonic::Code;
 
-use super::{HolidayArgs, add_holidays, first_day, osm_context, read_input};
+use super::{HolidayArgs, add_holidays, first_day, osm_context};
+use crate::commands::read_input;
 use crate::config_file::{ConfigFile, calendar};
 use crate::error::{CliError, ServerError, Violation};
 use crate::output::{Output, pluralize};
@@ -82,7 +83,7 @@ fn lint_osm(text: &str, command: &LintCommand) -> Result<(String, Vec<Violation>
 }
 
 fn lint_file(path: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
-    let (name, text) = read_input(path)?;
+    let (name, text) = read_input("FILE", path)?;
     let file = ConfigFile::parse(&name, &text)?;
     let mut findings = Vec::new();
     let schedules = &file.configuration.schedules;

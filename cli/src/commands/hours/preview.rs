@@ -10,9 +10,8 @@ use meridian_calendar::preview::{self, CalendarDay, ClockChange, DayNote};
 use meridian_calendar::{WorkingHours, zone_data_version};
 use serde::Serialize;
 
-use super::{
-    HolidayArgs, HoursWithNames, add_holidays, first_day, format_week, parse_osm, read_input,
-};
+use super::{HolidayArgs, HoursWithNames, add_holidays, first_day, format_week, parse_osm};
+use crate::commands::read_input;
 use crate::config_file::{ConfigFile, calendar};
 use crate::error::CliError;
 use crate::output::{Output, TableCell, pluralize, render_table};
@@ -118,7 +117,7 @@ fn load_schedule(
     command: &PreviewCommand,
     output: &Output,
 ) -> Result<(String, HoursWithNames, Date), CliError> {
-    let (name, text) = read_input(path)?;
+    let (name, text) = read_input("FILE", path)?;
     let file = ConfigFile::parse(&name, &text)?;
     let schedules = &file.configuration.schedules;
     let found = match (&command.schedule, schedules.as_slice()) {

@@ -18,7 +18,7 @@ const NAME_PREFIXES: [&str; 3] = ["agent '", "API key '", "for '"];
 /// Role prefixes of actor names.
 const ROLE_PREFIXES: [&str; 5] = ["operator:", "supervisor:", "auditor:", "agent:", "visitor:"];
 /// Prefixes of tokens.
-const TOKEN_PREFIXES: [&str; 2] = ["mkey.", "mchat."];
+const TOKEN_PREFIXES: [&str; 3] = ["mkey.", "mchat.", "mjoin."];
 
 /// Replaces names with pseudonyms, and redacts free text, tokens and addresses.
 pub struct Scrubber {
@@ -228,6 +228,15 @@ fn extract_host(text: &str) -> &str {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn redacts_every_kind_of_token() {
+        let text = json!("mkey.site.a mchat.7.b --join-token=mjoin.4.c");
+        assert_eq!(
+            Scrubber::new(std::iter::empty()).scrub_value(text),
+            "(token) (token) --join-token=(token)"
+        );
+    }
 
     #[test]
     fn scrubs_personal_data_and_keeps_the_rest() {
