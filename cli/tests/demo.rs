@@ -32,17 +32,17 @@ async fn region_outage_loses_no_chat() {
         let value = report[key].as_u64();
         value.unwrap_or_else(|| panic!("no number '{key}' in {report}"))
     };
-    assert_eq!(number("offered"), 80);
-    for must_be_0 in ["lost", "double_assigned", "over_capacity", "ghosts", "open"] {
+    assert_eq!(number("requested"), 80);
+    for must_be_0 in ["lost", "double_assigned", "over_capacity", "open"] {
         assert_eq!(number(must_be_0), 0, "{must_be_0} in {report}");
     }
     let outcomes = ["answered", "abandoned", "deferred", "expired"].map(number);
     assert_eq!(outcomes.iter().sum::<u64>(), number("accepted"), "{report}");
     assert!(outcomes[0] > 0, "{report}");
-    assert!(number("acknowledgements") > number("answered"), "{report}");
-    assert_eq!(report["failure"]["led"], true, "{report}");
-    assert!(number("failover_ms") > 0, "{report}");
-    for waits in ["wait_ms", "felt_wait_ms", "abandoned_wait_ms"] {
+    assert_eq!(report["failover"]["was_leader"], true, "{report}");
+    let target_ms = report["failover"]["target_ms"].as_u64().unwrap();
+    assert!((1..=target_ms).contains(&number("failover_ms")), "{report}");
+    for waits in ["wait_ms", "client_wait_ms", "abandoned_wait_ms"] {
         let [p50, p90, p99, max] = ["p50", "p90", "p99", "max"].map(|p| report[waits][p].as_i64());
         assert!(
             p50.is_some() && p50 <= p90 && p90 <= p99 && p99 <= max,

@@ -11,8 +11,8 @@ const FAULTS_SHOWN_MAX: usize = 20;
 pub fn render_report(r: &DemoReport, regions: &[String]) -> String {
     let mut out = String::new();
     write_summary(&mut out, r);
-    if let Some(f) = &r.failure {
-        let led = if f.led {
+    if let Some(f) = &r.failover {
+        let was_leader = if f.was_leader {
             "the leader's region"
         } else {
             "not the leader's region"
@@ -20,9 +20,9 @@ pub fn render_report(r: &DemoReport, regions: &[String]) -> String {
         // Writing to a String cannot fail, here and below.
         let _ = writeln!(
             out,
-            "  failover    {} ({led}) killed; caught up {} ms after its restart\n              {}",
+            "  failover    {} ({was_leader}) killed; caught up {} ms after its restart\n              {}",
             f.region,
-            f.back_ms,
+            f.catch_up_ms,
             f.summary()
         );
     }
@@ -37,7 +37,7 @@ fn write_summary(out: &mut String, r: &DemoReport) {
         of => n as f64 * 100.0 / of as f64,
     };
     let _ = writeln!(out, "Summary");
-    let _ = writeln!(out, "  requested   {:>6}", r.offered);
+    let _ = writeln!(out, "  requested   {:>6}", r.requested);
     for (name, count) in [
         ("accepted", r.accepted),
         ("answered", r.answered),
@@ -52,15 +52,15 @@ fn write_summary(out: &mut String, r: &DemoReport) {
             share(count, r.accepted)
         );
     }
-    for (why, count) in &r.refused {
+    for (why, count) in &r.rejected {
         let _ = writeln!(out, "  rejected    {count:>6}  {why}");
     }
-    if r.unknown > 0 {
-        let _ = writeln!(out, "  unknown     {:>6}  timed out", r.unknown);
+    if r.timed_out > 0 {
+        let _ = writeln!(out, "  timed out   {:>6}", r.timed_out);
     }
     for (name, p) in [
         ("wait", &r.wait_ms),
-        ("client wait", &r.felt_wait_ms),
+        ("client wait", &r.client_wait_ms),
         ("abandoned", &r.abandoned_wait_ms),
     ] {
         let _ = writeln!(out, "  {name:<11} {}", format_waits(p));
@@ -93,24 +93,6 @@ fn write_audit(out: &mut String, r: &DemoReport) {
         "  lost {}, with two owners {}, agents over capacity {}",
         r.lost, r.double_assigned, r.over_capacity
     );
-    match r.ghosts {
-        Some(ghosts) => {
-            let _ = writeln!(out, "  unrequested chats {ghosts}");
-        }
-        None => {
-            let _ = writeln!(
-                out,
-                "  unrequested chats: not checked, because closed chats are no longer listed after a run this long"
-            );
-        }
-    }
-    if r.faults.is_empty() {
-        let _ = writeln!(
-            out,
-            "  all {} acknowledgements appear in the chat timelines; every accepted chat is accounted for;\n  all replicas have the same state",
-            r.acknowledgements
-        );
-    }
     for fault in r.faults.iter().take(FAULTS_SHOWN_MAX) {
         let _ = writeln!(out, "  FAULT: {fault}");
     }
@@ -150,21 +132,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_faults_and_skipped_checks() {
+    fn reports_counts_and_faults() {
         let report = |r: &DemoReport| super::render_report(r, &["eu".to_owned()]);
-        let mut day = DemoReport {
-            acknowledgements: 7,
-            ghosts: Some(0),
-            ..Default::default()
-        };
+        let mut day = DemoReport::default();
         day.by_hour.insert("eu".into(), vec![1; 24]);
         let clean = report(&day);
-        assert!(clean.contains("all 7 acknowledgements"), "{clean}");
+        assert!(clean.contains("lost 0, with two owners 0"), "{clean}");
         assert!(clean.contains("  eu   ████"), "{clean}");
-        day.ghosts = None;
         day.faults = (0..25).map(|i| format!("number {i}")).collect();
         let faulty = report(&day);
-        assert!(faulty.contains("not checked"), "{faulty}");
         assert!(
             faulty.contains("FAULT: number 19\n  and 5 more faults"),
             "{faulty}"

@@ -14,7 +14,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::audit::{self, Facts, Person};
+use super::audit::audit_run;
 use super::display::DemoDisplay;
 use super::error::DemoError;
 use super::failover;
@@ -22,6 +22,7 @@ use super::final_state::{self, FinalState};
 use super::history::DemoHistory;
 use super::plan::DemoPlan;
 use super::report::{DemoReport, FAILOVER_TARGET_MS};
+use super::summary::summarize_run;
 use crate::time::now_ms;
 
 /// Time that clients stay after the day ends. Active chats are then ended and waiting visitors
@@ -39,7 +40,7 @@ pub struct DemoRun<'a> {
     /// The organisation and its arrivals.
     pub plan: &'a DemoPlan,
     /// Maps the simulated day to wall-clock time.
-    pub stage: &'a TimeScale,
+    pub scale: &'a TimeScale,
     /// The cluster's regions.
     pub regions: &'a [String],
     /// Random seed.
@@ -59,7 +60,7 @@ impl DemoRun<'_> {
         let request = api::ApplyRequest {
             request_id: "demo-world".into(),
             actor: "demo".into(),
-            put: Some(self.plan.to_configuration(self.stage)),
+            put: Some(self.plan.to_configuration(self.scale)),
             ..Default::default()
         };
         let mut admin =
@@ -80,20 +81,19 @@ impl DemoRun<'_> {
         nodes: &mut LocalCluster,
         live: &DemoDisplay,
     ) -> Result<(DemoReport, FinalState), DemoError> {
-        let ledger = Arc::new(DemoHistory::default());
-        let began = Instant::now();
-        let over = self.instant_at(self.stage.end_ms());
+        let history = Arc::new(DemoHistory::default());
+        let over = self.instant_at(self.scale.end_ms());
         let leave_at = over + WIND_DOWN;
-        let (stop, evening) = RunEnd::new(leave_at);
-        let mut agents = self.spawn_agents(nodes, &evening, &ledger);
-        let mut visitors = self.spawn_visitors(nodes, &evening, &ledger);
+        let (stop, run_end) = RunEnd::new(leave_at);
+        let mut agents = self.spawn_agents(nodes, &run_end, &history);
+        let mut visitors = self.spawn_visitors(nodes, &run_end, &history);
 
         let lost = async {
             if !self.kill_region {
                 return Ok(None);
             }
             let (region, slot) = self.plan.busiest_hour();
-            let at = self.instant_at(self.stage.wall_ms(slot));
+            let at = self.instant_at(self.scale.wall_ms(slot));
             let target_ms = self.default_network.then_some(FAILOVER_TARGET_MS);
             let lost = failover::kill_and_restart(nodes, &region, at, target_ms, live).await?;
             Ok::<_, DemoError>(Some(lost))
@@ -102,43 +102,48 @@ impl DemoRun<'_> {
             let mut ticker = tokio::time::interval(REFRESH_INTERVAL);
             while Instant::now() < over {
                 ticker.tick().await;
-                live.redraw(self.stage, &ledger, self.regions);
+                live.redraw(self.scale, &history, self.regions);
             }
         };
-        let (failure, ()) = tokio::join!(lost, progress);
-        let failure = failure?;
+        let (failover, ()) = tokio::join!(lost, progress);
+        let failover = failover?;
         nodes.check_running()?;
 
         // Chats continue past midnight, but no new visitors arrive. Do not wait for deferred chats.
         sleep_until(over).await;
-        while visitors.len() > ledger.deferred_count() && Instant::now() < leave_at + SETTLE_TIMEOUT
+        while visitors.len() > history.deferred_count()
+            && Instant::now() < leave_at + SETTLE_TIMEOUT
         {
-            live.redraw(self.stage, &ledger, self.regions);
+            live.redraw(self.scale, &history, self.regions);
             let mut gone = timeout(REFRESH_INTERVAL, visitors.join_next())
                 .await
                 .ok()
                 .flatten();
             while let Some(ended) = gone {
-                record_task_result("visitor", ended, &ledger);
+                record_task_result("visitor", ended, &history);
                 gone = visitors.try_join_next();
             }
         }
         stop.send_replace(true);
         for (who, tasks) in [("visitor", &mut visitors), ("agent", &mut agents)] {
-            join_clients(who, tasks, &ledger).await;
+            join_clients(who, tasks, &history).await;
         }
-        let rest_ms = now_ms();
         live.clear();
-        let entries = ledger.entries();
-        let evidence = final_state::fetch_final_state(nodes, &entries, began.elapsed()).await?;
-        let facts = Facts {
+        let entries = history.entries();
+        let state = final_state::fetch_final_state(nodes, &entries).await?;
+        let agents = &self.plan.organisation.agents;
+        let mut report = DemoReport {
             seed: self.seed,
-            stage: *self.stage,
-            people: self.agent_profiles(),
-            rest_ms,
-            failure,
+            failover_ms: failover
+                .as_ref()
+                .filter(|f| f.was_leader)
+                .map(|f| f.failover_ms),
+            failover,
+            ..summarize_run(&entries, &state, agents, self.scale)
         };
-        Ok((audit::report(&facts, &entries, &evidence), evidence))
+        let capacities = agents.iter().map(|a| (a.id.as_str(), a.capacity)).collect();
+        audit_run(&mut report, &entries, &state, &capacities);
+        Ok((report, state))
     }
 
     /// Converts a wall-clock time to an [`Instant`]. Returns now for a time in the past.
@@ -150,14 +155,14 @@ impl DemoRun<'_> {
     fn spawn_agents(
         &self,
         nodes: &LocalCluster,
-        evening: &RunEnd,
-        ledger: &Arc<DemoHistory>,
+        run_end: &RunEnd,
+        history: &Arc<DemoHistory>,
     ) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
-        let (now, habits) = (now_ms(), Arc::new(self.plan.behaviour(self.seed)));
+        let (now, behavior) = (now_ms(), Arc::new(self.plan.behaviour(self.seed)));
         for (number, agent) in self.plan.organisation.agents.iter().enumerate() {
             let spans = agent.schedule.as_deref();
-            let spans = spans.map(|s| self.plan.shift_spans(s, self.stage));
+            let spans = spans.map(|s| self.plan.shift_spans(s, self.scale));
             let shifts = spans.unwrap_or_default().into_iter();
             let shifts = shifts
                 .filter(|s| s.to_ms > now)
@@ -167,9 +172,9 @@ impl DemoRun<'_> {
                 id: agent.id.clone(),
                 shifts: shifts.collect(),
                 channels: channels_for(nodes, agent.region.as_str(), number),
-                run_end: evening.clone(),
-                behavior: habits.clone(),
-                recorder: ledger.clone(),
+                run_end: run_end.clone(),
+                behavior: behavior.clone(),
+                recorder: history.clone(),
             };
             tasks.spawn_local(agent.run());
         }
@@ -179,38 +184,24 @@ impl DemoRun<'_> {
     fn spawn_visitors(
         &self,
         nodes: &LocalCluster,
-        evening: &RunEnd,
-        ledger: &Arc<DemoHistory>,
+        run_end: &RunEnd,
+        history: &Arc<DemoHistory>,
     ) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
-        let habits = Arc::new(self.plan.behaviour(self.seed));
+        let behavior = Arc::new(self.plan.behaviour(self.seed));
         for (number, arrival) in self.plan.arrivals.iter().cloned().enumerate() {
             let visitor = SimulatedVisitor {
                 number: number as u64,
-                arrives_at: self.instant_at(self.stage.wall_ms(arrival.at_ms)),
+                arrives_at: self.instant_at(self.scale.wall_ms(arrival.at_ms)),
                 channels: channels_for(nodes, arrival.region.as_str(), number),
                 arrival,
-                run_end: evening.clone(),
-                behavior: habits.clone(),
-                recorder: ledger.clone(),
+                run_end: run_end.clone(),
+                behavior: behavior.clone(),
+                recorder: history.clone(),
             };
             tasks.spawn_local(visitor.run());
         }
         tasks
-    }
-
-    fn agent_profiles(&self) -> std::collections::BTreeMap<String, Person> {
-        let person = |a: &meridian_traffic::organisation::Agent| Person {
-            region: a.region.to_string(),
-            capacity: a.capacity,
-            languages: a
-                .languages
-                .iter()
-                .map(|l| (l.language.clone(), l.level))
-                .collect(),
-        };
-        let agents = self.plan.organisation.agents.iter();
-        agents.map(|a| (a.id.clone(), person(a))).collect()
     }
 }
 
@@ -221,21 +212,21 @@ fn channels_for(nodes: &LocalCluster, region: &str, number: usize) -> NodeChanne
     NodeChannels(all.map(|n| n.channel(number)).collect())
 }
 
-fn record_task_result(kind: &str, ended: Result<(), JoinError>, ledger: &DemoHistory) {
+fn record_task_result(kind: &str, ended: Result<(), JoinError>, history: &DemoHistory) {
     if let Err(error) = ended {
-        ledger.on_client_error(format!("a simulated {kind} failed: {error}"));
+        history.on_client_error(format!("a simulated {kind} failed: {error}"));
     }
 }
 
 /// Waits for all tasks to stop. Records an error if one panics or does not stop in time.
-async fn join_clients(kind: &str, tasks: &mut JoinSet<()>, ledger: &DemoHistory) {
+async fn join_clients(kind: &str, tasks: &mut JoinSet<()>, history: &DemoHistory) {
     let all = async {
         while let Some(ended) = tasks.join_next().await {
-            record_task_result(kind, ended, ledger);
+            record_task_result(kind, ended, history);
         }
     };
     if timeout(STOP_TIMEOUT, all).await.is_err() {
-        ledger.on_client_error(format!(
+        history.on_client_error(format!(
             "{} of the simulated {kind}s did not stop within {} s",
             tasks.len(),
             STOP_TIMEOUT.as_secs()
@@ -250,12 +241,12 @@ mod tests {
 
     #[tokio::test]
     async fn records_a_client_panic() {
-        let ledger = DemoHistory::default();
+        let history = DemoHistory::default();
         let mut tasks = JoinSet::new();
         tasks.spawn(async { panic!("on purpose") });
-        join_clients("visitor", &mut tasks, &ledger).await;
-        let mishaps = ledger.entries().client_errors;
-        assert_eq!(mishaps.len(), 1);
-        assert!(mishaps[0].contains("on purpose"), "{mishaps:?}");
+        join_clients("visitor", &mut tasks, &history).await;
+        let errors = history.entries().client_errors;
+        assert_eq!(errors.len(), 1);
+        assert!(errors[0].contains("on purpose"), "{errors:?}");
     }
 }

@@ -38,15 +38,15 @@ impl DemoDisplay {
     }
 
     /// Redraws the table with the current counts.
-    pub fn redraw(&self, stage: &TimeScale, ledger: &DemoHistory, regions: &[String]) {
+    pub fn redraw(&self, scale: &TimeScale, history: &DemoHistory, regions: &[String]) {
         if self.bar.is_hidden() {
             return;
         }
         let now = now_ms();
-        let minute = (now - stage.began) * DAY_MINUTES / stage.length_ms;
+        let minute = (now - scale.began) * DAY_MINUTES / scale.length_ms;
         let minute = minute.clamp(0, DAY_MINUTES);
-        let progress = ledger.progress();
-        let text = if now >= stage.end_ms() {
+        let progress = history.progress();
+        let text = if now >= scale.end_ms() {
             "the day is over"
         } else {
             ""
@@ -56,7 +56,7 @@ impl DemoDisplay {
         self.bar.set_position(minute.unsigned_abs());
         self.bar.set_message(format!(
             "{} requested, {} accepted {text}\n{}",
-            progress.offered,
+            progress.requested,
             progress.accepted,
             render_progress(&progress, regions, self.output.paint_err)
         ));
@@ -121,7 +121,7 @@ mod tests {
         };
         let languages = (0..20).map(|i| (format!("zh-Hant-{i}"), counts(i, 100_000)));
         let progress = DemoProgress {
-            offered: 9,
+            requested: 9,
             accepted: 9,
             regions: [("eu".to_owned(), counts(7, 8))].into(),
             languages: languages.collect(),

@@ -43,11 +43,11 @@ pub async fn kill_and_restart(
     sleep_until(at - LEAD_TIME).await;
     let transfer_error = make_leader(nodes, victim, survivor, at).await;
     sleep_until(at).await;
-    let led = nodes.leader().await == Some(victim);
+    let was_leader = nodes.leader().await == Some(victim);
     let bound_ms = nodes.nodes[survivor].status().await;
     let bound_ms = bound_ms.map_or(0, |s| u64::from(s.failover_ms_max));
     let killed = nodes.kill(i).await?;
-    live.print_note(&match (led, transfer_error) {
+    live.print_note(&match (was_leader, transfer_error) {
         (true, _) => format!("{region} is killed (SIGKILL); it led the cluster"),
         (false, why) => format!(
             "{region} is killed (SIGKILL); it did not lead: {}",
@@ -57,11 +57,11 @@ pub async fn kill_and_restart(
     wait_first_commit(&nodes.nodes[survivor], killed).await?;
     let mut failover = Failover {
         region: region.to_owned(),
-        led,
+        was_leader,
         failover_ms: killed.elapsed().as_millis() as u64,
         bound_ms,
         target_ms,
-        back_ms: 0,
+        catch_up_ms: 0,
     };
     live.print_note(&failover.summary());
     sleep_until(killed + DOWNTIME).await;
@@ -82,10 +82,10 @@ pub async fn kill_and_restart(
             },
         )
         .await?;
-    failover.back_ms = began.elapsed().as_millis() as u64;
+    failover.catch_up_ms = began.elapsed().as_millis() as u64;
     live.print_note(&format!(
         "{region} has caught up after {} ms",
-        failover.back_ms
+        failover.catch_up_ms
     ));
     Ok(failover)
 }

@@ -1,8 +1,8 @@
 //! `meridian demo`: runs a day of worldwide chats in about a minute, on a cluster of local
 //! processes.
 //!
-//! The demo kills one region at its busiest hour. It then audits the responses that clients
-//! received.
+//! The demo kills one region at its busiest hour. It then counts lost chats, chats with two
+//! owners and agents over capacity.
 
 mod audit;
 mod chart;
@@ -15,6 +15,7 @@ mod history;
 mod options;
 mod plan;
 mod report;
+mod summary;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -121,7 +122,7 @@ async fn run_demo(
     for line in setup.summary_lines(command) {
         output.print_note(&line);
     }
-    let seats: Vec<NodePlacement> = setup
+    let placements: Vec<NodePlacement> = setup
         .regions
         .iter()
         .map(|r| NodePlacement::new(r, r))
@@ -130,7 +131,7 @@ async fn run_demo(
     let laid_out = LocalCluster::prepare(
         setup.binary.clone(),
         &dir.root,
-        &seats,
+        &placements,
         Distance::Of(&setup.geography, command.seed),
         &arguments,
     );
@@ -143,10 +144,10 @@ async fn run_demo(
         dir.root.display(),
         endpoints.join(",")
     ));
-    let stage = setup.plan.time_scale(now_ms() + SIGN_ON_MS);
+    let scale = setup.plan.time_scale(now_ms() + SIGN_ON_MS);
     let day = DemoRun {
         plan: &setup.plan,
-        stage: &stage,
+        scale: &scale,
         regions: &setup.regions,
         seed: command.seed,
         kill_region: !command.no_kill,
@@ -154,8 +155,8 @@ async fn run_demo(
     };
     day.configure(nodes).await?;
     let live = DemoDisplay::new(output);
-    let (report, evidence) = day.run(nodes, &live).await?;
-    let printed = print_report(output, &report, &evidence, &setup.regions);
+    let (report, state) = day.run(nodes, &live).await?;
+    let printed = print_report(output, &report, &state, &setup.regions);
     if command.stay {
         output.print_note("the cluster stays up until Ctrl-C");
         tokio::signal::ctrl_c().await?;
@@ -173,12 +174,12 @@ async fn run_demo(
 fn print_report(
     output: &Output,
     report: &DemoReport,
-    evidence: &FinalState,
+    state: &FinalState,
     regions: &[String],
 ) -> Result<(), CliError> {
     output.print_document(report, || chart::render_report(report, regions))?;
     let sample =
-        pick_sample_chat(evidence).filter(|_| output.format == Format::Table && !output.quiet);
+        pick_sample_chat(state).filter(|_| output.format == Format::Table && !output.quiet);
     let Some(sample) = sample else {
         return Ok(());
     };
@@ -190,8 +191,8 @@ fn print_report(
 }
 
 /// Picks an eventful chat whose timeline fits on a screen.
-fn pick_sample_chat(evidence: &FinalState) -> Option<api::ExplainChatResponse> {
-    let known = evidence.records.values().flatten();
+fn pick_sample_chat(state: &FinalState) -> Option<api::ExplainChatResponse> {
+    let known = state.values();
     let answered = known.filter(|r| r.chat.answered_ms > 0);
     let record = answered.max_by_key(|r| {
         let offers = r.events.iter().filter(|e| e.kind == "offered").count();

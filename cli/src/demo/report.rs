@@ -14,7 +14,7 @@ pub struct Failover {
     /// The region killed.
     pub region: String,
     /// True if its node was the leader.
-    pub led: bool,
+    pub was_leader: bool,
     /// From just before SIGKILL to the first new commit, in ms.
     pub failover_ms: u64,
     /// Maximum time without a leader in ms, as a survivor derives it from the current timeouts.
@@ -22,7 +22,7 @@ pub struct Failover {
     /// Failover target; `null` unless the round-trip times are the defaults.
     pub target_ms: Option<u64>,
     /// From its restart until it had caught up, in ms.
-    pub back_ms: u64,
+    pub catch_up_ms: u64,
 }
 
 impl Failover {
@@ -44,14 +44,14 @@ impl Failover {
 pub struct DemoReport {
     /// Random seed.
     pub seed: u64,
-    /// Chats requested: accepted, rejected or unknown.
-    pub offered: u64,
+    /// Chats requested: accepted, rejected or timed out.
+    pub requested: u64,
     /// Chats that the cluster accepted.
     pub accepted: u64,
     /// Rejected chats, by reason. They are not retried.
-    pub refused: BTreeMap<String, u64>,
+    pub rejected: BTreeMap<String, u64>,
     /// Chat requests that timed out. The cluster may have accepted them.
-    pub unknown: u64,
+    pub timed_out: u64,
     /// Chats that were answered and closed.
     pub answered: u64,
     /// Chats whose visitor left before an answer.
@@ -68,20 +68,15 @@ pub struct DemoReport {
     pub double_assigned: u64,
     /// Agents who ever carried more than their capacity: must be 0.
     pub over_capacity: u64,
-    /// Chats in the cluster that no client requested: must be 0. `null` if the run was too long to
-    /// check.
-    pub ghosts: Option<u64>,
-    /// Acknowledgements compared with the chat timelines.
-    pub acknowledgements: u64,
     /// From SIGKILL of the leader's region to the first new commit.
     pub failover_ms: Option<u64>,
     /// Measurements of the region outage.
-    pub failure: Option<Failover>,
+    pub failover: Option<Failover>,
     /// Time from arrival to answer by the cluster's clock, in wall-clock ms. See also
     /// `human_speed`.
     pub wait_ms: Percentiles,
     /// Time from arrival to answer, measured by the visitor.
-    pub felt_wait_ms: Percentiles,
+    pub client_wait_ms: Percentiles,
     /// Waiting time of abandoned chats.
     pub abandoned_wait_ms: Percentiles,
     /// Share of answered chats whose agent speaks a language the visitor listed, as working
@@ -100,7 +95,7 @@ pub struct DemoReport {
     pub human_speed: u64,
     /// Wall-clock duration of the day, in ms.
     pub day_ms: i64,
-    /// Faults found by the audit.
+    /// Faults found by the audit, and failures of simulated clients.
     pub faults: Vec<String>,
 }
 

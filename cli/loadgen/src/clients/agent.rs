@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 
 use super::ClientBehavior;
 use super::connection::{CALL_TIMEOUT, NodeChannels, RETRY_DELAY, RunEnd};
-use super::recorder::{ChatHold, ClientOperation, ClientRecorder, HoldId, OperationAck};
+use super::recorder::{ClientOperation, ClientRecorder, OperationAck};
 
 /// Separates the agents' random streams from all others.
 const STREAM: u64 = 1 << 32;
@@ -87,14 +87,6 @@ enum WorkStreamEnd {
     Stopped,
 }
 
-/// The agent's view of a chat that it holds.
-#[derive(Clone, Copy)]
-struct HeldChat {
-    phase: api::ChatPhase,
-    held: HoldId,
-    owned: Option<HoldId>,
-}
-
 struct ShiftSession<N> {
     draw: Draw,
     id: String,
@@ -106,7 +98,7 @@ struct ShiftSession<N> {
     connected: bool,
     epoch: u64,
     next: u64,
-    chats: BTreeMap<String, HeldChat>,
+    chats: BTreeMap<String, api::ChatPhase>,
     /// Requests without a response, by id, with their scheduled time.
     in_flight: BTreeMap<String, (ClientOperation, String, Instant)>,
     /// Scheduled actions, by due time.
@@ -222,7 +214,6 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 self.recorder.on_session_opened(&self.id, since.elapsed());
                 self.due.clear();
                 self.in_flight.clear();
-                // Holds from the broken stream have no known end. The chats' timelines record it.
                 self.chats.clear();
                 if !self.draining {
                     let presence = api::Presence::Available.into();
@@ -258,7 +249,6 @@ impl<N: ClientRecorder> ShiftSession<N> {
             }
             Event::Chat(chat) => self.handle_chat_update(chat),
             Event::State(state) => self.recorder.on_agent_state(&state),
-            // The message has no log index. The chat's timeline records the end of the offer.
             Event::OfferWithdrawn(gone) => drop(self.chats.remove(&gone.chat_id)),
             Event::Reply(reply) => {
                 let request = self.in_flight.remove(&reply.request_id);
@@ -268,7 +258,6 @@ impl<N: ClientRecorder> ShiftSession<N> {
                         chat,
                         agent: self.id.clone(),
                         region: String::new(),
-                        index: reply.log_index,
                     };
                     self.recorder.on_acknowledged(ack, scheduled.elapsed());
                 }
@@ -286,8 +275,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
     /// Records a chat update and schedules the agent's next action.
     fn handle_chat_update(&mut self, chat: api::Chat) {
         self.recorder.on_chat_update(&chat);
-        let (id, index) = (chat.chat_id.clone(), chat.log_index);
-        let before = self.chats.get(&id).copied();
+        let id = chat.chat_id.clone();
         let phase = chat.phase();
         let mine = chat.agent_id == self.id
             && matches!(
@@ -296,32 +284,9 @@ impl<N: ClientRecorder> ShiftSession<N> {
             );
         if !mine {
             self.chats.remove(&id);
-            for hold in before.iter().flat_map(|b| [Some(b.held), b.owned]) {
-                hold.into_iter()
-                    .for_each(|hold| self.recorder.end_hold(hold, index));
-            }
             return;
         }
-        let hold = |owned| ChatHold {
-            agent: self.id.clone(),
-            chat: id.clone(),
-            from: index,
-            until: None,
-            owned,
-        };
-        let active = phase == api::ChatPhase::Active;
-        let held = before.map_or_else(|| self.recorder.begin_hold(hold(false)), |b| b.held);
-        let owned = match before.and_then(|b| b.owned) {
-            None if active => Some(self.recorder.begin_hold(hold(true))),
-            Some(owned) if !active => {
-                self.recorder.end_hold(owned, index);
-                None
-            }
-            owned => owned,
-        };
-        let held_chat = HeldChat { phase, held, owned };
-        self.chats.insert(id.clone(), held_chat);
-        if before.is_some_and(|b| b.phase == phase) {
+        if self.chats.insert(id.clone(), phase) == Some(phase) {
             return;
         }
         match phase {

@@ -76,29 +76,7 @@ pub struct OperationAck {
     pub agent: String,
     /// The visitor's region. Empty for agent operations.
     pub region: String,
-    /// The log index in the response, or 0 if it has none.
-    pub index: u64,
 }
-
-/// A range of the log during which an agent saw itself holding a chat.
-#[derive(Clone, Debug)]
-pub struct ChatHold {
-    /// The agent.
-    pub agent: String,
-    /// The chat.
-    pub chat: String,
-    /// The log index of the first update.
-    pub from: u64,
-    /// The log index of the final update. `None` if none arrived; the chat's timeline then has the
-    /// end.
-    pub until: Option<u64>,
-    /// True if the agent owned the chat, as opposed to an offer or wrap-up.
-    pub owned: bool,
-}
-
-/// Identifies a recorded hold.
-#[derive(Clone, Copy, Debug)]
-pub struct HoldId(pub usize);
 
 /// Receives the observations of simulated clients.
 ///
@@ -123,12 +101,6 @@ pub trait ClientRecorder: Send + Sync + 'static {
     fn on_acknowledged(&self, ack: OperationAck, took: Duration);
     /// Records an offer to an agent.
     fn on_offer(&self, _chat: &api::Chat) {}
-    /// Records that an agent holds a chat.
-    fn begin_hold(&self, _hold: ChatHold) -> HoldId {
-        HoldId(0)
-    }
-    /// Records that an agent no longer holds a chat.
-    fn end_hold(&self, _hold: HoldId, _index: u64) {}
     /// Records an update of an agent's load.
     fn on_agent_state(&self, _agent: &api::AgentState) {}
     /// Records a new session and the time to open it.

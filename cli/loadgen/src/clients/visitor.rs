@@ -146,7 +146,6 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                         chat: chat.chat_id.clone(),
                         agent: String::new(),
                         region: self.arrival.region.to_string(),
-                        index: 0,
                     },
                     arrived.at.elapsed(),
                 );
@@ -224,7 +223,6 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                     chat: chat.to_owned(),
                     agent: String::new(),
                     region: self.arrival.region.to_string(),
-                    index: 0,
                 };
                 self.recorder.on_acknowledged(ack, scheduled.elapsed());
                 self.recorder.on_chat_update(&now);
@@ -257,7 +255,6 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                     chat,
                     agent: String::new(),
                     region: self.arrival.region.to_string(),
-                    index: 0,
                 };
                 self.recorder.on_acknowledged(ack, scheduled.elapsed());
             }
