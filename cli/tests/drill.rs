@@ -156,7 +156,7 @@ async fn rejects_unsafe_drills() {
         .run_drill(&[&["node", "3"], &power[..]].concat())
         .await;
     assert_eq!(
-        (&report["failed"], &report["left"]),
+        (&report["failed"], &report["not_undone"]),
         (&Value::Null, &json!([])),
         "{report}"
     );
@@ -196,7 +196,7 @@ async fn rejects_unsafe_drills() {
         "{report}"
     );
     assert_eq!(
-        (&report["failed"], &report["left"]),
+        (&report["failed"], &report["not_undone"]),
         (&Value::Null, &json!([])),
         "{report}"
     );
@@ -223,7 +223,7 @@ async fn drill_reports_latency_and_rolls_back() {
         let longest = other["longest_ms"].as_u64();
         assert!(longest > Some(200) && longest < Some(4_500), "{report}");
     }
-    assert_eq!(report["left"], json!([]), "{report}");
+    assert_eq!(report["not_undone"], json!([]), "{report}");
     assert_eq!(cluster.leader_id().await, 1);
 
     // A region drill transfers leadership first, so other regions do not wait for an election.
@@ -242,7 +242,7 @@ async fn drill_reports_latency_and_rolls_back() {
         assert!(other["longest_ms"].as_u64() < Some(2_000), "{report}");
     }
     assert_eq!(
-        (&report["failed"], &report["left"]),
+        (&report["failed"], &report["not_undone"]),
         (&Value::Null, &json!([])),
         "{report}"
     );
@@ -259,7 +259,7 @@ async fn drill_reports_latency_and_rolls_back() {
     let back = partition_step(&report, "node 1 accepts clients again").1;
     assert_eq!(back.len(), 3, "{report}");
     assert_eq!(
-        (&report["failed"], &report["left"]),
+        (&report["failed"], &report["not_undone"]),
         (&Value::Null, &json!([])),
         "{report}"
     );

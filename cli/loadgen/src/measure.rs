@@ -36,13 +36,13 @@ pub fn new_histogram() -> LatencyHistogram {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutcomeCounts {
     /// Visitors that arrived.
-    pub came: u64,
+    pub arrived: u64,
     /// Admitted chats.
-    pub taken_in: u64,
+    pub admitted: u64,
     /// Rejected visitors, by status code and start of the message.
-    pub refused: BTreeMap<String, u64>,
+    pub rejected: BTreeMap<String, u64>,
     /// Visitors that got no response in time.
-    pub unknown: u64,
+    pub timed_out: u64,
     /// Chats that an agent answered.
     pub answered: u64,
     /// Chats answered within the queue's target.
@@ -50,36 +50,36 @@ pub struct OutcomeCounts {
     /// Visitors that left before an answer.
     pub abandoned: u64,
     /// Chats deferred, or otherwise closed without an answer.
-    pub put_off: u64,
+    pub deferred: u64,
     /// Sessions that broke.
     pub sessions_broken: u64,
     /// Unexpected failures of simulated clients.
-    pub mishaps: u64,
+    pub client_errors: u64,
 }
 
 impl OutcomeCounts {
     /// Returns the total number of rejected visitors.
     pub fn rejected_total(&self) -> u64 {
-        self.refused.values().sum()
+        self.rejected.values().sum()
     }
 
     /// Adds the counts of `other`.
     pub fn merge(&mut self, other: &Self) {
         for (own, others) in [
-            (&mut self.came, other.came),
-            (&mut self.taken_in, other.taken_in),
-            (&mut self.unknown, other.unknown),
+            (&mut self.arrived, other.arrived),
+            (&mut self.admitted, other.admitted),
+            (&mut self.timed_out, other.timed_out),
             (&mut self.answered, other.answered),
             (&mut self.on_time, other.on_time),
             (&mut self.abandoned, other.abandoned),
-            (&mut self.put_off, other.put_off),
+            (&mut self.deferred, other.deferred),
             (&mut self.sessions_broken, other.sessions_broken),
-            (&mut self.mishaps, other.mishaps),
+            (&mut self.client_errors, other.client_errors),
         ] {
             *own += others;
         }
-        for (why, count) in &other.refused {
-            *self.refused.entry(why.clone()).or_default() += count;
+        for (why, count) in &other.rejected {
+            *self.rejected.entry(why.clone()).or_default() += count;
         }
     }
 }
@@ -88,17 +88,17 @@ impl OutcomeCounts {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecondStats {
     /// Visitors that arrived.
-    pub came: u64,
+    pub arrived: u64,
     /// Admitted chats.
-    pub taken_in: u64,
+    pub admitted: u64,
     /// Visitors that were rejected or timed out.
-    pub refused: u64,
+    pub rejected: u64,
     /// Chats whose visitors saw an answer.
     pub answered: u64,
     /// Visitors that left before an answer.
     pub abandoned: u64,
     /// Acknowledged operations of visitors and agents.
-    pub acts: u64,
+    pub operations: u64,
     /// Median admission latency, in µs.
     pub start_p50_us: u64,
     /// 99th percentile of the admission latency, in µs.
@@ -134,7 +134,7 @@ pub struct LoadMeasurements {
     /// Statistics for each second since the start.
     pub seconds: Vec<SecondStats>,
     /// The load generator's own delay in starting visitors.
-    pub late: LatencyHistogram,
+    pub generator_delay: LatencyHistogram,
     /// The first few client errors.
     pub client_errors: Vec<String>,
 }
@@ -154,7 +154,7 @@ struct LoadRecorderState {
     counts: OutcomeCounts,
     all: OutcomeCounts,
     latencies: BTreeMap<(ClientOperation, String), LatencyHistogram>,
-    late: LatencyHistogram,
+    generator_delay: LatencyHistogram,
     seconds: Vec<SecondStats>,
     now: SecondStats,
     start: LatencyHistogram,
@@ -197,7 +197,7 @@ impl LoadRecorder {
                 counts: OutcomeCounts::default(),
                 all: OutcomeCounts::default(),
                 latencies: BTreeMap::new(),
-                late: new_histogram(),
+                generator_delay: new_histogram(),
                 seconds: Vec::new(),
                 now: SecondStats::default(),
                 start: new_histogram(),
@@ -260,12 +260,12 @@ impl LoadRecorder {
         let left =
             |live: &&ChatTimings| live.answered.is_none() && live.arrived >= self.warm_up_end;
         let mut counts = state.counts.clone();
-        counts.put_off += state.chats.values().filter(left).count() as u64;
+        counts.deferred += state.chats.values().filter(left).count() as u64;
         LoadMeasurements {
             counts,
             latencies: state.latencies.clone(),
             seconds: state.seconds.clone(),
-            late: state.late.clone(),
+            generator_delay: state.generator_delay.clone(),
             client_errors: state.client_errors.clone(),
         }
     }
@@ -286,7 +286,7 @@ impl LoadRecorder {
     fn record_latency(
         &self,
         state: &mut LoadRecorderState,
-        act: ClientOperation,
+        operation: ClientOperation,
         region: &str,
         scheduled: Instant,
         took: Duration,
@@ -294,7 +294,7 @@ impl LoadRecorder {
         if scheduled < self.warm_up_end {
             return;
         }
-        let lengths = state.latencies.entry((act, region.to_owned()));
+        let lengths = state.latencies.entry((operation, region.to_owned()));
         lengths
             .or_insert_with(self::new_histogram)
             .saturating_record(us(took));
@@ -313,12 +313,14 @@ fn rejection_reason(status: &Status) -> String {
 }
 
 impl ClientRecorder for LoadRecorder {
-    fn on_arrival(&self, _visitor: &Arrival, came: ArrivalTime) {
+    fn on_arrival(&self, _visitor: &Arrival, arrived: ArrivalTime) {
         let mut state = self.state.lock();
-        self.update_counts(&mut state, came.at, |counts| counts.came += 1);
-        state.now.came += 1;
-        if came.at >= self.warm_up_end {
-            state.late.saturating_record(us(came.at.elapsed()));
+        self.update_counts(&mut state, arrived.at, |counts| counts.arrived += 1);
+        state.now.arrived += 1;
+        if arrived.at >= self.warm_up_end {
+            state
+                .generator_delay
+                .saturating_record(us(arrived.at.elapsed()));
         }
     }
 
@@ -326,9 +328,9 @@ impl ClientRecorder for LoadRecorder {
         let took = arrived.at.elapsed();
         let region = visitor.region.as_str();
         let mut state = self.state.lock();
-        self.update_counts(&mut state, arrived.at, |counts| counts.taken_in += 1);
-        state.now.taken_in += 1;
-        state.now.acts += 1;
+        self.update_counts(&mut state, arrived.at, |counts| counts.admitted += 1);
+        state.now.admitted += 1;
+        state.now.operations += 1;
         state.start.saturating_record(us(took));
         state.started.saturating_record(us(took));
         self.record_latency(&mut state, ClientOperation::Start, region, arrived.at, took);
@@ -353,15 +355,15 @@ impl ClientRecorder for LoadRecorder {
         let mut state = self.state.lock();
         let why = rejection_reason(why);
         self.update_counts(&mut state, arrived.at, |counts| {
-            *counts.refused.entry(why.clone()).or_default() += 1;
+            *counts.rejected.entry(why.clone()).or_default() += 1;
         });
-        state.now.refused += 1;
+        state.now.rejected += 1;
     }
 
     fn on_timeout(&self, _visitor: &Arrival, arrived: ArrivalTime) {
         let mut state = self.state.lock();
-        self.update_counts(&mut state, arrived.at, |counts| counts.unknown += 1);
-        state.now.refused += 1;
+        self.update_counts(&mut state, arrived.at, |counts| counts.timed_out += 1);
+        state.now.rejected += 1;
     }
 
     fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &str) {
@@ -409,7 +411,7 @@ impl ClientRecorder for LoadRecorder {
                 self.update_counts(&mut state, arrived.at, |counts| counts.abandoned += 1);
                 state.now.abandoned += 1;
             }
-            _ => self.update_counts(&mut state, arrived.at, |counts| counts.put_off += 1),
+            _ => self.update_counts(&mut state, arrived.at, |counts| counts.deferred += 1),
         }
     }
 
@@ -431,7 +433,7 @@ impl ClientRecorder for LoadRecorder {
         let now = Instant::now();
         let scheduled = now.checked_sub(took).unwrap_or(now);
         let mut state = self.state.lock();
-        state.now.acts += 1;
+        state.now.operations += 1;
         if ack.operation == ClientOperation::Accept {
             state.accept.saturating_record(us(took));
             // The visitor may see the answer before the agent gets its response.
@@ -502,7 +504,9 @@ impl ClientRecorder for LoadRecorder {
 
     fn on_client_error(&self, what: String) {
         let mut state = self.state.lock();
-        self.update_counts(&mut state, Instant::now(), |counts| counts.mishaps += 1);
+        self.update_counts(&mut state, Instant::now(), |counts| {
+            counts.client_errors += 1
+        });
         if state.client_errors.len() < CLIENT_ERRORS_MAX {
             state.client_errors.push(what);
         }

@@ -22,7 +22,7 @@ p.about{color:#566;margin:.2rem 0 1rem}
 table{border-collapse:collapse;width:100%}th,td{padding:.25rem .6rem;text-align:right;border-bottom:1px solid #e3e7ec}
 th:first-child,td:first-child{text-align:left}th{font-weight:600;color:#566}tr.part td{color:#566}tr.part td:first-child{padding-left:1.8rem}
 ul.verdicts{list-style:none;padding:0}ul.verdicts li{padding:.2rem .6rem;margin:.2rem 0;border-left:.3rem solid}
-ul.verdicts li.held{border-color:#1a7f4b}ul.verdicts li.failed{border-color:#c0392b}ul.verdicts li.doubt{border-color:#c98a00}
+ul.verdicts li.passed{border-color:#1a7f4b}ul.verdicts li.failed{border-color:#c0392b}ul.verdicts li.doubt{border-color:#c98a00}
 .figures{display:grid;grid-template-columns:repeat(auto-fit,minmax(9rem,1fr));gap:.8rem;margin:1rem 0}
 .figures div{border:1px solid #e3e7ec;border-radius:.4rem;padding:.5rem .8rem}.figures b{display:block;font-size:1.3rem}
 svg{width:100%;height:auto;margin:.5rem 0}
@@ -49,8 +49,8 @@ pub fn render_page(report: &LoadReport) -> Result<String, LoadError> {
             scenario.seed,
             scenario.agents.count,
             scenario.time.span,
-            scenario.time.takes,
-            scenario.time.people,
+            scenario.time.duration,
+            scenario.time.client_speed,
             report.nodes.len(),
             escape_html(&report.version),
         ),
@@ -62,9 +62,9 @@ pub fn render_page(report: &LoadReport) -> Result<String, LoadError> {
     for plot in build_plots(report) {
         page.push_str(&plot.render_svg()?);
     }
-    if !report.counts.refused.is_empty() {
+    if !report.counts.rejected.is_empty() {
         page.push_str("<h2>Rejections</h2>\n<table><tr><th>reason</th><th>visitors</th></tr>\n");
-        for (why, count) in &report.counts.refused {
+        for (why, count) in &report.counts.rejected {
             push_fmt(
                 &mut page,
                 format_args!("<tr><td>{}</td><td>{count}</td></tr>\n", escape_html(why)),
@@ -88,10 +88,10 @@ fn write_verdicts(page: &mut String, report: &LoadReport) {
     };
     for verdict in &report.verdicts {
         let measured = verdict.format_measured();
-        let (class, word) = if verdict.held {
-            ("held", "held")
+        let (class, word) = if verdict.passed {
+            ("passed", "passed")
         } else {
-            ("failed", "did not hold")
+            ("failed", "failed")
         };
         line(class, &format!("{} {word}: {measured}", verdict.threshold));
     }
@@ -100,7 +100,7 @@ fn write_verdicts(page: &mut String, report: &LoadReport) {
         .iter()
         .for_each(|doubt| line("doubt", doubt));
     report
-        .mishaps
+        .client_errors
         .iter()
         .for_each(|mishap| line("failed", mishap));
     page.push_str("</ul>\n");
@@ -114,14 +114,14 @@ fn write_outcomes(page: &mut String, report: &LoadReport) {
     };
     page.push_str("<div class=\"figures\">\n");
     for (name, count, of) in [
-        ("arrived", counts.came, 0),
-        ("admitted", counts.taken_in, counts.came),
-        ("answered", counts.answered, counts.taken_in),
+        ("arrived", counts.arrived, 0),
+        ("admitted", counts.admitted, counts.arrived),
+        ("answered", counts.answered, counts.admitted),
         ("answered on time", counts.on_time, counts.answered),
-        ("abandoned", counts.abandoned, counts.taken_in),
-        ("deferred", counts.put_off, counts.taken_in),
-        ("rejected", counts.rejected_total(), counts.came),
-        ("timed out", counts.unknown, counts.came),
+        ("abandoned", counts.abandoned, counts.admitted),
+        ("deferred", counts.deferred, counts.admitted),
+        ("rejected", counts.rejected_total(), counts.arrived),
+        ("timed out", counts.timed_out, counts.arrived),
     ] {
         let share = share(count, of);
         push_fmt(
@@ -133,15 +133,15 @@ fn write_outcomes(page: &mut String, report: &LoadReport) {
 }
 
 /// Returns a short description of an operation.
-pub fn describe_operation(act: ClientOperation) -> &'static str {
-    match act {
+pub fn describe_operation(operation: ClientOperation) -> &'static str {
+    match operation {
         ClientOperation::Start => "a visitor is admitted",
         ClientOperation::Offer => "until an agent receives an offer",
         ClientOperation::Answer => "until the visitor sees an answer",
         ClientOperation::Accept => "an agent accepts",
         ClientOperation::Notice => "from accept until the visitor sees it",
         ClientOperation::End => "an agent ends the chat",
-        ClientOperation::WriteUp => "an agent finishes wrap-up",
+        ClientOperation::WrapUp => "an agent finishes wrap-up",
         ClientOperation::Leave => "a visitor leaves",
         ClientOperation::Rate => "a visitor rates",
         ClientOperation::SignOn => "an agent signs on",
@@ -167,10 +167,10 @@ fn write_latencies(page: &mut String, report: &LoadReport) {
         }
         page.push_str("</tr>\n");
     };
-    for (act, took) in &report.acts {
+    for (operation, took) in &report.operations {
         row(
             "",
-            &format!("{}: {}", act.name(), describe_operation(*act)),
+            &format!("{}: {}", operation.name(), describe_operation(*operation)),
             &took.all,
         );
         if took.regions.len() > 1 {
@@ -179,7 +179,7 @@ fn write_latencies(page: &mut String, report: &LoadReport) {
             }
         }
     }
-    row("", "delay of the load generator", &report.late);
+    row("", "delay of the load generator", &report.generator_delay);
     page.push_str("</table>\n");
 }
 
@@ -189,7 +189,7 @@ fn build_plots(report: &LoadReport) -> Vec<Plot> {
         from: time.begins_ms(),
         span_ms: time.span.ms as i64,
         began: 0,
-        length_ms: time.takes.ms as i64,
+        length_ms: time.duration.ms as i64,
     };
     let hour = move |second: f64| {
         let at = Timestamp::from_millisecond(time_scale.simulated_ms((second * 1_000.0) as i64));
@@ -211,8 +211,8 @@ fn build_plots(report: &LoadReport) -> Vec<Plot> {
         x_label: Box::new(hour),
         lines,
     };
-    let curve = |act: ClientOperation| {
-        let took = report.acts.get(&act)?;
+    let curve = |operation: ClientOperation| {
+        let took = report.operations.get(&operation)?;
         // Plot ten points per nine (90 %, 99 %, ...), as far as the sample size allows.
         let nines = (took.all.0.len() as f64).log10();
         let point = |tenth: u32| {
@@ -221,11 +221,11 @@ fn build_plots(report: &LoadReport) -> Vec<Plot> {
             (nines, ms(took.all.0.value_at_quantile(quantile)))
         };
         Some(PlotLine {
-            name: act.name().to_owned(),
+            name: operation.name().to_owned(),
             points: (0..=(nines * 10.0) as u32).map(point).collect(),
         })
     };
-    let acts = [
+    let operations = [
         ClientOperation::Start,
         ClientOperation::Offer,
         ClientOperation::Accept,
@@ -237,9 +237,9 @@ fn build_plots(report: &LoadReport) -> Vec<Plot> {
             "Visitors per second, by simulated time (UTC)",
             Scale::Linear,
             vec![
-                line("arrived", &|s| s.came as f64),
-                line("admitted", &|s| s.taken_in as f64),
-                line("rejected or timed out", &|s| s.refused as f64),
+                line("arrived", &|s| s.arrived as f64),
+                line("admitted", &|s| s.admitted as f64),
+                line("rejected or timed out", &|s| s.rejected as f64),
                 line("answered", &|s| s.answered as f64),
                 line("abandoned", &|s| s.abandoned as f64),
             ],
@@ -270,7 +270,7 @@ fn build_plots(report: &LoadReport) -> Vec<Plot> {
                 let digits = (nines.round() as usize).saturating_sub(2);
                 format!("{percent:.digits$} %")
             }),
-            lines: acts.into_iter().filter_map(curve).collect(),
+            lines: operations.into_iter().filter_map(curve).collect(),
         },
     ]
 }
@@ -305,18 +305,18 @@ mod tests {
     fn page_is_self_contained_and_escaped() {
         let page = render_page(&sample_report(
             LoadShare::WHOLE,
-            "'start.p50 <= 3ms', 'refused.percent <= 10%'",
+            "'start.p50 <= 3ms', 'rejected.percent <= 10%'",
         ));
         let page = page.expect("a page");
         assert!(page.contains("<title>a &lt; b</title>"));
         assert_eq!(page.matches("<svg").count(), 4);
-        for held in [
-            "<li class=\"held\">start.p50 &lt;= 3ms held: 2.00</li>",
-            "<li class=\"failed\">refused.percent &lt;= 10% did not hold: 20.00</li>",
+        for part in [
+            "<li class=\"passed\">start.p50 &lt;= 3ms passed: 2.00</li>",
+            "<li class=\"failed\">rejected.percent &lt;= 10% failed: 20.00</li>",
             "<td>Unavailable: no leader</td><td>2</td>",
             "<b>6</b>answered (75.0 %)",
         ] {
-            assert!(page.contains(held), "{held}");
+            assert!(page.contains(part), "{part}");
         }
         for elsewhere in ["src=", "href=", "<script", "@import", "url("] {
             assert!(!page.contains(elsewhere), "{elsewhere}");

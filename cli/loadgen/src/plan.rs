@@ -96,7 +96,7 @@ impl LoadPlan {
                 queue: burst.known_queue(),
             };
             let from_ms = stream.from_ms + burst.after.ms as i64;
-            let span_ms = burst.lasts.ms as i64;
+            let span_ms = burst.duration.ms as i64;
             let usual = arrivals::expected(&world, &stream, from_ms, span_ms, only);
             Parameters {
                 // With the same seed, the burst would repeat the visitors of the main stream.
@@ -157,7 +157,7 @@ impl LoadPlan {
             from: time.begins_ms(),
             span_ms: time.span.ms as i64,
             began,
-            length_ms: time.takes.ms as i64,
+            length_ms: time.duration.ms as i64,
         }
     }
 
@@ -167,10 +167,10 @@ impl LoadPlan {
             agents, visitors, ..
         } = &self.scenario;
         ClientBehavior {
-            speedup: self.scenario.time.people,
-            accept_delay: agents.look.log_normal(),
+            speedup: self.scenario.time.client_speed,
+            accept_delay: agents.accept_delay.log_normal(),
             talk: agents.talk.log_normal(),
-            wrap_up: agents.write_up.log_normal(),
+            wrap_up: agents.wrap_up.log_normal(),
             grace_ms: GRACE_MS,
             rate: visitors.rate,
             seed: self.scenario.seed,
@@ -185,14 +185,14 @@ impl LoadPlan {
         let talk = self.scenario.agents.talk;
         // The mean of a log-normal length.
         let mean = talk.median.ms as f64 * (talk.deviation.powi(2) / 2.0).exp();
-        let here = mean / self.scenario.time.people;
-        let load = self.arrival_count() as f64 / self.scenario.time.takes.ms as f64 * here;
-        let seats = self
+        let here = mean / self.scenario.time.client_speed;
+        let load = self.arrival_count() as f64 / self.scenario.time.duration.ms as f64 * here;
+        let capacity = self
             .organisation
             .agents
             .iter()
             .map(|a| u64::from(a.capacity));
-        (load, seats.sum())
+        (load, capacity.sum())
     }
 
     /// Returns the answer target of each queue after speedup.
@@ -203,7 +203,7 @@ impl LoadPlan {
             .iter()
             .filter(|q| q.answer_target.ms > 0);
         let target = |ms: u32| std::time::Duration::from_millis(ms.into());
-        let speedup = self.scenario.time.people;
+        let speedup = self.scenario.time.client_speed;
         queues
             .map(|q| (q.id.clone(), target(scaled_ms(q.answer_target, speedup))))
             .collect()

@@ -12,10 +12,10 @@ use crate::measure::{
 };
 use crate::plan::{LoadPlan, LoadShare};
 use crate::scenario::Scenario;
-use crate::threshold::{OutcomeRate as OfAll, Percentile, ThresholdMetric};
+use crate::threshold::{OutcomeRate, Percentile, ThresholdMetric};
 
 /// The version of the report format. Other versions are rejected.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 /// The load generator's delay, in ms, above which it distorts the measurements.
 const LATE_MS_MAX: f64 = 20.0;
 
@@ -42,7 +42,7 @@ pub struct LoadReport {
     /// The shares included in this report.
     pub shares: Vec<u32>,
     /// The total number of shares.
-    pub of: u32,
+    pub share_count: u32,
     /// The version of the cluster.
     pub version: String,
     /// Nodes that took part, and their regions.
@@ -52,17 +52,17 @@ pub struct LoadReport {
     /// The mean number of concurrent chats if all were answered immediately.
     pub offered_load: f64,
     /// The total capacity of all agents.
-    pub seats: u64,
+    pub capacity: u64,
     /// Outcomes of the visitors that arrived after the warm-up.
     pub counts: OutcomeCounts,
     /// Latencies by operation.
-    pub acts: BTreeMap<ClientOperation, OperationLatency>,
+    pub operations: BTreeMap<ClientOperation, OperationLatency>,
     /// The load generator's own delay in starting visitors.
-    pub late: LatencyDistribution,
+    pub generator_delay: LatencyDistribution,
     /// Statistics for each second.
     pub seconds: Vec<SecondStats>,
     /// The first few client errors.
-    pub mishaps: Vec<String>,
+    pub client_errors: Vec<String>,
     /// The result of each threshold.
     pub verdicts: Vec<Verdict>,
 }
@@ -149,7 +149,7 @@ pub struct Verdict {
     /// The measured value in ms or percent, or `null` without samples.
     pub measured: Option<f64>,
     /// True if the threshold was met.
-    pub held: bool,
+    pub passed: bool,
 }
 
 impl Verdict {
@@ -163,31 +163,33 @@ impl Verdict {
 impl LoadReport {
     /// Builds the report of a run or of one share.
     pub fn new(plan: &LoadPlan, about: RunMetadata, measured: LoadMeasurements) -> Self {
-        let mut acts = BTreeMap::<ClientOperation, OperationLatency>::new();
-        for ((act, region), histogram) in measured.latencies {
-            let took = acts.entry(act).or_insert_with(|| OperationLatency {
-                all: LatencyDistribution(new_histogram()),
-                regions: BTreeMap::new(),
-            });
+        let mut operations = BTreeMap::<ClientOperation, OperationLatency>::new();
+        for ((operation, region), histogram) in measured.latencies {
+            let took = operations
+                .entry(operation)
+                .or_insert_with(|| OperationLatency {
+                    all: LatencyDistribution(new_histogram()),
+                    regions: BTreeMap::new(),
+                });
             merge_histogram(&mut took.all.0, &histogram);
             took.regions.insert(region, LatencyDistribution(histogram));
         }
-        let (offered_load, seats) = plan.offered_load();
+        let (offered_load, capacity) = plan.offered_load();
         let mut report = Self {
             format: FORMAT,
             started_ms: about.started_ms,
             shares: vec![about.share.number],
-            of: about.share.of,
+            share_count: about.share.of,
             version: about.version,
             nodes: about.nodes,
             scenario: plan.scenario.clone(),
             offered_load,
-            seats,
+            capacity,
             counts: measured.counts,
-            acts,
-            late: LatencyDistribution(measured.late),
+            operations,
+            generator_delay: LatencyDistribution(measured.generator_delay),
             seconds: measured.seconds,
-            mishaps: measured.client_errors,
+            client_errors: measured.client_errors,
             verdicts: Vec::new(),
         };
         report.evaluate_thresholds();
@@ -232,7 +234,7 @@ impl LoadReport {
         if other.scenario != self.scenario {
             return another("the scenario differs");
         }
-        if other.started_ms != self.started_ms || other.of != self.of {
+        if other.started_ms != self.started_ms || other.share_count != self.share_count {
             return another("the start time or the number of shares differs");
         }
         if other.shares.iter().any(|share| self.shares.contains(share)) {
@@ -241,9 +243,9 @@ impl LoadReport {
         self.shares.extend(other.shares);
         self.shares.sort_unstable();
         self.counts.merge(&other.counts);
-        for (act, took) in other.acts {
-            let Some(own) = self.acts.get_mut(&act) else {
-                self.acts.insert(act, took);
+        for (operation, took) in other.operations {
+            let Some(own) = self.operations.get_mut(&operation) else {
+                self.operations.insert(operation, took);
                 continue;
             };
             merge_histogram(&mut own.all.0, &took.all.0);
@@ -254,13 +256,13 @@ impl LoadReport {
                 }
             }
         }
-        merge_histogram(&mut self.late.0, &other.late.0);
+        merge_histogram(&mut self.generator_delay.0, &other.generator_delay.0);
         let longest = self.seconds.len().max(other.seconds.len());
         self.seconds.resize(longest, SecondStats::default());
         for (own, other) in self.seconds.iter_mut().zip(&other.seconds) {
             merge_second(own, other);
         }
-        self.mishaps.extend(other.mishaps);
+        self.client_errors.extend(other.client_errors);
         self.evaluate_thresholds();
         Ok(())
     }
@@ -270,43 +272,46 @@ impl LoadReport {
         let failed: Vec<String> = self
             .verdicts
             .iter()
-            .filter(|v| !v.held)
+            .filter(|v| !v.passed)
             .map(|v| {
                 let measured = v.format_measured();
                 format!("{} (measured: {measured})", v.threshold)
             })
             .collect();
         if !failed.is_empty() {
-            return Some(format!("did not hold: {}", failed.join(", ")));
+            return Some(format!("failed: {}", failed.join(", ")));
         }
-        (self.counts.mishaps > 0).then(|| {
-            let first = self.mishaps.first().map_or("", String::as_str);
-            format!("{} simulated clients failed: {first}", self.counts.mishaps)
+        (self.counts.client_errors > 0).then(|| {
+            let first = self.client_errors.first().map_or("", String::as_str);
+            format!(
+                "{} simulated clients failed: {first}",
+                self.counts.client_errors
+            )
         })
     }
 
     /// Returns warnings about the validity of the measurements.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        let late = self.late.at_ms(Percentile::P99);
-        if late > LATE_MS_MAX {
+        let generator_delay = self.generator_delay.at_ms(Percentile::P99);
+        if generator_delay > LATE_MS_MAX {
             warnings.push(format!(
-                "1 % of visitors started more than {late:.0} ms late: the load generator is \
+                "1 % of visitors started more than {generator_delay:.0} ms late: the load generator is \
                  overloaded, and the latencies include its delay"
             ));
         }
-        if self.shares.len() < self.of as usize {
+        if self.shares.len() < self.share_count as usize {
             warnings.push(format!(
                 "the report includes {} of {} shares",
                 self.shares.len(),
-                self.of
+                self.share_count
             ));
         }
-        if self.offered_load > self.seats as f64 {
+        if self.offered_load > self.capacity as f64 {
             warnings.push(format!(
                 "the load is {:.0} concurrent chats, but the agents' total capacity is {}: waits \
                  mostly reflect the shortage of agents",
-                self.offered_load, self.seats
+                self.offered_load, self.capacity
             ));
         }
         warnings
@@ -317,20 +322,21 @@ impl LoadReport {
         let percent = |part: u64, of: u64| (of > 0).then(|| part as f64 * 100.0 / of as f64);
         let verdict = |threshold: &crate::threshold::Threshold| {
             let measured = match threshold.metric {
-                ThresholdMetric::Latency(act, rank) => {
-                    self.acts.get(&act).map(|took| took.all.at_ms(rank))
-                }
+                ThresholdMetric::Latency(operation, rank) => self
+                    .operations
+                    .get(&operation)
+                    .map(|took| took.all.at_ms(rank)),
                 ThresholdMetric::Percentage(share) => match share {
-                    OfAll::Rejected => percent(counts.rejected_total(), counts.came),
-                    OfAll::Unknown => percent(counts.unknown, counts.came),
-                    OfAll::Abandoned => percent(counts.abandoned, counts.taken_in),
-                    OfAll::OnTime => percent(counts.on_time, counts.answered),
+                    OutcomeRate::Rejected => percent(counts.rejected_total(), counts.arrived),
+                    OutcomeRate::TimedOut => percent(counts.timed_out, counts.arrived),
+                    OutcomeRate::Abandoned => percent(counts.abandoned, counts.admitted),
+                    OutcomeRate::OnTime => percent(counts.on_time, counts.answered),
                 },
             };
             Verdict {
                 threshold: threshold.to_string(),
                 measured,
-                held: threshold.is_met(measured),
+                passed: threshold.is_met(measured),
             }
         };
         self.verdicts = self.scenario.thresholds.iter().map(verdict).collect();
@@ -345,12 +351,12 @@ fn merge_histogram(own: &mut LatencyHistogram, other: &LatencyHistogram) {
 /// Merges the same second of two shares. Percentiles cannot be added, so the higher one is kept.
 fn merge_second(own: &mut SecondStats, other: &SecondStats) {
     for (own, other) in [
-        (&mut own.came, other.came),
-        (&mut own.taken_in, other.taken_in),
-        (&mut own.refused, other.refused),
+        (&mut own.arrived, other.arrived),
+        (&mut own.admitted, other.admitted),
+        (&mut own.rejected, other.rejected),
         (&mut own.answered, other.answered),
         (&mut own.abandoned, other.abandoned),
-        (&mut own.acts, other.acts),
+        (&mut own.operations, other.operations),
         (&mut own.waiting, other.waiting),
         (&mut own.talking, other.talking),
         (&mut own.agents, other.agents),
@@ -379,9 +385,9 @@ pub(crate) mod tests {
         }
         let measured = LoadMeasurements {
             counts: OutcomeCounts {
-                came: 10,
-                taken_in: 8,
-                refused: [("Unavailable: no leader".to_owned(), 2)].into(),
+                arrived: 10,
+                admitted: 8,
+                rejected: [("Unavailable: no leader".to_owned(), 2)].into(),
                 answered: 6,
                 on_time: 3,
                 abandoned: 2,
@@ -394,14 +400,14 @@ pub(crate) mod tests {
             .into(),
             seconds: (0..30)
                 .map(|n| SecondStats {
-                    came: n,
-                    taken_in: n,
+                    arrived: n,
+                    admitted: n,
                     start_p99_us: 1_000 * n,
                     agents: 7,
                     ..SecondStats::default()
                 })
                 .collect(),
-            late: new_histogram(),
+            generator_delay: new_histogram(),
             client_errors: Vec::new(),
         };
         let about = RunMetadata {
@@ -415,13 +421,13 @@ pub(crate) mod tests {
 
     #[test]
     fn report_round_trips() {
-        let thresholds = "'start.p50 <= 3ms', 'refused.percent <= 10%', 'on_time.percent >= 50%', 'rate.p99 <= 1s'";
+        let thresholds = "'start.p50 <= 3ms', 'rejected.percent <= 10%', 'on_time.percent >= 50%', 'rate.p99 <= 1s'";
         let report = sample_report(LoadShare::WHOLE, thresholds);
-        let held: Vec<bool> = report.verdicts.iter().map(|v| v.held).collect();
-        assert_eq!(held, [true, false, true, false], "{:?}", report.verdicts);
-        let failure = report.failure().expect("two did not hold");
+        let passed: Vec<bool> = report.verdicts.iter().map(|v| v.passed).collect();
+        assert_eq!(passed, [true, false, true, false], "{:?}", report.verdicts);
+        let failure = report.failure().expect("two failed");
         assert!(
-            failure.contains("refused.percent <= 10% (measured: 20.00)"),
+            failure.contains("rejected.percent <= 10% (measured: 20.00)"),
             "{failure}"
         );
         let dir = std::env::temp_dir().join(format!("meridian-report-{}", std::process::id()));
@@ -431,7 +437,7 @@ pub(crate) mod tests {
         std::fs::remove_file(&dir).expect("there");
         let read = read.expect("read again");
         assert_eq!(serde_json::to_string(&read).expect("written again"), text);
-        assert_eq!(read.acts[&ClientOperation::Start].all.0.len(), 8);
+        assert_eq!(read.operations[&ClientOperation::Start].all.0.len(), 8);
     }
 
     #[test]
@@ -445,13 +451,13 @@ pub(crate) mod tests {
         one.merge(path, two.clone()).expect("another share");
         assert_eq!(
             (
-                one.counts.came,
-                one.acts[&ClientOperation::Start].all.0.len()
+                one.counts.arrived,
+                one.operations[&ClientOperation::Start].all.0.len()
             ),
             (20, 16)
         );
         assert_eq!(
-            (one.seconds[29].came, one.seconds[29].start_p99_us),
+            (one.seconds[29].arrived, one.seconds[29].start_p99_us),
             (58, 29_000)
         );
         assert!(one.failure().is_some(), "the other's longest is 200 ms");

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_traffic::organisation::Agent as Person;
+use meridian_traffic::organisation::Agent;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 use tonic::transport::Channel;
@@ -104,10 +104,10 @@ pub async fn run(
     let ahead = began - Timestamp::now().as_millisecond();
     let begins = Instant::now() + Duration::from_millis(ahead.max(0).unsigned_abs());
     let warm = begins + Duration::from_millis(plan.scenario.time.warm_up.ms);
-    let people = plan
+    let homes = plan
         .agents()
         .map(|(_, a)| (a.id.clone(), a.region.to_string()));
-    let regions: HashMap<String, String> = people.collect();
+    let regions: HashMap<String, String> = homes.collect();
     let recorder = Arc::new(LoadRecorder::new(warm, plan.answer_targets(), regions));
     // Request ids must be unique across runs.
     let run = uuid::Uuid::now_v7().simple().to_string();
@@ -244,8 +244,8 @@ impl TargetCluster {
 
     /// Configures everything except the shifts, which depend on the start time.
     async fn configure_organisation(&self, plan: &LoadPlan) -> Result<(), LoadError> {
-        let people = plan.scenario.time.people;
-        let mut all = build_configuration(&plan.organisation, people, |_| Vec::new());
+        let client_speed = plan.scenario.time.client_speed;
+        let mut all = build_configuration(&plan.organisation, client_speed, |_| Vec::new());
         if plan.scenario.agents.shifts == Shifts::Always {
             all.agents
                 .iter_mut()
@@ -383,9 +383,9 @@ impl LoadRun<'_> {
             .collect();
         let all = own.len().max(1) as u32;
         let mut by_schedule = BTreeMap::<&str, Vec<api::UtcSpan>>::new();
-        for (turn, (number, person)) in (0u32..).zip(own) {
+        for (turn, (number, agent)) in (0u32..).zip(own) {
             let sign_on = now + ahead * turn / all;
-            let shifts: Vec<(Instant, Instant)> = match &person.schedule {
+            let shifts: Vec<(Instant, Instant)> = match &agent.schedule {
                 Some(id) if self.plan.scenario.agents.shifts == Shifts::World => {
                     let known = by_schedule.entry(id);
                     let known = known.or_insert_with(|| {
@@ -406,7 +406,7 @@ impl LoadRun<'_> {
                 (from < to).then_some((from, to))
             };
             let shifts = shifts.into_iter().filter_map(later).collect();
-            tasks.spawn(self.build_agent(number, person, shifts, run_end).run());
+            tasks.spawn(self.build_agent(number, agent, shifts, run_end).run());
         }
         tasks
     }
@@ -414,15 +414,15 @@ impl LoadRun<'_> {
     fn build_agent(
         &self,
         number: u64,
-        person: &Person,
+        agent: &Agent,
         shifts: Vec<(Instant, Instant)>,
         run_end: &RunEnd,
     ) -> SimulatedAgent<LoadRecorder> {
         SimulatedAgent {
             number,
-            id: person.id.clone(),
+            id: agent.id.clone(),
             shifts,
-            channels: self.cluster.channels_from(person.region.as_str(), number),
+            channels: self.cluster.channels_from(agent.region.as_str(), number),
             run_end: run_end.clone(),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),

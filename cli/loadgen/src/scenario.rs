@@ -77,9 +77,9 @@ pub struct TimeSpec {
     /// The simulated duration, 1m to 31 days. Default: 24h.
     pub span: Duration,
     /// The real duration, 1s to 31 days. Default: 5m.
-    pub takes: Duration,
+    pub duration: Duration,
     /// The factor by which clients act faster than real people, 0.1 to 1000. Default: 20.
-    pub people: f64,
+    pub client_speed: f64,
     /// The initial period excluded from the measurements, for sign-ons and connections. Default:
     /// 0s.
     pub warm_up: Duration,
@@ -128,7 +128,7 @@ pub struct Burst {
     /// The start, in simulated time since the start of the scenario.
     pub after: Duration,
     /// The duration, in simulated time.
-    pub lasts: Duration,
+    pub duration: Duration,
     /// The multiplier for the affected arrivals, 1 to 1000.
     pub times: f64,
     /// The affected region. Default: all.
@@ -202,11 +202,11 @@ pub struct AgentsSection {
     /// The working hours. Default: `world`.
     pub shifts: Shifts,
     /// Time until an agent accepts an offer. Default: median 4s, deviation 0.5.
-    pub look: DurationSpec,
+    pub accept_delay: DurationSpec,
     /// Length of a conversation. Default: median 9m, deviation 0.6.
     pub talk: DurationSpec,
     /// Length of wrap-up. Default: median 20s, deviation 0.5.
-    pub write_up: DurationSpec,
+    pub wrap_up: DurationSpec,
 }
 
 /// The working hours of agents.
@@ -233,8 +233,8 @@ impl Default for TimeSpec {
             date: jiff::civil::date(2026, 11, 24),
             from: Time::midnight(),
             span: Duration::secs(86_400),
-            takes: Duration::secs(300),
-            people: 20.0,
+            duration: Duration::secs(300),
+            client_speed: 20.0,
             warm_up: Duration::ZERO,
         }
     }
@@ -259,9 +259,9 @@ impl Default for AgentsSection {
             count: 300,
             languages: 24,
             shifts: Shifts::World,
-            look: lengths(4, 0.5),
+            accept_delay: lengths(4, 0.5),
             talk: TALK.into(),
-            write_up: lengths(20, 0.5),
+            wrap_up: lengths(20, 0.5),
         }
     }
 }
@@ -276,7 +276,7 @@ impl TimeSpec {
 
     /// Returns the ratio of simulated time to real time.
     pub fn compression(&self) -> f64 {
-        self.span.ms as f64 / self.takes.ms as f64
+        self.span.ms as f64 / self.duration.ms as f64
     }
 }
 
@@ -315,9 +315,21 @@ impl Scenario {
         let time = &self.time;
         let ms = |d: Duration| d.ms as f64;
         check_range("time.span", "ms", ms(time.span), 60_000.0, days(DAYS_MAX))?;
-        check_range("time.takes", "ms", ms(time.takes), 1_000.0, days(DAYS_MAX))?;
-        check_range("time.people", "times", time.people, 0.1, SPEEDUP_MAX)?;
-        let most = ms(time.takes);
+        check_range(
+            "time.duration",
+            "ms",
+            ms(time.duration),
+            1_000.0,
+            days(DAYS_MAX),
+        )?;
+        check_range(
+            "time.client_speed",
+            "times",
+            time.client_speed,
+            0.1,
+            SPEEDUP_MAX,
+        )?;
+        let most = ms(time.duration);
         check_range("time.warm_up", "ms", ms(time.warm_up), 0.0, most)?;
         let chats = self.arrivals.chats as f64;
         check_range("arrivals.chats", "chats", chats, 1.0, CHATS_MAX as f64)?;
@@ -340,9 +352,9 @@ impl Scenario {
         )?;
         for (field, lengths) in [
             ("visitors.patience", self.visitors.patience),
-            ("agents.look", self.agents.look),
+            ("agents.accept_delay", self.agents.accept_delay),
             ("agents.talk", self.agents.talk),
-            ("agents.write_up", self.agents.write_up),
+            ("agents.wrap_up", self.agents.wrap_up),
         ] {
             check_range(
                 &format!("{field}.median"),
@@ -364,7 +376,7 @@ impl Scenario {
             let last = ms(time.span);
             check_range(&field("after"), "ms", ms(burst.after), 0.0, last - 1.0)?;
             let left = last - ms(burst.after);
-            check_range(&field("lasts"), "ms", ms(burst.lasts), 1.0, left)?;
+            check_range(&field("duration"), "ms", ms(burst.duration), 1.0, left)?;
             check_range(&field("times"), "times", burst.times, 1.0, 1_000.0)?;
             if burst.queue.is_some() && burst.known_queue().is_none() {
                 return Err(LoadError::Field {
@@ -430,7 +442,7 @@ mod tests {
         let burst = "[[bursts]]\nname = 'b'\nafter = '23h'\nlasts = '2h'\ntimes = 2\n";
         assert_eq!(
             error_for(&format!("{chats}{burst}")),
-            "bursts[0].lasts: is 7200000; give 1 to 3600000 ms"
+            "bursts[0].duration: is 7200000; give 1 to 3600000 ms"
         );
         let burst = "[[bursts]]\nname = 'b'\nafter = '1h'\nlasts = '2h'\ntimes = 2\nqueue = 'x'\n";
         assert!(

@@ -1,4 +1,4 @@
-//! Conditions for passing a run, such as `start.p99 <= 250ms` or `refused.percent <= 1%`.
+//! Conditions for passing a run, such as `start.p99 <= 250ms` or `rejected.percent <= 1%`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -85,7 +85,7 @@ pub enum OutcomeRate {
     /// The cluster rejected the chat.
     Rejected,
     /// No response arrived in time.
-    Unknown,
+    TimedOut,
     /// The visitor left before an agent answered.
     Abandoned,
     /// Answered within the queue's target, relative to all answered chats.
@@ -95,8 +95,8 @@ pub enum OutcomeRate {
 impl OutcomeRate {
     /// All outcomes with their names.
     pub const ALL: [(Self, &str); 4] = [
-        (Self::Rejected, "refused"),
-        (Self::Unknown, "unknown"),
+        (Self::Rejected, "rejected"),
+        (Self::TimedOut, "timed_out"),
         (Self::Abandoned, "abandoned"),
         (Self::OnTime, "on_time"),
     ];
@@ -133,17 +133,17 @@ impl FromStr for Threshold {
             })?;
             ThresholdMetric::Percentage(share.0)
         } else {
-            let act = ClientOperation::ALL
+            let operation = ClientOperation::ALL
                 .iter()
                 .find(|(_, known)| *known == name);
-            let act = act.ok_or_else(|| {
+            let operation = operation.ok_or_else(|| {
                 unknown_name_error("operation", name, &ClientOperation::ALL.map(|a| a.1))
             })?;
             let percentile = Percentile::ALL.iter().find(|(_, known)| *known == part);
             let percentile = percentile.ok_or_else(|| {
                 unknown_name_error("percentile", part, &Percentile::ALL.map(|r| r.1))
             })?;
-            ThresholdMetric::Latency(act.0, percentile.0)
+            ThresholdMetric::Latency(operation.0, percentile.0)
         };
         let value = match figure {
             ThresholdMetric::Latency(..) => value.parse::<Duration>().map(|d| d.ms as f64).ok(),
@@ -178,11 +178,11 @@ impl fmt::Display for Threshold {
             ThresholdBound::AtLeast => ">=",
         };
         match self.metric {
-            ThresholdMetric::Latency(act, rank) => {
+            ThresholdMetric::Latency(operation, rank) => {
                 let ms = Duration {
                     ms: self.value as u64,
                 };
-                write!(f, "{}.{} {sign} {ms}", act.name(), rank.name())
+                write!(f, "{}.{} {sign} {ms}", operation.name(), rank.name())
             }
             ThresholdMetric::Percentage(share) => {
                 write!(f, "{}.percent {sign} {}%", share.name(), self.value)
@@ -223,7 +223,7 @@ mod tests {
         for text in [
             "start.p99 <= 250ms",
             "accept.p99.9 <= 1s",
-            "refused.percent <= 0.5%",
+            "rejected.percent <= 0.5%",
             "on_time.percent >= 80%",
         ] {
             let threshold: Threshold = text.parse().expect(text);
@@ -240,7 +240,7 @@ mod tests {
                 .starts_with("there is no operation 'strat'; give one of start")
         );
         assert!(error_for("start.p98 <= 1s").contains("p99.9"));
-        assert!(error_for("refused.percent <= 101%").contains("0 to 100"));
+        assert!(error_for("rejected.percent <= 101%").contains("0 to 100"));
         assert!(error_for("start.p99 <= 1").contains("250ms"));
     }
 

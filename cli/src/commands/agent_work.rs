@@ -63,7 +63,7 @@ enum SessionEventView {
     },
     Chat(ChatView),
     Agent(AgentStateView),
-    Refused {
+    Rejected {
         code: &'static str,
         message: String,
         field: String,
@@ -403,7 +403,7 @@ fn print_server_event(context: &Context, event: Event) -> Result<(), CliError> {
             chats: w.chats.into_iter().map(ChatView::from).collect(),
         },
         Event::Reply(reply) if reply.code == 0 => return Ok(()),
-        Event::Reply(reply) => SessionEventView::Refused {
+        Event::Reply(reply) => SessionEventView::Rejected {
             code: crate::error::code_name(tonic::Code::from(reply.code)),
             message: reply.message,
             field: reply.field,
@@ -450,7 +450,7 @@ fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(),
                 format!("{}; type `available` to take chats again", agent.summary())
             }
             SessionEventView::Agent(agent) => agent.summary(),
-            SessionEventView::Refused { code, message, .. } => {
+            SessionEventView::Rejected { code, message, .. } => {
                 format!("rejected ({code}): {message}")
             }
             SessionEventView::Fenced { session_epoch } => {
@@ -488,69 +488,74 @@ mod tests {
 
     #[test]
     fn auto_mode_completes_a_chat() {
-        let (mut desk, now) = (new_console(true), Instant::now());
+        let (mut console, now) = (new_console(true), Instant::now());
         let welcome = Event::Welcome(api::Welcome {
             epoch: 7,
             ..Default::default()
         });
         assert!(matches!(
-            desk.handle_event(&welcome, now)[..],
+            console.handle_event(&welcome, now)[..],
             [Action::SetPresence(_)]
         ));
-        assert_eq!(desk.epoch, 7);
+        assert_eq!(console.epoch, 7);
         let offer = api::Offer {
             chat: Some(chat_in_phase(api::ChatPhase::Offered)),
             assignment: 3,
             ..Default::default()
         };
         assert_eq!(
-            desk.handle_event(&Event::Offer(offer), now),
+            console.handle_event(&Event::Offer(offer), now),
             [Action::AcceptOffer(api::AcceptOffer {
                 chat_id: "c".to_owned(),
                 assignment: 3
             })]
         );
         assert!(
-            desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
+            console
+                .handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
                 .is_empty()
         );
-        assert!(desk.end_due_chats(now).is_empty());
-        let later = desk.next_end().unwrap();
+        assert!(console.end_due_chats(now).is_empty());
+        let later = console.next_end().unwrap();
         assert_eq!(later, now + Duration::from_secs(5));
         assert!(matches!(
-            desk.end_due_chats(later)[..],
+            console.end_due_chats(later)[..],
             [Action::EndChat(_)]
         ));
-        let actions = desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::WrapUp)), later);
+        let actions =
+            console.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::WrapUp)), later);
         assert!(matches!(actions[..], [Action::FinishWrapUp(_)]));
     }
 
     #[test]
     fn manual_mode_sends_nothing() {
-        let (mut desk, now) = (new_console(false), Instant::now());
+        let (mut console, now) = (new_console(false), Instant::now());
         assert!(
-            desk.handle_event(&Event::Offer(api::Offer::default()), now)
+            console
+                .handle_event(&Event::Offer(api::Offer::default()), now)
                 .is_empty()
         );
         assert!(
-            desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
+            console
+                .handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
                 .is_empty()
         );
-        assert_eq!(desk.next_end(), None);
+        assert_eq!(console.next_end(), None);
     }
 
     #[test]
     fn a_chat_that_comes_back_can_be_accepted() {
-        let mut desk = new_console(false);
-        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
-        desk.track_event(&Event::Offer(api::Offer {
+        let mut console = new_console(false);
+        console.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
+        console.track_event(&Event::Offer(api::Offer {
             chat: Some(chat_in_phase(api::ChatPhase::Offered)),
             assignment: 2,
             ..Default::default()
         }));
         // The node also sends an update for the chat that the agent had.
-        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Offered)));
-        let ReplInput::Send(action) = agent_repl::parse_line("accept", &desk.open_chats()) else {
+        console.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Offered)));
+        let ReplInput::Send(action) = agent_repl::parse_line("accept", &console.open_chats())
+        else {
             panic!("the offer is forgotten");
         };
         let (chat_id, assignment) = ("c".to_owned(), 2);
@@ -559,13 +564,13 @@ mod tests {
             assignment,
         };
         assert_eq!(*action, Action::AcceptOffer(accept));
-        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
-        assert!(desk.open_chats().offered.is_empty());
+        console.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
+        assert!(console.open_chats().offered.is_empty());
     }
 
     #[test]
     fn resumed_session_keeps_presence_and_chats() {
-        let (mut desk, now) = (new_console(true), Instant::now());
+        let (mut console, now) = (new_console(true), Instant::now());
         let presence = api::Presence::Available as i32;
         let welcome = Event::Welcome(api::Welcome {
             epoch: 7,
@@ -575,7 +580,7 @@ mod tests {
             }),
             chats: vec![chat_in_phase(api::ChatPhase::Active)],
         });
-        assert!(desk.handle_event(&welcome, now).is_empty());
-        assert!(desk.next_end().is_some());
+        assert!(console.handle_event(&welcome, now).is_empty());
+        assert!(console.next_end().is_some());
     }
 }

@@ -74,7 +74,7 @@ pub(super) struct AuditRow {
 }
 
 impl Tabular for AuditRow {
-    const HEADER: &'static [&'static str] = &["", "when", "who", "what"];
+    const HEADER: &'static [&'static str] = &["", "time", "actor", "action"];
     const WIDE_HEADER: &'static [&'static str] = &["log index", "digest"];
 
     fn id(&self) -> String {

@@ -75,12 +75,12 @@ struct ContextRow {
     current: bool,
     endpoints: Vec<String>,
     /// The kind of credential.
-    shows: &'static str,
+    credential: &'static str,
 }
 
 impl ContextRow {
     fn new(name: &str, saved: &ContextSettings, current: bool) -> Self {
-        let shows = if saved.cert.is_some() {
+        let credential = if saved.cert.is_some() {
             "a certificate"
         } else if saved.token.is_some() || saved.token_file.is_some() {
             "a token"
@@ -91,7 +91,7 @@ impl ContextRow {
             name: name.to_owned(),
             current,
             endpoints: saved.endpoints.clone(),
-            shows,
+            credential,
         }
     }
 }
@@ -111,7 +111,7 @@ impl Tabular for ContextRow {
                 false => TableCell::from("-"),
             },
             TableCell::from(self.endpoints.join(", ")),
-            TableCell::from(self.shows),
+            TableCell::from(self.credential),
         ]
     }
 }

@@ -48,21 +48,21 @@ enum Severity {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct DoctorFinding {
     severity: Severity,
-    about: String,
+    subject: String,
     pub(super) problem: String,
     fix: String,
 }
 
 impl Tabular for DoctorFinding {
-    const HEADER: &'static [&'static str] = &["SEVERITY", "ABOUT", "FINDING", "CURE"];
+    const HEADER: &'static [&'static str] = &["SEVERITY", "SUBJECT", "FINDING", "FIX"];
     fn id(&self) -> String {
-        self.about.clone()
+        self.subject.clone()
     }
     fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
         let severity = format!("{:?}", self.severity).to_lowercase();
         vec![
             severity.into(),
-            self.about.clone().into(),
+            self.subject.clone().into(),
             self.problem.clone().into(),
             self.fix.clone().into(),
         ]
@@ -146,7 +146,7 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     let statuses = async || fetch_statuses(context, &reachable).await;
     found.extend(check_state_hashes(joined_nodes(&nodes).len(), statuses).await);
     // Sort by severity. Equal findings from several replicas become adjacent and are merged.
-    let sort_key = |f: &DoctorFinding| (Reverse(f.severity), f.about.clone(), f.problem.clone());
+    let sort_key = |f: &DoctorFinding| (Reverse(f.severity), f.subject.clone(), f.problem.clone());
     found.sort_by_cached_key(sort_key);
     found.dedup();
     let node_count = nodes.len();
@@ -159,7 +159,7 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
 fn unreachable_finding(endpoint: &str, why: &CliError) -> DoctorFinding {
     DoctorFinding {
         severity: Severity::Critical,
-        about: endpoint.to_owned(),
+        subject: endpoint.to_owned(),
         problem: format!("does not answer: {}", failure_reason(why)),
         fix: "check that the node is running, and read its log".to_owned(),
     }
@@ -226,7 +226,7 @@ fn check_unjoined_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>)
         };
         found.push(DoctorFinding {
             severity: Severity::Warning,
-            about: format!("node {id}"),
+            subject: format!("node {id}"),
             problem: what,
             fix,
         });
@@ -246,7 +246,7 @@ fn check_removed_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) 
         .filter(|n| !n.status.cluster_uuid.is_empty() && !member(n.status.node_id));
     found.extend(left.map(|node| DoctorFinding {
         severity: Severity::Warning,
-        about: format!("node {}", node.status.node_id),
+        subject: format!("node {}", node.status.node_id),
         problem: "it was removed from the cluster and still runs".to_owned(),
         fix: "stop it; it rejects all clients".to_owned(),
     }));
@@ -269,7 +269,7 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
                     .map(|(value, endpoints)| format!("{} say {value}", endpoints.join(", ")));
                 found.push(DoctorFinding {
                     severity,
-                    about: "cluster".to_owned(),
+                    subject: "cluster".to_owned(),
                     problem: format!(
                         "nodes differ in {what}: {}",
                         groups.collect::<Vec<_>>().join("; ")
@@ -312,7 +312,7 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     if nodes.iter().all(|n| n.status.leader_id == 0) {
         found.push(DoctorFinding {
             severity: Severity::Critical,
-            about: "cluster".to_owned(),
+            subject: "cluster".to_owned(),
             problem: "there is no leader, so no write can commit".to_owned(),
             fix:
                 "start the voters that are down; if they are permanently lost, see docs/recovery.md"
@@ -329,7 +329,7 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
         if behind > LAG_MAX {
             found.push(DoctorFinding {
                 severity: Severity::Warning,
-                about: format!("node {}", node.status.node_id),
+                subject: format!("node {}", node.status.node_id),
                 problem: format!("is {behind} log entries behind"),
                 fix: "check its log, its disk and its connection to the leader".to_owned(),
             });
@@ -348,7 +348,7 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     let mut report = |severity, what: String, fix: &str| {
         found.push(DoctorFinding {
             severity,
-            about: "membership".to_owned(),
+            subject: "membership".to_owned(),
             problem: what,
             fix: fix.to_owned(),
         });
@@ -423,7 +423,7 @@ fn check_clocks(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     if apart > CLOCK_SKEW_MAX_MS {
         found.push(DoctorFinding {
             severity: Severity::Warning,
-            about: "clocks".to_owned(),
+            subject: "clocks".to_owned(),
             problem: format!(
                 "node {} is ahead of node {} by {} at least; this machine's clock is nearer to node {}'s",
                 first.status.node_id,
@@ -446,7 +446,7 @@ fn add_node_findings(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
                 api::Severity::Warning => Severity::Warning,
                 api::Severity::Notice | api::Severity::Unspecified => Severity::Notice,
             },
-            about: format!("{} {}", finding.kind, finding.id)
+            subject: format!("{} {}", finding.kind, finding.id)
                 .trim_end()
                 .to_owned(),
             problem: finding.problem.clone(),
@@ -492,7 +492,7 @@ async fn check_state_hashes(
                     .map(|(node, hash)| format!("node {node} has {hash:016x}"));
                 return Some(DoctorFinding {
                     severity: Severity::Critical,
-                    about: "state".to_owned(),
+                    subject: "state".to_owned(),
                     problem: format!("replicas differ at log index {index}: {}", details.collect::<Vec<_>>().join(", ")),
                     fix: "take a backup from the majority that agrees, replace the node that differs, and report it".to_owned(),
                 });
@@ -504,7 +504,7 @@ async fn check_state_hashes(
     }
     Some(DoctorFinding {
         severity: Severity::Notice,
-        about: "state".to_owned(),
+        subject: "state".to_owned(),
         problem: "the nodes were never seen at the same log index, so not all states were compared"
             .to_owned(),
         fix: "retry under lower load".to_owned(),

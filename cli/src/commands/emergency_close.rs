@@ -114,7 +114,7 @@ impl From<api::EmergencyClose> for EmergencyCloseRow {
 }
 
 impl Tabular for EmergencyCloseRow {
-    const HEADER: &'static [&'static str] = &["kind", "id", "opens", "why", "by"];
+    const HEADER: &'static [&'static str] = &["kind", "id", "opens", "reason", "by"];
 
     fn id(&self) -> String {
         // A queue and a region may have the same id.

@@ -108,13 +108,13 @@ impl LoadCommand {
         scenario: Scenario,
     ) -> Result<LoadReport, CliError> {
         let plan = LoadPlan::new(scenario)?;
-        let (load, seats) = plan.offered_load();
+        let (load, capacity) = plan.offered_load();
         context.output.print_note(&format!(
             "{}: {} chats in {}, {load:.0} concurrent on average; {} agents with capacity for \
-             {seats}, seed {}",
+             {capacity}, seed {}",
             plan.scenario.name,
             plan.arrival_count(),
-            plan.scenario.time.takes,
+            plan.scenario.time.duration,
             plan.organisation.agents.len(),
             plan.scenario.seed
         ));
@@ -129,7 +129,7 @@ impl LoadCommand {
             .channel_pools(self.connections.into());
         let to_target = |(endpoint, channels)| ChannelPool { endpoint, channels };
         let targets = pools.into_iter().map(to_target).collect();
-        let live = LoadProgressBar::new(&context.output, plan.scenario.time.takes.ms);
+        let live = LoadProgressBar::new(&context.output, plan.scenario.time.duration.ms);
         let played = play(&plan, targets, &options, |stage, standing| {
             live.update_progress(stage, standing)
         });
@@ -201,14 +201,14 @@ impl LoadProgressBar {
         self.0.set_message(format!(
             "{} arrived, {} admitted (p50 {:.0} ms, p99 {:.0} ms), {} rejected, {} answered, {} \
              abandoned\n{} operations/s, {} waiting, {} active, {} agents",
-            counts.came,
-            counts.taken_in,
+            counts.arrived,
+            counts.admitted,
             ms(standing.start_us.0),
             ms(standing.start_us.1),
-            counts.rejected_total() + counts.unknown,
+            counts.rejected_total() + counts.timed_out,
             counts.answered,
             counts.abandoned,
-            second.acts,
+            second.operations,
             second.waiting,
             second.talking,
             second.agents,
@@ -224,18 +224,18 @@ fn render_summary(report: &LoadReport, paint: Painter) -> String {
     };
     let figure = |name: &str, value: String| vec![TableCell::from(name), TableCell::from(value)];
     let outcomes = vec![
-        figure("arrived", counts.came.to_string()),
-        figure("admitted", share(counts.taken_in, counts.came)),
-        figure("rejected", share(counts.rejected_total(), counts.came)),
-        figure("timed out", share(counts.unknown, counts.came)),
-        figure("answered", share(counts.answered, counts.taken_in)),
+        figure("arrived", counts.arrived.to_string()),
+        figure("admitted", share(counts.admitted, counts.arrived)),
+        figure("rejected", share(counts.rejected_total(), counts.arrived)),
+        figure("timed out", share(counts.timed_out, counts.arrived)),
+        figure("answered", share(counts.answered, counts.admitted)),
         figure("answered on time", share(counts.on_time, counts.answered)),
-        figure("abandoned", share(counts.abandoned, counts.taken_in)),
-        figure("deferred", share(counts.put_off, counts.taken_in)),
+        figure("abandoned", share(counts.abandoned, counts.admitted)),
+        figure("deferred", share(counts.deferred, counts.admitted)),
         figure("sessions broken", counts.sessions_broken.to_string()),
     ];
     let mut text = render_table(&["visitors", ""], outcomes, paint);
-    let why = counts.refused.iter();
+    let why = counts.rejected.iter();
     let why: Vec<Vec<TableCell>> = why
         .map(|(why, n)| vec![TableCell::from(why), TableCell::from(n)])
         .collect();
@@ -249,8 +249,8 @@ fn render_summary(report: &LoadReport, paint: Painter) -> String {
         .into_iter()
         .chain(Percentile::ALL.map(|r| r.1))
         .collect();
-    let rows = report.acts.iter().map(|(act, took)| {
-        let name = format!("{}: {}", act.name(), describe_operation(*act));
+    let rows = report.operations.iter().map(|(operation, took)| {
+        let name = format!("{}: {}", operation.name(), describe_operation(*operation));
         let mut row = vec![TableCell::from(name), TableCell::from(took.all.0.len())];
         row.extend(
             Percentile::ALL
@@ -265,16 +265,16 @@ fn render_summary(report: &LoadReport, paint: Painter) -> String {
     if !report.verdicts.is_empty() {
         let rows = report.verdicts.iter().map(|verdict| {
             let measured = verdict.format_measured();
-            let (word, tone) = if verdict.held {
-                ("held", Tone::Good)
+            let (word, tone) = if verdict.passed {
+                ("passed", Tone::Good)
             } else {
-                ("did not hold", Tone::Bad)
+                ("failed", Tone::Bad)
             };
-            let held = TableCell(word.to_owned(), tone);
+            let passed = TableCell(word.to_owned(), tone);
             vec![
                 TableCell::from(&verdict.threshold),
                 TableCell::from(measured),
-                held,
+                passed,
             ]
         });
         let header = ["threshold", "measured", ""];

@@ -81,7 +81,7 @@ struct FirstNodeArgs {
 struct RestoreOutput {
     node_id: u64,
     data: PathBuf,
-    told: String,
+    message: String,
 }
 
 /// Recovers from a data directory. Requires `--accept-loss`, and prompts for the old cluster's name
@@ -160,15 +160,15 @@ impl FirstNodeArgs {
         if let Some(cluster) = self.cluster {
             add_flag("cluster", cluster.into());
         }
-        let told = run_node_binary(program, &arguments).await?;
+        let message = run_node_binary(program, &arguments).await?;
         let result = RestoreOutput {
             node_id: self.node_id,
             data: self.data,
-            told,
+            message,
         };
         output.print_document(&result, || match output.quiet {
             true => result.node_id.to_string(),
-            false => result.told.clone(),
+            false => result.message.clone(),
         })
     }
 }

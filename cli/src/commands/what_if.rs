@@ -179,7 +179,7 @@ impl FairnessReport {
     fn render(&self) -> String {
         let mut text = format!(
             "{:<20} {:>7} {:>9} {:>9} {:>8} {:>8} {:>9} {:>7}\n",
-            "AGENT", "OFFERS", "ACCEPTED", "DECLINED", "IGNORED", "HANDLED", "MEAN", "PART"
+            "AGENT", "OFFERS", "ACCEPTED", "DECLINED", "IGNORED", "HANDLED", "MEAN", "SHARE"
         );
         for a in &self.agents {
             let mean = a
@@ -231,7 +231,7 @@ mod tests {
         assert_eq!(report.agents[0].handle_mean_ms, Some(61_500));
         assert_eq!(
             report.render(),
-            "AGENT                 OFFERS  ACCEPTED  DECLINED  IGNORED  HANDLED      MEAN    PART\n\
+            "AGENT                 OFFERS  ACCEPTED  DECLINED  IGNORED  HANDLED      MEAN   SHARE\n\
              ana                        4         3         0        0        3      1m1s   75.0%\n\
              ben                        2         1         0        0        1      1m1s   25.0%\n\
              spread (Gini) 0.25: 0 = all alike, 1 = one has all\n"

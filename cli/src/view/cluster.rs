@@ -247,7 +247,7 @@ impl LogFilterView {
 }
 
 impl Tabular for LogFilterView {
-    const HEADER: &'static [&'static str] = &["endpoint", "logs", "for"];
+    const HEADER: &'static [&'static str] = &["endpoint", "filter", "for"];
 
     fn id(&self) -> String {
         self.endpoint.clone()

@@ -73,7 +73,7 @@ impl ConfigVersionView {
 }
 
 impl Tabular for ConfigVersionView {
-    const HEADER: &'static [&'static str] = &["version", "when", "who", "changes"];
+    const HEADER: &'static [&'static str] = &["version", "time", "actor", "changes"];
     const WIDE_HEADER: &'static [&'static str] = &["objects", "log index"];
 
     fn id(&self) -> String {

@@ -13,17 +13,17 @@ use crate::support::{err, meridian, out};
 const SHORT: &str = "
 name = 'Short'
 about = 'For a test.'
-thresholds = ['unknown.percent <= 0%', 'start.p99 <= 30s', 'sign_on.max <= 30s']
+thresholds = ['timed_out.percent <= 0%', 'start.p99 <= 30s', 'sign_on.max <= 30s']
 [time]
-takes = '4s'
-people = 200.0
+duration = '4s'
+client_speed = 200.0
 [arrivals]
 chats = 120
 shape = 'flat'
 [[bursts]]
 name = 'rush'
 after = '12h'
-lasts = '3h'
+duration = '3h'
 times = 3.0
 [agents]
 count = 60
@@ -96,19 +96,23 @@ async fn runs_a_scenario_and_writes_all_report_formats() {
         .await;
     let (stdout, stderr) = (out(&output), err(&output));
     assert_eq!(output.status.code(), Some(0), "{stdout}{stderr}");
-    for expected in ["start: a visitor is admitted", "answered on time", "held"] {
+    for expected in ["start: a visitor is admitted", "answered on time", "passed"] {
         assert!(stdout.contains(expected), "{expected} in {stdout}");
     }
     let report = read_report(&json);
     let count = |name: &str| report["counts"][name].as_u64().unwrap();
     // The burst triples the arrivals for 3 of 24 hours.
-    assert_eq!(count("came"), 120 + 30, "{report}");
-    assert_eq!(count("taken_in"), count("came"), "{report}");
-    let became = ["answered", "abandoned", "put_off"].map(count);
-    assert_eq!(became.iter().sum::<u64>(), count("came"), "{report}");
+    assert_eq!(count("arrived"), 120 + 30, "{report}");
+    assert_eq!(count("admitted"), count("arrived"), "{report}");
+    let became = ["answered", "abandoned", "deferred"].map(count);
+    assert_eq!(became.iter().sum::<u64>(), count("arrived"), "{report}");
     assert!(became[0] > 100, "{report}");
-    let times = |act: &str| report["acts"][act]["all"]["count"].as_u64().unwrap_or(0);
-    assert_eq!(times("start"), count("taken_in"));
+    let times = |operation: &str| {
+        report["operations"][operation]["all"]["count"]
+            .as_u64()
+            .unwrap_or(0)
+    };
+    assert_eq!(times("start"), count("admitted"));
     assert_eq!(times("answer"), count("answered"));
     assert_eq!(times("sign_on"), 60);
     assert!(
@@ -116,8 +120,8 @@ async fn runs_a_scenario_and_writes_all_report_formats() {
         "{report}"
     );
     let seconds = report["seconds"].as_array().unwrap();
-    let came: u64 = seconds.iter().map(|s| s["came"].as_u64().unwrap()).sum();
-    assert_eq!(came, count("came"));
+    let arrived: u64 = seconds.iter().map(|s| s["arrived"].as_u64().unwrap()).sum();
+    assert_eq!(arrived, count("arrived"));
     assert!(
         std::fs::read_to_string(&page)
             .unwrap()
@@ -171,9 +175,9 @@ async fn runs_a_scenario_and_writes_all_report_formats() {
         .await;
     assert_eq!(whole.status.code(), Some(0), "{}", err(&whole));
     let whole: Value = serde_json::from_str(&out(&whole)).unwrap();
-    assert_eq!(whole["counts"]["came"], 150);
+    assert_eq!(whole["counts"]["arrived"], 150);
     assert_eq!(whole["shares"], serde_json::json!([1, 2]));
-    assert_eq!(whole["acts"]["sign_on"]["all"]["count"], 60);
+    assert_eq!(whole["operations"]["sign_on"]["all"]["count"], 60);
 
     // A missed threshold fails the run and is named in the error.
     let strict = SHORT.replace("start.p99 <= 30s", "start.p50 <= 0ms");
@@ -183,7 +187,7 @@ async fn runs_a_scenario_and_writes_all_report_formats() {
         .await;
     assert_eq!(failed.status.code(), Some(1), "{}", out(&failed));
     assert!(
-        err(&failed).contains("did not hold: start.p50 <= 0s"),
+        err(&failed).contains("failed: start.p50 <= 0s"),
         "{}",
         err(&failed)
     );

@@ -169,7 +169,7 @@ async fn applies_config_and_explains_a_chat() {
     let found = parse_json(&out(&found));
     let about = |about: &str| {
         let mut found = found.as_array().into_iter().flatten();
-        found.find(|f| f["about"] == about).cloned()
+        found.find(|f| f["subject"] == about).cloned()
     };
     let queue = about("queue lonely").expect("a finding for the queue without agents");
     assert_eq!(queue["severity"], "warning", "{queue}");

@@ -152,7 +152,7 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
         "{printed}"
     );
     assert!(
-        printed["told"]
+        printed["message"]
             .as_str()
             .unwrap()
             .contains("new cluster 'second'"),

@@ -71,7 +71,7 @@ async fn adds_uses_overrides_and_removes_a_context() {
     let list = parse_json(&out(&cli(&["context", "list", "-o", "json"]).await));
     let used = (&list[0]["current"], &list[1]["current"]);
     assert_eq!(used, (&true.into(), &false.into()), "{list}");
-    assert_eq!(list[1]["shows"], "a token");
+    assert_eq!(list[1]["credential"], "a token");
 
     let gone = cli(&["context", "delete", "two"]).await;
     assert!(err(&gone).contains("give --yes"), "{}", err(&gone));

@@ -139,7 +139,7 @@ async fn waits_for_slow_diagnostics() {
     // The only finding is the single voter.
     let found = parse_json(&out(&output));
     assert_eq!(found.as_array().map(Vec::len), Some(1), "{found}");
-    assert_eq!(found[0]["about"], "membership", "{found}");
+    assert_eq!(found[0]["subject"], "membership", "{found}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -112,15 +112,15 @@ impl<N: ClientRecorder> ShiftSession<N> {
     fn build_message(&mut self, action: Action, scheduled: Instant) -> api::AgentMessage {
         self.next += 1;
         let request_id = format!("{}-{}", self.epoch, self.next);
-        let act = match &action {
+        let operation = match &action {
             Action::AcceptOffer(a) => Some((ClientOperation::Accept, a.chat_id.clone())),
             Action::EndChat(e) => Some((ClientOperation::End, e.chat_id.clone())),
-            Action::FinishWrapUp(f) => Some((ClientOperation::WriteUp, f.chat_id.clone())),
+            Action::FinishWrapUp(f) => Some((ClientOperation::WrapUp, f.chat_id.clone())),
             _ => None,
         };
-        if let Some((act, chat)) = act {
+        if let Some((operation, chat)) = operation {
             self.in_flight
-                .insert(request_id.clone(), (act, chat, scheduled));
+                .insert(request_id.clone(), (operation, chat, scheduled));
         }
         api::AgentMessage {
             request_id,
@@ -238,23 +238,23 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     phase: api::ChatPhase::Offered.into(),
                     ..chat.clone()
                 });
-                let look = self
+                let delay = self
                     .behavior
                     .sample_duration(&mut self.draw, self.behavior.accept_delay);
                 let accept = Action::AcceptOffer(api::AcceptOffer {
                     chat_id: chat.chat_id,
                     assignment: offer.assignment,
                 });
-                self.schedule_action(look, accept);
+                self.schedule_action(delay, accept);
             }
             Event::Chat(chat) => self.handle_chat_update(chat),
             Event::State(state) => self.recorder.on_agent_state(&state),
             Event::OfferWithdrawn(gone) => drop(self.chats.remove(&gone.chat_id)),
             Event::Reply(reply) => {
                 let request = self.in_flight.remove(&reply.request_id);
-                if let Some((act, chat, scheduled)) = request.filter(|_| reply.code == 0) {
+                if let Some((operation, chat, scheduled)) = request.filter(|_| reply.code == 0) {
                     let ack = OperationAck {
-                        operation: act,
+                        operation: operation,
                         chat,
                         agent: self.id.clone(),
                         region: String::new(),
@@ -300,11 +300,11 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 self.schedule_action(talk, Action::EndChat(api::EndChat { chat_id: id }));
             }
             api::ChatPhase::WrapUp => {
-                let write_up = self
+                let wrap_up = self
                     .behavior
                     .sample_duration(&mut self.draw, self.behavior.wrap_up);
                 let finish = api::FinishWrapUp { chat_id: id };
-                self.schedule_action(write_up, Action::FinishWrapUp(finish));
+                self.schedule_action(wrap_up, Action::FinishWrapUp(finish));
             }
             _ => {}
         }

@@ -48,7 +48,7 @@ pub enum ClientCallError {
     /// The cluster rejected the request.
     Rejected(Status),
     /// No response arrived in time. The outcome is unknown.
-    Unknown,
+    TimedOut,
 }
 
 /// Tries the nodes in turn until one responds or the run stops. The request id makes retries safe.
@@ -66,7 +66,7 @@ where
     for channel in channels.0.iter().cycle() {
         let answer = tokio::select! {
             answer = timeout(CALL_TIMEOUT, send(channel.clone())) => answer,
-            () = run_end.stopped() => return Err(ClientCallError::Unknown),
+            () = run_end.stopped() => return Err(ClientCallError::TimedOut),
         };
         match answer {
             Ok(Ok(answer)) => return Ok(answer),
@@ -77,10 +77,10 @@ where
         }
         tokio::select! {
             () = sleep(RETRY_DELAY) => {}
-            () = run_end.stopped() => return Err(ClientCallError::Unknown),
+            () = run_end.stopped() => return Err(ClientCallError::TimedOut),
         }
     }
-    Err(ClientCallError::Unknown)
+    Err(ClientCallError::TimedOut)
 }
 
 /// Returns true if the node or the connection failed, or the node is overloaded. Other rejections

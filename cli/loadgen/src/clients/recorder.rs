@@ -25,7 +25,7 @@ pub enum ClientOperation {
     /// An agent ends a conversation.
     End,
     /// An agent finishes wrap-up.
-    WriteUp,
+    WrapUp,
     /// A visitor leaves.
     Leave,
     /// A visitor rates a chat.
@@ -43,7 +43,7 @@ impl ClientOperation {
         (Self::Accept, "accept"),
         (Self::Notice, "notice"),
         (Self::End, "end"),
-        (Self::WriteUp, "write_up"),
+        (Self::WrapUp, "wrap_up"),
         (Self::Leave, "leave"),
         (Self::Rate, "rate"),
         (Self::SignOn, "sign_on"),
@@ -51,7 +51,7 @@ impl ClientOperation {
 
     /// Returns the name used in scenarios and reports.
     pub fn name(self) -> &'static str {
-        let known = Self::ALL.iter().find(|(act, _)| *act == self);
+        let known = Self::ALL.iter().find(|(operation, _)| *operation == self);
         known.map_or("", |(_, name)| name)
     }
 }
@@ -84,7 +84,7 @@ pub struct OperationAck {
 /// omission.
 pub trait ClientRecorder: Send + Sync + 'static {
     /// Records a visitor's arrival.
-    fn on_arrival(&self, visitor: &Arrival, came: ArrivalTime);
+    fn on_arrival(&self, visitor: &Arrival, arrived: ArrivalTime);
     /// Records an admitted chat, which must not be lost from now on.
     fn on_admitted(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat);
     /// Records a rejected visitor.
@@ -94,7 +94,7 @@ pub trait ClientRecorder: Send + Sync + 'static {
     /// Records that a visitor saw an agent answer.
     fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &str);
     /// Records that a visitor saw the chat close.
-    fn on_closed(&self, _visitor: &Arrival, _came: ArrivalTime, _chat: &api::Chat) {}
+    fn on_closed(&self, _visitor: &Arrival, _arrived: ArrivalTime, _chat: &api::Chat) {}
     /// Records a chat update that a visitor or agent received.
     fn on_chat_update(&self, _chat: &api::Chat) {}
     /// Records an acknowledged operation and its latency.

@@ -160,7 +160,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 self.recorder.on_rejected(&self.arrival, arrived, &status);
                 None
             }
-            Err(ClientCallError::Unknown) => {
+            Err(ClientCallError::TimedOut) => {
                 self.recorder.on_timeout(&self.arrival, arrived);
                 None
             }
@@ -177,9 +177,9 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
         loop {
             // Patience does not apply once a chat was deferred. At the end, all leave except the
             // currently deferred.
-            let (put_off, ever) = visit.deferred;
+            let (deferred, ever) = visit.deferred;
             let impatient = !(visit.answered || visit.leaving || ever);
-            let lingers = !(visit.leaving || put_off);
+            let lingers = !(visit.leaving || deferred);
             let home = self.run_end.leave_at;
             tokio::select! {
                 () = self.run_end.stopped() => return WatchStreamEnd::Stopped,
@@ -232,7 +232,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 status.message()
             )),
             // The watch reports the outcome.
-            Err(ClientCallError::Unknown) => {}
+            Err(ClientCallError::TimedOut) => {}
         }
     }
 
@@ -262,7 +262,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 "a visitor could not rate chat {chat}: {}",
                 status.message()
             )),
-            Err(ClientCallError::Unknown) => {}
+            Err(ClientCallError::TimedOut) => {}
         }
     }
 }

@@ -42,7 +42,7 @@ fn run_checks(nodes: &[NodeDiagnosis]) -> Vec<DoctorFinding> {
 /// Applies `spoil` to healthy nodes and asserts that exactly one finding results.
 fn assert_single_finding(
     severity: Severity,
-    about: &str,
+    subject: &str,
     expected: &str,
     spoil: impl FnOnce(&mut Vec<NodeDiagnosis>),
 ) {
@@ -53,7 +53,11 @@ fn assert_single_finding(
     let [one] = &found[..] else {
         panic!("{expected}: {found:?}")
     };
-    assert_eq!((one.severity, &one.about[..]), (severity, about), "{one:?}");
+    assert_eq!(
+        (one.severity, &one.subject[..]),
+        (severity, subject),
+        "{one:?}"
+    );
     assert!(one.problem.contains(expected), "{one:?}");
     assert!(!one.fix.is_empty());
 }

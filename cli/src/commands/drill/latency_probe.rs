@@ -33,7 +33,7 @@ struct ProbeWait {
     began: Instant,
     /// Time of the first success; `None` while waiting.
     answered: Option<Instant>,
-    refused: u32,
+    rejected: u32,
 }
 
 impl LatencyProbe {
@@ -68,7 +68,7 @@ impl LatencyProbe {
         for wait in during {
             let waited = wait.answered.unwrap_or(now) - wait.began;
             stats.answered += u32::from(wait.answered.is_some());
-            stats.refused += wait.refused;
+            stats.rejected += wait.rejected;
             stats.longest_ms = stats.longest_ms.max(waited.as_millis() as u64);
         }
         stats
@@ -82,7 +82,7 @@ fn record_attempt(waits: &Mutex<Vec<ProbeWait>>) {
         waits.push(ProbeWait {
             began: Instant::now(),
             answered: None,
-            refused: 0,
+            rejected: 0,
         });
     }
 }
@@ -91,7 +91,7 @@ fn record_attempt(waits: &Mutex<Vec<ProbeWait>>) {
 fn record_result(waits: &Mutex<Vec<ProbeWait>>, succeeded: bool) {
     if let Some(wait) = waits.lock().last_mut() {
         if !succeeded {
-            wait.refused += 1;
+            wait.rejected += 1;
         } else if wait.answered.is_none() {
             wait.answered = Some(Instant::now());
         }
@@ -122,7 +122,7 @@ pub struct ProbeStats {
     /// Number of waits that ended in a success.
     pub answered: u32,
     /// Number of probes that were rejected or timed out.
-    pub refused: u32,
+    pub rejected: u32,
     /// Longest wait for a success, in ms.
     pub longest_ms: u64,
 }
@@ -149,7 +149,7 @@ impl Tabular for DrillStepRow {
         "took",
         "endpoint",
         "answered",
-        "refused",
+        "rejected",
         "longest wait",
     ];
 
@@ -167,7 +167,7 @@ impl Tabular for DrillStepRow {
             TableCell::from(format_millis(self.took_ms)),
             TableCell::from(&self.endpoint),
             TableCell::from(u64::from(self.stats.answered)),
-            TableCell::from(u64::from(self.stats.refused)),
+            TableCell::from(u64::from(self.stats.rejected)),
             longest,
         ]
     }
@@ -184,13 +184,13 @@ pub struct DrillReport {
     /// Number of agents signed on before the drill.
     pub agents: usize,
     /// Number of agents who reconnected with a new session; `None` if unknown.
-    pub agents_back: Option<usize>,
+    pub agents_reconnected: Option<usize>,
     /// Number of agents who did not reconnect; `None` if unknown.
     pub agents_missing: Option<usize>,
     /// The error that aborted the drill, if any.
     pub failed: Option<String>,
     /// Changes that could not be undone.
-    pub left: Vec<String>,
+    pub not_undone: Vec<String>,
 }
 
 impl DrillReport {
@@ -201,13 +201,13 @@ impl DrillReport {
         page.push_str(&format!(
             "\nagents signed on before: {}; reconnected: {}; missing: {}\n",
             self.agents,
-            count(self.agents_back),
+            count(self.agents_reconnected),
             count(self.agents_missing),
         ));
-        for left in &self.left {
-            page.push_str(&format!("not undone: {left}\n"));
+        for not_undone in &self.not_undone {
+            page.push_str(&format!("not undone: {not_undone}\n"));
         }
-        if self.left.is_empty() {
+        if self.not_undone.is_empty() {
             page.push_str("all changes were undone\n");
         }
         page
@@ -215,8 +215,8 @@ impl DrillReport {
 
     /// Returns the reason why the drill failed, if it did.
     pub fn failure_reason(&self) -> Option<String> {
-        if let Some(left) = self.left.first() {
-            return Some(format!("not undone: {left}"));
+        if let Some(not_undone) = self.not_undone.first() {
+            return Some(format!("not undone: {not_undone}"));
         }
         if let Some(failed) = &self.failed {
             return Some(format!("the drill was not finished: {failed}"));

@@ -186,14 +186,14 @@ impl<'a> Drill<'a> {
             self.baseline_ms = self.baseline_ms.max(stats.longest_ms);
         }
         let done = self.run_steps(&command, &affected).await;
-        let mut left = Vec::new();
+        let mut not_undone = Vec::new();
         let mut again = self.stop_signals.clone();
         let before_undo = *again.borrow();
         tokio::select! {
-            () = self.undo(&mut left) => {}
+            () = self.undo(&mut not_undone) => {}
             _ = again.wait_for(|stops| *stops > before_undo.max(1)) => {
                 if self.find_leader().await != Some(self.original_leader) {
-                    left.push(format!(
+                    not_undone.push(format!(
                         "node {led} was the leader; restore that with `meridian cluster leader \
                          --move-to {led}`",
                         led = self.original_leader
@@ -205,12 +205,12 @@ impl<'a> Drill<'a> {
             .stopped
             .keys()
             .map(|id| format!("node {id} may be stopped"));
-        left.extend(stopped);
+        not_undone.extend(stopped);
         let drained = self.drained.iter().map(|(ids, _)| {
             format!("node {ids} may still be drained; run `meridian cluster drain` with --undo")
         });
-        left.extend(drained);
-        let (agents_back, agents_missing) = match self.wait_for_agents(&before).await {
+        not_undone.extend(drained);
+        let (agents_reconnected, agents_missing) = match self.wait_for_agents(&before).await {
             Ok((back, missing)) => (Some(back), Some(missing)),
             Err(_) => (None, None),
         };
@@ -219,10 +219,10 @@ impl<'a> Drill<'a> {
             bound_ms: self.failover_ms_max() * 3 / 2 + self.baseline_ms,
             steps: self.rows,
             agents: before.len(),
-            agents_back,
+            agents_reconnected,
             agents_missing,
             failed: done.err().map(|why| why.to_string()),
-            left,
+            not_undone,
         })
     }
 
@@ -345,7 +345,7 @@ impl<'a> Drill<'a> {
     }
 
     /// Ends the drain, starts the stopped nodes and restores the original leader.
-    async fn undo(&mut self, left: &mut Vec<String>) {
+    async fn undo(&mut self, not_undone: &mut Vec<String>) {
         let began = Instant::now();
         if let Some((ids, request)) = self.drained.clone() {
             let undo = api::DrainNodesRequest {
@@ -355,7 +355,7 @@ impl<'a> Drill<'a> {
             };
             while let Err(why) = nodes::send_drain_request(self.context, &undo).await {
                 if began.elapsed() > RECOVERY_TIMEOUT {
-                    return left.push(why.to_string());
+                    return not_undone.push(why.to_string());
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -369,14 +369,14 @@ impl<'a> Drill<'a> {
             if let Some(member) = member
                 && let Err(why) = run_shell(start, &member).await
             {
-                left.push(why.to_string());
+                not_undone.push(why.to_string());
             }
         }
         let mut back = BTreeSet::new();
         for id in stopped.keys() {
             match self.wait_caught_up(*id, began).await {
                 Ok(()) => drop(back.insert(*id)),
-                Err(why) => left.push(why),
+                Err(why) => not_undone.push(why),
             }
         }
         if !stopped.is_empty() {
@@ -391,7 +391,7 @@ impl<'a> Drill<'a> {
             match self.transfer_leadership(self.original_leader).await {
                 Ok(()) => {}
                 Err(why) if began.elapsed() > RECOVERY_TIMEOUT => {
-                    return left.push(format!(
+                    return not_undone.push(format!(
                         "cannot transfer leadership back to node {}: {why}",
                         self.original_leader
                     ));

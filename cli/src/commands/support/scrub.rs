@@ -53,7 +53,7 @@ impl Scrubber {
                 self.nodes.extend(nodes);
             }
             // The subject of a doctor finding.
-            Value::String(text) if field == "about" => {
+            Value::String(text) if field == "subject" => {
                 self.add_name(text.strip_prefix("agent ").unwrap_or_default());
             }
             Value::String(text) => self.collect_quoted_names(text),
@@ -243,8 +243,8 @@ mod tests {
         let gathered = json!({
             "agents": [{ "id": "ana", "name": "Ana Maria", "queues": ["support"] }],
             "found": [
-                { "about": "agent ana", "problem": "serves no queue", "fix": "see http://10.0.0.1:7001/x" },
-                { "about": "agent ana-2", "problem": "Ana Maria and banana are at ana@corp.example" },
+                { "subject": "agent ana", "problem": "serves no queue", "fix": "see http://10.0.0.1:7001/x" },
+                { "subject": "agent ana-2", "problem": "Ana Maria and banana are at ana@corp.example" },
             ],
             "audit": [
                 { "actor": "operator:ben", "action": "removed agent 'gone.girl'" },
@@ -264,7 +264,7 @@ mod tests {
         }
         let ana = scrub.pseudonym("ana");
         for stays in [
-            format!("\"about\":\"agent {ana}\"").as_str(),
+            format!("\"subject\":\"agent {ana}\"").as_str(),
             format!("\"id\":\"{ana}\"").as_str(),
             "\"queues\":[\"support\"]",
             "banana",
