@@ -279,7 +279,7 @@ impl LoadReport {
             })
             .collect();
         if !failed.is_empty() {
-            return Some(format!("failed: {}", failed.join(", ")));
+            return Some(format!("thresholds failed: {}", failed.join(", ")));
         }
         (self.counts.client_errors > 0).then(|| {
             let first = self.client_errors.first().map_or("", String::as_str);

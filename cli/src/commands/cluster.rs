@@ -28,7 +28,7 @@ pub enum ClusterCommand {
     ///
     /// Needs no client certificate or API key, so it can serve as a health check.
     Ready,
-    /// List, add, promote and remove members
+    /// List, add, promote and delete members
     Members(MembersCommand),
     /// Form a new cluster and wait for a leader
     Init {

@@ -169,7 +169,7 @@ fn select_objects(
 
 async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(), CliError> {
     if !args.dry_run {
-        let question = format!("Remove {} {}?", args.kind.as_str(), args.ids.join(", "));
+        let question = format!("Delete {} {}?", args.kind.as_str(), args.ids.join(", "));
         confirm(&question, args.yes)?;
     }
     let mut request = api::ApplyRequest {

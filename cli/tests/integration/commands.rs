@@ -70,7 +70,7 @@ async fn removal_requires_confirmation() {
     let (file, url) = (test_config_path(), node.url());
     let output = meridian(&["apply", "-f", &file, "--prune", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(2));
-    assert!(err(&output).contains("Remove 1 object? Cannot prompt without a terminal; give --yes"));
+    assert!(err(&output).contains("Delete 1 object? Cannot prompt without a terminal; give --yes"));
     assert!(node.script().applied.iter().all(|a| a.dry_run));
     let output = meridian(&["apply", "-f", &file, "--prune", "--yes", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(0));
