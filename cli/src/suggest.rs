@@ -43,12 +43,12 @@ pub fn suggest(mut error: Error, program: &Command) -> Error {
     error
 }
 
-/// Collects the full names of commands with a name, such as `cluster status`.
+/// Collects the full names of commands with a name or its plural, such as `cluster status`.
 fn find_commands(within: &Command, name: &str, path: &str, found: &mut Vec<String>) {
     for command in within.get_subcommands() {
         let full = format!("{path} {}", command.get_name());
         let full = full.trim_start();
-        if command.get_name() == name {
+        if matches!(command.get_name().strip_prefix(name), Some("" | "s")) {
             found.push(full.to_owned());
         }
         find_commands(command, name, full, found);

@@ -234,8 +234,7 @@ mod tests {
 
     #[test]
     fn bursts_add_arrivals_deterministically() {
-        let burst =
-            "[[bursts]]\nname = 'outage'\nafter = '9h'\nlasts = '1h'\ntimes = 10\nregion = 'eu'\n";
+        let burst = "[[bursts]]\nname = 'outage'\nafter = '9h'\nduration = '1h'\ntimes = 10\nregion = 'eu'\n";
         let (calm, rush) = (plan_with(""), plan_with(burst));
         let count = |plan: &LoadPlan| {
             let hour = plan.scenario.time.begins_ms() + 9 * 3_600_000;
@@ -255,7 +254,7 @@ mod tests {
 
     #[test]
     fn offered_load_follows_littles_law() {
-        let text = "name = 'a'\n[arrivals]\nchats = 600\n[time]\ntakes = '1m'\npeople = 10\n[agents]\ntalk = { median = '10s', deviation = 0.0 }\n";
+        let text = "name = 'a'\n[arrivals]\nchats = 600\n[time]\nduration = '1m'\nclient_speed = 10\n[agents]\ntalk = { median = '10s', deviation = 0.0 }\n";
         let plan = LoadPlan::new(Scenario::parse(text).expect("a scenario")).expect("a plan");
         // Ten a second, each for a second.
         assert_eq!(plan.offered_load().0, 10.0);

@@ -439,12 +439,13 @@ mod tests {
             error_for("[arrivals]\nchats = 0\n"),
             "arrivals.chats: is 0; give 1 to 10000000 chats"
         );
-        let burst = "[[bursts]]\nname = 'b'\nafter = '23h'\nlasts = '2h'\ntimes = 2\n";
+        let burst = "[[bursts]]\nname = 'b'\nafter = '23h'\nduration = '2h'\ntimes = 2\n";
         assert_eq!(
             error_for(&format!("{chats}{burst}")),
             "bursts[0].duration: is 7200000; give 1 to 3600000 ms"
         );
-        let burst = "[[bursts]]\nname = 'b'\nafter = '1h'\nlasts = '2h'\ntimes = 2\nqueue = 'x'\n";
+        let burst =
+            "[[bursts]]\nname = 'b'\nafter = '1h'\nduration = '2h'\ntimes = 2\nqueue = 'x'\n";
         assert!(
             error_for(&format!("{chats}{burst}")).starts_with("bursts[0].queue: is not a queue")
         );
