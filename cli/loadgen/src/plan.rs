@@ -99,7 +99,7 @@ impl LoadPlan {
                 queue: burst.known_queue(),
             };
             let from_ms = stream.from_ms + burst.after.ms as i64;
-            let span_ms = burst.lasts.ms as i64;
+            let span_ms = burst.duration.ms as i64;
             let usual = arrivals::expected_arrivals(&world, &stream, from_ms, span_ms, only);
             ArrivalParameters {
                 // With the same seed, the burst would repeat the visitors of the main stream.
@@ -160,7 +160,7 @@ impl LoadPlan {
             from: time.begins_ms(),
             span_ms: time.span.ms as i64,
             began,
-            length_ms: time.takes.ms as i64,
+            length_ms: time.duration.ms as i64,
         }
     }
 
@@ -170,10 +170,10 @@ impl LoadPlan {
             agents, visitors, ..
         } = &self.scenario;
         ClientBehavior {
-            speedup: self.scenario.time.people,
-            accept_delay: agents.look.log_normal(),
+            speedup: self.scenario.time.client_speed,
+            accept_delay: agents.accept_delay.log_normal(),
             talk: agents.talk.log_normal(),
-            wrap_up: agents.write_up.log_normal(),
+            wrap_up: agents.wrap_up.log_normal(),
             grace_ms: GRACE_MS,
             rate: visitors.rate,
             seed: self.scenario.seed,
@@ -188,14 +188,14 @@ impl LoadPlan {
         let talk = self.scenario.agents.talk;
         // The mean of a log-normal length.
         let mean = talk.median.ms as f64 * (talk.deviation.powi(2) / 2.0).exp();
-        let here = mean / self.scenario.time.people;
-        let load = self.arrival_count() as f64 / self.scenario.time.takes.ms as f64 * here;
-        let seats = self
+        let here = mean / self.scenario.time.client_speed;
+        let load = self.arrival_count() as f64 / self.scenario.time.duration.ms as f64 * here;
+        let capacity = self
             .organisation
             .agents
             .iter()
             .map(|a| u64::from(a.capacity));
-        (load, seats.sum())
+        (load, capacity.sum())
     }
 
     /// Returns the answer target of each queue after speedup.
@@ -206,7 +206,7 @@ impl LoadPlan {
             .iter()
             .filter(|q| q.answer_target.ms > 0);
         let target = |ms: u32| std::time::Duration::from_millis(ms.into());
-        let speedup = self.scenario.time.people;
+        let speedup = self.scenario.time.client_speed;
         queues
             .map(|q| (q.id.clone(), target(scaled_ms(q.answer_target, speedup))))
             .collect()
@@ -237,8 +237,7 @@ mod tests {
 
     #[test]
     fn bursts_add_arrivals_deterministically() {
-        let burst =
-            "[[bursts]]\nname = 'outage'\nafter = '9h'\nlasts = '1h'\ntimes = 10\nregion = 'eu'\n";
+        let burst = "[[bursts]]\nname = 'outage'\nafter = '9h'\nduration = '1h'\ntimes = 10\nregion = 'eu'\n";
         let (calm, rush) = (plan_with(""), plan_with(burst));
         let count = |plan: &LoadPlan| {
             let hour = plan.scenario.time.begins_ms() + 9 * 3_600_000;
@@ -258,7 +257,7 @@ mod tests {
 
     #[test]
     fn offered_load_follows_littles_law() {
-        let text = "name = 'a'\n[arrivals]\nchats = 600\n[time]\ntakes = '1m'\npeople = 10\n[agents]\ntalk = { median = '10s', deviation = 0.0 }\n";
+        let text = "name = 'a'\n[arrivals]\nchats = 600\n[time]\nduration = '1m'\nclient_speed = 10\n[agents]\ntalk = { median = '10s', deviation = 0.0 }\n";
         let plan = LoadPlan::new(Scenario::parse(text).expect("a scenario")).expect("a plan");
         // Ten a second, each for a second.
         assert_eq!(plan.offered_load().0, 10.0);

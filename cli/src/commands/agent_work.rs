@@ -1,10 +1,10 @@
-//! `meridian agent work`: runs one agent session, to test routing manually.
+//! `meridian agents work`: runs one agent session, to test routing manually.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_message::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
@@ -27,17 +27,7 @@ use crate::view::{AgentStateView, ChatView, OfferView};
 /// Timeout for the reply to a sign-off.
 const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Subcommands that act as an agent.
-#[derive(Debug, Subcommand)]
-pub enum AgentCommand {
-    /// Sign on as an agent and handle chats
-    ///
-    /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
-    /// list them. Ctrl-C or SIGTERM signs off.
-    Work(AgentWorkArgs),
-}
-
-/// Arguments of `meridian agent work`.
+/// Arguments of `meridian agents work`.
 #[derive(Debug, Args)]
 pub struct AgentWorkArgs {
     /// Agent to sign on as
@@ -73,7 +63,7 @@ enum SessionEventView {
     },
     Chat(ChatView),
     Agent(AgentStateView),
-    Refused {
+    Rejected {
         code: &'static str,
         message: String,
         field: String,
@@ -241,8 +231,7 @@ fn wrap_action(action: Action) -> api::AgentMessage {
 /// # Errors
 /// Fails if the first attempt reaches no node, the agent is rejected, or another session takes
 /// over.
-pub async fn run(context: &Context, command: AgentCommand) -> Result<(), CliError> {
-    let AgentCommand::Work(work) = command;
+pub async fn run(context: &Context, work: AgentWorkArgs) -> Result<(), CliError> {
     let grace_ms = u32::try_from(work.grace.as_millis()).unwrap_or(u32::MAX);
     let mut console = AgentConsole {
         auto: work.auto,
@@ -306,12 +295,13 @@ async fn open_session(
         .cluster
         .open_stream(hello, async |channel, request| {
             let (send, receive) = mpsc::channel(64);
-            // The channel is new, so this cannot block.
-            let _ = send
-                .send(wrap_action(Action::Hello(request.into_inner())))
-                .await;
-            let mut client = AgentServiceClient::new(channel);
-            let stream = client.work(ReceiverStream::new(receive)).await?;
+            // Keep the request's metadata, which carries the token.
+            let request = request.map(|hello| {
+                // The channel is new, so it has room.
+                let _ = send.try_send(wrap_action(Action::Hello(hello)));
+                ReceiverStream::new(receive)
+            });
+            let stream = AgentServiceClient::new(channel).work(request).await?;
             Ok(Response::new((send, stream.into_inner())))
         });
     open.await
@@ -413,7 +403,7 @@ fn print_server_event(context: &Context, event: Event) -> Result<(), CliError> {
             chats: w.chats.into_iter().map(ChatView::from).collect(),
         },
         Event::Reply(reply) if reply.code == 0 => return Ok(()),
-        Event::Reply(reply) => SessionEventView::Refused {
+        Event::Reply(reply) => SessionEventView::Rejected {
             code: crate::error::code_name(tonic::Code::from(reply.code)),
             message: reply.message,
             field: reply.field,
@@ -460,7 +450,7 @@ fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(),
                 format!("{}; type `available` to take chats again", agent.summary())
             }
             SessionEventView::Agent(agent) => agent.summary(),
-            SessionEventView::Refused { code, message, .. } => {
+            SessionEventView::Rejected { code, message, .. } => {
                 format!("rejected ({code}): {message}")
             }
             SessionEventView::Fenced { session_epoch } => {
@@ -498,69 +488,74 @@ mod tests {
 
     #[test]
     fn auto_mode_completes_a_chat() {
-        let (mut desk, now) = (new_console(true), Instant::now());
+        let (mut console, now) = (new_console(true), Instant::now());
         let welcome = Event::Welcome(api::Welcome {
             epoch: 7,
             ..Default::default()
         });
         assert!(matches!(
-            desk.handle_event(&welcome, now)[..],
+            console.handle_event(&welcome, now)[..],
             [Action::SetPresence(_)]
         ));
-        assert_eq!(desk.epoch, 7);
+        assert_eq!(console.epoch, 7);
         let offer = api::Offer {
             chat: Some(chat_in_phase(api::ChatPhase::Offered)),
             assignment: 3,
             ..Default::default()
         };
         assert_eq!(
-            desk.handle_event(&Event::Offer(offer), now),
+            console.handle_event(&Event::Offer(offer), now),
             [Action::AcceptOffer(api::AcceptOffer {
                 chat_id: "c".to_owned(),
                 assignment: 3
             })]
         );
         assert!(
-            desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
+            console
+                .handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
                 .is_empty()
         );
-        assert!(desk.end_due_chats(now).is_empty());
-        let later = desk.next_end().unwrap();
+        assert!(console.end_due_chats(now).is_empty());
+        let later = console.next_end().unwrap();
         assert_eq!(later, now + Duration::from_secs(5));
         assert!(matches!(
-            desk.end_due_chats(later)[..],
+            console.end_due_chats(later)[..],
             [Action::EndChat(_)]
         ));
-        let actions = desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::WrapUp)), later);
+        let actions =
+            console.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::WrapUp)), later);
         assert!(matches!(actions[..], [Action::FinishWrapUp(_)]));
     }
 
     #[test]
     fn manual_mode_sends_nothing() {
-        let (mut desk, now) = (new_console(false), Instant::now());
+        let (mut console, now) = (new_console(false), Instant::now());
         assert!(
-            desk.handle_event(&Event::Offer(api::Offer::default()), now)
+            console
+                .handle_event(&Event::Offer(api::Offer::default()), now)
                 .is_empty()
         );
         assert!(
-            desk.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
+            console
+                .handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
                 .is_empty()
         );
-        assert_eq!(desk.next_end(), None);
+        assert_eq!(console.next_end(), None);
     }
 
     #[test]
     fn a_chat_that_comes_back_can_be_accepted() {
-        let mut desk = new_console(false);
-        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
-        desk.track_event(&Event::Offer(api::Offer {
+        let mut console = new_console(false);
+        console.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
+        console.track_event(&Event::Offer(api::Offer {
             chat: Some(chat_in_phase(api::ChatPhase::Offered)),
             assignment: 2,
             ..Default::default()
         }));
         // The node also sends an update for the chat that the agent had.
-        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Offered)));
-        let ReplInput::Send(action) = agent_repl::parse_line("accept", &desk.open_chats()) else {
+        console.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Offered)));
+        let ReplInput::Send(action) = agent_repl::parse_line("accept", &console.open_chats())
+        else {
             panic!("the offer is forgotten");
         };
         let (chat_id, assignment) = ("c".to_owned(), 2);
@@ -569,13 +564,13 @@ mod tests {
             assignment,
         };
         assert_eq!(*action, Action::AcceptOffer(accept));
-        desk.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
-        assert!(desk.open_chats().offered.is_empty());
+        console.track_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)));
+        assert!(console.open_chats().offered.is_empty());
     }
 
     #[test]
     fn resumed_session_keeps_presence_and_chats() {
-        let (mut desk, now) = (new_console(true), Instant::now());
+        let (mut console, now) = (new_console(true), Instant::now());
         let presence = api::Presence::Available as i32;
         let welcome = Event::Welcome(api::Welcome {
             epoch: 7,
@@ -585,7 +580,7 @@ mod tests {
             }),
             chats: vec![chat_in_phase(api::ChatPhase::Active)],
         });
-        assert!(desk.handle_event(&welcome, now).is_empty());
-        assert!(desk.next_end().is_some());
+        assert!(console.handle_event(&welcome, now).is_empty());
+        assert!(console.next_end().is_some());
     }
 }

@@ -1,13 +1,11 @@
 //! `meridian apply`.
 
-use std::io::Read as _;
-
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tonic::Code;
 
-use super::{Context, config, confirm, new_request_id};
+use super::{Context, config, confirm, new_request_id, read_input};
 use crate::args::ActorArgs;
 use crate::client::MESSAGE_BYTES_MAX;
 use crate::config_file::ConfigFile;
@@ -16,16 +14,9 @@ use crate::view::ChangesView;
 
 /// Apply a configuration file
 #[derive(Debug, Args)]
-#[command(
-    before_help = "\
-Example:
-  meridian config show queue sales > sales.yaml    # then edit it
-  meridian apply -f sales.yaml --dry-run           # shows what would change
-  meridian apply -f sales.yaml",
-    after_help = "\
-Omitted objects and fields are unchanged. An empty value (`[]`, `0s`, `~`) clears a field.
-With --prune the file is the whole configuration. Field reference: docs/settings.md"
-)]
+#[command(after_help = "\
+Omitted objects and fields are unchanged. An empty value (`[]`, `0s`, `~`) clears a field. \
+With --prune the file is the whole configuration. Field reference: docs/settings.md")]
 pub struct ApplyCommand {
     /// Configuration file; - reads standard input
     #[arg(short, long, value_name = "PATH")]
@@ -48,7 +39,7 @@ pub struct ApplyCommand {
 /// # Errors
 /// Fails if the file is invalid, the request fails, or the user declines.
 pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliError> {
-    let (name, text) = read_input(&command.file)?;
+    let (name, text) = read_input("--file", &command.file)?;
     let output = &context.output;
     let changes = if command.prune {
         let file = ConfigFile::parse(&name, &text)?;
@@ -57,7 +48,7 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
             let plan = send_apply(context, &command, &file, None, true).await?;
             if plan.removed > 0 {
                 output.print_note(plan.render_diff(output.paint_err).trim_end());
-                confirm::confirm(&format!("Remove {}?", plan.format_removed()), false)?;
+                confirm::confirm(&format!("Delete {}?", plan.format_removed()), false)?;
             }
         }
         send_apply(context, &command, &file, None, command.dry_run).await?
@@ -122,15 +113,4 @@ async fn send_apply(
         .await
         .map_err(|failure| file.locate_violations(failure))?;
     Ok(ChangesView::new(dry_run, answer.value))
-}
-
-fn read_input(path: &str) -> Result<(String, String), CliError> {
-    if path == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        return Ok(("stdin".to_owned(), text));
-    }
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| CliError::Usage(format!("--file: cannot read {path}: {error}")))?;
-    Ok((path.to_owned(), text))
 }

@@ -19,11 +19,7 @@ use crate::view::{ChangesView, ConfigVersionView};
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
     /// Print all or part of the configuration, in the format of `meridian apply`
-    #[command(after_help = "To change one agent:
-  meridian config show agent ana > ana.yaml           # then edit it
-  meridian apply -f ana.yaml
-
-To roll back to an earlier version:
+    #[command(after_help = "To roll back to an earlier version:
   meridian config show --version 7 > old.yaml
   meridian apply -f old.yaml --prune --dry-run        # preview the changes
   meridian apply -f old.yaml --prune")]
@@ -173,7 +169,7 @@ fn select_objects(
 
 async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(), CliError> {
     if !args.dry_run {
-        let question = format!("Remove {} {}?", args.kind.as_str(), args.ids.join(", "));
+        let question = format!("Delete {} {}?", args.kind.as_str(), args.ids.join(", "));
         confirm(&question, args.yes)?;
     }
     let mut request = api::ApplyRequest {

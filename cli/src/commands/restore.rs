@@ -1,4 +1,4 @@
-//! `meridian cluster recover` and `meridian cluster restore`: create the first node of a new
+//! `meridian cluster recover` and `meridian backup restore`: create the first node of a new
 //! cluster.
 //!
 //! Only the node binary can open the storage. This module asks for confirmation and runs that
@@ -36,7 +36,7 @@ pub struct RecoverArgs {
     yes: bool,
 }
 
-/// Arguments of `meridian cluster restore`.
+/// Arguments of `meridian backup restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
     /// Backup file or s3://BUCKET/KEY; see `meridian backup create --help` for S3 settings
@@ -81,7 +81,7 @@ struct FirstNodeArgs {
 struct RestoreOutput {
     node_id: u64,
     data: PathBuf,
-    told: String,
+    message: String,
 }
 
 /// Recovers from a data directory. Requires `--accept-loss`, and prompts for the old cluster's name
@@ -160,15 +160,15 @@ impl FirstNodeArgs {
         if let Some(cluster) = self.cluster {
             add_flag("cluster", cluster.into());
         }
-        let told = run_node_binary(program, &arguments).await?;
+        let message = run_node_binary(program, &arguments).await?;
         let result = RestoreOutput {
             node_id: self.node_id,
             data: self.data,
-            told,
+            message,
         };
         output.print_document(&result, || match output.quiet {
             true => result.node_id.to_string(),
-            false => result.told.clone(),
+            false => result.message.clone(),
         })
     }
 }

@@ -70,7 +70,7 @@ async fn removal_requires_confirmation() {
     let (file, url) = (test_config_path(), node.url());
     let output = meridian(&["apply", "-f", &file, "--prune", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(2));
-    assert!(err(&output).contains("Remove 1 object? Cannot prompt without a terminal; give --yes"));
+    assert!(err(&output).contains("Delete 1 object? Cannot prompt without a terminal; give --yes"));
     assert!(node.script().applied.iter().all(|a| a.dry_run));
     let output = meridian(&["apply", "-f", &file, "--prune", "--yes", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(0));
@@ -192,7 +192,7 @@ async fn prints_cluster_changes() {
     let removed = meridian(&[
         "cluster",
         "members",
-        "remove",
+        "delete",
         "3",
         "--yes",
         "--endpoint",
@@ -238,11 +238,12 @@ async fn chats_start_suggests_the_watch_command() {
 async fn an_agent_works_and_signs_off() {
     let node = MockNode::start(Script::default()).await;
     let args = [
-        "agent",
+        "agents",
         "work",
         "--agent",
         "ana",
         "--auto",
+        "--token=mkey.ana.secret",
         "--talk",
         "50ms",
         "--endpoint",
@@ -287,6 +288,8 @@ async fn an_agent_works_and_signs_off() {
             "signed off",
         ]
     );
+    let authorization = node.script().agent_authorization.clone();
+    assert_eq!(authorization.unwrap(), "Bearer mkey.ana.secret");
     let did = node.script().agent_actions.clone();
     assert_eq!(
         did,
@@ -306,6 +309,6 @@ async fn completion_and_version_need_no_cluster() {
     let script = meridian(&["completion", "bash"]).await;
     assert!(out(&script).contains("meridian"));
     assert!(out(&meridian(&["--version"]).await).starts_with("meridian 0."));
-    let help = out(&meridian(&["--help"]).await);
+    let help = out(&meridian(&["options"]).await);
     assert!(help.contains("3  no endpoint answered in time"), "{help}");
 }

@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 
 use super::ClientBehavior;
 use super::connection::{CALL_TIMEOUT, NodeChannels, RETRY_DELAY, RunEnd};
-use super::recorder::{ChatHold, ClientOperation, ClientRecorder, HoldId, OperationAck};
+use super::recorder::{ClientOperation, ClientRecorder, OperationAck};
 
 /// Separates the agents' random streams from all others.
 const STREAM: u64 = 1 << 32;
@@ -87,14 +87,6 @@ enum WorkStreamEnd {
     Stopped,
 }
 
-/// The agent's view of a chat that it holds.
-#[derive(Clone, Copy)]
-struct HeldChat {
-    phase: api::ChatPhase,
-    held: HoldId,
-    owned: Option<HoldId>,
-}
-
 struct ShiftSession<N> {
     draw: Draw,
     id: String,
@@ -106,7 +98,7 @@ struct ShiftSession<N> {
     connected: bool,
     epoch: u64,
     next: u64,
-    chats: BTreeMap<String, HeldChat>,
+    chats: BTreeMap<String, api::ChatPhase>,
     /// Requests without a response, by id, with their scheduled time.
     in_flight: BTreeMap<String, (ClientOperation, String, Instant)>,
     /// Scheduled actions, by due time.
@@ -120,15 +112,15 @@ impl<N: ClientRecorder> ShiftSession<N> {
     fn build_message(&mut self, action: Action, scheduled: Instant) -> api::AgentMessage {
         self.next += 1;
         let request_id = format!("{}-{}", self.epoch, self.next);
-        let act = match &action {
+        let operation = match &action {
             Action::AcceptOffer(a) => Some((ClientOperation::Accept, a.chat_id.clone())),
             Action::EndChat(e) => Some((ClientOperation::End, e.chat_id.clone())),
-            Action::FinishWrapUp(f) => Some((ClientOperation::WriteUp, f.chat_id.clone())),
+            Action::FinishWrapUp(f) => Some((ClientOperation::WrapUp, f.chat_id.clone())),
             _ => None,
         };
-        if let Some((act, chat)) = act {
+        if let Some((operation, chat)) = operation {
             self.in_flight
-                .insert(request_id.clone(), (act, chat, scheduled));
+                .insert(request_id.clone(), (operation, chat, scheduled));
         }
         api::AgentMessage {
             request_id,
@@ -222,7 +214,6 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 self.recorder.on_session_opened(&self.id, since.elapsed());
                 self.due.clear();
                 self.in_flight.clear();
-                // Holds from the broken stream have no known end. The chats' timelines record it.
                 self.chats.clear();
                 if !self.draining {
                     let presence = api::Presence::Available.into();
@@ -247,28 +238,26 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     phase: api::ChatPhase::Offered.into(),
                     ..chat.clone()
                 });
-                let look = self
+                let delay = self
                     .behavior
                     .sample_duration(&mut self.draw, self.behavior.accept_delay);
                 let accept = Action::AcceptOffer(api::AcceptOffer {
                     chat_id: chat.chat_id,
                     assignment: offer.assignment,
                 });
-                self.schedule_action(look, accept);
+                self.schedule_action(delay, accept);
             }
             Event::Chat(chat) => self.handle_chat_update(chat),
             Event::State(state) => self.recorder.on_agent_state(&state),
-            // The message has no log index. The chat's timeline records the end of the offer.
             Event::OfferWithdrawn(gone) => drop(self.chats.remove(&gone.chat_id)),
             Event::Reply(reply) => {
                 let request = self.in_flight.remove(&reply.request_id);
-                if let Some((act, chat, scheduled)) = request.filter(|_| reply.code == 0) {
+                if let Some((operation, chat, scheduled)) = request.filter(|_| reply.code == 0) {
                     let ack = OperationAck {
-                        operation: act,
+                        operation: operation,
                         chat,
                         agent: self.id.clone(),
                         region: String::new(),
-                        index: reply.log_index,
                     };
                     self.recorder.on_acknowledged(ack, scheduled.elapsed());
                 }
@@ -286,8 +275,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
     /// Records a chat update and schedules the agent's next action.
     fn handle_chat_update(&mut self, chat: api::Chat) {
         self.recorder.on_chat_update(&chat);
-        let (id, index) = (chat.chat_id.clone(), chat.log_index);
-        let before = self.chats.get(&id).copied();
+        let id = chat.chat_id.clone();
         let phase = chat.phase();
         let mine = chat.agent_id == self.id
             && matches!(
@@ -296,32 +284,9 @@ impl<N: ClientRecorder> ShiftSession<N> {
             );
         if !mine {
             self.chats.remove(&id);
-            for hold in before.iter().flat_map(|b| [Some(b.held), b.owned]) {
-                hold.into_iter()
-                    .for_each(|hold| self.recorder.end_hold(hold, index));
-            }
             return;
         }
-        let hold = |owned| ChatHold {
-            agent: self.id.clone(),
-            chat: id.clone(),
-            from: index,
-            until: None,
-            owned,
-        };
-        let active = phase == api::ChatPhase::Active;
-        let held = before.map_or_else(|| self.recorder.begin_hold(hold(false)), |b| b.held);
-        let owned = match before.and_then(|b| b.owned) {
-            None if active => Some(self.recorder.begin_hold(hold(true))),
-            Some(owned) if !active => {
-                self.recorder.end_hold(owned, index);
-                None
-            }
-            owned => owned,
-        };
-        let held_chat = HeldChat { phase, held, owned };
-        self.chats.insert(id.clone(), held_chat);
-        if before.is_some_and(|b| b.phase == phase) {
+        if self.chats.insert(id.clone(), phase) == Some(phase) {
             return;
         }
         match phase {
@@ -335,11 +300,11 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 self.schedule_action(talk, Action::EndChat(api::EndChat { chat_id: id }));
             }
             api::ChatPhase::WrapUp => {
-                let write_up = self
+                let wrap_up = self
                     .behavior
                     .sample_duration(&mut self.draw, self.behavior.wrap_up);
                 let finish = api::FinishWrapUp { chat_id: id };
-                self.schedule_action(write_up, Action::FinishWrapUp(finish));
+                self.schedule_action(wrap_up, Action::FinishWrapUp(finish));
             }
             _ => {}
         }

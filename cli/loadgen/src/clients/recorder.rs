@@ -25,7 +25,7 @@ pub enum ClientOperation {
     /// An agent ends a conversation.
     End,
     /// An agent finishes wrap-up.
-    WriteUp,
+    WrapUp,
     /// A visitor leaves.
     Leave,
     /// A visitor rates a chat.
@@ -43,7 +43,7 @@ impl ClientOperation {
         (Self::Accept, "accept"),
         (Self::Notice, "notice"),
         (Self::End, "end"),
-        (Self::WriteUp, "write_up"),
+        (Self::WrapUp, "wrap_up"),
         (Self::Leave, "leave"),
         (Self::Rate, "rate"),
         (Self::SignOn, "sign_on"),
@@ -51,7 +51,7 @@ impl ClientOperation {
 
     /// Returns the name used in scenarios and reports.
     pub fn name(self) -> &'static str {
-        let known = Self::ALL.iter().find(|(act, _)| *act == self);
+        let known = Self::ALL.iter().find(|(operation, _)| *operation == self);
         known.map_or("", |(_, name)| name)
     }
 }
@@ -76,29 +76,7 @@ pub struct OperationAck {
     pub agent: String,
     /// The visitor's region. Empty for agent operations.
     pub region: String,
-    /// The log index in the response, or 0 if it has none.
-    pub index: u64,
 }
-
-/// A range of the log during which an agent saw itself holding a chat.
-#[derive(Clone, Debug)]
-pub struct ChatHold {
-    /// The agent.
-    pub agent: String,
-    /// The chat.
-    pub chat: String,
-    /// The log index of the first update.
-    pub from: u64,
-    /// The log index of the final update. `None` if none arrived; the chat's timeline then has the
-    /// end.
-    pub until: Option<u64>,
-    /// True if the agent owned the chat, as opposed to an offer or wrap-up.
-    pub owned: bool,
-}
-
-/// Identifies a recorded hold.
-#[derive(Clone, Copy, Debug)]
-pub struct HoldId(pub usize);
 
 /// Receives the observations of simulated clients.
 ///
@@ -106,7 +84,7 @@ pub struct HoldId(pub usize);
 /// omission.
 pub trait ClientRecorder: Send + Sync + 'static {
     /// Records a visitor's arrival.
-    fn on_arrival(&self, visitor: &Arrival, came: ArrivalTime);
+    fn on_arrival(&self, visitor: &Arrival, arrived: ArrivalTime);
     /// Records an admitted chat, which must not be lost from now on.
     fn on_admitted(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat);
     /// Records a rejected visitor.
@@ -116,19 +94,13 @@ pub trait ClientRecorder: Send + Sync + 'static {
     /// Records that a visitor saw an agent answer.
     fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &str);
     /// Records that a visitor saw the chat close.
-    fn on_closed(&self, _visitor: &Arrival, _came: ArrivalTime, _chat: &api::Chat) {}
+    fn on_closed(&self, _visitor: &Arrival, _arrived: ArrivalTime, _chat: &api::Chat) {}
     /// Records a chat update that a visitor or agent received.
     fn on_chat_update(&self, _chat: &api::Chat) {}
     /// Records an acknowledged operation and its latency.
     fn on_acknowledged(&self, ack: OperationAck, took: Duration);
     /// Records an offer to an agent.
     fn on_offer(&self, _chat: &api::Chat) {}
-    /// Records that an agent holds a chat.
-    fn begin_hold(&self, _hold: ChatHold) -> HoldId {
-        HoldId(0)
-    }
-    /// Records that an agent no longer holds a chat.
-    fn end_hold(&self, _hold: HoldId, _index: u64) {}
     /// Records an update of an agent's load.
     fn on_agent_state(&self, _agent: &api::AgentState) {}
     /// Records a new session and the time to open it.

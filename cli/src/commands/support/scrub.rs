@@ -18,7 +18,7 @@ const NAME_PREFIXES: [&str; 3] = ["agent '", "API key '", "for '"];
 /// Role prefixes of actor names.
 const ROLE_PREFIXES: [&str; 5] = ["operator:", "supervisor:", "auditor:", "agent:", "visitor:"];
 /// Prefixes of tokens.
-const TOKEN_PREFIXES: [&str; 2] = ["mkey.", "mchat."];
+const TOKEN_PREFIXES: [&str; 3] = ["mkey.", "mchat.", "mjoin."];
 
 /// Replaces names with pseudonyms, and redacts free text, tokens and addresses.
 pub struct Scrubber {
@@ -53,7 +53,7 @@ impl Scrubber {
                 self.nodes.extend(nodes);
             }
             // The subject of a doctor finding.
-            Value::String(text) if field == "about" => {
+            Value::String(text) if field == "subject" => {
                 self.add_name(text.strip_prefix("agent ").unwrap_or_default());
             }
             Value::String(text) => self.collect_quoted_names(text),
@@ -230,12 +230,21 @@ mod tests {
     use serde_json::json;
 
     #[test]
+    fn redacts_every_kind_of_token() {
+        let text = json!("mkey.site.a mchat.7.b --join-token=mjoin.4.c");
+        assert_eq!(
+            Scrubber::new(std::iter::empty()).scrub_value(text),
+            "(token) (token) --join-token=(token)"
+        );
+    }
+
+    #[test]
     fn scrubs_personal_data_and_keeps_the_rest() {
         let gathered = json!({
             "agents": [{ "id": "ana", "name": "Ana Maria", "queues": ["support"] }],
             "found": [
-                { "about": "agent ana", "problem": "serves no queue", "fix": "see http://10.0.0.1:7001/x" },
-                { "about": "agent ana-2", "problem": "Ana Maria and banana are at ana@corp.example" },
+                { "subject": "agent ana", "problem": "serves no queue", "fix": "see http://10.0.0.1:7001/x" },
+                { "subject": "agent ana-2", "problem": "Ana Maria and banana are at ana@corp.example" },
             ],
             "audit": [
                 { "actor": "operator:ben", "action": "removed agent 'gone.girl'" },
@@ -255,7 +264,7 @@ mod tests {
         }
         let ana = scrub.pseudonym("ana");
         for stays in [
-            format!("\"about\":\"agent {ana}\"").as_str(),
+            format!("\"subject\":\"agent {ana}\"").as_str(),
             format!("\"id\":\"{ana}\"").as_str(),
             "\"queues\":[\"support\"]",
             "banana",
