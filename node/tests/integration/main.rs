@@ -3,6 +3,7 @@
 //! They share one test program, which compiles faster than many. Tests that need the machine or
 //! the process to themselves have their own programs.
 
+#[allow(dead_code)] // Shared with hostile.rs.
 #[path = "../cluster/mod.rs"]
 mod cluster;
 mod collector;
