@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_proto::livechat::v1::{ChatPhase, CloseReason};
 use meridian_traffic::format::Level;
-use meridian_traffic::organisation::Agent;
+use meridian_traffic::organisation::OrgAgent;
 
 use super::final_state::FinalState;
 use super::history::DemoHistoryEntries;
@@ -16,7 +16,7 @@ use super::report::{DemoReport, Percentiles};
 pub fn summarize_run(
     history: &DemoHistoryEntries,
     state: &FinalState,
-    agents: &[Agent],
+    agents: &[OrgAgent],
     scale: &TimeScale,
 ) -> DemoReport {
     let agents: BTreeMap<_, _> = agents.iter().map(|agent| (&agent.id, agent)).collect();
@@ -81,7 +81,7 @@ pub fn summarize_run(
 }
 
 /// Returns the agent's best level in a language.
-fn find_level(agent: &Agent, language: &str) -> Option<Level> {
+fn find_level(agent: &OrgAgent, language: &str) -> Option<Level> {
     let spoken = agent.languages.iter();
     let matching = spoken.filter(|spoken| same_language(&spoken.language, language));
     matching.map(|spoken| spoken.level).max()

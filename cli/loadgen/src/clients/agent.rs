@@ -254,7 +254,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 let request = self.in_flight.remove(&reply.request_id);
                 if let Some((operation, chat, scheduled)) = request.filter(|_| reply.code == 0) {
                     let ack = OperationAck {
-                        operation: operation,
+                        operation,
                         chat,
                         agent: self.id.clone(),
                         region: String::new(),
