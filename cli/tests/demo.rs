@@ -109,7 +109,7 @@ async fn rejects_invalid_options_before_starting() {
         (["--rtt", "eu-mars=80"], unknown),
         (
             ["--node-binary", "/nowhere/node"],
-            "error: --node-binary: /nowhere/node is not there",
+            "error: --node-binary: /nowhere/node does not exist",
         ),
     ] {
         let output = run(command(&[&["demo"], &args[..]].concat())).await;
