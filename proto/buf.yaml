@@ -10,5 +10,6 @@ lint:
     - RPC_REQUEST_RESPONSE_UNIQUE
     - RPC_REQUEST_STANDARD_NAME
     - RPC_RESPONSE_STANDARD_NAME
+  ignore: [proto/buf]
   ignore_only:
     SERVICE_SUFFIX: [proto/meridian/peer]

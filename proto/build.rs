@@ -4,6 +4,9 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
+/// The types of types.proto that stored configuration objects contain.
+const STORED_TYPES: [&str; 3] = ["LanguageLevel", "SkillLevel", "SpokenLanguage"];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = Path::new("proto");
     let mut files = Vec::new();
@@ -14,18 +17,19 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let descriptors = protox::compile(&files, [root])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    // Reflection exposes only the public API.
-    let mut public = descriptors.clone();
-    public.file.retain(|f| f.package() == "livechat.v1");
-    std::fs::write(out.join("livechat.fds"), public.encode_to_vec())?;
     // Nodes reject data written with a different durable schema. Comments do not affect the
     // fingerprint.
     let mut durable = descriptors.clone();
-    durable.file.retain(|f| f.package() == "meridian.log.v1");
-    durable
-        .file
-        .iter_mut()
-        .for_each(|f| f.source_code_info = None);
+    durable.file.retain_mut(|file| {
+        file.source_code_info = None;
+        if file.name() == "livechat/v1/types.proto" {
+            file.message_type
+                .retain(|m| STORED_TYPES.contains(&m.name()));
+            file.enum_type.retain(|e| STORED_TYPES.contains(&e.name()));
+            return true;
+        }
+        file.package() == "meridian.log.v1" || file.name() == "livechat/v1/config.proto"
+    });
     let schema = crc32c::crc32c(&durable.encode_to_vec());
     std::fs::write(out.join("schema.rs"), schema.to_string())?;
     tonic_prost_build::configure()

@@ -6,6 +6,7 @@ mod access;
 pub mod api;
 mod chat;
 pub mod command;
+mod config;
 pub mod entity;
 pub mod history;
 mod model;

@@ -79,8 +79,8 @@ pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
                         tags.extend(a.languages.iter().map(|l| &l.language));
                     }
                     ConfigChange::PutWorkspace(w) => {
-                        for (from, to) in &w.fallbacks {
-                            tags.extend(to.iter().chain([from]));
+                        for fallback in &w.fallbacks {
+                            tags.extend(fallback.accept.iter().chain([&fallback.language]));
                         }
                     }
                     _ => {}
@@ -119,7 +119,10 @@ mod tests {
         let mut state = State::default();
         let workspace = ConfigChange::PutWorkspace(Workspace {
             name: "w".into(),
-            fallbacks: vec![("ca".into(), vec!["es".into()])],
+            fallbacks: vec![meridian_routing::model::LanguageFallback {
+                language: "ca".into(),
+                accept: vec!["es".into()],
+            }],
             ..Workspace::default()
         });
         let plain = Command::Configure(vec![workspace]);

@@ -6,6 +6,9 @@
 
 mod codec;
 
+pub use meridian::{log, peer};
+pub use meridian_schema::FILE_DESCRIPTOR_SET;
+
 /// The public API.
 pub mod livechat {
     /// Version 1.
@@ -14,24 +17,24 @@ pub mod livechat {
     }
 }
 
-/// Messages in the Raft log and on disk; not for clients.
-pub mod log {
-    /// Fingerprint of these messages, stored in data directories, snapshots and backups.
-    pub const SCHEMA: u32 = include!(concat!(env!("OUT_DIR"), "/schema.rs"));
+/// Mirrors the package names, because generated code refers to `livechat` by a relative path.
+mod meridian {
+    /// Messages in the Raft log and on disk; not for clients.
+    pub mod log {
+        /// Fingerprint of these messages, stored in data directories, snapshots and backups.
+        pub const SCHEMA: u32 = include!(concat!(env!("OUT_DIR"), "/schema.rs"));
 
-    /// Version 1: durable, never renumbered.
-    pub mod v1 {
-        tonic::include_proto!("meridian.log.v1");
+        /// Version 1: durable, never renumbered.
+        pub mod v1 {
+            tonic::include_proto!("meridian.log.v1");
+        }
+    }
+
+    /// The protocol between nodes.
+    pub mod peer {
+        /// Version 1.
+        pub mod v1 {
+            tonic::include_proto!("meridian.peer.v1");
+        }
     }
 }
-
-/// The protocol between nodes.
-pub mod peer {
-    /// Version 1.
-    pub mod v1 {
-        tonic::include_proto!("meridian.peer.v1");
-    }
-}
-
-/// The encoded descriptor set of the public API, for gRPC reflection.
-pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/livechat.fds"));

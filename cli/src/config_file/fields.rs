@@ -1,213 +1,98 @@
-//! Generates the reference of the configuration file in docs/settings.md. The reader supplies the
-//! fields and the protos their descriptions.
+//! Generates the reference of the configuration file in docs/settings.md from the protos.
 //!
 //! Regenerate it with `REWRITE=1 cargo test -p meridian-cli --lib reference`.
 
-use std::collections::BTreeMap;
+use meridian_schema::{
+    Setting, ValueFormat, find_message, format_duration, list_choices, list_settings, proto_comment,
+};
+use prost_reflect::{FileDescriptor, Kind, MessageDescriptor};
 
-use meridian_proto::FILE_DESCRIPTOR_SET;
-use prost_reflect::{DescriptorPool, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
-
-use super::objects;
-use super::reader::{FieldReader, Problem};
-use super::references::References;
-use super::tree::{self, YamlNode, YamlValue};
-use crate::time::format_millis;
+use super::objects::is_required;
+use super::reader::YamlField;
+use super::tree;
 
 /// An example that sets every field at least once.
 const EXAMPLE: &str = include_str!("../../../deploy/examples/policy.yaml");
-/// A field that no object has.
-const UNKNOWN: &str = "?";
 
 #[test]
 fn reference_and_example_cover_every_field() {
-    let pool = DescriptorPool::decode(FILE_DESCRIPTOR_SET).unwrap();
-    let whole = pool.get_message_by_name("livechat.v1.Configuration");
     let example = tree::parse(EXAMPLE).unwrap();
-    let mut reference = Reference {
-        fields: discover_fields(&example),
-        example,
-        text: String::new(),
+    let text = render_section(
+        "",
+        &find_message("Configuration"),
+        &[YamlField::root(&example)],
+    );
+    meridian_local_cluster::assert_doc_section("settings.md", "configuration", &text);
+}
+
+/// Renders an object and its nested objects. Asserts that `examples` set each field.
+fn render_section(path: &str, message: &MessageDescriptor, examples: &[YamlField<'_>]) -> String {
+    let file = message.parent_file();
+    let mut table = "| field | type | description |\n|---|---|---|\n".to_owned();
+    let mut nested = String::new();
+    for setting in list_settings(message).iter().filter(|s| !s.is_merged()) {
+        let name = &setting.name;
+        let path = format!("{path}.{name}").trim_start_matches('.').to_owned();
+        let values = || examples.iter().map(|object| object.child(name));
+        assert!(
+            values().any(|value| value.node.is_some()),
+            "deploy/examples/policy.yaml lacks {path}"
+        );
+        let star = if is_required(setting) { r"\*" } else { "" };
+        let about = adapt_comment(&file, setting.field.path());
+        let (kind, rules) = (
+            describe_type(&path, setting),
+            setting.describe_rules(format_duration),
+        );
+        table += &format!("| `{name}`{star} | {kind} | {about}{rules} |\n");
+        let object = match setting.field.kind() {
+            Kind::Message(object) => object,
+            _ if setting.is_agent_queues() => find_message("ServedQueue"),
+            _ => continue,
+        };
+        let about = adapt_comment(&object.parent_file(), object.path());
+        let examples: Vec<_> = values().flat_map(|value| value.entries()).collect();
+        nested += &format!("\n### {path}\n{about}\n\n");
+        nested += &render_section(&path, &object, &examples);
+    }
+    table + &nested
+}
+
+fn describe_type(path: &str, setting: &Setting) -> String {
+    let link = format!("[{path}](#{})", path.replace('.', ""));
+    let single = match (setting.field.kind(), setting.format) {
+        (Kind::Message(_), _) => &link,
+        _ if setting.is_agent_queues() => &format!("id or {link}"),
+        (Kind::Enum(choices), _) => {
+            let names = list_choices(&choices)
+                .into_iter()
+                .map(|c| format!("`{}`", c.0));
+            &names.collect::<Vec<_>>().join(", ")
+        }
+        (Kind::Bool, _) => "`true`, `false`",
+        (_, ValueFormat::Timestamp) => "timestamp",
+        (_, ValueFormat::Duration) => "duration",
+        (_, ValueFormat::Percent) => "percentage",
+        (_, format) if format.is_id() => "id",
+        (Kind::String, _) => "text",
+        _ => "number",
     };
-    reference.write_section("", &whole.unwrap());
-    meridian_local_cluster::assert_doc_section("settings.md", "world", &reference.text);
+    let list = if setting.field.is_list() {
+        "list of "
+    } else {
+        ""
+    };
+    format!("{list}{single}")
 }
 
-struct Reference {
-    example: YamlNode,
-    /// Field names of every object, by its path.
-    fields: BTreeMap<String, Vec<String>>,
-    text: String,
-}
-
-impl Reference {
-    /// Writes the section for an object and its nested objects.
-    fn write_section(&mut self, path: &str, message: &MessageDescriptor) {
-        if !path.is_empty() {
-            let about = proto_comment(&message.parent_file(), message.path(), false);
-            self.text += &format!("\n### {path}\n{about}.\n\n");
-        }
-        self.text += "| field | takes | |\n|---|---|---|\n";
-        let mut within = Vec::new();
-        for name in self.fields[path].clone() {
-            let path = format!("{path}.{name}").trim_start_matches('.').to_owned();
-            let field = message
-                .fields()
-                .find(|field| field.name().replace("_ms", "") == name)
-                .unwrap_or_else(|| panic!("the API has no {path}"));
-            let mut less = self.example.clone();
-            assert!(
-                remove_field(&mut less, &path),
-                "deploy/examples/policy.yaml lacks {path}"
-            );
-            let mut errors = collect_problems(&less).into_iter();
-            let needed = match errors.any(|problem| strip_indices(&problem.field) == path) {
-                true => r"\*",
-                false => "",
-            };
-            let about = proto_comment(&field.parent_file(), field.path(), is_millis(&field));
-            let takes = self.describe_type(&path, &field);
-            self.text += &format!("| `{name}`{needed} | {takes} | {about} |\n");
-            if self.fields.contains_key(&path) {
-                within.push((path, field));
-            }
-        }
-        for (path, field) in within {
-            let object = match field.kind() {
-                Kind::Message(object) => Some(object),
-                // The API keeps an agent's per-queue settings in a separate message.
-                _ => message
-                    .parent_pool()
-                    .get_message_by_name("livechat.v1.ServedQueue"),
-            };
-            self.write_section(&path, &object.unwrap());
-        }
+/// Returns a proto comment without the API's units and zero values.
+fn adapt_comment(file: &FileDescriptor, path: &[i32]) -> String {
+    let mut text = proto_comment(file, path).replace('\n', " ");
+    for unit in [" Both ends are UTC milliseconds", ", UTC milliseconds"] {
+        text.truncate(text.find(unit).unwrap_or(text.len()));
     }
-
-    /// Describes the values that a field accepts.
-    fn describe_type(&self, path: &str, field: &FieldDescriptor) -> String {
-        let object = format!("[{path}](#{})", path.replace('.', ""));
-        let one = match field.kind() {
-            Kind::Message(_) => object,
-            _ if self.fields.contains_key(path) => format!("text or {object}"),
-            Kind::String => "text".to_owned(),
-            Kind::Bool => "`true`, `false`".to_owned(),
-            Kind::Enum(choices) => {
-                let names: Vec<_> = choices.values().map(|v| v.name().to_owned()).collect();
-                let common = names[0].trim_end_matches("UNSPECIFIED");
-                let word = |name: &String| format!("`{}`", name.replace(common, "").to_lowercase());
-                names[1..].iter().map(word).collect::<Vec<_>>().join(", ")
-            }
-            Kind::Int64 => "moment".to_owned(),
-            _ if is_millis(field) => "duration".to_owned(),
-            _ => "number".to_owned(),
-        };
-        match field.is_list() {
-            true => format!("list of {one}"),
-            false => one,
-        }
+    for zero in ["; 0 = ", "; empty = ", "; absent = "] {
+        text = text.replace(zero, "; omitted = ");
     }
-}
-
-fn is_millis(field: &FieldDescriptor) -> bool {
-    field.name().contains("_ms")
-}
-
-/// Returns the proto comment at `path`, adapted to the file format. Durations get units, timestamps
-/// lose theirs, and zero values become "left out".
-fn proto_comment(file: &FileDescriptor, path: &[i32], millis: bool) -> String {
-    let info = file.file_descriptor_proto().source_code_info.iter();
-    let mut places = info.flat_map(|info| &info.location);
-    let place = places.find(|place| place.path == path).unwrap();
-    let lines = place.leading_comments().lines().map(str::trim);
-    let mut text = lines.collect::<Vec<_>>().join(" ");
-    for cut in [" Both ends are UTC milliseconds", ", UTC milliseconds"] {
-        text = text.split(cut).next().unwrap_or_default().to_owned();
-    }
-    if millis {
-        let word = |word: &str| {
-            let number = word.trim_end_matches([';', '.']);
-            match number.parse::<u64>() {
-                Ok(millis) if millis > 0 => word.replace(number, &format_millis(millis)),
-                _ => word.to_owned(),
-            }
-        };
-        let words = text.replace(" ms", "");
-        text = words.split(' ').map(word).collect::<Vec<_>>().join(" ");
-    }
-    for usual in ["; 0 = ", "; empty = ", "; absent = "] {
-        text = text.replace(usual, "; left out = ");
-    }
-    let usual = text.split_once("; unspecified = ");
-    let usual = usual.map(|(rest, word)| format!("{rest}; left out = {}", word.to_lowercase()));
-    let text = usual.unwrap_or(text).replace("_ms", "");
-    text.trim_end_matches('.').to_owned()
-}
-
-/// Returns the valid fields of each object, by path. Adds an unknown field to every object and
-/// parses the resulting errors.
-fn discover_fields(example: &YamlNode) -> BTreeMap<String, Vec<String>> {
-    let mut marked = example.clone();
-    add_unknown_field(&mut marked);
-    let errors = collect_problems(&marked).into_iter();
-    let named = errors.filter_map(|problem| {
-        let path = strip_indices(&problem.field);
-        let path = path.strip_suffix(UNKNOWN)?.trim_end_matches('.');
-        let (_, fields) = problem.description.split_once("the fields are ")?;
-        let fields: Vec<_> = fields.split(", ").map(str::to_owned).collect();
-        Some((path.to_owned(), fields))
-    });
-    named.collect()
-}
-
-fn add_unknown_field(node: &mut YamlNode) {
-    let at = node.at;
-    match &mut node.value {
-        YamlValue::List(list) => list.iter_mut().for_each(add_unknown_field),
-        YamlValue::Map(fields) => {
-            fields
-                .iter_mut()
-                .for_each(|(_, node)| add_unknown_field(node));
-            let value = YamlValue::Null;
-            fields.push((UNKNOWN.to_owned(), YamlNode { at, value }));
-        }
-        _ => {}
-    }
-}
-
-/// Removes every occurrence of a field. Returns true if there was one.
-fn remove_field(node: &mut YamlNode, path: &str) -> bool {
-    let mut found = false;
-    match (&mut node.value, path.split_once('.')) {
-        (YamlValue::List(list), _) => {
-            for node in list {
-                found |= remove_field(node, path);
-            }
-        }
-        (YamlValue::Map(fields), Some((first, rest))) => {
-            for (_, node) in fields.iter_mut().filter(|(name, _)| name == first) {
-                found |= remove_field(node, rest);
-            }
-        }
-        (YamlValue::Map(fields), None) => {
-            let all = fields.len();
-            fields.retain(|(name, _)| name != path);
-            found = fields.len() < all;
-        }
-        _ => {}
-    }
-    found
-}
-
-fn collect_problems(file: &YamlNode) -> Vec<Problem> {
-    let mut reader = FieldReader::default();
-    objects::read_configuration(&mut reader, &mut References::default(), file);
-    reader.problems
-}
-
-/// Removes the list indices from a path.
-fn strip_indices(path: &str) -> String {
-    let parts = path.split('[');
-    let parts = parts.map(|part| part.split_once(']').map_or(part, |(_, rest)| rest));
-    parts.collect()
+    format!("{}.", text.replace("_ms", "").trim_end_matches('.'))
 }

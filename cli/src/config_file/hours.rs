@@ -1,91 +1,42 @@
-//! Schedules: zones, weekly shifts, holidays and exceptional dates.
+//! Checks that the shifts, breaks, exceptions and spans of a schedule fit together.
 
-use jiff::Timestamp;
-use jiff::civil::{Date, DateTime};
-use jiff::tz::TimeZoneDatabase;
 use meridian_calendar::CalendarError;
-use meridian_proto::livechat::v1::{
-    Hours, Schedule, ScheduleClosure, ScheduleException, UtcSpan, WeeklyShift,
-};
+use meridian_proto::livechat::v1::{Schedule, UtcSpan, WeeklyShift};
 
 use super::calendar::{self, DAYS};
-use super::reader::{DuplicateTracker, FieldReader, YamlField, YamlObject};
-use super::references::References;
+use super::reader::{FieldReader, YamlField, YamlObject};
 
 /// Maximum shifts per week, counting each day of an entry.
 const SHIFTS_MAX: usize = 70;
-/// Maximum exceptional dates and holidays per schedule.
-const DATES_MAX: usize = 1_000;
-/// Maximum spans per schedule.
-const SPANS_MAX: usize = 5_000;
-const DAY: u32 = 24 * 60;
+/// Minutes per day.
+pub const DAY: u32 = 24 * 60;
+/// Fields that plan a schedule's hours by the week. They exclude `spans`.
+pub const WEEKLY_FIELDS: [&str; 5] = ["week", "holidays", "exceptions", "breaks", "closures"];
 
-/// Reads a schedule.
-pub fn read_schedule(
-    reader: &mut FieldReader,
-    _: &mut References,
-    field: &YamlField<'_>,
-) -> Option<(String, Schedule)> {
-    let object = reader.read_object(
-        field,
-        &[
-            "id",
-            "zone",
-            "week",
-            "holidays",
-            "exceptions",
-            "spans",
-            "breaks",
-            "closures",
-            "last_offer",
-            "handover",
-            "handover_to_line",
-        ],
-    )?;
-    let id = reader.read_id(&object.field("id")).unwrap_or_default();
-    let zone = match object.field("zone") {
-        // Spans need no zone.
-        field if field.node.is_none() && object.field("spans").node.is_some() => String::new(),
-        field => read_zone(reader, &field),
-    };
+/// Checks a schedule whose fields are each valid.
+pub fn check_hours(reader: &mut FieldReader, object: &YamlObject<'_>, schedule: &Schedule) {
+    if !schedule.spans.is_empty() {
+        return check_spans(reader, object, &schedule.spans);
+    }
     let before = reader.problems.len();
-    let week = read_week(reader, &object.field("week"), "shifts");
-    let mut seen = DuplicateTracker::default();
-    let mut holidays = Vec::new();
-    for day in reader.read_list(&object.field("holidays"), 0, DATES_MAX) {
-        holidays.push(read_date(reader, &mut seen, &day));
+    check_week(reader, &object.field("week"), &schedule.week, "shifts");
+    check_week(reader, &object.field("breaks"), &schedule.breaks, "breaks");
+    let entries = object.field("exceptions").entries();
+    for (exception, entry) in schedule.exceptions.iter().zip(entries) {
+        let hours = exception.hours.iter().enumerate();
+        let spans = hours.filter_map(|(i, h)| ShiftMinutes::new(&h.from, &h.to, i, ("", 0)));
+        reject_overlap(
+            reader,
+            &entry.child("hours").entries(),
+            spans.collect(),
+            false,
+        );
     }
-    let exceptions = read_exceptions(reader, &object.field("exceptions"));
-    let breaks = self::read_week(reader, &object.field("breaks"), "breaks");
-    let closures = read_closures(reader, &object.field("closures"));
-    let spans = read_utc_spans(reader, &object.field("spans"));
-    let no_plan = week.is_empty() && holidays.is_empty() && exceptions.is_empty();
-    if !(spans.is_empty() || no_plan && breaks.is_empty() && closures.is_empty()) {
-        let rule = "cannot be combined with week, holidays, exceptions, breaks or closures; give one or \
-             the other";
-        reader.report_problem(&object.field("spans"), rule);
-    }
-    let schedule = Schedule {
-        id: id.clone(),
-        zone,
-        week,
-        holidays,
-        exceptions,
-        spans,
-        breaks,
-        closures,
-        last_offer_ms: reader.read_millis(&object.field("last_offer"), 0, 86_400_000),
-        handover_ms: reader.read_millis(&object.field("handover"), 0, 86_400_000),
-        handover_to_line: reader.read_bool(&object.field("handover_to_line")),
-    };
-    // Fields that are valid alone may still conflict.
-    if schedule.spans.is_empty()
-        && reader.problems.len() == before
-        && let Err(error) = calendar::validate_schedule(&schedule)
+    if reader.problems.len() == before
+        && let Err(error) = calendar::validate_schedule(schedule)
     {
-        report_calendar_error(reader, &object, &error);
+        report_calendar_error(reader, object, &error);
     }
-    Some((id, schedule))
 }
 
 /// Reports a calendar error at the field that it names.
@@ -94,88 +45,29 @@ fn report_calendar_error(reader: &mut FieldReader, object: &YamlObject<'_>, erro
     let (list, rest) = field.split_once('[').unwrap_or((&field, ""));
     let list = object.field(list);
     let number = rest.split(']').next().and_then(|n| n.parse::<usize>().ok());
-    let entries = reader.read_list(&list, 0, usize::MAX);
+    let entries = list.entries();
     let at = number.and_then(|n| entries.get(n)).unwrap_or(&list);
     reader.report_problem(at, problem);
 }
 
-/// Reads the periods of local time in which the schedule is closed.
-fn read_closures(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<ScheduleClosure> {
-    let mut closures = Vec::new();
-    for field in reader.read_list(list, 0, DATES_MAX) {
-        let Some(object) = reader.read_object(&field, &["from", "to", "reason"]) else {
-            continue;
-        };
-        closures.push(ScheduleClosure {
-            from: read_local_time(reader, &object.field("from")),
-            to: read_local_time(reader, &object.field("to")),
-            reason: reader
-                .read_optional_text(&object.field("reason"))
-                .unwrap_or_default(),
-        });
-    }
-    closures
-}
-
-/// Reads a local date and time.
-fn read_local_time(reader: &mut FieldReader, field: &YamlField<'_>) -> String {
-    let Some(text) = reader.read_text(field, "a local time such as 2026-12-24T14:00") else {
-        return String::new();
-    };
-    if text.len() != 16 || DateTime::strptime("%Y-%m-%dT%H:%M", &text).is_err() {
-        let rule = "write it like 2026-12-24T14:00";
-        reader.report_problem(field, format!("'{text}' is not a local time; {rule}"));
-    }
-    text
-}
-
-/// Reads explicit UTC spans, which must be ordered and must not overlap.
-fn read_utc_spans(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<UtcSpan> {
-    let mut spans: Vec<UtcSpan> = Vec::new();
-    for field in reader.read_list(list, 0, SPANS_MAX) {
-        let Some(object) = reader.read_object(&field, &["from", "to"]) else {
-            continue;
-        };
-        let from = read_timestamp(reader, &object.field("from"));
-        let to = read_timestamp(reader, &object.field("to"));
-        let Some((from_ms, to_ms)) = from.zip(to) else {
-            continue;
-        };
-        if from_ms >= to_ms {
-            reader.report_problem(
-                &field,
-                "ends before it begins; give the earlier instant first",
-            );
-        } else if spans.last().is_some_and(|before| from_ms < before.to_ms) {
-            reader.report_problem(&field, "begins before the span above ends; order the spans");
+/// Checks that explicit UTC spans stand alone, are ordered and do not overlap.
+fn check_spans(reader: &mut FieldReader, object: &YamlObject<'_>, spans: &[UtcSpan]) {
+    let (list, mut previous_end) = (object.field("spans"), i64::MIN);
+    for (span, entry) in spans.iter().zip(list.entries()) {
+        if span.from_ms >= span.to_ms {
+            let problem = "ends before it begins; give the earlier instant first";
+            reader.report_problem(&entry, problem);
+        } else if span.from_ms < previous_end {
+            reader.report_problem(&entry, "begins before the span above ends; order the spans");
         }
-        spans.push(UtcSpan { from_ms, to_ms });
+        previous_end = span.to_ms;
     }
-    spans
-}
-
-/// Reads a timestamp as milliseconds since the Unix epoch.
-pub(super) fn read_timestamp(reader: &mut FieldReader, field: &YamlField<'_>) -> Option<i64> {
-    let text = reader.read_text(field, "an instant such as 2026-12-25T09:00:00Z")?;
-    let parsed = text.parse::<Timestamp>();
-    if parsed.is_err() {
-        let rule = "write it like 2026-12-25T09:00:00Z";
-        reader.report_problem(field, format!("'{text}' is not an instant; {rule}"));
+    let is_set = |name| !object.field(name).entries().is_empty();
+    if WEEKLY_FIELDS.into_iter().any(is_set) {
+        let rule = "cannot be combined with week, holidays, exceptions, breaks or closures; give \
+                    one or the other";
+        reader.report_problem(&list, rule);
     }
-    Some(parsed.ok()?.as_millisecond())
-}
-
-/// Reads a required IANA time zone.
-pub fn read_zone(reader: &mut FieldReader, field: &YamlField<'_>) -> String {
-    let zone = reader
-        .read_text(field, "an IANA time zone such as Europe/Lisbon")
-        .unwrap_or_default();
-    // Use the bundled zone data, as the node does. The host may know other zones.
-    if !zone.is_empty() && TimeZoneDatabase::bundled().get(&zone).is_err() {
-        let rule = "use a name such as Europe/Lisbon";
-        reader.report_problem(field, format!("'{zone}' is not an IANA time zone; {rule}"));
-    }
-    zone
 }
 
 /// A range of minutes, with its entry and day for error messages.
@@ -186,104 +78,43 @@ struct ShiftMinutes {
     day: &'static str,
 }
 
-/// Reads weekly shifts or breaks.
-fn read_week(reader: &mut FieldReader, list: &YamlField<'_>, what: &str) -> Vec<WeeklyShift> {
-    let fields = reader.read_list(list, 0, usize::MAX);
-    let mut shifts = Vec::new();
+impl ShiftMinutes {
+    /// Places local times on a day of the week. An end at or before the start is on the next day.
+    fn new(from: &str, to: &str, shift: usize, (day, number): (&'static str, u32)) -> Option<Self> {
+        let (from, to) = (parse_minutes(from)?, parse_minutes(to)?);
+        Some(Self {
+            from: number * DAY + from,
+            to: number * DAY + if to <= from { to + DAY } else { to },
+            shift,
+            day,
+        })
+    }
+}
+
+/// Checks weekly shifts or breaks.
+fn check_week(reader: &mut FieldReader, list: &YamlField<'_>, shifts: &[WeeklyShift], what: &str) {
     let mut spans = Vec::new();
-    for (i, field) in fields.iter().enumerate() {
-        let Some(object) = reader.read_object(field, &["days", "from", "to"]) else {
-            continue;
-        };
-        let days = read_days(reader, &object.field("days"));
-        let (hours, minutes) = read_hours(reader, &object);
-        let names = DAYS.iter().map(|(name, _)| *name);
-        let starts = names
-            .zip(0..)
-            .filter(|(day, _)| days.iter().any(|d| d == day));
-        for (day, number) in starts {
-            let Some((from, to)) = minutes else { break };
-            let midnight = number * DAY;
-            spans.push(ShiftMinutes {
-                from: midnight + from,
-                to: midnight + to,
-                shift: i,
-                day,
-            });
-        }
-        shifts.push(WeeklyShift {
-            days,
-            from: hours.from,
-            to: hours.to,
-        });
+    for (i, shift) in shifts.iter().enumerate() {
+        let days = DAYS.iter().map(|(name, _)| *name).zip(0..);
+        let days = days.filter(|(day, _)| shift.days.iter().any(|d| d == day));
+        spans.extend(days.filter_map(|day| ShiftMinutes::new(&shift.from, &shift.to, i, day)));
     }
     if spans.len() > SHIFTS_MAX {
         let given = spans.len();
-        reader.report_problem(
-            list,
-            format!("makes {given} {what} a week; give at most {SHIFTS_MAX}"),
-        );
+        let problem = format!("makes {given} {what} a week; give at most {SHIFTS_MAX}");
+        reader.report_problem(list, problem);
     }
-    reject_overlap(reader, &fields, spans, true);
-    shifts
+    reject_overlap(reader, &list.entries(), spans, true);
 }
 
-fn read_days(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<String> {
-    let names = DAYS.map(|(name, _)| name);
-    let rule = names.join(", ");
-    let mut seen = DuplicateTracker::default();
-    let mut found = Vec::new();
-    for field in reader.read_list(list, 1, 7) {
-        let Some(day) = reader.read_text(&field, &rule) else {
-            continue;
-        };
-        if names.contains(&day.as_str()) {
-            reader.reject_duplicate(&mut seen, &field, &day);
-        } else {
-            reader.report_problem(&field, format!("'{day}' is not a day; give {rule}"));
-        }
-        found.push(day);
-    }
-    found
-}
-
-/// Reads `from` and `to` as text and, if both are valid, as minutes from midnight. An end at or
-/// before the start is on the next day.
-fn read_hours(reader: &mut FieldReader, object: &YamlObject<'_>) -> (Hours, Option<(u32, u32)>) {
-    let (from, start) = read_time_of_day(reader, &object.field("from"), DAY - 1);
-    let (to, end) = read_time_of_day(reader, &object.field("to"), DAY);
-    let minutes = start
-        .zip(end)
-        .map(|(from, to)| (from, if to <= from { to + DAY } else { to }));
-    (Hours { from, to }, minutes)
-}
-
-fn read_time_of_day(
-    reader: &mut FieldReader,
-    field: &YamlField<'_>,
-    max: u32,
-) -> (String, Option<u32>) {
-    let Some(text) = reader.read_text(field, "a local time such as 09:00") else {
-        return (String::new(), None);
-    };
+/// Parses `00:00` to `24:00` into minutes from midnight.
+pub fn parse_minutes(text: &str) -> Option<u32> {
     let two = |part: &str| match part.len() == 2 && part.bytes().all(|b| b.is_ascii_digit()) {
         true => part.parse::<u32>().ok(),
         false => None,
     };
-    let parts = text.split_once(':').and_then(|(h, m)| two(h).zip(two(m)));
-    let minutes = parts
-        .filter(|(_, m)| *m < 60)
-        .map(|(h, m)| h * 60 + m)
-        .filter(|t| *t <= max);
-    if minutes.is_none() {
-        let rule = if max == DAY {
-            "00:00 to 24:00"
-        } else {
-            "00:00 to 23:59"
-        };
-        reader.report_problem(field, format!("'{text}' is not a local time; give {rule}"));
-    }
-    (text, minutes)
+    let (hours, minutes) = text.split_once(':').and_then(|(h, m)| two(h).zip(two(m)))?;
+    Some(hours * 60 + minutes).filter(|total| minutes < 60 && *total <= DAY)
 }
 
 fn reject_overlap(
@@ -328,53 +159,4 @@ fn reject_overlap(
             );
         }
     }
-}
-
-fn read_date(
-    reader: &mut FieldReader,
-    seen: &mut DuplicateTracker,
-    field: &YamlField<'_>,
-) -> String {
-    let Some(text) = reader.read_text(field, "a date such as 2026-12-25") else {
-        return String::new();
-    };
-    if text.len() == 10 && Date::strptime("%Y-%m-%d", &text).is_ok() {
-        reader.reject_duplicate(seen, field, &text);
-    } else {
-        reader.report_problem(
-            field,
-            format!("'{text}' is not a date; write it like 2026-12-25"),
-        );
-    }
-    text
-}
-
-fn read_exceptions(reader: &mut FieldReader, list: &YamlField<'_>) -> Vec<ScheduleException> {
-    let mut seen = DuplicateTracker::default();
-    let mut found = Vec::new();
-    for field in reader.read_list(list, 0, DATES_MAX) {
-        let Some(object) = reader.read_object(&field, &["date", "hours"]) else {
-            continue;
-        };
-        let date = read_date(reader, &mut seen, &object.field("date"));
-        let fields = reader.read_list(&object.field("hours"), 0, SHIFTS_MAX);
-        let mut all = Vec::new();
-        let mut spans = Vec::new();
-        for (i, field) in fields.iter().enumerate() {
-            let Some(object) = reader.read_object(field, &["from", "to"]) else {
-                continue;
-            };
-            let (hours, minutes) = read_hours(reader, &object);
-            spans.extend(minutes.map(|(from, to)| ShiftMinutes {
-                from,
-                to,
-                shift: i,
-                day: "",
-            }));
-            all.push(hours);
-        }
-        reject_overlap(reader, &fields, spans, false);
-        found.push(ScheduleException { date, hours: all });
-    }
-    found
 }

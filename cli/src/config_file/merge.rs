@@ -5,12 +5,9 @@ use std::collections::BTreeSet;
 use meridian_proto::livechat::v1::Configuration;
 
 use super::ConfigYaml;
+use super::hours::WEEKLY_FIELDS;
 use super::tree::{self, FilePosition, YamlNode, YamlValue};
 use crate::error::CliError;
-
-/// Fields that plan a schedule's hours by the week. `spans` replaces them, and each of them
-/// replaces `spans`.
-const WEEKLY_FIELDS: [&str; 5] = ["week", "holidays", "exceptions", "breaks", "closures"];
 
 /// Copies omitted fields from the object with the same id in `current`. A list in the file replaces
 /// the whole list. An empty value, such as `[]` or `~`, counts as set.

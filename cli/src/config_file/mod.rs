@@ -8,7 +8,10 @@ mod merge;
 mod objects;
 mod reader;
 mod references;
+mod rules;
+mod scalars;
 mod show;
+mod teams;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -51,18 +54,22 @@ impl ConfigFile {
         text: &str,
         current: &Configuration,
     ) -> Result<Self, CliError> {
-        let mut tree = parse_yaml(name, text)?;
-        merge::fill_omitted_fields(&mut tree, current)?;
-        Self::from_tree(name, tree, Some(current))
+        Self::from_tree(name, parse_yaml(name, text)?, Some(current))
     }
 
     /// Checks the file; `known` is the cluster's configuration, if ids may refer to it.
     fn from_tree(
         name: &str,
-        tree: tree::YamlNode,
+        mut tree: tree::YamlNode,
         known: Option<&Configuration>,
     ) -> Result<Self, CliError> {
         let mut reader = FieldReader::default();
+        let mut teams = teams::Teams::read_section(&mut reader, &tree);
+        teams.fill_agents(&mut tree);
+        if let Some(current) = known {
+            merge::fill_omitted_fields(&mut tree, current)?;
+        }
+        teams.add_schedules(&mut tree);
         let mut references = References::default();
         let configuration = objects::read_configuration(&mut reader, &mut references, &tree);
         references.reject_cycles(&mut reader);
@@ -148,6 +155,13 @@ fn defines(configuration: &Configuration, dangling: &DanglingReference) -> bool 
 
 fn invalid_file(name: &str, mut problems: Vec<Problem>) -> CliError {
     problems.sort_by_key(|p| p.at.map(|at| (at.line, at.column)));
+    // A team's value is copied to each member. Report its problem once.
+    let mut reported = std::collections::BTreeSet::new();
+    problems.retain(|p| {
+        let field = p.field.split_once(']').map_or(&*p.field, |(_, rest)| rest);
+        let at = p.at.map(|at| (at.line, at.column));
+        reported.insert((at, field.to_owned(), p.description.clone()))
+    });
     let violations: Vec<_> = problems
         .into_iter()
         .map(|p| Violation {

@@ -27,6 +27,45 @@ pub struct YamlField<'a> {
     pub at: FilePosition,
 }
 
+impl<'a> YamlField<'a> {
+    /// Wraps the root of a tree.
+    pub fn root(node: &'a YamlNode) -> Self {
+        Self {
+            path: String::new(),
+            node: Some(node),
+            at: node.at,
+        }
+    }
+
+    /// Returns true if the value is a set of fields.
+    pub fn is_object(&self) -> bool {
+        matches!(self.node.map(|n| &n.value), Some(YamlValue::Map(_)))
+    }
+
+    /// Returns a field of this object. Any other value has only omitted fields.
+    pub fn child(&self, name: &str) -> Self {
+        let fields = match self.node.map(|n| &n.value) {
+            Some(YamlValue::Map(fields)) => &fields[..],
+            _ => &[],
+        };
+        let (path, at) = (self.path.clone(), self.at);
+        YamlObject { path, at, fields }.field(name)
+    }
+
+    /// Returns the entries of a list. An object counts as a list of one.
+    pub fn entries(&self) -> Vec<Self> {
+        let entry = |(i, node)| Self {
+            path: format!("{}[{i}]", self.path),
+            ..Self::root(node)
+        };
+        match self.node.map(|n| &n.value) {
+            Some(YamlValue::List(list)) => list.iter().enumerate().map(entry).collect(),
+            Some(YamlValue::Map(_)) => vec![self.clone()],
+            _ => Vec::new(),
+        }
+    }
+}
+
 /// An object's fields.
 #[derive(Clone, Debug)]
 pub struct YamlObject<'a> {
@@ -138,12 +177,7 @@ impl FieldReader {
                 format!("has {} entries; give {min} to {max}", list.len()),
             );
         }
-        let element = |(i, node): (usize, &'a YamlNode)| YamlField {
-            path: format!("{}[{i}]", field.path),
-            node: Some(node),
-            at: node.at,
-        };
-        list.iter().enumerate().map(element).collect()
+        field.entries()
     }
 
     /// Reads optional text.
@@ -169,29 +203,24 @@ impl FieldReader {
         self.read_optional_text(field)
     }
 
-    /// Reads text of 1 to `max` bytes.
-    pub fn read_name(&mut self, field: &YamlField<'_>, max: usize) -> String {
-        let what = format!("1 to {max} bytes of text");
-        let text = self.read_text(field, &what).unwrap_or_default();
-        if field
-            .node
-            .is_some_and(|n| matches!(n.value, YamlValue::Text(_)))
-            && !(1..=max).contains(&text.len())
-        {
+    /// Reads required text of `min` to `max` bytes.
+    pub fn read_bounded_text(
+        &mut self,
+        field: &YamlField<'_>,
+        min: u32,
+        max: u32,
+    ) -> Option<String> {
+        let what = format!("{min} to {max} bytes of text");
+        let text = self.read_text(field, &what)?;
+        if !(min as usize..=max as usize).contains(&text.len()) {
             self.report_problem(field, format!("has {} bytes; give {what}", text.len()));
         }
-        text
+        Some(text)
     }
 
     /// Reads a required id.
     pub fn read_id(&mut self, field: &YamlField<'_>) -> Option<String> {
         let id = self.read_text(field, "an id")?;
-        self.check_id(field, &id).then_some(id)
-    }
-
-    /// Reads an optional id.
-    pub fn read_optional_id(&mut self, field: &YamlField<'_>) -> Option<String> {
-        let id = self.read_optional_text(field)?;
         self.check_id(field, &id).then_some(id)
     }
 
@@ -207,19 +236,11 @@ impl FieldReader {
         good
     }
 
-    /// Reads an integer. The field is required unless there is a `default`.
-    pub fn read_u32(
-        &mut self,
-        field: &YamlField<'_>,
-        min: u32,
-        max: u32,
-        default: Option<u32>,
-    ) -> u32 {
+    /// Reads a required integer.
+    pub fn read_u32(&mut self, field: &YamlField<'_>, min: u32, max: u32) -> u32 {
         let Some(node) = field.node else {
-            return default.unwrap_or_else(|| {
-                self.report_problem(field, format!("is missing; give {min} to {max}"));
-                0
-            });
+            self.report_problem(field, format!("is missing; give {min} to {max}"));
+            return 0;
         };
         let YamlValue::Number(number) = node.value else {
             self.report_wrong_type(field, node, &format!("{min} to {max}"));

@@ -258,7 +258,7 @@ fn validates_names_and_types() {
     assert_error(
         "workspace:",
         "workspaces: «1\nworkspace:",
-        "workspaces: is not a field; the fields are workspace, regions, schedules, queues, agents",
+        "workspaces: is not a field; the fields are workspace, regions, schedules, queues, agents, teams",
     );
     assert_error(
         "fallback_languages: true",

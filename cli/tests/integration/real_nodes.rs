@@ -282,6 +282,7 @@ async fn shipped_examples_apply() {
         &["cluster", "init", "--member", &member][..],
         &["apply", "-f", &world],
         &["apply", "-f", &policy, "--prune", "--yes"],
+        &["apply", "-f", &example("team.yaml"), "--prune", "--yes"],
     ] {
         let common = ["--endpoint", &url, "--timeout", "30s"];
         let output = meridian(&[args, &common].concat()).await;

@@ -114,6 +114,17 @@ fn check_language(field: &str, language: &Language) -> CheckResult {
     check_length(field, language.as_str(), 2, LANGUAGE_BYTES_MAX)
 }
 
+fn check_timestamp(field: &str, time: Millis) -> CheckResult {
+    if (0..=TIME_MAX).contains(&time) {
+        return Ok(());
+    }
+    let problem = format!("{time} is not a valid time");
+    Err(invalid(field, problem, format!("give 0 to {TIME_MAX}")))
+}
+
+// `check_fields` of each configuration type, generated from the options in config.proto.
+include!(concat!(env!("OUT_DIR"), "/config_checks.rs"));
+
 impl<'a> PendingConfig<'a> {
     pub(crate) fn new(state: &'a State, changes: &'a [ConfigChange]) -> Result<Self, Reject> {
         let workspaces = changes
@@ -221,6 +232,10 @@ impl<'a> PendingConfig<'a> {
             Err(unknown_object(field, "schedule", id.as_str()))
         }
     }
+    fn require_queue(&self, field: &str, id: &QueueId) -> CheckResult {
+        let unknown = || unknown_object(field, "queue", id.as_str());
+        self.queue(id).map(drop).ok_or_else(unknown)
+    }
     fn queue(&self, id: &QueueId) -> Option<&'a Queue> {
         self.queues
             .get(id)
@@ -255,13 +270,11 @@ impl<'a> PendingConfig<'a> {
 
     pub(crate) fn check_put(&self, change: &ConfigChange, place: usize) -> CheckResult {
         match change {
-            ConfigChange::PutWorkspace(workspace) => check_workspace(workspace),
+            ConfigChange::PutWorkspace(workspace) => workspace.check_fields("workspace", self),
             ConfigChange::PutRegion(region) => {
                 let at = format!("regions[{place}]");
-                check_id(&format!("{at}.id"), region.id.as_str())?;
-                check_length(&format!("{at}.zone"), &region.zone, 1, NAME_BYTES_MAX)?;
-                self.require_schedule(&format!("{at}.schedule"), &region.schedule)?;
-                self.check_neighbours(region, &at)
+                region.check_fields(&at, self)?;
+                agent::check_neighbours(region, &at)
             }
             ConfigChange::PutSchedule(schedule) | ConfigChange::ExtendSchedule(schedule) => {
                 check_schedule(schedule, &format!("schedules[{place}]"))
@@ -389,55 +402,6 @@ impl<'a> PendingConfig<'a> {
             REGIONS_MAX as u64,
         )
     }
-}
-
-fn check_workspace(workspace: &Workspace) -> CheckResult {
-    check_length("workspace.name", &workspace.name, 1, NAME_BYTES_MAX)?;
-    check_range(
-        "workspace.fallbacks",
-        workspace.fallbacks.len() as u64,
-        0,
-        FALLBACKS_MAX as u64,
-    )?;
-    for (i, (language, accept)) in workspace.fallbacks.iter().enumerate() {
-        let at = format!("workspace.fallbacks[{i}]");
-        check_language(&format!("{at}.language"), language)?;
-        check_range(
-            &format!("{at}.accept"),
-            accept.len() as u64,
-            1,
-            FALLBACK_ACCEPT_MAX as u64,
-        )?;
-        for (a, other) in accept.iter().enumerate() {
-            check_language(&format!("{at}.accept[{a}]"), other)?;
-        }
-        check_unique(&format!("{at}.accept"), "", accept.iter())?;
-    }
-    check_unique(
-        "workspace.fallbacks",
-        ".language",
-        workspace.fallbacks.iter().map(|(l, _)| l),
-    )?;
-    for (name, value) in [
-        ("break_after", workspace.break_after_ms),
-        ("break", workspace.break_ms),
-    ] {
-        let field = format!("workspace.{name}");
-        check_range(&field, value.into(), 0, DAY_MS.into())?;
-    }
-    let count = workspace.loads.len() as u64;
-    check_range("workspace.loads", count, 0, LOADS_MAX as u64)?;
-    for (i, load) in workspace.loads.iter().enumerate() {
-        let at = format!("workspace.loads[{i}]");
-        check_id(&format!("{at}.channel"), &load.channel)?;
-        if !load.kind.is_empty() {
-            check_id(&format!("{at}.kind"), &load.kind)?;
-        }
-        let weight = load.weight.into();
-        check_range(&format!("{at}.weight"), weight, 1, WEIGHT_MAX.into())?;
-    }
-    let pair = |l: &ChannelLoad| format!("{}/{}", l.channel, l.kind);
-    check_unique("workspace.loads", "", workspace.loads.iter().map(pair))
 }
 
 fn check_schedule(schedule: &Schedule, at: &str) -> CheckResult {

@@ -202,10 +202,12 @@ impl State {
                 .iter()
                 .filter(|(_, level)| *level >= step.language_level);
             let distance = able.filter_map(|(has, _)| self.language_distance(meanings, tag, has));
-            distance.filter(|d| *d <= step.language_distance_max).min()
+            distance
+                .filter(|d| *d <= step.language_distance_max())
+                .min()
         };
         let counts = |place: u32, weight: u32| {
-            place == 0 || step.fallback_languages || weight >= step.language_weight_min
+            place == 0 || step.fallback_languages || weight >= step.language_weight_min()
         };
         let listed = (0..).zip(wanted).filter_map(|(place, (tag, weight))| {
             let distance = near(tag).filter(|_| counts(place, *weight))?;
@@ -247,13 +249,13 @@ impl State {
         let nearest = rules
             .filter_map(|rule| {
                 Some((
-                    self.language_distance(extra_languages, wanted, &rule.0)?,
+                    self.language_distance(extra_languages, wanted, &rule.language)?,
                     rule,
                 ))
             })
-            .filter(|(distance, rule)| *distance <= LANGUAGE_FORM_MAX && same(&rule.0))
+            .filter(|(distance, rule)| *distance <= LANGUAGE_FORM_MAX && same(&rule.language))
             .min_by_key(|(distance, _)| *distance);
-        nearest.map_or(&[], |(_, (_, accept))| accept)
+        nearest.map_or(&[], |(_, rule)| &rule.accept)
     }
 }
 
@@ -263,7 +265,7 @@ mod tests {
 
     fn step(fallback_languages: bool) -> RelaxationStep {
         RelaxationStep {
-            language_weight_min: 500,
+            language_weight: 50,
             fallback_languages,
             ..RelaxationStep::default()
         }
@@ -273,7 +275,10 @@ mod tests {
         let state = State {
             workspace: Workspace {
                 name: "w".into(),
-                fallbacks: vec![("ca".into(), vec!["es".into(), "fr".into()])],
+                fallbacks: vec![crate::model::LanguageFallback {
+                    language: "ca".into(),
+                    accept: vec!["es".into(), "fr".into()],
+                }],
                 ..Workspace::default()
             },
             ..State::default()

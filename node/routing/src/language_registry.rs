@@ -58,7 +58,7 @@ impl State {
     pub fn languages_spoken(&self) -> BTreeSet<&Language> {
         let agents = self.agents.values().flat_map(|a| &a.config.languages);
         let fallbacks = self.workspace.fallbacks.iter();
-        let fallbacks = fallbacks.flat_map(|(from, to)| std::iter::once(from).chain(to));
+        let fallbacks = fallbacks.flat_map(|f| std::iter::once(&f.language).chain(&f.accept));
         agents.map(|l| &l.language).chain(fallbacks).collect()
     }
 

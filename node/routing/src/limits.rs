@@ -1,4 +1,4 @@
-//! All limits of the core, each with its reason.
+//! Limits of the core, each with its reason. The bounds of settings are in config.proto.
 //!
 //! Limits are replicated behaviour: changing one needs a new feature level, never a setting. A
 //! rejection names the field, the limit and the fix.
@@ -34,6 +34,8 @@ pub const LANGUAGE_DISTANCE_MAX: u32 = 799;
 /// Maximum distance between variants of one language. Related languages, such as Norwegian and
 /// Danish, are farther apart.
 pub const LANGUAGE_FORM_MAX: u32 = 90;
+/// Maximum distance to a language that the visitor can probably read.
+pub const LANGUAGE_READABLE_MAX: u32 = 499;
 /// The default channel of a chat.
 pub const CHANNEL_DEFAULT: &str = "chat";
 /// The pass increment per offer for a share of 1. All common shares divide it exactly.
@@ -71,32 +73,9 @@ pub const SPANS_MAX: usize = 5_000;
 /// Maximum bytes of a schedule's source: some thousand dated entries; every node keeps it to
 /// resolve again.
 pub const SOURCE_BYTES_MAX: usize = 65_536;
-/// Maximum relaxation steps per queue. Ample for a wait of [`DAY_MS`]; each chat group stores
-/// eligible agents per step.
-pub const STEPS_MAX: usize = 256;
-/// Maximum overflow rules per queue. Each is rechecked whenever its condition may have changed.
-pub const OVERFLOWS_MAX: usize = 16;
 /// Maximum queues reachable from a chat by all paths, including its own. Each takes one bit of a
 /// `u64`.
 pub const REACH_MAX: usize = 64;
-/// Maximum loads in the workspace. They are scanned for every new chat.
-pub const LOADS_MAX: usize = 256;
-/// Maximum rank of an agent in a queue. Support usually has three levels, and one digit is easy to
-/// read.
-pub const RANK_MAX: u32 = 9;
-/// Maximum recipients of one offer. Each reserves capacity, so a broadcast would block all agents.
-pub const OFFER_TO_MAX: u32 = 16;
-/// Maximum reasons to decline with in one queue: more than fit a menu.
-pub const DECLINE_REASONS_MAX: usize = 32;
-/// Upper bound for a queue's `ignored_max`. Each ignored offer delays a visitor by one timeout.
-pub const IGNORED_MAX_LIMIT: u32 = 100;
-/// Maximum share of an agent. [`STRIDE`] divided by it is still precise enough to distinguish
-/// shares.
-pub const SHARE_MAX: u32 = 1_000;
-/// The default share of an agent.
-pub const SHARE_DEFAULT: u32 = 100;
-/// Maximum ramp-up steps: weekly steps for a quarter.
-pub const RAMPS_MAX: usize = 16;
 /// Maximum concurrent assists per chat. More participants are impractical.
 pub const ASSISTS_MAX: usize = 8;
 /// Range of an assist's maximum wait: from the time to see an offer to the longest queue wait.
@@ -117,47 +96,25 @@ pub const CONTACT_BYTES_MAX: usize = 256;
 pub const WATCHERS_MAX: usize = 8;
 /// Longest id of a chat, in bytes: an assist's is its chat's with a number.
 pub const CHAT_ID_BYTES_MAX: usize = 80;
-/// Maximum neighbours of a region: all the others there can be.
-pub const NEIGHBOURS_MAX: usize = 63;
 /// Maximum hops on an overflow path. Agents farther away would not know the subject.
 pub const OVERFLOW_HOPS_MAX: usize = 8;
 /// Maximum regions. Every decision computes their sun order.
 pub const REGIONS_MAX: usize = 64;
-/// Maximum fallback rules in the workspace: a rule for every language with a written support desk.
-pub const FALLBACKS_MAX: usize = 256;
-/// Maximum languages accepted in place of another: as many as a visitor may list.
-pub const FALLBACK_ACCEPT_MAX: usize = 8;
 /// Maximum languages per chat. Browsers send fewer, and each one creates more chat groups.
 pub const CHAT_LANGUAGES_MAX: usize = 8;
 /// Maximum skills per chat. No agent would match more, and each one creates more chat groups.
 pub const CHAT_SKILLS_MAX: usize = 16;
-/// Maximum languages per agent. Bots translate many; each is compared with every language of a chat
-/// group.
-pub const AGENT_LANGUAGES_MAX: usize = 32;
-/// Maximum skills per agent. They are compared with the skills of each chat group.
-pub const AGENT_SKILLS_MAX: usize = 64;
-/// Maximum queues per agent. Each queue's count is updated when the agent starts or stops working.
-pub const AGENT_QUEUES_MAX: usize = 64;
 /// Maximum skill level, on the familiar scale of 1 to 10.
 pub const SKILL_LEVEL_MAX: u32 = 10;
 /// Highest priority: one digit.
 pub const PRIORITY_MAX: u32 = 9;
 /// Maximum capacity units one chat takes: a percent of an agent is fine enough.
 pub const WEIGHT_MAX: u32 = 100;
-/// Maximum capacity units of an agent: ten of the heaviest chats; a bot has no need to be counted
-/// more finely.
-pub const CAPACITY_MAX: u32 = 1_000;
 
 /// A day, the longest duration a queue may name.
 pub const DAY_MS: u32 = 86_400_000;
-/// Minimum offer timeout. With less, agents could not react and would be marked as not responding.
-pub const OFFER_TIMEOUT_MS_MIN: u32 = 1_000;
 /// Longest offer timeout and wrap-up: an hour, past which the agent is not there.
 pub const HOUR_MS: u32 = 3_600_000;
-/// Lower bound for a queue's maximum wait. Allows one offer.
-pub const WAIT_MS_MIN: u32 = 1_000;
-/// Maximum chats waiting in one queue: each is in the memory of every node.
-pub const WAITING_MAX: u32 = 1_000_000;
 /// Range of a lost session's grace: from a page reload to longer than a visitor would wait.
 pub const GRACE_MS: (u32, u32) = (1_000, 600_000);
 

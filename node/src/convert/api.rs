@@ -1,7 +1,5 @@
 //! Validates configuration from the public API and converts it to and from the core's types.
 
-mod agent;
-mod queue;
 mod schedule;
 
 use meridian_proto::livechat::v1 as api;
@@ -11,11 +9,10 @@ use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::*;
 
-pub(crate) use agent::agent_to_api;
-pub(crate) use queue::queue_to_api;
 pub use schedule::resolve_schedule;
 pub(crate) use schedule::schedule_to_api;
 
+use super::config::{ConfigValue as _, read_from_api};
 use crate::calendar;
 use meridian_language::LanguageError;
 use meridian_routing::language::UNDETERMINED;
@@ -74,22 +71,6 @@ pub fn skills_from_api(skills: &[api::SkillLevel]) -> Vec<SkillLevel> {
         .collect()
 }
 
-fn level_from_api(field: &str, level: i32) -> Result<Level, Reject> {
-    Ok(match api::LanguageLevel::try_from(level) {
-        Ok(api::LanguageLevel::Translated) => Level::Translated,
-        Ok(api::LanguageLevel::Working) => Level::Working,
-        Ok(api::LanguageLevel::Fluent) => Level::Fluent,
-        Ok(api::LanguageLevel::Native) => Level::Native,
-        _ => {
-            return Err(invalid(
-                field,
-                "is missing",
-                "give translated, working, fluent or native",
-            ));
-        }
-    })
-}
-
 /// Parses a visitor's languages from either an ordered list or an Accept-Language value.
 ///
 /// Skips invalid entries. An Accept-Language value without a valid entry matches any language.
@@ -126,10 +107,6 @@ pub fn parse_visitor_languages(
         .collect())
 }
 
-fn optional_id<T>(text: &str, id: fn(String) -> T) -> Option<T> {
-    (!text.is_empty()).then(|| id(text.to_owned()))
-}
-
 /// Converts each object of a configuration to a change, in order. Resolves schedules as of `now`.
 ///
 /// # Errors
@@ -140,22 +117,7 @@ pub fn changes_from_api(
 ) -> Result<Vec<ConfigChange>, Reject> {
     let mut out = Vec::new();
     if let Some(w) = &config.workspace {
-        let mut fallbacks = Vec::new();
-        for (i, f) in w.fallbacks.iter().enumerate() {
-            let at = format!("workspace.fallbacks[{i}]");
-            fallbacks.push((
-                parse_tag(&format!("{at}.language"), &f.language)?,
-                parse_tags(&format!("{at}.accept"), &f.accept)?,
-            ));
-        }
-        out.push(ConfigChange::PutWorkspace(Workspace {
-            name: w.name.clone(),
-            fallbacks,
-            order: order_from_api(w.order)?,
-            loads: w.loads.iter().map(load_from_api).collect(),
-            break_after_ms: w.break_after_ms,
-            break_ms: w.break_ms,
-        }));
+        out.push(ConfigChange::PutWorkspace(read_from_api(w, "workspace")?));
     }
     for (i, s) in config.schedules.iter().enumerate() {
         out.push(ConfigChange::PutSchedule(resolve_schedule(
@@ -167,47 +129,14 @@ pub fn changes_from_api(
     for (i, r) in config.regions.iter().enumerate() {
         calendar::zone(&r.zone)
             .map_err(|e| schedule::calendar_error(&format!("regions[{i}]"), &e))?;
-        out.push(ConfigChange::PutRegion(Region {
-            id: RegionId::from(r.id.clone()),
-            zone: r.zone.clone(),
-            schedule: ScheduleId::from(r.schedule.clone()),
-            neighbours: r.neighbours.iter().cloned().map(RegionId::from).collect(),
-        }));
     }
-    for (i, q) in config.queues.iter().enumerate() {
-        out.push(ConfigChange::PutQueue(queue::queue_from_api(
-            &format!("queues[{i}]"),
-            q,
-        )?));
-    }
-    for (i, a) in config.agents.iter().enumerate() {
-        out.push(ConfigChange::PutAgent(agent::agent_from_api(
-            &format!("agents[{i}]"),
-            a,
-        )?));
-    }
+    let regions: Vec<Region> = read_from_api(&config.regions, "regions")?;
+    out.extend(regions.into_iter().map(ConfigChange::PutRegion));
+    let queues: Vec<Queue> = read_from_api(&config.queues, "queues")?;
+    out.extend(queues.into_iter().map(ConfigChange::PutQueue));
+    let agents: Vec<Agent> = read_from_api(&config.agents, "agents")?;
+    out.extend(agents.into_iter().map(ConfigChange::PutAgent));
     Ok(out)
-}
-
-fn order_from_api(number: i32) -> Result<ServingOrder, Reject> {
-    match api::ChatOrder::try_from(number) {
-        Ok(api::ChatOrder::Unspecified | api::ChatOrder::Arrival) => Ok(ServingOrder::Arrival),
-        Ok(api::ChatOrder::Deadline) => Ok(ServingOrder::Deadline),
-        Err(_) => Err(invalid(
-            "workspace.order",
-            format!("{number} is not known"),
-            "give arrival or deadline",
-        )),
-    }
-}
-
-fn load_from_api(l: &api::Load) -> ChannelLoad {
-    ChannelLoad {
-        channel: l.channel.clone(),
-        kind: l.kind.clone(),
-        weight: l.weight,
-        interrupting: l.interrupting,
-    }
 }
 
 /// Converts the destination of a transfer.
@@ -252,31 +181,18 @@ pub fn configuration_to_api(state: &meridian_routing::state::State) -> api::Conf
     }
 }
 
-pub(crate) fn workspace_to_api(w: &Workspace) -> api::Workspace {
-    let fallback = |(l, accept): &(Language, Vec<Language>)| api::LanguageFallback {
-        language: l.to_string(),
-        accept: accept.iter().map(|a| a.to_string()).collect(),
-    };
-    let load = |l: &ChannelLoad| api::Load {
-        channel: l.channel.clone(),
-        kind: l.kind.clone(),
-        weight: l.weight,
-        interrupting: l.interrupting,
-    };
-    api::Workspace {
-        name: w.name.clone(),
-        fallbacks: w.fallbacks.iter().map(fallback).collect(),
-        order: w.order as i32,
-        loads: w.loads.iter().map(load).collect(),
-        break_after_ms: w.break_after_ms,
-        break_ms: w.break_ms,
-    }
+pub(crate) fn workspace_to_api(workspace: &Workspace) -> api::Workspace {
+    workspace.to_proto()
 }
-pub(crate) fn region_to_api(r: &Region) -> api::Region {
-    api::Region {
-        id: r.id.to_string(),
-        zone: r.zone.clone(),
-        schedule: r.schedule.to_string(),
-        neighbours: r.neighbours.iter().map(|n| n.to_string()).collect(),
-    }
+
+pub(crate) fn region_to_api(region: &Region) -> api::Region {
+    region.to_proto()
+}
+
+pub(crate) fn queue_to_api(queue: &Queue) -> api::Queue {
+    queue.to_proto()
+}
+
+pub(crate) fn agent_to_api(agent: &Agent) -> api::Agent {
+    agent.to_proto()
 }

@@ -10,6 +10,7 @@ use meridian_routing::model::Tracking;
 use prost::Message;
 use sha2::{Digest as _, Sha256};
 
+use super::config::{ConfigValue as _, read_stored};
 use super::{CodecError, access, chat, model, nodes};
 
 /// Newest command format this program writes and reads.
@@ -586,14 +587,14 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
 pub(super) fn write_change(change: &ConfigChange) -> log::ConfigChange {
     use log::config_change::Change as Out;
     let out = match change {
-        ConfigChange::PutWorkspace(w) => Out::PutWorkspace(model::write_workspace(w)),
-        ConfigChange::PutRegion(r) => Out::PutRegion(model::write_region(r)),
+        ConfigChange::PutWorkspace(w) => Out::PutWorkspace(w.to_proto()),
+        ConfigChange::PutRegion(r) => Out::PutRegion(r.to_proto()),
         ConfigChange::PutSchedule(s) => Out::PutSchedule(model::write_schedule(s)),
         ConfigChange::ExtendSchedule(s) => Out::ExtendSchedule(model::write_schedule(s)),
         ConfigChange::LearnLanguage(r) => Out::LearnLanguage(model::write_resolved_language(r)),
         ConfigChange::IfVersion(version) => Out::IfVersion(*version),
-        ConfigChange::PutQueue(q) => Out::PutQueue(model::write_queue(q)),
-        ConfigChange::PutAgent(a) => Out::PutAgent(model::write_agent(a)),
+        ConfigChange::PutQueue(q) => Out::PutQueue(q.to_proto()),
+        ConfigChange::PutAgent(a) => Out::PutAgent(a.to_proto()),
         ConfigChange::RemoveRegion(id) => Out::RemoveRegion(id.to_string()),
         ConfigChange::RemoveSchedule(id) => Out::RemoveSchedule(id.to_string()),
         ConfigChange::RemoveQueue(id) => Out::RemoveQueue(id.to_string()),
@@ -609,14 +610,14 @@ pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, Cod
             .change
             .ok_or(CodecError::Missing("configure.change"))?
         {
-            In::PutWorkspace(w) => ConfigChange::PutWorkspace(model::read_workspace(w)?),
-            In::PutRegion(r) => ConfigChange::PutRegion(model::read_region(r)),
+            In::PutWorkspace(w) => ConfigChange::PutWorkspace(read_stored(&w, "workspace")?),
+            In::PutRegion(r) => ConfigChange::PutRegion(read_stored(&r, "region")?),
             In::PutSchedule(s) => ConfigChange::PutSchedule(model::read_schedule(s)?),
             In::ExtendSchedule(s) => ConfigChange::ExtendSchedule(model::read_schedule(s)?),
             In::LearnLanguage(r) => ConfigChange::LearnLanguage(model::read_resolved_language(r)),
             In::IfVersion(version) => ConfigChange::IfVersion(version),
-            In::PutQueue(q) => ConfigChange::PutQueue(model::read_queue(q)?),
-            In::PutAgent(a) => ConfigChange::PutAgent(model::read_agent(a)?),
+            In::PutQueue(q) => ConfigChange::PutQueue(read_stored(&q, "queue")?),
+            In::PutAgent(a) => ConfigChange::PutAgent(read_stored(&a, "agent")?),
             In::RemoveRegion(id) => ConfigChange::RemoveRegion(RegionId::from(id)),
             In::RemoveSchedule(id) => ConfigChange::RemoveSchedule(ScheduleId::from(id)),
             In::RemoveQueue(id) => ConfigChange::RemoveQueue(QueueId::from(id)),

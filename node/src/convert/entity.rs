@@ -11,6 +11,7 @@ use meridian_routing::pin::LeadershipPin;
 use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta, Totals};
 use prost::Message as _;
 
+use super::config::{ConfigValue as _, read_stored};
 use super::{CodecError, access, chat, command, model, nodes};
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
@@ -71,10 +72,10 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             deferrals: m.totals.deferrals,
             offers: m.totals.offers,
         }),
-        Entity::Workspace(w) => Out::Workspace(model::write_workspace(w)),
-        Entity::Region(r) => Out::Region(model::write_region(r)),
+        Entity::Workspace(w) => Out::Workspace(w.to_proto()),
+        Entity::Region(r) => Out::Region(r.to_proto()),
         Entity::Schedule(s) => Out::Schedule(model::write_schedule(s)),
-        Entity::Queue(q) => Out::Queue(model::write_queue(q)),
+        Entity::Queue(q) => Out::Queue(q.to_proto()),
         Entity::Agent(a) => Out::Agent(model::write_agent_state(a)),
         Entity::Chat(c) => Out::Chat(Box::new(chat::write_chat(c))),
         Entity::Stats(queue, stats) => Out::Stats(chat::write_stats(queue, stats)),
@@ -151,10 +152,10 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                 totals,
             })
         }
-        In::Workspace(w) => Entity::Workspace(model::read_workspace(w)?),
-        In::Region(r) => Entity::Region(model::read_region(r)),
+        In::Workspace(w) => Entity::Workspace(read_stored(&w, "workspace")?),
+        In::Region(r) => Entity::Region(read_stored(&r, "region")?),
         In::Schedule(s) => Entity::Schedule(model::read_schedule(s)?),
-        In::Queue(q) => Entity::Queue(model::read_queue(q)?),
+        In::Queue(q) => Entity::Queue(read_stored(&q, "queue")?),
         In::Agent(a) => Entity::Agent(Arc::new(model::read_agent_state(a)?)),
         In::Chat(c) => Entity::Chat(Arc::new(chat::read_chat(*c)?)),
         In::Stats(s) => {

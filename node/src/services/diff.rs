@@ -5,11 +5,16 @@
 use std::collections::BTreeMap;
 
 use meridian_proto::livechat::v1::*;
+use meridian_schema::{FileFormatter, FileValue, Setting, list_settings, reflect_message};
+use prost::Message;
+use prost_reflect::ReflectMessage as _;
 
 /// Maximum number of characters shown per value.
 const VALUE_CHARS_MAX: usize = 200;
 /// Maximum number of lines per object.
 const LINES_MAX: usize = 200;
+
+const FORMATTER: FileFormatter = FileFormatter { format_timestamp };
 
 /// Returns the changes from applying `put` to `now` and deleting `removed`, which lists ids by
 /// kind.
@@ -21,28 +26,16 @@ pub(super) fn diff_configuration(
     let mut out = Vec::new();
     if let Some(new) = &put.workspace {
         let old = now.workspace.as_ref();
-        diff_object(&mut out, "workspace", "", old, Some(new), workspace_fields);
+        diff_object(&mut out, "workspace", "", old, Some(new));
     }
     let mut kinds = DiffBuilder {
         out: &mut out,
         removed,
     };
-    kinds.diff_kind(
-        "region",
-        &now.regions,
-        &put.regions,
-        |r| &r.id,
-        region_fields,
-    );
-    kinds.diff_kind(
-        "schedule",
-        &now.schedules,
-        &put.schedules,
-        |s| &s.id,
-        schedule_fields,
-    );
-    kinds.diff_kind("queue", &now.queues, &put.queues, |q| &q.id, queue_fields);
-    kinds.diff_kind("agent", &now.agents, &put.agents, |a| &a.id, agent_fields);
+    kinds.diff_kind("region", &now.regions, &put.regions, |r| &r.id);
+    kinds.diff_kind("schedule", &now.schedules, &put.schedules, |s| &s.id);
+    kinds.diff_kind("queue", &now.queues, &put.queues, |q| &q.id);
+    kinds.diff_kind("agent", &now.agents, &put.agents, |a| &a.id);
     out
 }
 
@@ -54,53 +47,55 @@ enum DiffValue {
     Many(Vec<(String, String)>),
 }
 
-type Fields = Vec<(&'static str, DiffValue)>;
-
 struct DiffBuilder<'a> {
     out: &'a mut Vec<ObjectChange>,
     removed: &'a BTreeMap<&'static str, Vec<String>>,
 }
 
 impl DiffBuilder<'_> {
-    fn diff_kind<T: PartialEq>(
+    fn diff_kind<T: Message + PartialEq>(
         &mut self,
         kind: &'static str,
         now: &[T],
         put: &[T],
         id: fn(&T) -> &String,
-        fields: fn(&T) -> Fields,
     ) {
         let old: BTreeMap<&String, &T> = now.iter().map(|t| (id(t), t)).collect();
         for new in put {
             let old = old.get(id(new)).copied();
-            diff_object(self.out, kind, id(new), old, Some(new), fields);
+            diff_object(self.out, kind, id(new), old, Some(new));
         }
         for gone in self.removed.get(kind).into_iter().flatten() {
             let old = old.get(gone).copied();
-            diff_object(self.out, kind, gone, old, None, fields);
+            diff_object(self.out, kind, gone, old, None);
         }
     }
 }
 
-fn diff_object<T: PartialEq>(
+fn diff_object<T: Message + PartialEq>(
     out: &mut Vec<ObjectChange>,
     kind: &str,
     id: &str,
     old: Option<&T>,
     new: Option<&T>,
-    fields: fn(&T) -> Fields,
 ) {
+    let reflect = |object| reflect_message(&(kind[..1].to_uppercase() + &kind[1..]), object);
     let (change, mut lines) = match (old, new) {
         (Some(old), Some(new)) if old == new => return,
         (None, None) => return,
-        (None, Some(new)) => (
-            ChangeKind::Added,
-            fields(new).iter().flat_map(format_added_field).collect(),
-        ),
+        (None, Some(new)) => {
+            let fields = FORMATTER.format_fields(&reflect(new)).into_iter();
+            let lines = fields.filter(|(s, _)| !s.key).map(format_added_field);
+            (ChangeKind::Added, lines.collect())
+        }
         (Some(_), None) => (ChangeKind::Removed, Vec::new()),
         (Some(old), Some(new)) => {
-            let pairs = fields(old).into_iter().zip(fields(new));
-            let lines = pairs.flat_map(|((name, a), (_, b))| diff_field(name, &a, &b));
+            let (old, new) = (reflect(old), reflect(new));
+            let settings = list_settings(&old.descriptor()).iter();
+            let lines = settings.filter(|s| !s.is_merged()).flat_map(|s| {
+                let [old, new] = [&old, &new].map(|m| split_value(s, FORMATTER.format_field(m, s)));
+                diff_field(&s.name, &old, &new)
+            });
             (ChangeKind::Changed, lines.collect())
         }
     };
@@ -117,15 +112,34 @@ fn diff_object<T: PartialEq>(
     });
 }
 
-/// Formats a field of a new object. Returns `None` if it is empty or zero.
-fn format_added_field((name, value): &(&'static str, DiffValue)) -> Option<String> {
-    let text = match value {
-        DiffValue::One(text) if matches!(text.as_str(), "" | "0" | "0s") => return None,
-        DiffValue::One(text) => text.clone(),
-        DiffValue::Many(items) if items.is_empty() => return None,
-        DiffValue::Many(items) => format_list(items),
+fn format_added_field((setting, value): (&Setting, FileValue)) -> String {
+    let text = match split_value(setting, value) {
+        DiffValue::One(text) => text,
+        DiffValue::Many(items) => format_list(&items),
     };
-    Some(format!("{name}: {}", truncate_around(&text, 0)))
+    format!("{}: {}", setting.name, truncate_around(&text, 0))
+}
+
+fn split_value(setting: &Setting, value: FileValue) -> DiffValue {
+    let FileValue::List(entries) = value else {
+        return DiffValue::One(value.to_string());
+    };
+    let split = |(i, entry): (usize, FileValue)| match entry {
+        // A step's position is its identity.
+        _ if setting.name == "steps" => (i.to_string(), entry.to_string()),
+        FileValue::Object(fields) if fields.iter().any(|(s, _)| s.key) => {
+            let (keys, rest): (Vec<_>, Vec<_>) = fields.into_iter().partition(|(s, _)| s.key);
+            let keys: Vec<_> = keys.iter().map(|(_, key)| key.to_string()).collect();
+            // A sole required value needs no name: `languages[de]: fluent`.
+            let rest = match &rest[..] {
+                [(s, only)] if s.required => only.to_string().trim_matches(['[', ']']).to_owned(),
+                _ => FileValue::Object(rest).to_string(),
+            };
+            (keys.join("/"), rest)
+        }
+        _ => (entry.to_string(), String::new()),
+    };
+    DiffValue::Many(entries.into_iter().enumerate().map(split).collect())
 }
 
 fn format_list(items: &[(String, String)]) -> String {
@@ -207,300 +221,9 @@ fn truncate_around(text: &str, at: usize) -> String {
     )
 }
 
-fn text_value(value: &str) -> DiffValue {
-    DiffValue::One(value.to_owned())
-}
-
-fn number_value(value: u32) -> DiffValue {
-    DiffValue::One(value.to_string())
-}
-
-fn list_value(words: &[String]) -> DiffValue {
-    DiffValue::Many(words.iter().map(|w| (w.clone(), String::new())).collect())
-}
-
-fn duration_value(ms: u32) -> DiffValue {
-    DiffValue::One(format_duration(ms))
-}
-
-/// Formats a duration as in the configuration file: `2m40s`.
-fn format_duration(ms: u32) -> String {
-    if ms == 0 {
-        return "0s".to_owned();
-    }
-    let (mut rest, mut text) = (ms, String::new());
-    for (unit, size) in [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)] {
-        if rest >= size {
-            text.push_str(&format!("{}{unit}", rest / size));
-            rest %= size;
-        }
-    }
-    text
-}
-
 fn format_timestamp(ms: i64) -> String {
     // Validated times are in range. Otherwise fall back to the raw number.
     jiff::Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |t| t.to_string())
-}
-
-fn level_name(value: i32) -> &'static str {
-    match LanguageLevel::try_from(value) {
-        Ok(LanguageLevel::Translated) => "translated",
-        Ok(LanguageLevel::Working) => "working",
-        Ok(LanguageLevel::Fluent) => "fluent",
-        Ok(LanguageLevel::Native) => "native",
-        Ok(LanguageLevel::Unspecified) | Err(_) => "unspecified",
-    }
-}
-
-fn reach_name(value: i32) -> &'static str {
-    match LanguageReach::try_from(value) {
-        Ok(LanguageReach::Exact) => "exact",
-        Ok(LanguageReach::Far) => "far",
-        Ok(LanguageReach::Script) => "script",
-        Ok(LanguageReach::Near | LanguageReach::Unspecified) | Err(_) => "near",
-    }
-}
-
-fn order_name(value: i32) -> &'static str {
-    match ChatOrder::try_from(value) {
-        Ok(ChatOrder::Deadline) => "deadline",
-        _ => "",
-    }
-}
-
-fn strategy_name(value: i32) -> &'static str {
-    match Strategy::try_from(value) {
-        Ok(Strategy::LongestIdle) => "longest_idle",
-        Ok(Strategy::RoundRobin) => "round_robin",
-        Ok(Strategy::Weighted) => "weighted",
-        Ok(Strategy::MostSkilled) => "most_skilled",
-        Ok(Strategy::LeastOccupied | Strategy::Unspecified) | Err(_) => "",
-    }
-}
-
-fn bool_value(value: bool) -> DiffValue {
-    DiffValue::One(if value { "true" } else { "" }.to_owned())
-}
-
-fn workspace_fields(w: &Workspace) -> Fields {
-    let fallback = |f: &LanguageFallback| (f.language.clone(), f.accept.join(", "));
-    let load = |l: &Load| {
-        let kind = if l.kind.is_empty() { "" } else { "/" };
-        let interrupting = if l.interrupting { ", interrupting" } else { "" };
-        let what = format!("{}{kind}{}", l.channel, l.kind);
-        (what, format!("{}{interrupting}", l.weight))
-    };
-    vec![
-        ("name", text_value(&w.name)),
-        (
-            "fallbacks",
-            DiffValue::Many(w.fallbacks.iter().map(fallback).collect()),
-        ),
-        ("order", DiffValue::One(order_name(w.order).to_owned())),
-        ("loads", DiffValue::Many(w.loads.iter().map(load).collect())),
-        ("break_after", duration_value(w.break_after_ms)),
-        ("break", duration_value(w.break_ms)),
-    ]
-}
-
-fn region_fields(r: &Region) -> Fields {
-    vec![
-        ("zone", text_value(&r.zone)),
-        ("schedule", text_value(&r.schedule)),
-        ("neighbours", DiffValue::One(r.neighbours.join(", "))),
-    ]
-}
-
-fn schedule_fields(s: &Schedule) -> Fields {
-    let shift = |w: &WeeklyShift| {
-        let days = w.days.join(", ");
-        let shift = format!("{{days: [{days}], from: {}, to: {}}}", w.from, w.to);
-        (shift, String::new())
-    };
-    let exception = |e: &ScheduleException| {
-        let hours: Vec<_> = e
-            .hours
-            .iter()
-            .map(|h| format!("{} to {}", h.from, h.to))
-            .collect();
-        let hours = if hours.is_empty() {
-            "closed".to_owned()
-        } else {
-            hours.join(", ")
-        };
-        (e.date.clone(), hours)
-    };
-    let closure = |c: &ScheduleClosure| {
-        let span = format!("{{from: {}, to: {}}}", c.from, c.to);
-        (span, c.reason.clone())
-    };
-    let given = |s: &UtcSpan| {
-        let span = format!(
-            "{{from: {}, to: {}}}",
-            format_timestamp(s.from_ms),
-            format_timestamp(s.to_ms)
-        );
-        (span, String::new())
-    };
-    vec![
-        ("zone", text_value(&s.zone)),
-        ("week", DiffValue::Many(s.week.iter().map(shift).collect())),
-        ("holidays", list_value(&s.holidays)),
-        (
-            "exceptions",
-            DiffValue::Many(s.exceptions.iter().map(exception).collect()),
-        ),
-        (
-            "spans",
-            DiffValue::Many(s.spans.iter().map(given).collect()),
-        ),
-        (
-            "breaks",
-            DiffValue::Many(s.breaks.iter().map(shift).collect()),
-        ),
-        (
-            "closures",
-            DiffValue::Many(s.closures.iter().map(closure).collect()),
-        ),
-        ("last_offer", duration_value(s.last_offer_ms)),
-        ("handover", duration_value(s.handover_ms)),
-        ("handover_to_line", bool_value(s.handover_to_line)),
-    ]
-}
-
-/// Formats the optional fields that are set on a relaxation step.
-fn format_step_options(s: &RelaxationStep) -> String {
-    let mut out = String::new();
-    let mut list = |name: &str, items: &[String]| {
-        if !items.is_empty() {
-            out += &format!(", {name}: [{}]", items.join(", "));
-        }
-    };
-    let skill = |s: &SkillLevel| format!("{} {}", s.skill, s.level);
-    let skills: Vec<String> = s.prefer_skills.iter().map(skill).collect();
-    list("skills_off", &s.skills_off);
-    list("prefer_regions", &s.prefer_regions);
-    list("prefer_skills", &skills);
-    if let Some(near) = s.near {
-        out += &format!(", near: {near}");
-    }
-    if !matches!(s.rank_max, 0 | 9) {
-        out += &format!(", rank_max: {}", s.rank_max);
-    }
-    if s.skip_if_nobody {
-        out += ", skip_if_nobody: true";
-    }
-    out
-}
-
-fn queue_fields(q: &Queue) -> Fields {
-    let step = |(i, s): (usize, &RelaxationStep)| {
-        let mut rest = format!(
-            "{{after: {}, language_level: {}, language_reach: {}, language_weight: {}, fallback_languages: {}, skill_levels_off: {}, regions: [{}]",
-            format_duration(s.after_ms),
-            level_name(s.language_level),
-            reach_name(s.language_reach),
-            s.language_weight,
-            s.fallback_languages,
-            s.skill_levels_off,
-            s.regions.join(", ")
-        );
-        rest += &format_step_options(s);
-        rest.push('}');
-        (i.to_string(), rest)
-    };
-    let overflow = |o: &Overflow| {
-        let mut out = format!(
-            "{{after: {}, queue: {}",
-            format_duration(o.after_ms),
-            o.queue
-        );
-        if o.waiting_min > 0 {
-            out += &format!(", waiting_min: {}", o.waiting_min);
-        }
-        if o.no_agent {
-            out += ", no_agent: true";
-        }
-        if o.service_level_below > 0 {
-            out += &format!(", service_level_below: {}%", o.service_level_below);
-        }
-        (out + "}", String::new())
-    };
-    vec![
-        ("schedule", text_value(&q.schedule)),
-        (
-            "steps",
-            DiffValue::Many(q.steps.iter().enumerate().map(step).collect()),
-        ),
-        ("offer_timeout", duration_value(q.offer_timeout_ms)),
-        ("wrap_up", duration_value(q.wrap_up_ms)),
-        ("wait_max", duration_value(q.wait_ms_max)),
-        ("waiting_max", number_value(q.waiting_max)),
-        ("ageing", duration_value(q.ageing_ms)),
-        ("answer_target", duration_value(q.answer_target_ms)),
-        (
-            "overflow",
-            DiffValue::Many(q.overflow.iter().map(overflow).collect()),
-        ),
-        ("sticky", duration_value(q.sticky_ms)),
-        ("hold_agent", duration_value(q.hold_agent_ms)),
-        ("hold_team", duration_value(q.hold_team_ms)),
-        ("priority", number_value(q.priority)),
-        ("vip_priority", number_value(q.vip_priority)),
-        ("service_level", number_value(q.service_level)),
-        (
-            "strategy",
-            DiffValue::One(strategy_name(q.strategy).to_owned()),
-        ),
-        ("offer_to", number_value(q.offer_to)),
-        ("auto_accept", bool_value(q.auto_accept)),
-        ("decline_reasons", list_value(&q.decline_reasons)),
-        (
-            "refusal",
-            q.refusal_ms.map_or(text_value(""), duration_value),
-        ),
-        ("ignored_max", number_value(q.ignored_max)),
-        ("staff_min", number_value(q.staff_min)),
-        ("languages", list_value(&q.languages)),
-    ]
-}
-
-fn agent_fields(a: &Agent) -> Fields {
-    let language = |l: &SpokenLanguage| (l.language.clone(), level_name(l.level).to_owned());
-    let skill = |s: &SkillLevel| (s.skill.clone(), s.level.to_string());
-    let ramp = |r: &RampUp| (format_timestamp(r.until_ms), r.capacity.to_string());
-    let served = |s: &ServedQueue| {
-        let how = format!("rank {}, chats_max {}", s.rank, s.chats_max);
-        (s.queue.clone(), how)
-    };
-    vec![
-        ("name", text_value(&a.name)),
-        ("region", text_value(&a.region)),
-        ("schedule", text_value(&a.schedule)),
-        (
-            "languages",
-            DiffValue::Many(a.languages.iter().map(language).collect()),
-        ),
-        (
-            "skills",
-            DiffValue::Many(a.skills.iter().map(skill).collect()),
-        ),
-        ("team", text_value(&a.team)),
-        ("extra", number_value(a.extra)),
-        (
-            "ramp_up",
-            DiffValue::Many(a.ramp_up.iter().map(ramp).collect()),
-        ),
-        ("share", number_value(a.share)),
-        ("bot", bool_value(a.bot)),
-        (
-            "served",
-            DiffValue::Many(a.served.iter().map(served).collect()),
-        ),
-        ("queues", list_value(&a.queues)),
-        ("capacity", number_value(a.capacity)),
-    ]
 }
 
 #[cfg(test)]
@@ -570,10 +293,8 @@ mod tests {
         assert_eq!(
             diff_configuration(&now, &put, &BTreeMap::new())[0].fields,
             [
-                "steps[1]: {after: 1m30s, language_level: working, language_reach: near, language_weight: 0, \
-                 fallback_languages: false, skill_levels_off: 0, regions: []} -> {after: 1m30s, \
-                 language_level: translated, language_reach: near, language_weight: 0, \
-                 fallback_languages: false, skill_levels_off: 0, regions: []}",
+                "steps[1]: {after: 1m30s, language_level: working} -> \
+                 {after: 1m30s, language_level: translated}",
                 "offer_timeout: 20s -> 30s500ms",
                 "overflow: + {after: 1m, queue: other}",
             ]

@@ -3,7 +3,8 @@
 use std::sync::LazyLock;
 
 use meridian_proto::FILE_DESCRIPTOR_SET;
-use prost_reflect::{DescriptorError, DescriptorPool, FileDescriptor, MethodDescriptor};
+pub(super) use meridian_schema::proto_comment;
+use prost_reflect::{DescriptorError, DescriptorPool, MethodDescriptor};
 
 /// The package of the public API.
 pub(super) const PACKAGE: &str = "livechat.v1";
@@ -40,20 +41,6 @@ pub(super) fn is_watch(method: &MethodDescriptor) -> bool {
 pub(super) fn method_path(method: &MethodDescriptor) -> String {
     let service = method.parent_service().full_name();
     format!("/{service}/{}", method.name())
-}
-
-/// Returns the leading comment of the proto element at `path`. See `SourceCodeInfo` in
-/// descriptor.proto.
-pub(super) fn proto_comment(file: &FileDescriptor, path: &[i32]) -> String {
-    let info = file.file_descriptor_proto().source_code_info.as_ref();
-    let places = info
-        .map(|info| info.location.as_slice())
-        .unwrap_or_default();
-    let place = places.iter().find(|place| place.path == path);
-    let lines = place.map(|place| place.leading_comments().lines());
-    let bare = |line: &str| line.strip_prefix(' ').unwrap_or(line).to_owned();
-    let lines: Vec<_> = lines.into_iter().flatten().map(bare).collect();
-    lines.join("\n").trim_end().to_owned()
 }
 
 #[cfg(test)]

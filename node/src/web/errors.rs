@@ -6,7 +6,7 @@ use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use serde::Serialize;
 use tonic::body::Body;
-use tonic::codegen::http::{HeaderValue, Response, StatusCode, header};
+use tonic::codegen::http::{HeaderValue, Request, Response, StatusCode, header};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
@@ -52,6 +52,25 @@ pub(super) fn error_response(status: &Status) -> Response<Body> {
         headers.insert(header::RETRY_AFTER, seconds.into());
     }
     response
+}
+
+/// Returns a 405 response if the path names a call that does not take the request's HTTP method.
+pub(super) fn reject_http_method(request: &Request<Body>) -> Option<Response<Body>> {
+    let call = api::find_method(request.uri().path())?;
+    let allow = if api::is_watch(&call) {
+        "GET, POST"
+    } else {
+        "POST"
+    };
+    if allow.split(", ").any(|method| method == request.method()) {
+        return None;
+    }
+    let fix = "use POST with the request as the body; GET is only for Watch methods";
+    let mut response = error_response(&Status::unimplemented(fix));
+    *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
+    let allow = HeaderValue::from_static(allow);
+    response.headers_mut().insert(header::ALLOW, allow);
+    Some(response)
 }
 
 /// Serializes a status as JSON.

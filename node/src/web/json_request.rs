@@ -51,13 +51,8 @@ pub(super) fn parse_call(mut request: Request<Body>) -> Result<(Request<Body>, J
     }
     match *request.method() {
         Method::POST if is_json(request.headers()) => {}
-        Method::POST => return Err(invalid("content-type", "must be application/json")),
         Method::GET if api::is_watch(&method) => request = parse_query(request)?,
-        _ => {
-            return Err(Status::unimplemented(
-                "use POST with the request as the body; GET is only for Watch methods",
-            ));
-        }
+        _ => return Err(invalid("content-type", "must be application/json")),
     }
     let timeout = match request.headers().get(TIMEOUT_HEADER) {
         Some(ms) => {

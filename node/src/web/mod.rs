@@ -133,6 +133,9 @@ where
         page.headers_mut().insert(header::CONTENT_TYPE, JSON);
         return Ok(page);
     }
+    if let Some(response) = errors::reject_http_method(&request) {
+        return Ok(response);
+    }
     let (request, call) = match json_request::parse_call(request) {
         Ok(parsed) => parsed,
         Err(status) => return Ok(errors::error_response(&status)),
@@ -153,6 +156,22 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn undeclared_http_methods_get_405_with_allow() {
+        let allow = |method: &str, call: &str| {
+            let path = format!("/livechat.v1.VisitorService/{call}");
+            let request = Request::builder().method(method).uri(path);
+            let response = errors::reject_http_method(&request.body(Body::empty()).unwrap())?;
+            assert_eq!(response.status(), 405);
+            Some(response.headers()[header::ALLOW].clone())
+        };
+        assert_eq!(allow("GET", "StartChat").unwrap(), "POST");
+        assert_eq!(allow("PUT", "WatchChat").unwrap(), "GET, POST");
+        assert_eq!(allow("GET", "WatchChat"), None);
+        assert_eq!(allow("POST", "StartChat"), None);
+        assert_eq!(allow("PUT", "Nothing"), None);
+    }
 
     #[test]
     fn browser_requests_are_not_native_grpc() {

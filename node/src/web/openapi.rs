@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
+use meridian_schema::{Setting, list_settings};
+use prost_reflect::{EnumDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 use serde_json::{Map, Value, json};
 use tonic::Code;
 
@@ -138,16 +139,22 @@ impl Schemas {
         if !self.0.contains_key(name) {
             // Insert a placeholder first, because messages may be recursive.
             self.0.insert(name.to_owned(), Value::Null);
-            let fields = message.fields();
-            let fields =
-                fields.map(|field| (field.json_name().to_owned(), self.field_schema(&field)));
+            let settings = list_settings(message);
+            let fields = settings
+                .iter()
+                .map(|s| (s.field.json_name().to_owned(), self.field_schema(s)));
             let properties: Map<String, Value> = fields.collect();
             let mut about = proto_comment(&message.parent_file(), message.path());
             for choice in message.oneofs().filter(|choice| !choice.is_synthetic()) {
                 let names: Vec<_> = choice.fields().map(|f| f.json_name().to_owned()).collect();
                 about += &format!("\nAt most one of: {}.", names.join(", "));
             }
-            let schema = json!({"type": "object", "description": about, "properties": properties});
+            let mut schema =
+                json!({"type": "object", "description": about, "properties": properties});
+            if settings.iter().any(|s| s.required) {
+                let required = settings.iter().filter(|s| s.required);
+                schema["required"] = required.map(|s| s.field.json_name()).collect();
+            }
             self.0.insert(name.to_owned(), schema);
         }
         schema_ref(name)
@@ -173,19 +180,29 @@ impl Schemas {
         schema_ref(name)
     }
 
-    fn field_schema(&mut self, field: &FieldDescriptor) -> Value {
-        let one = match field.kind() {
+    fn field_schema(&mut self, setting: &Setting) -> Value {
+        let field = &setting.field;
+        let mut one = match field.kind() {
             Kind::Message(entry) if field.is_map() => {
                 self.kind_schema(&entry.map_entry_value_field().kind())
             }
             kind => self.kind_schema(&kind),
         };
+        add_value_rules(&mut one, setting);
         let mut schema = match (field.is_map(), field.is_list()) {
             (true, _) => json!({"type": "object", "additionalProperties": one}),
             (_, true) => json!({"type": "array", "items": one}),
             _ => one,
         };
-        schema["description"] = proto_comment(&field.parent_file(), field.path()).into();
+        if let Some((min, max)) = setting.entries {
+            schema["minItems"] = min.into();
+            schema["maxItems"] = max.into();
+        }
+        if setting.unique {
+            schema["uniqueItems"] = true.into();
+        }
+        let rules = setting.describe_rules(|millis| format!("{millis} ms"));
+        schema["description"] = (proto_comment(&field.parent_file(), field.path()) + &rules).into();
         schema
     }
 
@@ -209,6 +226,41 @@ impl Schemas {
             }
             Kind::Uint64 | Kind::Fixed64 => json!({"type": "string", "format": "uint64"}),
         }
+    }
+}
+
+/// Adds the bounds, pattern and default of a value, or of each entry of a list.
+fn add_value_rules(schema: &mut Value, setting: &Setting) {
+    // In protobuf, sending the zero value is the same as omitting the field.
+    let allows_zero =
+        !(setting.required || setting.field.is_list() || setting.field.supports_presence());
+    if let Some(pattern) = setting.format.pattern() {
+        let empty = if allows_zero { "^$|" } else { "" };
+        schema["pattern"] = format!("{empty}{pattern}").into();
+    }
+    let (lower, upper, zero) = match setting.field.kind() {
+        Kind::Uint32 => ("minimum", "maximum", json!(0)),
+        // JSON Schema counts characters, so these bounds are exact only for ASCII.
+        Kind::String => ("minLength", "maxLength", json!("")),
+        Kind::Enum(choices) if setting.required => {
+            schema["not"] = json!({"const": choices.default_value().name()});
+            return;
+        }
+        _ => return,
+    };
+    let min = setting
+        .range
+        .map_or(setting.required.into(), |(min, _)| min);
+    if min > 0 && !allows_zero {
+        schema[lower] = min.into();
+    } else if min > 1 {
+        schema["anyOf"] = json!([{"const": zero}, {lower: min}]);
+    }
+    if let Some((_, max)) = setting.range {
+        schema[upper] = max.into();
+    }
+    if setting.default != 0 {
+        schema["default"] = setting.default.into();
     }
 }
 
@@ -239,6 +291,25 @@ fn error_schema() -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn declares_required_fields_bounds_and_defaults() {
+        let schemas = &build_document()["components"]["schemas"];
+        assert_eq!(
+            schemas["Region"]["required"],
+            json!(["id", "zone", "schedule"])
+        );
+        let rating = &schemas["RateChatRequest"];
+        assert_eq!(rating["required"], json!(["requestId", "chatId", "stars"]));
+        let queue = &schemas["Queue"]["properties"];
+        let timeout = &queue["offerTimeoutMs"];
+        assert_eq!(timeout["anyOf"], json!([{"const": 0}, {"minimum": 1000}]));
+        assert_eq!(timeout["maximum"], 3_600_000);
+        assert_eq!(timeout["default"], 20_000);
+        assert_eq!(queue["id"]["pattern"], "^[a-z0-9][a-z0-9._-]{0,63}$");
+        assert_eq!(queue["declineReasons"]["maxItems"], 32);
+        assert_eq!(queue["declineReasons"]["items"]["maxLength"], 256);
+    }
 
     #[test]
     fn describes_all_methods_without_dangling_references() {

@@ -69,18 +69,21 @@ fn render_message(message: &MessageDescriptor) -> String {
     if message.fields().len() > 0 {
         text += "\n| field | type | |\n|---|---|---|\n";
     }
-    for field in message.fields() {
+    for setting in meridian_schema::list_settings(message) {
+        let field = &setting.field;
         let one_of = field
             .containing_oneof()
             .filter(|choice| !choice.is_synthetic());
         let one_of = one_of.map_or_else(String::new, |choice| {
             format!("One of `{}`. ", choice.name())
         });
-        let about = proto_comment(&field.parent_file(), field.path());
+        let about = proto_comment(&field.parent_file(), field.path())
+            + if setting.required { " Required." } else { "" }
+            + &setting.describe_rules(|millis| format!("{millis} ms"));
         text += &format!(
             "| `{}` | {} | {one_of}{} |\n",
             field.name(),
-            render_type(&field),
+            render_type(field),
             escape_cell(&about)
         );
     }

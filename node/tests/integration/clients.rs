@@ -57,7 +57,7 @@ async fn documented_examples_work() {
 
     let examples = project("docs/clients/python").display().to_string();
     let script = format!(
-        "{python} -m grpc_tools.protoc -I {protos}/proto --python_out . --grpc_python_out . {protos}/proto/livechat/v1/*.proto
+        "{python} -m grpc_tools.protoc -I {protos}/proto --python_out . --grpc_python_out . {protos}/proto/livechat/v1/*.proto {protos}/proto/buf/validate/*.proto
          PYTHONPATH=. {python} {examples}/visitor.py {address}"
     );
     let output = shell(dir.path(), &script).await;
@@ -76,7 +76,7 @@ async fn documented_examples_work() {
         "mkdir typescript && cd typescript
          cp {examples}/*.* . && ln -s {packages} .
          export PATH=$PWD/node_modules/.bin:$PATH
-         buf generate {protos} --path {protos}/proto/livechat && tsc
+         buf generate {protos} --path {protos}/proto/livechat --include-imports && tsc
          node visitor.js http://{address}"
     );
     let output = shell(dir.path(), &script).await;

@@ -115,7 +115,7 @@ async fn curl_can_do_what_grpc_can() {
     assert_eq!(agent.status, 501);
     assert!(agent.body.contains("gRPC"), "{agent:?}");
     let got = curl(&[&method_url(node, "VisitorService/StartChat")]).await;
-    assert_eq!(got.status, 501, "a link must start nothing: {got:?}");
+    assert_eq!(got.status, 405, "a link must start nothing: {got:?}");
     let form = curl(&["-d", "a=b", &method_url(node, "VisitorService/StartChat")]).await;
     assert_eq!(form.status, 400, "nor must a form: {form:?}");
 }
@@ -167,7 +167,7 @@ async fn an_agent_can_work_by_curl_and_act_at_any_node() {
     apply_anna_config(&nodes).await;
     let link = method_url(&nodes[0], "AgentService/Subscribe?message=%7B%7D");
     let got = curl(&[&link]).await;
-    assert_eq!(got.status, 501, "a link must open no session: {got:?}");
+    assert_eq!(got.status, 405, "a link must open no session: {got:?}");
 
     let mut desk = CurlSession::open(&nodes[0]);
     let epoch = desk.next_event("welcome").await["epoch"].clone();

@@ -5,7 +5,6 @@
 use meridian_routing::command::{ConfigChange, NewChat, TransferTo};
 use meridian_routing::ids::*;
 use meridian_routing::language::ResolvedLanguage;
-use meridian_routing::limits;
 use meridian_routing::model::*;
 
 use crate::source::FuzzInput;
@@ -142,7 +141,8 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         name: "acme".to_owned(),
         fallbacks: source.vec_of(2, |s| {
             let accept = s.vec_of(2, |s| s.choose(&LANGUAGES).into());
-            (s.choose(&LANGUAGES).into(), accept)
+            let language = s.choose(&LANGUAGES).into();
+            LanguageFallback { language, accept }
         }),
         order: source.choose(&[ServingOrder::Arrival, ServingOrder::Deadline]),
         loads: source.vec_of(3, |s| ChannelLoad {
@@ -199,8 +199,13 @@ pub fn gen_step(source: &mut FuzzInput<'_>) -> RelaxationStep {
             Level::Working,
             Level::Native,
         ]),
-        language_distance_max: gen_number(source, &[90, 0, 799, 800]),
-        language_weight_min: gen_number(source, &[1_001, 0, 100]),
+        language_reach: [
+            LanguageReach::Near,
+            LanguageReach::Exact,
+            LanguageReach::Script,
+            LanguageReach::Far,
+        ][gen_number(source, &[0, 1, 2, 3]) as usize % 4],
+        language_weight: gen_number(source, &[0, 1, 10]),
         fallback_languages: source.once_in(2),
         skill_levels_off: source.choose(&SMALL),
         skills_off: source.vec_of(1, |s| s.choose(&SKILLS).into()),
@@ -292,7 +297,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
         capacity,
         extra: gen_number(source, &[0, 1, 1_000]),
         ramp_up: source.vec_of(2, |s| Ramp {
-            until: 3_600_000 * (1 + s.below(10) as i64),
+            until_ms: 3_600_000 * (1 + s.below(10) as i64),
             capacity: gen_number(s, &[1, 2]),
         }),
         share: gen_number(source, &[100, 1, 1_000]),
@@ -372,7 +377,7 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
                 RelaxationStep::default(),
                 RelaxationStep {
                     after_ms: 30_000,
-                    language_distance_max: limits::LANGUAGE_DISTANCE_MAX,
+                    language_reach: LanguageReach::Script,
                     language_level: Level::Working,
                     fallback_languages: true,
                     ..RelaxationStep::default()

@@ -93,11 +93,11 @@ fn describe_differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<Stri
         now.language_level != next.language_level,
         format!("language level {}", level_name(next.language_level)),
     );
-    let (near, far) = (now.language_distance_max, next.language_distance_max);
+    let (near, far) = (now.language_distance_max(), next.language_distance_max());
     let reach = if far > near { "more" } else { "less" };
     add(near != far, format!("{reach} distant languages"));
     add(
-        next.language_weight_min < now.language_weight_min && !next.fallback_languages,
+        next.language_weight_min() < now.language_weight_min() && !next.fallback_languages,
         "the visitor's other languages".to_owned(),
     );
     add(

@@ -106,14 +106,14 @@ fn parse_step(text: &str) -> RelaxationStep {
         match part {
             _ if i == 0 => step.after_ms = millis(part) as u32,
             "fallback" => step.fallback_languages = true,
-            "exact" => step.language_distance_max = 0,
-            "far" => step.language_distance_max = 499,
-            "script" => step.language_distance_max = 799,
+            "exact" => step.language_reach = LanguageReach::Exact,
+            "far" => step.language_reach = LanguageReach::Far,
+            "script" => step.language_reach = LanguageReach::Script,
             "skip" => step.skip_if_nobody = true,
             "native" | "fluent" | "working" | "translated" => {
                 step.language_level = parse_level(part)
             }
-            _ if let Some(w) = after("q").and_then(number) => step.language_weight_min = w,
+            _ if let Some(w) = after("q").and_then(number) => step.language_weight = w / 10,
             _ if let Some(off) = after("off").and_then(number) => step.skill_levels_off = off,
             _ if let Some(near) = after("near").and_then(number) => step.near = Some(near),
             _ if let Some(rank) = after("rank").and_then(number) => step.rank_max = rank,
@@ -185,13 +185,15 @@ fn parse_queue_assignment(text: &str) -> QueueAssignment {
 pub fn parse_workspace(args: &Args<'_>) -> Command {
     let fallback = |f: &&str| {
         let (from, to) = f.split_once(':').expect("fallback from:to+to");
-        (from.into(), to.split('+').map(Into::into).collect())
+        LanguageFallback {
+            language: from.into(),
+            accept: split_plus(to),
+        }
     };
-    let fallbacks: Vec<(Language, Vec<Language>)> =
-        args.list("fallbacks").iter().map(fallback).collect();
+    let fallbacks: Vec<_> = args.list("fallbacks").iter().map(fallback).collect();
     let tags = fallbacks
         .iter()
-        .flat_map(|(from, to)| to.iter().chain([from]));
+        .flat_map(|f| f.accept.iter().chain([&f.language]));
     let learn = tags.filter_map(|tag| resolve_language(tag.as_str()));
     let mut changes: Vec<_> = learn.map(ConfigChange::LearnLanguage).collect();
     changes.push(ConfigChange::PutWorkspace(Workspace {
@@ -298,7 +300,7 @@ pub fn parse_agent(args: &Args<'_>) -> Command {
     let ramp = |r: &&str| {
         let (until, capacity) = r.split_once(':').expect("ramp until:capacity");
         Ramp {
-            until: millis(until),
+            until_ms: millis(until),
             capacity: capacity.parse().expect("a capacity"),
         }
     };
