@@ -33,7 +33,10 @@ async fn applies_config_and_explains_a_chat() {
     assert_eq!(leader["follows_sun"], true, "{leader}");
     let rejected = cli(&["cluster", "leader", "--pin", "mars"]).await;
     let printed = err(&rejected);
-    assert!(printed.contains("region_id: the cluster has no node"), "{printed}");
+    assert!(
+        printed.contains("region_id: the cluster has no node"),
+        "{printed}"
+    );
     assert!(
         printed.contains("name a region with a voter: eu-west"),
         "{printed}"
