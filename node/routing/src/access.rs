@@ -29,7 +29,7 @@ pub struct ApiKey {
     pub acts_for: String,
     /// Digest of the secret. The secret itself is not stored.
     pub secret: Digest,
-    /// Expiry time; [`TIME_MAX`] = never.
+    /// Expiry time; [`crate::limits::TIME_MAX`] = never.
     pub until: Millis,
     /// The actor that created the key.
     pub by: String,
