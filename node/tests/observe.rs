@@ -163,7 +163,9 @@ async fn exports_the_metrics_that_dashboards_use() {
     let why = fixture.http_get("/readyz").await;
     assert!(why.starts_with("HTTP/1.1 503"), "{why}");
     assert!(
-        why.contains("not ready: it belongs to no cluster yet: `meridian cluster init`"),
+        why.contains(
+            "not ready: it belongs to no cluster yet: create one with `meridian cluster init`"
+        ),
         "{why}"
     );
     fixture.initialize().await;
