@@ -8,7 +8,7 @@ SHELL := /bin/bash
 # deploy/faster speeds up the RocksDB build. Network tests need ip and iptables from sbin.
 export PATH := $(CURDIR)/deploy/faster:$(PATH):/usr/sbin:/sbin
 
-.PHONY: help setup demo test test-observe test-deploy deb image chart chart-update schema release rocksdb bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
+.PHONY: help setup build demo test test-observe test-deploy deb image chart chart-update schema release bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
@@ -16,14 +16,19 @@ help: ## list the targets
 setup: ## install the build dependencies
 	@bash deploy/setup.sh
 
-demo: setup ## simulate a day on three nodes, fail a region, and check every chat
-	cargo build --locked -p meridian-node -p meridian-cli
+# Selects the same features as the tests, so that both share every compiled crate. That takes the
+# whole workspace, and an example to enable the features of dev-dependencies.
+build: setup ## build meridian and meridian-node for development
+	cargo build --locked --workspace --bin meridian --bin meridian-node --example world
+
+demo: build ## simulate a day on three nodes, fail a region, and check every chat
 	$(CARGO_TARGET_DIR)/debug/meridian demo $(DEMO)
 
 test: setup ## check formatting, protos and lints, and run all tests
 	@bash deploy/prometheus.sh
 	@bash deploy/clients.sh
 	cargo fmt --all --check
+	@python3 tests/style.py
 	@bash deploy/schema.sh
 	@bash deploy/helm/check.sh
 	cargo clippy --workspace --all-targets --locked -- -D warnings
@@ -79,22 +84,19 @@ bench-build: measured
 	@bash deploy/bench-peers.sh
 
 # Builds the release binaries and the test tools together, so that the node compiles only once.
-measured: rocksdb
+measured: build
 	$(SHIP) -p meridian-node -p meridian-cli -p meridian-bench -p meridian-chaos -p meridian-sim \
 	--bin meridian-node --bin meridian --bin bench --bin chaos --bin sun
 
-release: rocksdb ## build the release binaries
+release: build ## build the release binaries
 	$(SHIP) -p meridian-node -p meridian-cli
 
 # Release builds reuse the test profile's RocksDB library, which is already optimised.
-# --workspace selects the same features as the tests do, which avoids recompiling dependencies.
-rocksdb: setup
-	cargo build --locked --workspace --bin meridian-node
 SHIP = made=$$(ls -t $(CARGO_TARGET_DIR)/debug/build/librocksdb-sys-*/out/librocksdb.a | head -n 1) && \
 	ROCKSDB_LIB_DIR=$$(dirname $$made) ROCKSDB_STATIC=1 cargo build --locked --release
 
 million: ## check the routing invariants after each of a million random commands; about 30 minutes
-	PROPTEST_CASES=5000 cargo test --locked -p meridian-routing --test random
+	PROPTEST_CASES=5000 cargo test --locked --workspace --test random
 
 # Findings are stored outside the checkout. Copy inputs worth keeping to tests/fuzz/corpus.
 FUZZED := $(CARGO_TARGET_DIR)/fuzzed

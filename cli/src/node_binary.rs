@@ -31,8 +31,7 @@ impl NodeBinary {
         };
         let binary = self.node_binary.clone().map_or_else(beside, Ok)?;
         if !binary.is_file() {
-            let problem =
-                "does not exist; build it with `cargo build -p meridian-node`, or give its path";
+            let problem = "does not exist; build it with `make build`, or give its path";
             return Err(format!("{} {problem}", binary.display()));
         }
         Ok(binary)

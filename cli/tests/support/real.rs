@@ -10,7 +10,7 @@ pub fn node_binary() -> PathBuf {
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_meridian")).with_file_name("meridian-node");
     assert!(
         binary.is_file(),
-        "{} is missing: run `cargo build -p meridian-node` first, as `make test` does",
+        "{} is missing: run `make build` first, as `make test` does",
         binary.display()
     );
     binary

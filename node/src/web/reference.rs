@@ -12,7 +12,7 @@ Every call, message and field of `livechat.v1` (`proto/proto/livechat/v1`), by i
 JSON responses write `queue_id` as `queueId`; requests may use either.
 See [web.md](web.md) for browsers and curl, and [security.md](security.md) for roles.
 
-Generated from the protos by `REWRITE=1 cargo test -p meridian-node --lib reference`.
+Generated from the protos by `REWRITE=1 cargo test --workspace --lib reference`.
 ";
 
 fn render_page() -> String {

@@ -105,7 +105,7 @@ fn run_chaos(
     };
     ensure!(
         node.is_file(),
-        "{} not found; build it with cargo build --locked -p meridian-node, or pass --node",
+        "{} not found; build it with make build, or pass --node",
         node.display()
     );
     let library = |dir: &str| Path::new(dir).join(FAKETIME_LIBRARY);
