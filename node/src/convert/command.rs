@@ -75,7 +75,13 @@ pub fn stamp(
     at: Millis,
     map_trace: impl FnOnce(String) -> String,
 ) -> Result<Vec<u8>, CodecError> {
-    let (_, given) = decode(0, bytes)?;
+    let envelope = decode_envelope(bytes)?;
+    let known_len = envelope.encoded_len();
+    let (_, given) = read_envelope(0, envelope)?;
+    // Replicas that know an extra field would diverge from those that skip it.
+    if known_len != bytes.len() {
+        return Err(CodecError::Missing("a field of the command"));
+    }
     let traceparent = map_trace(given.clone());
     let stamp = LeaderStamp {
         at: Some(at),
@@ -100,7 +106,13 @@ struct LeaderStamp {
 /// # Errors
 /// The bytes are not a command supported by this version.
 pub fn decode(index: u64, bytes: &[u8]) -> Result<(StampedCommand, String), CodecError> {
-    let stamped = decode_envelope(bytes)?;
+    read_envelope(index, decode_envelope(bytes)?)
+}
+
+fn read_envelope(
+    index: u64,
+    stamped: log::StampedCommand,
+) -> Result<(StampedCommand, String), CodecError> {
     let command = read_command(stamped.command.ok_or(CodecError::Missing("command"))?)?;
     let traced = stamped.traceparent;
     Ok((

@@ -255,6 +255,14 @@ fn stamping_keeps_the_bytes_and_overrides_time_and_trace() {
 }
 
 #[test]
+fn stamping_rejects_an_unknown_field() {
+    let mut bytes = command::encode(0, &RequestKey::default(), "a", "", &Command::Tick);
+    prost::encoding::bool::encode(1_000, &true, &mut bytes);
+    assert!(command::decode(1, &bytes).is_ok());
+    assert!(command::stamp(&bytes, 5, |trace| trace).is_err());
+}
+
+#[test]
 fn stamping_rejects_a_malformed_digest() {
     let mut bytes = command::encode(0, &RequestKey::default(), "a", "", &Command::Tick);
     let short_digest = meridian_proto::log::v1::StampedCommand {
