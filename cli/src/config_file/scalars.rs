@@ -88,7 +88,9 @@ fn read_calendar_text(
     let days = DAYS.map(|(name, _)| name);
     let fix = match format {
         // Use the bundled zone data, as the node does. The host may know other zones.
-        ValueFormat::Zone if TimeZoneDatabase::bundled().get(&text).is_err() => {
+        ValueFormat::Zone
+            if !text.is_empty() && TimeZoneDatabase::bundled().get(&text).is_err() =>
+        {
             format!("use a name such as {example}")
         }
         ValueFormat::Date if text.len() != 10 || Date::strptime("%Y-%m-%d", &text).is_err() => {

@@ -121,8 +121,10 @@ fn format_added_field((setting, value): (&Setting, FileValue)) -> String {
 }
 
 fn split_value(setting: &Setting, value: FileValue) -> DiffValue {
-    let FileValue::List(entries) = value else {
-        return DiffValue::One(value.to_string());
+    let entries = match value {
+        // Neighbours are ordered by distance, so the diff shows the whole list.
+        FileValue::List(entries) if setting.name != "neighbours" => entries,
+        value => return DiffValue::One(value.to_string()),
     };
     let split = |(i, entry): (usize, FileValue)| match entry {
         // A step's position is its identity.
@@ -263,6 +265,22 @@ mod tests {
                 r#"CHANGE_KIND_ADDED d ["name: d", "capacity: 2"]"#,
                 r#"CHANGE_KIND_REMOVED c []"#,
             ]
+        );
+    }
+
+    #[test]
+    fn shows_the_order_of_neighbours() {
+        let config = |neighbours: &[&str]| Configuration {
+            regions: vec![Region {
+                id: "eu".into(),
+                neighbours: neighbours.iter().map(ToString::to_string).collect(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        assert_eq!(
+            diff_lines(&config(&["us", "ap"]), &config(&["sa", "ap", "us"]), &[]),
+            [r#"CHANGE_KIND_CHANGED eu ["neighbours: [us, ap] -> [sa, ap, us]"]"#]
         );
     }
 
