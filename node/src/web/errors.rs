@@ -54,10 +54,12 @@ pub(super) fn error_response(status: &Status) -> Response<Body> {
     response
 }
 
-/// Returns a 405 response if the path names a call that does not take the request's HTTP method.
+/// Returns a 405 response if the path exists but does not take the request's HTTP method.
 pub(super) fn reject_http_method(request: &Request<Body>) -> Option<Response<Body>> {
-    let call = api::find_method(request.uri().path())?;
-    let allow = if api::is_watch(&call) {
+    let path = request.uri().path();
+    let allow = if path == super::OPENAPI {
+        "GET"
+    } else if api::is_watch(&api::find_method(path)?) {
         "GET, POST"
     } else {
         "POST"
@@ -65,7 +67,7 @@ pub(super) fn reject_http_method(request: &Request<Body>) -> Option<Response<Bod
     if allow.split(", ").any(|method| method == request.method()) {
         return None;
     }
-    let fix = "use POST with the request as the body; GET is only for Watch methods";
+    let fix = format!("{} is not allowed here; use {allow}", request.method());
     let mut response = error_response(&Status::unimplemented(fix));
     *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
     let allow = HeaderValue::from_static(allow);

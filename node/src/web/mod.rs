@@ -171,6 +171,9 @@ mod tests {
         assert_eq!(allow("GET", "WatchChat"), None);
         assert_eq!(allow("POST", "StartChat"), None);
         assert_eq!(allow("PUT", "Nothing"), None);
+        let request = Request::put(OPENAPI).body(Body::empty()).unwrap();
+        let response = errors::reject_http_method(&request).unwrap();
+        assert_eq!(response.headers()[header::ALLOW], "GET");
     }
 
     #[test]

@@ -151,6 +151,10 @@ impl Schemas {
             }
             let mut schema =
                 json!({"type": "object", "description": about, "properties": properties});
+            // The node rejects unknown fields. Other messages stay open, as responses may grow.
+            if name.ends_with("Request") {
+                schema["additionalProperties"] = false.into();
+            }
             if settings.iter().any(|s| s.required) {
                 let required = settings.iter().filter(|s| s.required);
                 schema["required"] = required.map(|s| s.field.json_name()).collect();
@@ -222,9 +226,11 @@ impl Schemas {
                 json!({"type": "integer", "minimum": 0, "maximum": u32::MAX})
             }
             Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
-                json!({"type": "string", "format": "int64"})
+                json!({"type": "string", "format": "int64", "pattern": "^-?[0-9]{1,19}$"})
             }
-            Kind::Uint64 | Kind::Fixed64 => json!({"type": "string", "format": "uint64"}),
+            Kind::Uint64 | Kind::Fixed64 => {
+                json!({"type": "string", "format": "uint64", "pattern": "^[0-9]{1,20}$"})
+            }
         }
     }
 }
@@ -301,6 +307,9 @@ mod tests {
         );
         let rating = &schemas["RateChatRequest"];
         assert_eq!(rating["required"], json!(["requestId", "chatId", "stars"]));
+        assert_eq!(rating["additionalProperties"], false);
+        assert!(schemas["Chat"]["additionalProperties"].is_null());
+        assert!(schemas["Chat"]["properties"]["arrivedMs"]["pattern"].is_string());
         let queue = &schemas["Queue"]["properties"];
         let timeout = &queue["offerTimeoutMs"];
         assert_eq!(timeout["anyOf"], json!([{"const": 0}, {"minimum": 1000}]));
