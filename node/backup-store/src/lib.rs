@@ -399,8 +399,10 @@ mod tests {
 
         let dir = tempfile::tempdir().unwrap();
         let store = BackupStore::new(dir.path()).unwrap();
-        let upload = store.start_backup("a.backup", digest(b"")).await.unwrap();
-        upload.unwrap().finish().await.unwrap();
+        let upload = store.start_backup("a.backup", digest(b"a")).await.unwrap();
+        let mut upload = upload.unwrap();
+        upload.write_chunk(b"a").await.unwrap();
+        upload.finish().await.unwrap();
         let metadata = dir.path().join("a.backup").metadata().unwrap();
         assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
     }
