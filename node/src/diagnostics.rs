@@ -497,8 +497,8 @@ fn check_round_trips(facts: &NodeFacts, found: &mut Vec<Finding>) {
              {configured_ms} ms is configured: {why}"
         );
         let fix = format!(
-            "restart the nodes one at a time with --round-trip-ms {better_ms}, or more if latency \
-             varies"
+            "while all voters are up, restart the nodes one at a time with --round-trip-ms \
+             {better_ms}, or more if latency varies"
         );
         let id = vec![facts.node_id.to_string()];
         self::add_findings(found, (severity, "node"), id, &what, &fix);

@@ -281,16 +281,29 @@ pub(super) fn failure_reason(failure: &CliError) -> String {
     }
 }
 
+fn is_access_denied(error: &CliError) -> bool {
+    let codes = [tonic::Code::Unauthenticated, tonic::Code::PermissionDenied];
+    matches!(error, CliError::Server(error) if codes.contains(&error.code))
+}
+
 /// Combines the responses of all endpoints into one status.
 pub(super) async fn collect_status(context: &Context) -> Result<ClusterStatusView, CliError> {
-    let answers = fetch_all_statuses(&context.cluster).await.into_iter();
+    let mut answers = fetch_all_statuses(&context.cluster).await;
+    // Prefer a rejection, so that an authorization error does not look like a network problem.
+    if answers.iter().all(|(_, answer)| answer.is_err())
+        && let Some(at) = answers
+            .iter()
+            .position(|(_, answer)| answer.as_ref().is_err_and(is_access_denied))
+    {
+        answers.swap_remove(at).1?;
+    }
     let to_result = |(endpoint, answer): (_, Result<crate::client::NodeResponse<_>, _>)| {
         (
             endpoint,
             answer.map(|a| a.value).map_err(|f| failure_reason(&f)),
         )
     };
-    let answers: Vec<EndpointStatusResult> = answers.map(to_result).collect();
+    let answers: Vec<EndpointStatusResult> = answers.into_iter().map(to_result).collect();
     let silent = |(endpoint, answer): &EndpointStatusResult| {
         let why = answer.as_ref().err()?;
         Some((endpoint.clone(), why.clone()))

@@ -396,8 +396,8 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
         report(
             Severity::Notice,
             format!("node {} was not checked", member.node_id),
-            "pass its endpoint too; if it is permanently lost, replace it (`meridian cluster \
-             invite`, `--replaces`)",
+            "make sure that it runs and that you pass its endpoint; if it is permanently lost, \
+             replace it (`meridian cluster invite`, `--replaces`)",
         );
     }
     for learner in members.iter().filter(|m| !m.voter) {

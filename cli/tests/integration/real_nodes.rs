@@ -73,7 +73,7 @@ async fn applies_config_and_explains_a_chat() {
     let bad = bad.display().to_string();
     let rejected = cli(&["apply", "-f", &bad]).await;
     assert_eq!(rejected.status.code(), Some(4), "{}", out(&rejected));
-    let named = format!("  {bad}:{line}:");
+    let named = format!("error: {bad}:{line}:");
     let printed = err(&rejected);
     assert!(printed.contains(&named), "{printed}");
     assert!(printed.contains("agents[0].languages[0]"), "{printed}");

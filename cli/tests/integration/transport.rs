@@ -128,6 +128,21 @@ async fn a_silent_node_takes_only_its_share_of_the_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn status_reports_a_missing_credential_as_a_rejection() {
+    let node = MockNode::start(Script {
+        status_error: Some(Status::unauthenticated("authentication required")),
+        ..Default::default()
+    })
+    .await;
+    let output = meridian(&["cluster", "status", "--endpoint", &node.url()]).await;
+    let printed = err(&output);
+    assert!(
+        printed.starts_with("error: authentication required"),
+        "{printed}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn waits_for_slow_diagnostics() {
     let node = MockNode::start(Script {
         diagnostics_delay: Duration::from_millis(1_500),

@@ -21,6 +21,8 @@ pub struct Script {
     pub unavailable: usize,
     /// The cluster status. Defaults to a single-node cluster.
     pub status: Option<ClusterStatusResponse>,
+    /// The error that `ClusterStatus` returns, if any.
+    pub status_error: Option<tonic::Status>,
     /// The diagnostics response.
     pub diagnostics: DiagnoseResponse,
     /// Delay before the diagnostics response.

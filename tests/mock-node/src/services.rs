@@ -137,6 +137,9 @@ impl AdminService for MockServices {
         _: Request<ClusterStatusRequest>,
     ) -> MockResult<ClusterStatusResponse> {
         self.record_request()?;
+        if let Some(error) = self.script().status_error.clone() {
+            return Err(error);
+        }
         let status = self.script().status.clone();
         Ok(Response::new(
             status.unwrap_or_else(|| single_node_status(1, 0)),
