@@ -31,7 +31,17 @@ fn seed_determines_the_trace() {
 /// guard against regressions.
 #[test]
 fn formerly_failing_seeds_pass() {
-    for seed in [101_u64, 2000, 2012, 2013, 2021, 2024, 2052, 7_000_000_044] {
+    for seed in [
+        101_u64,
+        2000,
+        2012,
+        2013,
+        2021,
+        2024,
+        2052,
+        4_201_618_738,
+        7_000_000_044,
+    ] {
         let outcome = sim(&["--seed", &seed.to_string()]);
         assert!(
             outcome.status.success(),

@@ -64,6 +64,11 @@ async fn run_page(harness: WorkloadHarness, number: u64, seed: u64) {
             biased;
             () = watch_until_closed(&harness, &mut random, host, &chat) => {}
             () = too_late => {
+                // The run does not wait for a deferred chat without a page. If this page revived
+                // such a chat after the agents left, there is no close to report.
+                if harness.checker.open_chats().contains(&chat) {
+                    return harness.trace.log_event(format!("{chat} returned after the agents left"));
+                }
                 let what = format!("5: a page that watches {chat} never saw it closed");
                 return harness.checker.record_violation(what);
             }
