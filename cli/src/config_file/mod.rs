@@ -40,7 +40,7 @@ impl ConfigFile {
     /// Parses and validates a file. `name` identifies it in error messages.
     ///
     /// # Errors
-    /// [`Failure::Invalid`] with all problems found.
+    /// [`CliError::Invalid`] with all problems found.
     pub fn parse(name: &str, text: &str) -> Result<Self, CliError> {
         Self::from_tree(name, parse_yaml(name, text)?, None)
     }
@@ -91,7 +91,7 @@ impl ConfigFile {
     /// configuration.
     ///
     /// # Errors
-    /// [`Failure::Invalid`] with all such ids.
+    /// [`CliError::Invalid`] with all such ids.
     pub fn reject_dangling(&self, known: Option<&Configuration>) -> Result<(), CliError> {
         let problems = find_unresolved(&self.dangling, known);
         if problems.is_empty() {
