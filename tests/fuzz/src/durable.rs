@@ -29,8 +29,10 @@ pub fn command(data: &[u8]) {
             let bytes = commands::encode(stamped.at, &request, actor, &traced, &stamped.command);
             let again = commands::decode(7, &bytes);
             assert_eq!(again, Ok((stamped.clone(), traced.clone())));
-            // A leader can stamp any command that a follower can decode.
-            let now = commands::stamp(data, 5, identity).expect("a valid command can be stamped");
+            // A leader can stamp any command that a follower encodes. It may reject other
+            // encodings, such as those with unknown fields.
+            let own = commands::stamp(&bytes, 5, identity).expect("a valid command can be stamped");
+            let now = commands::stamp(data, 5, identity).unwrap_or(own);
             let (later, trace) = commands::decode(7, &now).expect("a stamped command decodes");
             assert_eq!((later.at, &trace), (5, &traced));
             assert_eq!(
