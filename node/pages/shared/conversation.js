@@ -1,0 +1,179 @@
+// The state of one conversation, for visitors and staff. The page feeds it from its stream.
+import { batch, signal } from "@preact/signals";
+import { ApiError, call, retry } from "./api.js";
+
+/**
+ * A message that the stream has not shown yet.
+ * @typedef {object} Unsent
+ * @property {Api.OutgoingMessage} message
+ * @property {boolean} internal
+ * @property {"sending" | "delayed" | "stored" | "failed"} state
+ * @property {ApiError} [error]
+ * @property {string} [senderId]
+ * @property {number} [sequence]
+ */
+
+/** The newest entries of a list, without gaps. */
+class EntryList {
+  entries = signal(/** @type {Api.ConversationEntry[]} */ ([]));
+
+  get first() {
+    return this.entries.value[0]?.number ?? 0;
+  }
+
+  get last() {
+    return this.entries.value.at(-1)?.number ?? 0;
+  }
+
+  /** Adds entries and drops those before a gap. @param {Api.ConversationEntry[]} [added] */
+  merge(added) {
+    if (!added) return;
+    const all = [...this.entries.value, ...added];
+    const byNumber = new Map(all.map((entry) => [entry.number, entry]));
+    const removed = new Set(all.map((entry) => entry.removedNumber));
+    const merged = [];
+    let number = Math.max(this.last, added.at(-1)?.number ?? 0);
+    for (let entry; (entry = byNumber.get(number)); number--) {
+      merged.push(
+        removed.has(number) ? { ...entry, removed: true, text: "", attachment: undefined } : entry,
+      );
+    }
+    this.entries.value = merged.reverse();
+  }
+}
+
+export class Conversation {
+  messages = new EntryList();
+  notes = new EntryList();
+  unsent = signal(/** @type {Unsent[]} */ ([]));
+  activity = signal(/** @type {Api.ConversationActivity} */ ({}));
+  #sender = { senderId: "", sequence: 0 };
+  #queue = Promise.resolve();
+  #typedAt = -Infinity;
+  #readNumber = 0;
+  #caller;
+  #onLag;
+
+  /**
+   * @param {string} chatId
+   * @param {() => void} onLag Reconnects the stream.
+   * @param {() => Api.StaffMember} [getStaff]
+   */
+  constructor(chatId, onLag, getStaff) {
+    this.#caller = () => ({ chatId, staff: getStaff?.() });
+    this.#onLag = onLag;
+  }
+
+  /** @param {Api.StaffUpdate} update */
+  apply({ messages, notes, activity = {} }) {
+    batch(() => {
+      this.messages.merge(messages?.entries);
+      this.notes.merge(notes?.entries);
+      this.activity.value = activity;
+      const added = [messages, notes].flatMap((list) => list?.entries ?? []);
+      for (const unsent of this.unsent.value) {
+        const { senderId = "", sequence, state } = unsent;
+        const shown = added.some(
+          (entry) => entry.senderId === senderId && entry.sequence === sequence,
+        );
+        if (shown || (state === "stored" && (messages?.skipped || notes?.skipped)))
+          this.discard(unsent);
+      }
+    });
+  }
+
+  /** @param {Api.OutgoingMessage} message */
+  send(message, internal = false) {
+    /** @type {Unsent} */
+    const unsent = { message, internal, state: "sending" };
+    this.unsent.value = [...this.unsent.value, unsent];
+    this.#typedAt = -Infinity;
+    this.resend(unsent);
+  }
+
+  /** @param {Unsent} unsent */
+  resend(unsent) {
+    this.#mark(unsent, "sending");
+    this.#queue = this.#queue.then(() => this.#deliver(unsent));
+  }
+
+  /** @param {Unsent} unsent */
+  discard(unsent) {
+    this.unsent.value = this.unsent.value.filter((other) => other !== unsent);
+  }
+
+  async loadOlder(internal = false) {
+    const list = internal ? this.notes : this.messages;
+    const request = { ...this.#caller(), beforeNumber: list.first };
+    const page = await call(`ConversationService/List${internal ? "Notes" : "Messages"}`, request);
+    list.merge(page.entries);
+  }
+
+  /** @param {number} number */
+  async remove(number, internal = false) {
+    const request = { ...this.#caller(), number, internal };
+    this.#expect(await call("ConversationService/RemoveMessage", request), internal);
+  }
+
+  markRead() {
+    const number = this.messages.last;
+    if (number <= this.#readNumber) return;
+    this.#readNumber = number;
+    retry(() => call("ConversationService/MarkRead", { ...this.#caller(), number })).then(
+      this.#expect,
+      () => (this.#readNumber = 0),
+    );
+  }
+
+  setTyping(internal = false) {
+    if (performance.now() - this.#typedAt < 4000) return;
+    this.#typedAt = performance.now();
+    call("ConversationService/SetTyping", { ...this.#caller(), internal }).then(
+      this.#expect,
+      () => {},
+    );
+  }
+
+  /** @param {Unsent} unsent @returns {Promise<void>} */
+  async #deliver(unsent) {
+    if (!unsent.senderId) {
+      this.#sender.senderId ||= crypto.randomUUID();
+      this.#sender.sequence++;
+      Object.assign(unsent, this.#sender);
+    }
+    const { senderId, sequence, message, internal } = unsent;
+    const request = { senderId, firstSequence: sequence, messages: [message], internal };
+    const markDelayed = () => this.#mark(unsent, "delayed");
+    const timer = setTimeout(markDelayed, 2000);
+    try {
+      const send = () =>
+        call("ConversationService/SendMessages", { ...this.#caller(), ...request });
+      const response = await retry(send, markDelayed);
+      this.#mark(unsent, "stored");
+      if (!this.#expect(response, internal)) this.discard(unsent);
+    } catch (error) {
+      // The message keeps its sequence for `resend`, so later messages need a new sender.
+      this.#sender = { senderId: "", sequence: 0 };
+      unsent.error = ApiError.from(error);
+      if (unsent.error.reason !== "OUT_OF_ORDER") return this.#mark(unsent, "failed");
+      // The chat has forgotten this sender.
+      unsent.senderId = "";
+      return this.#deliver(unsent);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** @param {Unsent} unsent @param {Unsent["state"]} state */
+  #mark(unsent, state) {
+    unsent.state = state;
+    this.unsent.value = [...this.unsent.value];
+  }
+
+  /** Returns true if the stream is behind a response. Reconnects unless it catches up soon. */
+  #expect = ({ newestNumber = 0 }, internal = false) => {
+    const isBehind = () => (internal ? this.notes : this.messages).last < newestNumber;
+    setTimeout(() => isBehind() && this.#onLag(), 5000 + 1000 * Math.random());
+    return isBehind();
+  };
+}
