@@ -1,0 +1,23 @@
+//! The client side of the public API, shared by the command line and the test workloads.
+//!
+//! - [`NodeRotation`] retries a request on one node after another.
+//! - [`SessionClient`] opens and resumes an agent's session.
+//! - [`ChatWatcher`] follows the state of a visitor's chat.
+//! - [`ChatParticipant`], [`MessageSender`] and [`ConversationFollower`] carry a conversation.
+//!
+//! Calls retry until the cluster gives a final answer, so the caller sets the time limit. The crate
+//! uses only tokio's clock and the caller's seeds and ids. It is deterministic in the simulator.
+
+mod chat_watcher;
+mod follower;
+mod participant;
+mod rotation;
+mod sender;
+mod session;
+
+pub use chat_watcher::ChatWatcher;
+pub use follower::{ConversationFollower, FollowEvent, FollowOptions, FollowUpdate};
+pub use participant::{ChatParticipant, EntryList};
+pub use rotation::{NodeRotation, error_reason};
+pub use sender::MessageSender;
+pub use session::{SessionClient, SessionConnection};

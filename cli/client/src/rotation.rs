@@ -1,0 +1,225 @@
+//! Node selection and retries.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use tokio::time::{sleep, timeout};
+use tonic::metadata::AsciiMetadataValue;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Response, Status};
+use tonic_types::StatusExt as _;
+
+/// Default time limit for one attempt. With the backoff, a client is back 4 s after its network.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Default shortest and longest pause between attempts.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+
+/// Stays with one node until it fails, then moves to the next. Clones rotate independently.
+#[derive(Clone)]
+pub struct NodeRotation {
+    connect: Arc<dyn Fn(usize) -> Channel + Send + Sync>,
+    turn: usize,
+    channel: Channel,
+    authorization: Option<AsciiMetadataValue>,
+    attempt_timeout: Duration,
+    backoff: (Duration, Duration),
+    /// Pauses since the last successful attempt.
+    pauses: u32,
+    seed: u64,
+}
+
+impl NodeRotation {
+    /// Cycles through existing channels, in order.
+    ///
+    /// # Panics
+    /// The list is empty.
+    pub fn new(channels: Vec<Channel>) -> Self {
+        Self::from_fn(move |turn| channels[turn % channels.len()].clone())
+    }
+
+    /// Calls `connect` with 0, 1, 2 and so on. New channels let a client leave a dead connection.
+    pub fn from_fn(connect: impl Fn(usize) -> Channel + Send + Sync + 'static) -> Self {
+        Self {
+            channel: connect(0),
+            connect: Arc::new(connect),
+            turn: 0,
+            authorization: None,
+            attempt_timeout: ATTEMPT_TIMEOUT,
+            backoff: BACKOFF,
+            pauses: 0,
+            seed: 0,
+        }
+    }
+
+    /// Sends this `authorization` header, such as `Bearer TOKEN`, with every request.
+    pub fn with_authorization(mut self, header: AsciiMetadataValue) -> Self {
+        self.authorization = Some(header);
+        self
+    }
+
+    /// Sets the time limit for one attempt.
+    pub fn with_attempt_timeout(mut self, limit: Duration) -> Self {
+        self.attempt_timeout = limit;
+        self
+    }
+
+    /// Sets the shortest and longest pause between attempts.
+    pub fn with_backoff(mut self, shortest: Duration, longest: Duration) -> Self {
+        self.backoff = (shortest, longest.max(shortest));
+        self
+    }
+
+    /// Seeds the random delays, which keep clients from retrying in step.
+    pub fn with_seed(mut self, seed: u64) -> Self {
+        self.seed = seed;
+        self
+    }
+
+    /// Moves to the next node.
+    pub fn rotate(&mut self) {
+        self.turn += 1;
+        self.channel = (self.connect)(self.turn);
+    }
+
+    /// Pauses, then moves to the next node.
+    pub async fn fail_over(&mut self) {
+        self.back_off().await;
+        self.rotate();
+    }
+
+    async fn back_off(&mut self) {
+        let (shortest, longest) = self.backoff;
+        self.pauses = self.pauses.saturating_add(1);
+        let limit = shortest.saturating_mul(2u32.saturating_pow(self.pauses));
+        sleep(shortest + self.draw_jitter(limit.min(longest) - shortest)).await;
+    }
+
+    /// Returns a random duration up to `limit`.
+    pub(crate) fn draw_jitter(&mut self, limit: Duration) -> Duration {
+        let mut random = ChaCha8Rng::seed_from_u64(self.seed);
+        self.seed = random.random();
+        limit.mul_f64(random.random())
+    }
+
+    /// Sends a request to the current node, once.
+    ///
+    /// # Errors
+    /// The node's error, or `DEADLINE_EXCEEDED`.
+    pub async fn call_once<Q, R, F>(
+        &mut self,
+        message: Q,
+        send: impl FnOnce(Channel, Request<Q>) -> F,
+    ) -> Result<R, Status>
+    where
+        F: Future<Output = Result<Response<R>, Status>>,
+    {
+        let mut request = Request::new(message);
+        if let Some(header) = self.authorization.clone() {
+            request.metadata_mut().insert("authorization", header);
+        }
+        // Boxed, so that an idle client's future stays small.
+        let attempt = Box::pin(send(self.channel.clone(), request));
+        let response = timeout(self.attempt_timeout, attempt).await;
+        let response = response.map_err(|_| Status::deadline_exceeded("no response in time"))??;
+        self.pauses = 0;
+        Ok(response.into_inner())
+    }
+
+    /// Sends the same request until it gets a final answer. Its request id makes retries safe.
+    ///
+    /// # Errors
+    /// A rejection that a retry would only repeat.
+    pub async fn call<Q: Clone, R, F>(
+        &mut self,
+        message: Q,
+        mut send: impl FnMut(Channel, Request<Q>) -> F,
+    ) -> Result<R, Status>
+    where
+        F: Future<Output = Result<Response<R>, Status>>,
+    {
+        loop {
+            let status = match self.call_once(message.clone(), &mut send).await {
+                Err(status) if is_transient(&status) => status,
+                answer => return answer,
+            };
+            match error_reason(&status).as_str() {
+                // The limit applies to the caller, and the node is healthy.
+                "LIMIT_EXCEEDED" => self.back_off().await,
+                _ => self.fail_over().await,
+            }
+        }
+    }
+}
+
+/// Returns a node's reason for an error, such as `CHAT_CLOSED`. It is empty for transport errors.
+pub fn error_reason(status: &Status) -> String {
+    let info = status.get_details_error_info();
+    info.map(|info| info.reason).unwrap_or_default()
+}
+
+/// Returns true if a retry may succeed, later or on another node.
+pub(crate) fn is_transient(status: &Status) -> bool {
+    match status.code() {
+        Code::Unavailable | Code::Unknown | Code::Cancelled | Code::DeadlineExceeded => true,
+        Code::ResourceExhausted | Code::Internal => {
+            status.get_details_retry_info().is_some() || error_reason(status).is_empty()
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+
+    use tonic::transport::Endpoint;
+    use tonic_types::ErrorDetails;
+
+    use super::*;
+
+    /// Fails one call with each error in turn; `None` hangs. Returns the result and the rotations.
+    async fn call_through(errors: Vec<Option<Status>>) -> (Result<u8, Code>, usize) {
+        let unused = Endpoint::from_static("http://127.0.0.1:1").connect_lazy();
+        let mut nodes = NodeRotation::new(vec![unused]);
+        let mut errors = errors.into_iter();
+        let answer = nodes.call(7, |_, request| {
+            let error = errors.next();
+            async move {
+                match error {
+                    Some(Some(status)) => Err(status),
+                    Some(None) => std::future::pending().await,
+                    None => Ok(Response::new(request.into_inner())),
+                }
+            }
+        });
+        (answer.await.map_err(|status| status.code()), nodes.turn)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leaves_failed_and_silent_nodes() {
+        let errors = vec![
+            Some(Status::unavailable("")),
+            None,
+            Some(Status::internal("h2")),
+        ];
+        assert_eq!(call_through(errors).await, (Ok(7), 3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waits_only_for_limits_that_pass() {
+        let limit = |details| {
+            Some(Status::with_error_details(
+                Code::ResourceExhausted,
+                "",
+                details,
+            ))
+        };
+        let mut details = ErrorDetails::with_error_info("LIMIT_EXCEEDED", "", HashMap::new());
+        let permanent = call_through(vec![limit(details.clone())]).await;
+        assert_eq!(permanent, (Err(Code::ResourceExhausted), 0));
+        details.set_retry_info(Some(Duration::from_millis(200)));
+        assert_eq!(call_through(vec![limit(details)]).await, (Ok(7), 0));
+    }
+}
