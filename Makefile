@@ -8,7 +8,7 @@ SHELL := /bin/bash
 # deploy/faster speeds up the RocksDB build. Network tests need ip and iptables from sbin.
 export PATH := $(CURDIR)/deploy/faster:$(PATH):/usr/sbin:/sbin
 
-.PHONY: help setup build demo test test-observe test-deploy deb image chart chart-update schema release bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
+.PHONY: help setup build demo test test-pages test-observe test-deploy deb image chart chart-update schema release bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
@@ -33,7 +33,11 @@ test: setup ## check formatting, protos and lints, and run all tests
 	@bash deploy/helm/check.sh
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	cargo test --workspace --locked
-	@$(MAKE) --no-print-directory pure deny
+	@$(MAKE) --no-print-directory test-pages pure deny
+
+test-pages: build ## check the web pages and test them in Chromium; PAGES=wall.test.js
+	@bash tests/pages/check.sh
+	cd tests/pages && node --test --test-concurrency=2 --test-reporter=spec $(or $(PAGES),*.test.js)
 
 test-observe: setup ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
 	@bash deploy/prometheus.sh

@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../tests/pages"
 
 need=()
-command -v chromium >/dev/null || need+=(chromium)
+command -v chromium >/dev/null || need+=(chromium chromium-sandbox)
 # The tests show Arabic, Hebrew and Japanese. Other systems than Debian use their own fonts.
 if command -v dpkg >/dev/null; then
   for fonts in fonts-noto-core fonts-noto-cjk; do

@@ -1,4 +1,4 @@
-// Typed element functions, as in `tags.p({ class: "soft" }, "Hello")`.
+// Typed element functions, as in `tags.p({ class: "soft" }, "Hello")`, and small interface parts.
 import { h } from "preact";
 
 /** @import { ComponentChildren, JSX, VNode } from "preact" */
@@ -21,4 +21,19 @@ export function linkify(text) {
     .map((part, index) =>
       index % 2 ? tags.a({ href: part, target: "_blank", rel: "noreferrer" }, part) : part,
     );
+}
+
+/** @type {AudioContext | undefined} */
+let audio;
+
+/** Plays a short, soft tone. Browsers allow it only after a click or a key press. */
+export function playChime(frequency = 660) {
+  if (!navigator.userActivation.hasBeenActive) return;
+  audio ??= new AudioContext();
+  const tone = new OscillatorNode(audio, { frequency });
+  const volume = new GainNode(audio, { gain: 0.15 });
+  volume.gain.setTargetAtTime(0, audio.currentTime, 0.1);
+  tone.connect(volume).connect(audio.destination);
+  tone.start();
+  tone.stop(audio.currentTime + 1);
 }

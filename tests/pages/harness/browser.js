@@ -1,0 +1,115 @@
+import assert from "node:assert/strict";
+import { X509Certificate, createHash } from "node:crypto";
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { gzipSync } from "node:zlib";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+import { TARGET } from "./cluster.js";
+import { TIMEOUT_MS } from "./wait.js";
+
+const PICTURES = process.env.PAGES_PICTURES ?? join(TARGET, "pictures");
+
+/** Chromium logs every failed request. Tests that inject faults expect these lines. */
+export const NETWORK_ERRORS = /net::ERR_|status of 50[34]/;
+
+/** Starts Chromium with an empty profile. It trusts the keys of the cluster's nodes. */
+export function launchBrowser(cluster) {
+  const keys = (cluster?.nodes ?? []).map(({ id }) => {
+    const { publicKey } = new X509Certificate(cluster.readCertificateFile(`node-${id}.pem`));
+    return createHash("sha256")
+      .update(publicKey.export({ type: "spki", format: "der" }))
+      .digest("base64");
+  });
+  const candidates = process.env.PATH.split(delimiter).map((folder) => join(folder, "chromium"));
+  return chromium.launch({
+    executablePath: candidates.find(existsSync) ?? assert.fail("chromium is not on the PATH"),
+    chromiumSandbox: process.getuid?.() !== 0,
+    args: [
+      ...["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
+      ...["--disable-component-update", "--disable-sync", "--no-proxy-server"],
+      "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
+      `--ignore-certificate-errors-spki-list=${keys}`,
+    ],
+  });
+}
+
+/**
+ * Opens a page with its own cookies until the test ends. An exception, a policy violation or a
+ * console error fails the test, unless it matches `expectedErrors`. Playwright gets other options.
+ */
+export async function openPage(test, browser, { expectedErrors, ...options } = {}) {
+  const context = await browser.newContext({
+    locale: "en-GB",
+    timezoneId: "Europe/Berlin",
+    reducedMotion: "reduce",
+    ...options,
+  });
+  context.setDefaultTimeout(TIMEOUT_MS);
+  const errors = [];
+  context.on("weberror", (event) => errors.push(event.error().stack));
+  context.on(
+    "console",
+    (line) => line.type() === "error" && errors.push(`${line.text()} ${line.location().url}`),
+  );
+  await context.addInitScript(() =>
+    addEventListener("securitypolicyviolation", (event) =>
+      console.error(`violated ${event.violatedDirective}: ${event.blockedURI}`),
+    ),
+  );
+  test.after(async () => {
+    const unexpected = errors.filter((error) => !expectedErrors?.test(error));
+    await context.close();
+    // Node hides this failure behind an earlier one, which it often explains.
+    for (const error of unexpected) test.diagnostic(error);
+    assert.deepEqual(unexpected, []);
+  });
+  return context.newPage();
+}
+
+/** Runs axe on a page or a frame and saves its picture, by day and by night. */
+export async function inspect(target, name) {
+  const page = target.page?.() ?? target;
+  const pictured = target === page ? page : await target.frameElement();
+  if (!(await target.evaluate(() => "axe" in window))) await target.evaluate(axe.source);
+  for (const [time, colorScheme] of Object.entries({ night: "dark", day: "light" })) {
+    await page.emulateMedia({ colorScheme });
+    await pictured.screenshot({ path: join(PICTURES, `${name}-${time}.png`), caret: "initial" });
+    // Only the colours differ by night.
+    const rules =
+      time === "night"
+        ? { runOnly: ["color-contrast", "link-in-text-block"] }
+        : { rules: { "target-size": { enabled: true } } };
+    const findings = await target.evaluate(async (rules) => {
+      const { violations } = await axe.run({
+        ...rules,
+        preload: false,
+        iframes: false,
+        resultTypes: ["violations"],
+      });
+      return violations.flatMap(({ id, nodes }) =>
+        nodes.map((node) => `${id}: ${node.html}: ${node.failureSummary}`),
+      );
+    }, rules);
+    assert.deepEqual(findings, [], `${name} by ${time}:\n${findings.join("\n")}`);
+  }
+}
+
+/**
+ * Records the files that a page loads from now on, except API calls. The returned function checks
+ * their count and their gzipped size.
+ */
+export function recordDownloads(page, pattern = /\/assets\/|\/(desk|wall|embed\/\w+)$/) {
+  const responses = [];
+  page.on(
+    "response",
+    (response) => pattern.test(new URL(response.url()).pathname) && responses.push(response),
+  );
+  return async (test, { kilobytes, requests }) => {
+    let bytes = 0;
+    for (const response of responses) bytes += gzipSync(await response.body(), { level: 9 }).length;
+    const summary = `${bytes} bytes in ${responses.length} requests`;
+    test.diagnostic(summary);
+    assert.ok(bytes > 0 && bytes <= kilobytes * 1000 && responses.length <= requests, summary);
+  };
+}

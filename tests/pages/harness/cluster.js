@@ -1,0 +1,157 @@
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { request } from "node:https";
+import { homedir, tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { json } from "node:stream/consumers";
+import { promisify } from "node:util";
+import { Forwarder } from "./forwarder.js";
+import { TIMEOUT_MS, eventually } from "./wait.js";
+
+export const TARGET = process.env.CARGO_TARGET_DIR ?? join(homedir(), ".cache/meridian-target");
+export const BINARIES = process.env.MERIDIAN_BIN ?? join(TARGET, "debug");
+const REGIONS = ["eu", "us", "ap"];
+
+/** Real nodes with TLS. Browsers reach them at `origin`, through the forwarder `network`. */
+export class Cluster {
+  directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
+  /** The running nodes. New connections go to the first. */
+  nodes = [];
+
+  /** Starts the nodes. `flags` gets the origin and returns more flags for every node. */
+  static async start({ size = 1, flags = () => [] } = {}) {
+    const cluster = new Cluster();
+    try {
+      await cluster.#form(size, flags);
+      return cluster;
+    } catch (error) {
+      await cluster.stop();
+      throw error;
+    }
+  }
+
+  async #form(size, flags) {
+    this.network = await Forwarder.start(() => this.nodes[0]?.port);
+    this.origin = `https://chat.test:${this.network.port}`;
+    await this.run("certs", "init");
+    await this.run("certs", "client", "admin", "--role", "operator");
+    for (let id = 1; id <= size; id++) await this.#startNode(id, flags(this.origin));
+    await this.run("cluster", "init", ...this.nodes.map((node) => `--member=${node.member}`));
+    await this.run("wait", "cluster", "--for", "healthy");
+  }
+
+  async #startNode(id, flags) {
+    await this.run("certs", "node", `${id}`, "--address=127.0.0.1", "--address=chat.test");
+    const region = REGIONS[id - 1];
+    const settings = [
+      ...[`--node-id=${id}`, `--region=${region}`, `--data=data-${id}`, "--log-json"],
+      ...["--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0", "--leadership=stay"],
+      ...[`--cert=certs/node-${id}.pem`, `--key=certs/node-${id}.key`, "--ca=certs/ca.pem"],
+      // Avoids elections while the browser takes all processors.
+      "--fsync-p999-ms=500",
+    ];
+    const child = spawn(join(BINARIES, "meridian-node"), [...settings, ...flags], {
+      cwd: this.directory,
+      env: { ...process.env, RUST_LOG: "info" },
+    });
+    process.once("exit", () => child.kill("SIGKILL"));
+    const node = { id, child, log: "", exited: once(child, "exit") };
+    this.nodes.push(node);
+    for (const output of [child.stdout, child.stderr])
+      output.on("data", (data) => (node.log += data));
+    await eventually(() => assert.match(node.log, /node started.*\n/));
+    node.port = Number(node.log.match(/"listen":"127.0.0.1:(\d+)"/)[1]);
+    node.member = `${id}=${region}@${node.log.match(/"peers":"(.*?)"/)[1]}`;
+  }
+
+  readCertificateFile(name) {
+    return readFileSync(join(this.directory, "certs", name));
+  }
+
+  /** Runs the command line as an operator and returns its output. */
+  async run(...words) {
+    const endpoints = this.nodes.map((node) => `https://127.0.0.1:${node.port}`).join();
+    const env = endpoints && {
+      MERIDIAN_ENDPOINTS: endpoints,
+      MERIDIAN_CA: "certs/ca.pem",
+      MERIDIAN_CERT: "certs/admin.pem",
+      MERIDIAN_KEY: "certs/admin.key",
+    };
+    const options = { cwd: this.directory, env: { ...env, HOME: this.directory } };
+    const all = [...words, `--timeout=${TIMEOUT_MS}ms`];
+    return (await promisify(execFile)(join(BINARIES, "meridian"), all, options)).stdout.trim();
+  }
+
+  /** Applies a configuration, given as YAML or as an object. */
+  async apply(configuration) {
+    const text = typeof configuration === "string" ? configuration : JSON.stringify(configuration);
+    writeFileSync(join(this.directory, "config.yaml"), text);
+    await this.run("apply", "--file=config.yaml", "--yes");
+  }
+
+  createKey(name, role, ...flags) {
+    return this.run("keys", "create", name, "--role", role, ...flags);
+  }
+
+  #post(method, body, signal) {
+    const options = {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      ca: this.readCertificateFile("ca.pem"),
+      cert: this.readCertificateFile("admin.pem"),
+      key: this.readCertificateFile("admin.key"),
+      signal,
+    };
+    const url = `https://127.0.0.1:${this.nodes[0].port}/livechat.v1.${method}`;
+    return new Promise((resolve, reject) =>
+      request(url, options, resolve).on("error", reject).end(JSON.stringify(body)),
+    );
+  }
+
+  /** Calls a method as an operator, bypassing the forwarder. Retries transient errors. */
+  async call(method, body = {}) {
+    const { statusCode, answer } = await eventually(async () => {
+      const response = await this.#post(method, body, AbortSignal.timeout(TIMEOUT_MS));
+      const answer = await json(response);
+      assert.ok(![429, 503, 504].includes(response.statusCode), answer.message);
+      return { statusCode: response.statusCode, answer };
+    });
+    assert.equal(statusCode, 200, `${method}: ${answer.message}`);
+    return answer;
+  }
+
+  /** Yields the messages of a stream. */
+  async *watch(method, body, signal) {
+    const input = await this.#post(method, body, signal);
+    for await (const line of createInterface({ input })) {
+      if (line.startsWith("data:")) yield JSON.parse(line.slice(5));
+    }
+  }
+
+  findLeader() {
+    return eventually(async () => {
+      const { leaderId } = await this.call("AdminService/ClusterStatus");
+      return this.nodes.find((node) => node.id === Number(leaderId)) ?? assert.fail("no leader");
+    });
+  }
+
+  /** Sends new connections to this node. */
+  prefer(node) {
+    this.nodes = [node, ...this.nodes.filter((other) => other !== node)];
+  }
+
+  async kill(node) {
+    this.nodes = this.nodes.filter((other) => other !== node);
+    node.child.kill("SIGKILL");
+    await node.exited;
+  }
+
+  async stop() {
+    this.network.stop();
+    await Promise.all(this.nodes.map((node) => this.kill(node)));
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,62 @@
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
+
+/** A TCP load balancer that injects faults. A browser's offline mode leaves streams running. */
+export class Forwarder {
+  #sockets = new Set();
+  #mode = "open";
+  #server = createServer({ noDelay: true }, (client) => this.#forward(client));
+
+  /** `pickPort` returns the target of each new connection. */
+  static async start(pickPort) {
+    const forwarder = new Forwarder();
+    await once(forwarder.#server.listen(0, "127.0.0.1"), "listening");
+    return Object.assign(forwarder, { pickPort, port: forwarder.#server.address().port });
+  }
+
+  /** Holds back all data without closing a connection. */
+  freeze() {
+    this.#mode = "frozen";
+    for (const socket of this.#sockets) socket.pause();
+  }
+
+  /** Closes all connections. */
+  cut() {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Closes all connections and rejects new ones. */
+  refuse() {
+    this.#mode = "refusing";
+    this.cut();
+  }
+
+  restore() {
+    this.#mode = "open";
+    for (const socket of this.#sockets) socket.resume();
+  }
+
+  stop() {
+    this.refuse();
+    this.#server.close();
+  }
+
+  #forward(client) {
+    const port = this.pickPort();
+    if (this.#mode === "refusing" || !port) return client.destroy();
+    const node = connect({ port, host: "127.0.0.1", noDelay: true });
+    this.#relay(client, node);
+    this.#relay(node, client);
+  }
+
+  #relay(from, to) {
+    this.#sockets.add(from);
+    from.on("data", (data) => to.write(data));
+    from.on("error", () => to.destroy());
+    from.on("close", () => {
+      this.#sockets.delete(from);
+      to.end();
+    });
+    if (this.#mode === "frozen") from.pause();
+  }
+}

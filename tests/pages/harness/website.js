@@ -1,0 +1,35 @@
+import { once } from "node:events";
+import { createServer } from "node:https";
+
+/**
+ * Serves a shop on another site than the nodes. `publish` adds a page and returns its address.
+ * The page embeds the widget with the given `data-` attributes.
+ */
+export async function startWebsite(cluster) {
+  const pages = new Map();
+  const [cert, key] = ["pem", "key"].map((type) => cluster.readCertificateFile(`node-1.${type}`));
+  const server = createServer({ cert, key }, (request, response) => {
+    const { html, headers } = pages.get(request.url.split("?")[0]) ?? {};
+    response.writeHead(html ? 200 : 204, {
+      "content-type": "text/html; charset=utf-8",
+      ...headers,
+    });
+    response.end(html);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const origin = `https://shop.test:${server.address().port}`;
+
+  function publish({ data, head = "", headers } = {}) {
+    const attributes = Object.entries({ widget: "shop", ...data }).map(
+      ([name, value]) => `data-${name}="${value}"`,
+    );
+    const path = `/page-${pages.size}`;
+    const html = `<!doctype html><html lang="en"><title>Shop</title>
+      <meta name="viewport" content="width=device-width">${head}<main><h1>Shop</h1></main>
+      <script async src="${cluster.origin}/widget.js" ${attributes.join(" ")}></script>`;
+    pages.set(path, { html, headers });
+    return origin + path;
+  }
+
+  return { origin, publish, stop: () => server.close().closeAllConnections() };
+}
