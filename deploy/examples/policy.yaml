@@ -62,6 +62,9 @@ queues:
     hold_agent: 30s
     hold_team: 1m
     staff_min: 1
+    idle_warning: 3m
+    idle_close: 6m
+    keep_card_numbers: true
     languages: [en, de]
     overflow:
       - {after: 40s, queue: support}

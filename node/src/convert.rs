@@ -7,10 +7,12 @@ pub mod api;
 mod chat;
 pub mod command;
 mod config;
+pub mod conversation;
 pub mod entity;
 pub mod history;
 mod model;
 mod nodes;
+mod reply;
 mod timeline;
 pub mod view;
 

@@ -134,7 +134,7 @@ impl Driver {
     }
 
     /// Waits until the history has caught up with the state, which is briefly ahead.
-    async fn wait_history(&self) -> Result<(), WriteError> {
+    pub(crate) async fn wait_history(&self) -> Result<(), WriteError> {
         let index = self.state().meta().index;
         self.wait_applied(index).await
     }

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use meridian_raft::ReplayError;
-use meridian_routing::effect::Reject;
+use meridian_routing::effect::{MessageError, Reject};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
@@ -24,6 +24,8 @@ pub(crate) enum StatusReason {
     SessionFenced,
     /// The object's current state does not allow the operation.
     Conflict,
+    /// The conversation does not accept the message.
+    Message(MessageError),
     /// A member is too far behind.
     Lagging,
     /// The node retains no data for the requested time.
@@ -59,6 +61,9 @@ impl StatusReason {
             Self::Unknown => "NOT_FOUND",
             Self::SessionFenced => "SESSION_FENCED",
             Self::Conflict => "CONFLICT",
+            Self::Message(MessageError::OutOfOrder) => "OUT_OF_ORDER",
+            Self::Message(MessageError::NotParticipant) => "NOT_PARTICIPANT",
+            Self::Message(MessageError::ChatClosed) => "CHAT_CLOSED",
             Self::Lagging => "MEMBER_LAGGING",
             Self::NotRetained => "NOT_RETAINED",
             Self::Limit => "LIMIT_EXCEEDED",
@@ -80,7 +85,9 @@ impl StatusReason {
             Self::InvalidField => Code::InvalidArgument,
             Self::Unknown => Code::NotFound,
             Self::SessionFenced => Code::Aborted,
-            Self::Conflict | Self::Lagging | Self::NotRetained => Code::FailedPrecondition,
+            Self::Conflict | Self::Message(_) | Self::Lagging | Self::NotRetained => {
+                Code::FailedPrecondition
+            }
             Self::Limit | Self::Overloaded => Code::ResourceExhausted,
             Self::NoLeader
             | Self::Starting
@@ -169,6 +176,7 @@ pub(crate) fn reject_status(reject: &Reject) -> Status {
             })
         }
         Reject::Conflict(text) => conflict(text),
+        Reject::Message(error, _) => status_with_reason(StatusReason::Message(*error), message),
         Reject::Full {
             field,
             limit,

@@ -379,6 +379,7 @@ impl StartChatArgs {
             kind: self.kind.clone(),
             owner_agent_id: self.owner.clone(),
             lease_ms: self.lease,
+            ..Default::default()
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::assist::AssistParams;
 use crate::audit::AuditEntry;
 use crate::command::{Command, StampedCommand};
+use crate::conversation::{EntryRow, StaffResponse};
 use crate::effect::{Answer, Effect, Reject};
 use crate::ids::{AgentId, Epoch};
 use crate::index::Deadline;
@@ -26,6 +27,10 @@ pub struct Outcome {
     pub dirty: Vec<EntityKey>,
     /// Chats to write to the history: those just closed, or rated after closing.
     pub history: Vec<Arc<Chat>>,
+    /// Conversation entries to write to the history, in order.
+    pub entries: Vec<EntryRow>,
+    /// The response time, if the command answered a visitor.
+    pub response: Option<StaffResponse>,
     /// The configuration version to write to the history, if the command created one.
     pub version: Option<ConfigVersion>,
     /// The audit record to write to the history, if the command is audited.
@@ -156,6 +161,9 @@ impl State {
             } => self.set_emergency_close(what, *until, why, &stamped.actor),
             Command::Supervise { chat, mode: how } => self.supervise(chat, &stamped.actor, *how),
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, &stamped.actor),
+            Command::SendMessages(batch) => self.send_messages(batch),
+            Command::RemoveMessage { by, row } => self.remove_message(by, row),
+            Command::MarkRead(marks) => self.mark_read(marks),
             Command::Tick => Ok(Answer::Done),
             Command::SetFeatureLevel { level } => self.set_feature_level(*level),
             Command::PinLeader { region } => self.pin_leader(region.as_ref(), &stamped.actor),
@@ -209,6 +217,8 @@ impl State {
                 Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),
                 Deadline::Lease(chat) if overdue => self.restart_lease(chat),
                 Deadline::Lease(chat) => self.expire_lease(chat),
+                Deadline::Idle(chat) if overdue => self.restart_idle_time(chat),
+                Deadline::Idle(chat) => self.on_idle_deadline(chat),
                 Deadline::Tracked(chat) => self.requeue_overdue(chat),
                 Deadline::Reopen(what) => self.reopen(what),
                 Deadline::Break(agent) => self.mark_break_due(agent),
@@ -356,6 +366,8 @@ impl State {
             effects,
             dirty: work.dirty,
             history: work.history.into_values().collect(),
+            entries: work.entries,
+            response: work.response,
             version: work.version,
             record: work.record,
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::chat::unknown_object;
 use crate::command::TransferTo;
+use crate::conversation::{Conversation, EntryKind};
 use crate::effect::{Answer, Reject};
 use crate::ids::*;
 use crate::limits::*;
@@ -154,6 +155,7 @@ impl State {
             refusals: there.collect(),
             answered: 0,
             answered_by: None,
+            conversation: Conversation::default(),
             events: Vec::new(),
             index: self.meta.index,
             ..Chat::clone(chat)
@@ -184,6 +186,7 @@ impl State {
         }
         let event = self.new_event(EventKind::Joined, Some(agent), purpose.description());
         self.append_chat_event(&chat, event);
+        self.announce_assist(&chat, EntryKind::Joined, agent, purpose);
     }
 
     /// Makes the assisting agent the owner and releases the previous owner.
@@ -213,10 +216,7 @@ impl State {
         let Some((chat, purpose)) = self.chats.get(id).and_then(|c| c.assist.clone()) else {
             return;
         };
-        let assistant = match &self.chats[id].phase {
-            Phase::Active { agent } => Some(agent.clone()),
-            _ => None,
-        };
+        let assistant = self.chats[id].active_agent().cloned();
         self.withdraw_silently(id);
         self.remove_assist(id);
         let what = match assistant {
@@ -225,6 +225,9 @@ impl State {
         };
         let event = self.new_event(what, assistant.as_ref(), why);
         self.append_chat_event(&chat, event);
+        if let Some(agent) = &assistant {
+            self.announce_assist(&chat, EntryKind::Left, agent, purpose);
+        }
         self.reset_idle_time(assistant.as_ref());
         if assistant.is_none() && purpose == Purpose::Relief {
             self.on_relief_failed(&chat);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::command::NewChat;
+use crate::conversation::{Conversation, EntryKind};
 use crate::effect::{Answer, Reject, UnmetPreference};
 use crate::ids::*;
 use crate::index::{Deadline, move_deadline};
@@ -106,6 +107,8 @@ impl State {
             closed: 0,
             stars: 0,
             comment: String::new(),
+            visit: new.visit.clone(),
+            conversation: Conversation::default(),
             events: Vec::new(),
             index: self.meta.index,
         };
@@ -146,6 +149,7 @@ impl State {
         self.meta.totals.accepted += 1;
         self.count_accepted(place.as_ref().unwrap_or(&new.queue));
         self.chats.insert(new.chat.clone(), Arc::new(chat));
+        self.append_visitor_text(&new.chat, &new.topic);
         self.enqueue_or_defer(&new.chat, place);
         // Match first, so that the answer does not report a wait that is already over.
         self.match_waiting_chats();
@@ -197,7 +201,7 @@ impl State {
 
     /// Ends the conversation and starts wrap-up. Closes the chat immediately if the queue has no
     /// wrap-up.
-    fn start_wrap_up(&mut self, id: &ChatId, agent: &AgentId, detail: &str) {
+    pub(crate) fn start_wrap_up(&mut self, id: &ChatId, agent: &AgentId, detail: &str) {
         self.end_all_assists(id, "the chat ended");
         let queue = self.queues.get(&self.chats[id].queue);
         let (wrap_up, sticky) = queue.map_or((0, 0), |q| (q.wrap_up_ms, q.sticky_ms));
@@ -291,6 +295,7 @@ impl State {
             c.refusals.clear();
             c.watchers.clear();
         });
+        self.announce(id, EntryKind::Closed, None);
         self.work.history.insert(id.clone(), self.chats[id].clone());
     }
 

@@ -1,6 +1,7 @@
 //! The commands that change the state, and their stateless validation.
 
 use crate::access::{ApiKey, Digest, Secret};
+use crate::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
 pub use crate::emergency_close::CloseTarget;
 use crate::ids::*;
 use crate::language::ResolvedLanguage;
@@ -237,6 +238,17 @@ pub enum Command {
         /// A note for the next agent, at most `limits::TEXT_BYTES_MAX`; empty = the last one stays.
         note: String,
     },
+    /// Appends messages or notes. Sequences make retries safe, so it needs no request id.
+    SendMessages(MessageBatch),
+    /// Removes the content of a message.
+    RemoveMessage {
+        /// The participant who removes it.
+        by: Participant,
+        /// The stored row without its content. The proposer reads it, because the core has no rows.
+        row: Box<EntryRow>,
+    },
+    /// Advances 1..=`limits::READ_MARKS_MAX` read marks.
+    MarkRead(Vec<ReadMark>),
     /// Time passed: every deadline at or before `at` fires. Proposed only when one is due.
     Tick,
     /// Raises the [`crate::feature_level`]. Proposed only once every member supports it.
@@ -324,6 +336,9 @@ impl Command {
             Self::EmergencyClose { .. } => "set_emergency_close",
             Self::Supervise { .. } => "supervise",
             Self::MoveChat { .. } => "move_chat",
+            Self::SendMessages(_) => "send_messages",
+            Self::RemoveMessage { .. } => "remove_message",
+            Self::MarkRead(_) => "mark_read",
             Self::Tick => "tick",
             Self::SetFeatureLevel { .. } => "set_feature_level",
             Self::PinLeader { .. } => "pin_leader",
@@ -412,6 +427,8 @@ pub struct NewChat {
     pub owner: Option<AgentId>,
     /// First message or topic, at most `limits::TEXT_BYTES_MAX`.
     pub topic: String,
+    /// Information from the visitor's page.
+    pub visit: Box<VisitContext>,
     /// The chat ends if the visitor's page is disconnected for this many ms; within
     /// `limits::LEASE_MS`. 0 = asynchronous: the visitor may return days later.
     pub lease_ms: u32,

@@ -140,6 +140,21 @@ impl Command {
                 }
                 check_length("reason", why, 0, REASON_BYTES_MAX)
             }
+            Self::SendMessages(batch) => {
+                chat_id(&batch.chat)?;
+                batch.validate()
+            }
+            Self::RemoveMessage { by, row } => {
+                chat_id(&row.chat)?;
+                by.validate()?;
+                row.validate_removed()
+            }
+            Self::MarkRead(marks) => {
+                check_range("marks", marks.len() as u64, 1, READ_MARKS_MAX as u64)?;
+                marks
+                    .iter()
+                    .try_for_each(|mark| chat_id(&mark.chat).and(mark.by.validate()))
+            }
             Self::Supervise { chat, .. } => chat_id(chat),
             Self::MoveChat { chat, to, note } => {
                 chat_id(chat)?;
@@ -238,6 +253,7 @@ impl NewChat {
             let (least, most) = LEASE_MS;
             check_range("lease_ms", self.lease_ms.into(), least.into(), most.into())?;
         }
+        self.visit.validate()?;
         check_length("topic", &self.topic, 0, TEXT_BYTES_MAX)
     }
 }

@@ -1,5 +1,6 @@
 //! The results of `apply`: effects, answers and rejections.
 
+use crate::conversation::SendReceipt;
 use crate::ids::*;
 use crate::model::*;
 
@@ -52,6 +53,8 @@ pub enum Effect {
 pub enum Answer {
     /// Done.
     Done,
+    /// Messages are stored.
+    Sent(SendReceipt),
     /// A session is open.
     Session {
         /// Its epoch.
@@ -117,6 +120,9 @@ pub enum Reject {
     /// The object is not in a state that allows it.
     #[error("{0}")]
     Conflict(String),
+    /// The conversation does not accept the message.
+    #[error("{1}")]
+    Message(MessageError, String),
     /// A limit is reached; try later.
     #[error("{field}: limit of {limit} reached")]
     Full {
@@ -127,4 +133,23 @@ pub enum Reject {
         /// Suggested delay before a retry, in ms.
         retry_ms: u32,
     },
+}
+
+impl Reject {
+    /// Returns the rejection of a write to a closed chat.
+    pub fn chat_closed(chat: &ChatId) -> Self {
+        let problem = format!("chat '{chat}' is closed; start a new chat");
+        Self::Message(MessageError::ChatClosed, problem)
+    }
+}
+
+/// The reason a conversation does not accept a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MessageError {
+    /// An earlier message of the sender is missing.
+    OutOfOrder,
+    /// The caller may not write to the list now.
+    NotParticipant,
+    /// The chat is closed.
+    ChatClosed,
 }

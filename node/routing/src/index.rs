@@ -43,6 +43,8 @@ pub(crate) enum Deadline {
     Slide(QueueId),
     /// The visitor's page was away too long.
     Lease(ChatId),
+    /// The visitor has not answered for too long.
+    Idle(ChatId),
     /// A tracked chat was not closed in time.
     Tracked(ChatId),
     /// An emergency close ends.
@@ -263,6 +265,7 @@ impl Deadline {
             | Self::Refusal(c)
             | Self::WaitMax(c)
             | Self::Lease(c)
+            | Self::Idle(c)
             | Self::Tracked(c)
             | Self::Evict(c) => c == id,
             Self::Shift(_)

@@ -155,3 +155,17 @@ pub const CANDIDATES_MAX: usize = 16;
 pub const ESTIMATE_GROUPS_MAX: usize = 64;
 /// Number of chat groups up to which empty ones stay cached. Recreating one scans the agent groups.
 pub const CHAT_GROUPS_MAX: usize = 1_000;
+/// Maximum text of a message, in bytes.
+pub const MESSAGE_BYTES_MAX: usize = 16 * 1024;
+/// Maximum messages in one call.
+pub const BATCH_MESSAGES_MAX: usize = 20;
+/// Length at which a list of a conversation accepts no more messages.
+pub const ENTRIES_MAX: u32 = 10_000;
+/// Senders per person whose retries a chat recognises.
+pub const SENDERS_MAX: usize = 8;
+/// Maximum read marks in one command.
+pub const READ_MARKS_MAX: usize = 1_000;
+/// Maximum name of an attached file, in bytes.
+pub const FILE_NAME_BYTES_MAX: usize = 255;
+/// Maximum address of the visitor's page, in bytes.
+pub const PAGE_URL_BYTES_MAX: usize = 1_024;

@@ -73,10 +73,18 @@ pub enum Mutant {
     OwnClockBelieved,
     /// A chat that waited for the longest time leaves the line.
     DeferredLeavesLine,
+    /// A hand-over skips an entry number.
+    EntryNumberSkipped,
+    /// A retried message is stored again.
+    MessagesRepeat,
+    /// Notes go into the public list.
+    NotesPublic,
+    /// An agent can still write after a hand-over.
+    FormerOwnerWrites,
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 33] = [
+pub const ALL: [Mutant; 37] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -110,6 +118,10 @@ pub const ALL: [Mutant; 33] = [
     Mutant::RepeatsUncompared,
     Mutant::OwnClockBelieved,
     Mutant::DeferredLeavesLine,
+    Mutant::EntryNumberSkipped,
+    Mutant::MessagesRepeat,
+    Mutant::NotesPublic,
+    Mutant::FormerOwnerWrites,
 ];
 
 #[cfg(feature = "mutants")]

@@ -97,6 +97,8 @@ impl Chat {
             &mut self.since,
             &mut self.answered,
             &mut self.closed,
+            &mut self.conversation.unanswered_since,
+            &mut self.conversation.idle_due,
         ];
         let refusals = self.refusals.iter_mut().chain(&mut self.transferred_by);
         let refusals = refusals.map(|(_, until)| until);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::access::{ApiKey, Secret};
 use crate::audit::AuditEntry;
+use crate::conversation::{EntryRow, StaffResponse};
 use crate::effect::Effect;
 use crate::emergency_close::{CloseTarget, EmergencyClose};
 use crate::ids::*;
@@ -53,6 +54,8 @@ pub(crate) struct PendingWork {
     /// Entities that changed, some more than once.
     pub(crate) dirty: Vec<EntityKey>,
     pub(crate) history: BTreeMap<ChatId, Arc<Chat>>,
+    pub(crate) entries: Vec<EntryRow>,
+    pub(crate) response: Option<StaffResponse>,
     pub(crate) configured: bool,
     pub(crate) version: Option<ConfigVersion>,
     pub(crate) record: Option<AuditEntry>,

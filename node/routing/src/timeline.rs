@@ -81,11 +81,13 @@ pub enum EventKind {
     Escalated = 27,
     /// Not closed in time on the external channel.
     Overdue = 28,
+    /// The visitor wrote during wrap-up.
+    Resumed = 29,
 }
 
 impl EventKind {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::Arrived,
         Self::Offered,
         Self::Accepted,
@@ -114,5 +116,6 @@ impl EventKind {
         Self::MessageLeft,
         Self::Escalated,
         Self::Overdue,
+        Self::Resumed,
     ];
 }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::chat::unknown_object;
 use crate::command::TransferTo;
+use crate::conversation::{EntryKind, Person};
 use crate::effect::{Answer, Reject};
 use crate::eligibility::{AgentGroup, Fit};
 use crate::ids::*;
@@ -174,10 +175,7 @@ impl State {
                 "chat '{id}' is over, so it cannot be moved"
             )));
         }
-        let from = match &chat.phase {
-            Phase::Active { agent } => Some(agent.clone()),
-            _ => None,
-        };
+        let from = chat.active_agent().cloned();
         let destination = self.resolve_target(id, to, from.as_ref())?;
         self.end_all_assists(id, "the chat was moved");
         self.withdraw_all(id, EventKind::OfferWithdrawn, "the chat was moved", false);
@@ -247,6 +245,12 @@ impl State {
             }
             c.push_event(event);
         });
+        let person = Some(Person::Supervisor(supervisor.to_owned()));
+        match (there, how) {
+            (_, Some(SupervisionMode::Barge)) => self.announce(id, EntryKind::Joined, person),
+            (Some(SupervisionMode::Barge), _) => self.announce(id, EntryKind::Left, person),
+            _ => {}
+        }
         Ok(self.chat_answer(id))
     }
 }

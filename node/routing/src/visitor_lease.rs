@@ -104,8 +104,10 @@ impl State {
                 false,
             );
         }
+        let number = self.append_visitor_text(id, text);
         self.edit_chat(id, |c| {
             c.make_asynchronous();
+            c.conversation.left_message_number = number;
             c.message = text.to_owned();
             c.contact = contact.to_owned();
             c.call_back = at;
@@ -180,11 +182,13 @@ impl State {
 
     /// Requeues a tracked chat that was not closed in time.
     pub(crate) fn requeue_overdue(&mut self, id: &ChatId) {
-        let event = self.new_event(
-            EventKind::Overdue,
-            None,
-            "not closed in time on the external channel",
-        );
+        let detail = "not closed in time on the external channel";
+        self.requeue_tracked(id, EventKind::Overdue, detail);
+    }
+
+    /// Returns a tracked chat to the line.
+    pub(crate) fn requeue_tracked(&mut self, id: &ChatId, kind: EventKind, detail: &str) {
+        let event = self.new_event(kind, None, detail);
         self.reset_to_waiting(id, event, |c| c.refusals.clear());
         self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
     }

@@ -76,7 +76,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
     let who = (
         prop_oneof![3 => agent.clone(), 1 => (0..40u32).prop_map(|n| Box::leak(format!("k{n}").into_boxed_str()) as &str)],
         chat.clone(),
-        0..12u64,
+        0..16u64,
     );
     prop_oneof![
         6 => (chat.clone(), 0..30u32, langs, 0..11u32, 0..4u32, 0..12u32, 0..4u32, 0..6u32).prop_map(|(c, n, l, p, w, s, v, id)| {
@@ -97,6 +97,10 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => (agent.clone(), prop_oneof![Just("break"), Just("draining"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
         1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
         6 => who.prop_map(|(a, _, n)| ScriptStep::Line(format!("held {a} {n}"))),
+        3 => (chat.clone(), prop_oneof![Just("visitor"), Just("@script"), agent.clone()], 0..6usize).prop_map(|(c, by, n)| {
+            let (verb, rest) = [("say", "hi"), ("say", "hi ho seq=1"), ("say", "hi seq=3"), ("note", "psst"), ("unsay", "number=2"), ("read", "number=2")][n];
+            ScriptStep::Line(format!("{verb} {by} {c} {rest}"))
+        }),
         1 => (chat.clone(), 0..7u32).prop_map(|(c, n)| ScriptStep::Line(format!("rate {c} {n}"))),
         2 => (chat.clone(), 1..4u64, 0..7usize).prop_map(|(c, node, n)| {
             ScriptStep::Line(match n {
@@ -112,7 +116,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             ScriptStep::Line(if n % 2 == 0 && !what.starts_with('u') { format!("{what} until={h}h") } else { what.to_owned() })
         }),
         1 => (chat.clone(), 0..6usize).prop_map(|(c, n)| {
-            let what = ["monitor", "whisper", "off", "queue=b", "agent=a4", "region=eu"][n];
+            let what = ["barge", "whisper", "off", "queue=b", "agent=a4", "region=eu"][n];
             ScriptStep::Line(if n < 3 { format!("supervise {c} {what}") } else { format!("move {c} {what}") })
         }),
         1 => (agent, 1..6u32, prop_oneof![Just("en"), Just("es,en:working"), Just("pt")]).prop_map(|(a, n, l)| ScriptStep::Line(format!("agent {a} eu langs={l} queues=a,b cap={n} schedule=day"))),
@@ -168,6 +172,8 @@ fn next_agent_action(state: &State, agent: &str, n: u64) -> Option<String> {
             chat.assignment.saturating_sub(1)
         ),
         (Phase::Offered { .. }, _) => format!("accept {agent} {id}"),
+        (_, 0) if n >= 12 => format!("say visitor {id} hi"),
+        _ if n >= 12 => format!("say {agent} {id} hi"),
         (Phase::Active { .. }, _) if n == 10 => format!("lose {agent}"),
         (Phase::Active { .. }, 0) => format!("transfer {agent} {id} queue=b"),
         (Phase::Active { .. }, 1) if n == 1 => format!("transfer {agent} {id} agent=a4 back"),

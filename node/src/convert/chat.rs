@@ -9,6 +9,7 @@ use meridian_routing::service_level::{MinuteStats, QueueStats};
 use meridian_routing::state::Chat;
 
 use super::CodecError;
+use super::conversation::{read_conversation, read_visit, write_conversation, write_visit};
 use super::model::{
     CodecResult, read_skills, read_wanted_languages, require_field, write_skills,
     write_wanted_languages,
@@ -165,6 +166,8 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         page_gone,
         message: c.message.clone(),
         contact: c.contact.clone(),
+        visit: Some(write_visit(&c.visit)),
+        conversation: Some(write_conversation(&c.conversation)),
         call_back: c.call_back,
     }
 }
@@ -235,6 +238,8 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         },
         message: c.message,
         contact: c.contact,
+        visit: read_visit(c.visit),
+        conversation: read_conversation(c.conversation.unwrap_or_default()),
         call_back: c.call_back,
     })
 }

@@ -4,14 +4,14 @@ use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::stamped_command::Command as Wire;
 use meridian_routing::access::{Digest, Secret};
 use meridian_routing::command::*;
-use meridian_routing::effect::{Answer, Reject, UnmetPreference};
 use meridian_routing::ids::*;
 use meridian_routing::model::Tracking;
 use prost::Message;
 use sha2::{Digest as _, Sha256};
 
 use super::config::{ConfigValue as _, read_stored};
-use super::{CodecError, access, chat, model, nodes};
+pub use super::reply::{decode_reply, encode_reply};
+use super::{CodecError, access, chat, conversation, model, nodes};
 
 /// Newest command format this program writes and reads.
 pub const VERSION: u32 = 1;
@@ -185,6 +185,7 @@ fn write_command(command: &Command) -> Wire {
                 kind: new.kind.clone(),
                 owner: new.owner.as_ref().map(|a| a.to_string()),
                 lease_ms: new.lease_ms,
+                visit: Some(conversation::write_visit(&new.visit)),
                 resolved: new
                     .resolved
                     .iter()
@@ -346,6 +347,11 @@ fn write_command(command: &Command) -> Wire {
             until: *until,
             reason: why.clone(),
         }),
+        Command::SendMessages(batch) => Wire::SendMessages(conversation::write_batch(batch)),
+        Command::RemoveMessage { by, row } => {
+            Wire::RemoveMessage(conversation::write_removal(by, row))
+        }
+        Command::MarkRead(marks) => Wire::MarkRead(conversation::write_marks(marks)),
         Command::Tick => Wire::Tick(log::Tick {}),
         Command::SetFeatureLevel { level } => {
             Wire::SetFeatureLevel(log::SetFeatureLevel { level: *level })
@@ -436,6 +442,7 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
             kind: n.kind,
             owner: n.owner.map(agent),
             lease_ms: n.lease_ms,
+            visit: conversation::read_visit(n.visit),
         }),
         Wire::LeaveChat(c) => Command::LeaveChat { chat: id(c.chat) },
         Wire::RateChat(r) => Command::RateChat {
@@ -563,6 +570,9 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
             until: s.until,
             why: s.reason,
         },
+        Wire::SendMessages(batch) => Command::SendMessages(conversation::read_batch(batch)?),
+        Wire::RemoveMessage(removal) => conversation::read_removal(removal)?,
+        Wire::MarkRead(marks) => Command::MarkRead(conversation::read_marks(marks)?),
         Wire::Tick(_) => Command::Tick,
         Wire::SetFeatureLevel(s) => Command::SetFeatureLevel { level: s.level },
         Wire::PinLeader(p) => Command::PinLeader {
@@ -636,146 +646,4 @@ pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, Cod
             In::RemoveAgent(id) => ConfigChange::RemoveAgent(AgentId::from(id)),
         },
     )
-}
-
-/// Encodes the result of a command.
-pub fn encode_reply(result: &Result<Answer, Reject>) -> Vec<u8> {
-    write_reply(result).encode_to_vec()
-}
-
-/// Decodes the result of a command.
-///
-/// # Errors
-/// The bytes are not a reply supported by this version.
-pub fn decode_reply(bytes: &[u8]) -> Result<Result<Answer, Reject>, CodecError> {
-    read_reply(log::Reply::decode(bytes).map_err(|e| CodecError::Decode {
-        what: "reply",
-        why: e.to_string(),
-    })?)
-}
-
-pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
-    use log::reject::{Fenced, Full, Invalid, Reason, Unknown};
-    use log::reply::Result as Out;
-    let out = match result {
-        Ok(Answer::Done) => Out::Done(log::Done {}),
-        Ok(Answer::Session { epoch }) => Out::SessionEpoch(*epoch),
-        Ok(Answer::Chat {
-            chat,
-            phase,
-            ignored,
-        }) => Out::Chat(log::ChatStatus {
-            chat: chat.to_string(),
-            phase: Some(chat::write_phase(phase)),
-            ignored: ignored.iter().map(write_ignored).collect(),
-        }),
-        Err(reject) => {
-            let reason = match reject.clone() {
-                Reject::Invalid {
-                    field,
-                    problem,
-                    fix,
-                } => Reason::Invalid(Invalid {
-                    field,
-                    problem,
-                    fix,
-                }),
-                Reject::Unknown { field, kind, id } => Reason::Unknown(Unknown {
-                    field,
-                    kind: kind.to_owned(),
-                    id,
-                }),
-                Reject::Fenced {
-                    agent,
-                    given,
-                    current,
-                } => Reason::Fenced(Fenced {
-                    agent: agent.to_string(),
-                    given,
-                    current,
-                }),
-                Reject::Conflict(text) => Reason::Conflict(text),
-                Reject::Full {
-                    field,
-                    limit,
-                    retry_ms,
-                } => Reason::Full(Full {
-                    field,
-                    limit,
-                    retry_ms,
-                }),
-            };
-            Out::Reject(log::Reject {
-                reason: Some(reason),
-            })
-        }
-    };
-    log::Reply { result: Some(out) }
-}
-
-fn write_ignored(ignored: &UnmetPreference) -> log::IgnoredPreference {
-    log::IgnoredPreference {
-        field: ignored.field.clone(),
-        value: ignored.value.clone(),
-        reason: ignored.reason.clone(),
-    }
-}
-
-fn read_ignored(ignored: log::IgnoredPreference) -> UnmetPreference {
-    UnmetPreference {
-        field: ignored.field,
-        value: ignored.value,
-        reason: ignored.reason,
-    }
-}
-
-pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, CodecError> {
-    use log::reject::Reason;
-    use log::reply::Result as In;
-    Ok(match reply.result.ok_or(CodecError::Missing("reply"))? {
-        In::Done(_) => Ok(Answer::Done),
-        In::SessionEpoch(epoch) => Ok(Answer::Session { epoch }),
-        In::Chat(at) => Ok(Answer::Chat {
-            chat: ChatId::from(at.chat),
-            phase: chat::read_phase(at.phase)?,
-            ignored: at.ignored.into_iter().map(read_ignored).collect(),
-        }),
-        In::Reject(reject) => Err(
-            match reject.reason.ok_or(CodecError::Missing("reply.reject"))? {
-                Reason::Invalid(r) => Reject::Invalid {
-                    field: r.field,
-                    problem: r.problem,
-                    fix: r.fix,
-                },
-                Reason::Unknown(r) => {
-                    let kinds = [
-                        "chat",
-                        "agent",
-                        "queue",
-                        "region",
-                        "schedule",
-                        "API key",
-                        "invitation",
-                    ];
-                    let kind = kinds.into_iter().find(|k| *k == r.kind);
-                    Reject::Unknown {
-                        field: r.field,
-                        kind: kind.unwrap_or("object"),
-                        id: r.id,
-                    }
-                }
-                Reason::Fenced(r) => Reject::Fenced {
-                    agent: AgentId::from(r.agent),
-                    given: r.given,
-                    current: r.current,
-                },
-                Reason::Conflict(text) => Reject::Conflict(text),
-                Reason::Full(r) => Reject::Full {
-                    field: r.field,
-                    limit: r.limit,
-                    retry_ms: r.retry_ms,
-                },
-            },
-        ),
-    })
 }

@@ -12,7 +12,7 @@ use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta,
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
-use super::{CodecError, access, chat, command, model, nodes};
+use super::{CodecError, access, chat, command, model, nodes, reply};
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
 /// so keys sort numerically.
@@ -94,7 +94,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             number: *number,
             actor: r.actor.to_string(),
             id: r.id.to_string(),
-            reply: Some(command::write_reply(&Ok(r.answer.clone()))),
+            reply: Some(reply::write_reply(&Ok(r.answer.clone()))),
             digest: command::write_digest(&r.digest),
             at: r.at,
             index: r.index,
@@ -180,7 +180,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
         ),
         In::Request(r) => {
             let reply = r.reply.ok_or(CodecError::Missing("request.reply"))?;
-            let answer = command::read_reply(reply)?;
+            let answer = reply::read_reply(reply)?;
             let request = CachedRequest {
                 actor: r.actor.into(),
                 id: r.id.into(),

@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::access::read_exact_digest;
 use super::command::{read_change, write_change};
 use super::model::require_field;
-use super::{CodecError, chat};
+use super::{CodecError, chat, conversation};
 
 /// Encodes all history entries that a command produces.
 pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
@@ -21,13 +21,16 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
         effects: _,
         dirty: _,
         history,
+        entries,
+        response: _,
         version,
         record,
     } = outcome;
     let chats = history.iter().map(|chat| encode_chat(chat));
     let version = version.iter().flat_map(encode_version);
     let record = record.iter().map(encode_record);
-    chats.chain(version).chain(record)
+    let entries = entries.iter().map(conversation::encode_row);
+    entries.chain(chats).chain(version).chain(record)
 }
 
 /// Returns the storage key of a closed chat.

@@ -32,6 +32,13 @@ fn assert_outcome_round_trips(outcome: &Outcome) {
         command::decode_reply(&bytes).expect("a written reply is read"),
         outcome.result
     );
+    for row in &outcome.entries {
+        let (_, bytes) = super::conversation::encode_row(row);
+        assert_eq!(
+            super::conversation::decode_entry(&bytes).as_ref(),
+            Ok(&row.entry)
+        );
+    }
     for chat in &outcome.history {
         let (key, bytes) = history::encode_chat(chat);
         assert_eq!(key, history::chat_key(&chat.id));

@@ -4,6 +4,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_routing::access::ApiKey;
 use meridian_routing::audit::AuditEntry;
+use meridian_routing::conversation::ResponseTimes;
 use meridian_routing::effect::UnmetPreference;
 use meridian_routing::emergency_close::{CloseTarget, EmergencyClose};
 use meridian_routing::estimated_wait::WaitRange;
@@ -115,7 +116,22 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         tracked_reference,
         topic: c.topic.clone(),
         note: c.note.clone(),
+        zone: c.visit.zone.clone(),
+        page_url: c.visit.page_url.clone(),
+        previous_chat_id: c.visit.previous_chat.clone(),
+        response_times: response_times_to_api(&c.conversation.times),
     }
+}
+
+/// Converts response times. Returns `None` until the staff has written.
+pub fn response_times_to_api(times: &ResponseTimes) -> Option<api::ResponseTimes> {
+    Some(api::ResponseTimes {
+        first_ms: times.first_ms?,
+        staff_count: times.staff_count,
+        staff_ms: times.staff_ms,
+        visitor_count: times.visitor_count,
+        visitor_ms: times.visitor_ms,
+    })
 }
 
 /// Converts a chat, including only the fields that its visitor may see.
@@ -489,6 +505,7 @@ fn event_name(what: EventKind) -> &'static str {
         EventKind::MessageLeft => "message left",
         EventKind::Escalated => "goes on elsewhere",
         EventKind::Overdue => "overdue",
+        EventKind::Resumed => "resumed",
     }
 }
 

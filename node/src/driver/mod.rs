@@ -5,6 +5,7 @@
 //! before it.
 
 pub mod adaptive_limit;
+mod entries;
 mod error;
 mod forward;
 mod leader;

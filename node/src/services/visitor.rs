@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::{Command, NewChat};
+use meridian_routing::conversation::VisitContext;
 use meridian_routing::effect::{Answer, UnmetPreference};
 use meridian_routing::estimated_wait;
 use meridian_routing::ids::*;
@@ -190,6 +191,12 @@ impl VisitorHandler {
             owner: (!request.owner_agent_id.is_empty())
                 .then_some(AgentId::from(request.owner_agent_id)),
             lease_ms: request.lease_ms,
+            visit: Box::new(VisitContext {
+                zone: calendar::zone(&request.zone)
+                    .map_or_else(|_| String::new(), |_| request.zone.clone()),
+                page_url: request.page_url,
+                previous_chat: request.previous_chat_id,
+            }),
         };
         Ok((new, ignored))
     }

@@ -11,7 +11,7 @@ use meridian_routing::access::{ApiKey, Secret};
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::{CloseTarget, Command, StampedCommand};
 use meridian_routing::ids::*;
-use meridian_routing::invariants::{self, TransitionChecker};
+use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
 use meridian_routing::nodes::Invitation;
@@ -57,6 +57,7 @@ pub fn apply(data: &[u8]) {
 struct ApplyFuzzer {
     state: State,
     seen: TransitionChecker,
+    entries: EntryChecker,
     replica: DurableReplica,
     now: Millis,
     index: u64,
@@ -143,6 +144,7 @@ impl ApplyFuzzer {
         Self {
             state: State::default(),
             seen: TransitionChecker::default(),
+            entries: EntryChecker::default(),
             replica: DurableReplica::default(),
             now: 3_600_000,
             index: 0,
@@ -210,6 +212,10 @@ impl ApplyFuzzer {
         };
         must(invariants::check(&self.state));
         must(self.seen.check_next(&self.state));
+        must(
+            self.entries
+                .check_rows(&stamped.command, &outcome.entries, &self.state),
+        );
         let now = self.state.meta().now;
         match (&outcome.result, &before) {
             (Ok(_), None) if request.is_empty() => {
@@ -322,7 +328,8 @@ impl ApplyFuzzer {
         let chat = known.map_or_else(|| gen_chat_id(source), |c| c.id.clone());
         let assignment = known.map_or(0, |c| c.assignment);
         match kind {
-            0..14 => Command::StartChat(gen_new_chat(source)),
+            0..9 => Command::StartChat(gen_new_chat(source)),
+            9..14 => gen_conversation_command(source, chat, agent, epoch),
             14..18 => Command::OpenSession {
                 agent,
                 node: gen_node_id(source),

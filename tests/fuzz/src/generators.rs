@@ -2,7 +2,8 @@
 //!
 //! Names come from small sets. Numbers are mostly typical or near a limit.
 
-use meridian_routing::command::{ConfigChange, NewChat, TransferTo};
+use meridian_routing::command::{Command, ConfigChange, NewChat, TransferTo};
+use meridian_routing::conversation::*;
 use meridian_routing::ids::*;
 use meridian_routing::language::ResolvedLanguage;
 use meridian_routing::model::*;
@@ -97,7 +98,47 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
         weight: gen_number(source, &[0, 1, 2, 3, 100, 101]),
         owner: source.once_in(8).then(|| source.choose(&AGENTS).into()),
         topic: gen_text(source),
+        visit: Box::default(),
         lease_ms: gen_number(source, &[0, 0, 5_000, 20_000, 600_000, 600_001]),
+    }
+}
+
+/// Generates messages, a removal or a read mark, by the visitor or by the given session.
+pub fn gen_conversation_command(
+    source: &mut FuzzInput<'_>,
+    chat: ChatId,
+    agent: AgentId,
+    epoch: Epoch,
+) -> Command {
+    let by = match source.once_in(2) {
+        true => Participant::VISITOR,
+        false => Participant {
+            person: Person::Agent(agent),
+            epoch,
+        },
+    };
+    let list = EntryList::from_internal(source.once_in(4));
+    let number = gen_number(source, &[1, 1, 2, 3, u32::MAX]);
+    match source.below(6) {
+        0..4 => Command::SendMessages(MessageBatch {
+            chat,
+            by,
+            list,
+            sender: source.choose(&["a", "b"]).to_owned(),
+            first_sequence: number,
+            messages: source.vec_of(3, |source| gen_text(source).as_str().into()),
+        }),
+        4 => {
+            let entry = ConversationEntry {
+                number,
+                ..ConversationEntry::default()
+            };
+            Command::RemoveMessage {
+                by,
+                row: Box::new(EntryRow { chat, list, entry }),
+            }
+        }
+        _ => Command::MarkRead(vec![ReadMark { chat, by, number }]),
     }
 }
 
@@ -233,6 +274,9 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         offer_timeout_ms: gen_number(source, &[20_000, 1_000, 3_600_000]),
         offer_to: gen_number(source, &[1, 1, 2, 16]),
         auto_accept: source.once_in(4),
+        idle_warning_ms: gen_number(source, &[0, 1_000]),
+        idle_close_ms: gen_number(source, &[20_000, 0, 2_000]),
+        keep_card_numbers: false,
         decline_reasons: source.vec_of(1, |_| "busy".to_owned()),
         refusal_ms: gen_number(source, &TIMES),
         ignored_max: gen_number(source, &[1, 3, 100]),

@@ -9,6 +9,13 @@ use crate::model::*;
 impl PendingConfig<'_> {
     pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> CheckResult {
         queue.check_fields(at, self)?;
+        if (1..=queue.idle_warning_ms).contains(&queue.idle_close_ms) {
+            return Err(invalid(
+                format!("{at}.idle_close"),
+                "does not come after the warning",
+                "give a shorter idle_warning, or 0s for none",
+            ));
+        }
         for i in 0..queue.steps.len() {
             self.check_step(queue, i, &format!("{at}.steps[{i}]"))?;
         }

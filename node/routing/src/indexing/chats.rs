@@ -48,15 +48,20 @@ impl Index {
 }
 
 impl State {
-    /// Changes a chat and its rows together.
+    /// Changes a chat and its rows together. A change of agent becomes a conversation entry.
     pub(crate) fn edit_chat(&mut self, id: &ChatId, change: impl FnOnce(&mut Chat)) {
         let before = self.unindex_chat(id);
         let index = self.meta.index;
         let mut after = Vec::new();
         if let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) {
+            let agent = chat.active_agent().cloned();
             change(chat);
             chat.index = index;
+            let agent_changed = chat.assist.is_none() && chat.active_agent() != agent.as_ref();
             after = self.index_chat(id);
+            if agent_changed {
+                self.announce_agent_change(id, agent);
+            }
             self.work.dirty.push(EntityKey::Chat(id.clone()));
         }
         // Refresh agents last, so that none appears to gain capacity in between.
@@ -91,6 +96,9 @@ impl State {
         index.update_counts(chat, false);
         for deadline in &row.deadlines {
             index.deadlines.remove(deadline);
+        }
+        if let Some(due) = chat.conversation.idle_deadline() {
+            index.deadlines.remove(&(due, Deadline::Idle(id.clone())));
         }
         if let Some(node) = page_node(chat)
             && let Some(pages) = index.pages.get_mut(&node)
@@ -169,6 +177,10 @@ impl State {
         let chat_group = waits.then(|| self.join_chat_group(id, &mut deadlines));
         let index = &mut self.index;
         index.deadlines.extend(deadlines.iter().cloned());
+        // Messages move this deadline without reindexing, so it is not in the row.
+        if let Some(due) = chat.conversation.idle_deadline() {
+            index.deadlines.insert((due, Deadline::Idle(id.clone())));
+        }
         index.update_counts(&chat, true);
         let holders = chat.holders().to_vec();
         for agent in &holders {

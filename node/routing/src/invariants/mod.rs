@@ -6,6 +6,7 @@
 mod arrival;
 mod counters;
 mod deadlines;
+mod entries;
 mod fencing;
 mod history;
 mod load;
@@ -20,6 +21,7 @@ mod tests;
 
 use crate::state::State;
 
+pub use entries::EntryChecker;
 pub use fencing::check_command_fencing;
 pub use history::TransitionChecker;
 pub use rejection::check_unchanged_by_rejection;

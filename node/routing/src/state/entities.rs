@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::access::{ApiKey, Digest, Secret};
 use crate::audit::AuditChain;
+use crate::conversation::{Conversation, VisitContext};
 use crate::effect::{Answer, Reject};
 use crate::emergency_close::{CloseTarget, EmergencyClose};
 use crate::ids::*;
@@ -259,6 +260,10 @@ pub struct Chat {
     pub stars: u32,
     /// The visitor's rating comment.
     pub comment: String,
+    /// Information from the visitor's page.
+    pub visit: Box<VisitContext>,
+    /// The state of the conversation; empty for an assist.
+    pub conversation: Conversation,
     /// The timeline.
     pub events: Vec<TimelineEvent>,
     /// Log index of the last command that changed it.
@@ -375,6 +380,18 @@ pub enum Entity {
 }
 
 impl Chat {
+    /// Returns the agent of a chat that is active or in wrap-up.
+    pub fn agent(&self) -> Option<&AgentId> {
+        match &self.phase {
+            Phase::Active { agent } | Phase::WrapUp { agent, .. } => Some(agent),
+            _ => None,
+        }
+    }
+    /// Returns the agent of an active chat.
+    pub fn active_agent(&self) -> Option<&AgentId> {
+        self.agent()
+            .filter(|_| matches!(self.phase, Phase::Active { .. }))
+    }
     /// Returns the chat's owner, or the agents it is offered to.
     pub fn holders(&self) -> &[AgentId] {
         match &self.phase {

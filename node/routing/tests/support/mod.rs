@@ -1,5 +1,6 @@
 //! A small command language that drives the routing core. See `testdata/*.txt`.
 
+mod messages;
 mod objects;
 
 use std::collections::BTreeMap;
@@ -7,8 +8,10 @@ use std::collections::BTreeMap;
 use meridian_routing::access::Digest;
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::*;
+use meridian_routing::conversation::{ConversationEntry, EntryList};
 use meridian_routing::effect::*;
 use meridian_routing::ids::*;
+use meridian_routing::invariants::EntryChecker;
 use meridian_routing::model::*;
 use meridian_routing::nodes::Invitation;
 use meridian_routing::state::State;
@@ -23,6 +26,8 @@ pub struct Play {
     pub index: u64,
     epochs: BTreeMap<AgentId, Epoch>,
     log: Vec<StampedCommand>,
+    rows: BTreeMap<(ChatId, EntryList, u32), ConversationEntry>,
+    entry_checker: EntryChecker,
     /// Transforms each command before it is applied, for example by an encoding round trip.
     pub codec: Option<fn(StampedCommand) -> StampedCommand>,
     /// Called with every outcome.
@@ -76,6 +81,7 @@ impl Play {
         };
         let stamped = self.codec.map_or(stamped.clone(), |codec| codec(stamped));
         let outcome = self.state.apply(&stamped);
+        self.store_rows(&stamped.command, &outcome);
         self.log.push(stamped);
         if let Some(observer) = self.observer {
             observer(&outcome);
@@ -203,6 +209,10 @@ impl Play {
                 }
             }
             "chat" => parse_chat(&args),
+            "say" | "note" => self.parse_messages(&args),
+            "unsay" => self.parse_removal(&args),
+            "read" => self.parse_read_mark(&args),
+            "transcript" => return self.format_transcript(&args.word(1).into()),
             "leave" => Command::LeaveChat {
                 chat: args.word(1).into(),
             },
@@ -593,6 +603,10 @@ fn format_outcome(outcome: &Outcome) -> Vec<String> {
     let mut lines = Vec::new();
     match &outcome.result {
         Ok(Answer::Done) => {}
+        Ok(Answer::Sent(r)) => lines.push(format!(
+            "  sequence {} is entry {} of {}",
+            r.last_sequence, r.last_number, r.newest_number
+        )),
         Ok(Answer::Session { epoch }) => lines.push(format!("  session {epoch}")),
         Ok(Answer::Chat {
             chat,

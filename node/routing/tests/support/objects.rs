@@ -271,6 +271,9 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         decline_reasons: args.list("reasons").into_iter().map(Into::into).collect(),
         refusal_ms: args.ms("refusal", 60_000),
         ignored_max: number("ignored", 3),
+        idle_warning_ms: args.ms("idlewarn", 300_000),
+        idle_close_ms: args.ms("idleclose", 600_000),
+        keep_card_numbers: false,
         wrap_up_ms: args.ms("wrap", 0),
         wait_ms_max: args.ms("waitmax", 900_000),
         waiting_max: number("waiting", 1000),
@@ -383,7 +386,8 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         kind: named("kind").unwrap_or_default().into(),
         weight: args.number("weight", 0) as u32,
         owner: named("owner").map(Into::into),
-        topic: String::new(),
+        topic: named("topic").unwrap_or_default().into(),
+        visit: Box::default(),
         lease_ms: args.ms("lease", 0),
     })
 }

@@ -1,0 +1,100 @@
+//! Invariants 11 to 14, checked on the entries that commands append.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::command::Command;
+use crate::conversation::{EntryKind, EntryList, EntryRow, Person};
+use crate::ids::ChatId;
+use crate::state::State;
+
+/// Checks conversations as a reader of their entries would. Pass it every command from the first.
+#[derive(Clone, Debug, Default)]
+pub struct EntryChecker {
+    chats: BTreeMap<ChatId, SeenEntries>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct SeenEntries {
+    newest: BTreeMap<EntryList, u32>,
+    /// Author, sender id and sequence of each message.
+    sent: BTreeSet<(Person, String, u32)>,
+    /// The staff that the public list shows as present.
+    present: BTreeSet<Person>,
+}
+
+impl EntryChecker {
+    /// Checks the rows of one command against these invariants:
+    /// - 11: entries are numbered without gaps, and only a removal changes one.
+    /// - 12: a message that is sent twice is stored once.
+    /// - 13: a note never enters the public list.
+    /// - 14: a participant who has left cannot write.
+    ///
+    /// # Errors
+    /// The number and description of the first violated invariant.
+    pub fn check_rows(
+        &mut self,
+        command: &Command,
+        rows: &[EntryRow],
+        state: &State,
+    ) -> Result<(), String> {
+        for row in rows {
+            if matches!(command, Command::RemoveMessage { row: removed, .. } if **removed == *row) {
+                continue;
+            }
+            let seen = self.chats.entry(row.chat.clone()).or_default();
+            let (chat, number) = (&row.chat, row.entry.number);
+            seen.check_row(command, row, state)
+                .map_err(|problem| format!("{problem}: entry {number} of chat '{chat}'"))?;
+            if row.entry.kind == EntryKind::Closed {
+                self.chats.remove(chat);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl SeenEntries {
+    fn check_row(
+        &mut self,
+        command: &Command,
+        row: &EntryRow,
+        state: &State,
+    ) -> Result<(), &'static str> {
+        let entry = &row.entry;
+        if self.newest.insert(row.list, entry.number).unwrap_or(0) + 1 != entry.number {
+            return Err("11: the numbers are not consecutive");
+        }
+        let is_public = row.list == EntryList::Public;
+        let person = entry.author.as_ref().map(|author| &author.person);
+        match (entry.kind, person, command) {
+            (EntryKind::Joined, Some(person), _) if is_public => {
+                self.present.insert(person.clone());
+            }
+            (EntryKind::Left | EntryKind::HandedOver, Some(person), _) if is_public => {
+                self.present.remove(person);
+            }
+            (EntryKind::Ended, ..) => self.present.retain(|p| !matches!(p, Person::Agent(_))),
+            (EntryKind::Message, Some(person), Command::SendMessages(batch)) => {
+                if !self
+                    .sent
+                    .insert((person.clone(), entry.sender.clone(), entry.sequence))
+                {
+                    return Err("12: a message is stored twice");
+                }
+                if row.list != batch.list {
+                    return Err("13: a message is in the wrong list");
+                }
+                if is_public && *person != Person::Visitor && !self.present.contains(person) {
+                    return Err("14: the author does not take part");
+                }
+                if let Person::Agent(id) = person
+                    && state.agents.get(id).map(|a| a.epoch) != Some(batch.by.epoch)
+                {
+                    return Err("14: a fenced session wrote");
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}

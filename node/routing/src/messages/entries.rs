@@ -1,0 +1,127 @@
+//! Numbers entries, and records joins, hand-overs and closes as entries.
+
+use std::sync::Arc;
+
+use crate::conversation::*;
+use crate::ids::*;
+use crate::index::{Deadline, move_deadline};
+use crate::model::{Phase, Purpose};
+use crate::mutants::{self, Mutant};
+use crate::state::{EntityKey, State};
+
+impl State {
+    /// Describes a person as currently configured.
+    pub fn author_of(&self, person: &Person) -> Author {
+        let agent = match person {
+            Person::Agent(id) => self.agents.get(id),
+            Person::Visitor | Person::Supervisor(_) => None,
+        };
+        Author {
+            person: person.clone(),
+            name: agent.map(|a| a.config.name.clone()).unwrap_or_default(),
+            bot: agent.is_some_and(|a| a.config.bot),
+        }
+    }
+
+    /// Builds an unnumbered entry at the current time.
+    pub(super) fn new_entry(&self, kind: EntryKind, person: Option<&Person>) -> ConversationEntry {
+        ConversationEntry {
+            at: self.meta.now,
+            kind,
+            author: person.map(|person| self.author_of(person)),
+            ..ConversationEntry::default()
+        }
+    }
+
+    /// Appends an entry and returns its number.
+    pub(super) fn append_entry(
+        &mut self,
+        id: &ChatId,
+        list: EntryList,
+        mut entry: ConversationEntry,
+    ) -> u32 {
+        self.edit_conversation(id, |c| {
+            if mutants::is(Mutant::EntryNumberSkipped) && entry.kind == EntryKind::HandedOver {
+                c.public_count += 1;
+            }
+            match list {
+                EntryList::Public => c.public_count += 1,
+                EntryList::Internal => {
+                    c.internal_count += 1;
+                    entry.after_number = c.public_count;
+                }
+            }
+            entry.number = c.newest_number(list);
+            c.checksum = extend_checksum(c.checksum, &entry);
+        });
+        let (chat, number) = (id.clone(), entry.number);
+        self.work.entries.push(EntryRow { chat, list, entry });
+        number
+    }
+
+    /// Appends a public entry without content.
+    pub(crate) fn announce(&mut self, id: &ChatId, kind: EntryKind, person: Option<Person>) {
+        self.append_entry(id, EntryList::Public, self.new_entry(kind, person.as_ref()));
+    }
+
+    /// Records that an assisting agent joined or left. The visitor does not see an adviser.
+    pub(crate) fn announce_assist(
+        &mut self,
+        id: &ChatId,
+        kind: EntryKind,
+        agent: &AgentId,
+        purpose: Purpose,
+    ) {
+        let entry = self.new_entry(kind, Some(&Person::Agent(agent.clone())));
+        self.append_entry(
+            id,
+            EntryList::from_internal(purpose != Purpose::Join),
+            entry,
+        );
+    }
+
+    /// Records that the chat's active agent changed from `before`.
+    pub(crate) fn announce_agent_change(&mut self, id: &ChatId, before: Option<AgentId>) {
+        // The visitor owes no answer until the next agent has written.
+        self.edit_conversation(id, |c| c.idle_due = 0);
+        if matches!(self.chats[id].phase, Phase::WrapUp { .. }) {
+            self.announce(id, EntryKind::Ended, None);
+        } else if let Some(agent) = before {
+            self.announce(id, EntryKind::HandedOver, Some(Person::Agent(agent)));
+        }
+        if let Some(agent) = self.chats[id].active_agent().cloned() {
+            self.announce(id, EntryKind::Joined, Some(Person::Agent(agent)));
+        }
+    }
+
+    /// Changes a conversation. It is cheaper than `edit_chat`: only the idle deadline is indexed.
+    pub(crate) fn edit_conversation<T: Default>(
+        &mut self,
+        id: &ChatId,
+        change: impl FnOnce(&mut Conversation) -> T,
+    ) -> T {
+        let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
+            return T::default();
+        };
+        let before = chat.conversation.idle_deadline();
+        let result = change(&mut chat.conversation);
+        let after = chat.conversation.idle_deadline();
+        chat.index = self.meta.index;
+        move_deadline(&mut self.index.deadlines, before, after, || {
+            Deadline::Idle(id.clone())
+        });
+        self.work.dirty.push(EntityKey::Chat(id.clone()));
+        result
+    }
+}
+
+/// Adds an entry's kind and text to a 32-bit FNV-1a hash.
+fn extend_checksum(checksum: u32, entry: &ConversationEntry) -> u32 {
+    let text = entry
+        .content
+        .iter()
+        .flat_map(|content| content.text.bytes());
+    text.chain([entry.kind as u8]).fold(checksum, |sum, byte| {
+        (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    })
+}

@@ -1,0 +1,55 @@
+//! Warns a visitor who owes an answer, and then ends the chat.
+
+use crate::conversation::{Conversation, EntryKind};
+use crate::ids::*;
+use crate::state::State;
+
+impl State {
+    /// Restarts the visitor's time to answer.
+    pub(crate) fn restart_idle_time(&mut self, id: &ChatId) {
+        match self.idle_limits(id) {
+            (_, 0) => self.set_idle_deadline(id, 0, false),
+            (0, close_ms) => self.set_idle_deadline(id, close_ms, true),
+            (warning_ms, _) => self.set_idle_deadline(id, warning_ms, false),
+        }
+    }
+
+    /// Warns the visitor or ends the chat.
+    pub(crate) fn on_idle_deadline(&mut self, id: &ChatId) {
+        let (warning_ms, close_ms) = self.idle_limits(id);
+        let chat = &self.chats[id];
+        match chat.active_agent().filter(|_| close_ms > 0).cloned() {
+            // The queue's limit was switched off meanwhile.
+            None => self.set_idle_deadline(id, 0, false),
+            Some(agent) if chat.conversation.idle_ends => {
+                self.start_wrap_up(id, &agent, "the visitor did not answer");
+            }
+            Some(_) => {
+                self.announce(id, EntryKind::IdleWarning, None);
+                self.set_idle_deadline(id, close_ms.saturating_sub(warning_ms), true);
+            }
+        }
+    }
+
+    /// Returns the times of the warning and the end in the chat's queue, in ms.
+    fn idle_limits(&self, id: &ChatId) -> (u32, u32) {
+        let queue = self.queues.get(&self.chats[id].queue);
+        queue.map_or((0, 0), |q| (q.idle_warning_ms, q.idle_close_ms))
+    }
+
+    /// Sets the next deadline, or clears it if `after_ms` is 0.
+    fn set_idle_deadline(&mut self, id: &ChatId, after_ms: u32, ends: bool) {
+        let due = match after_ms {
+            0 => 0,
+            ms => self.meta.now + Millis::from(ms),
+        };
+        self.edit_conversation(id, |c| (c.idle_due, c.idle_ends) = (due, ends));
+    }
+}
+
+impl Conversation {
+    /// Returns the time of the next idle warning or end.
+    pub(crate) fn idle_deadline(&self) -> Option<Millis> {
+        (self.idle_due != 0).then_some(self.idle_due)
+    }
+}

@@ -1,0 +1,242 @@
+//! Sends, removes and marks messages, in the order of the log.
+
+mod entries;
+mod idle;
+mod permission;
+mod validate;
+
+use crate::conversation::*;
+use crate::effect::{Answer, MessageError, Reject};
+use crate::ids::*;
+use crate::limits::{ENTRIES_MAX, SENDERS_MAX};
+use crate::model::Phase;
+use crate::mutants::{self, Mutant};
+use crate::state::State;
+use crate::timeline::EventKind;
+
+impl State {
+    /// Appends the messages of a batch that are not stored yet.
+    pub(crate) fn send_messages(&mut self, batch: &MessageBatch) -> Result<Answer, Reject> {
+        let (id, person) = (&batch.chat, &batch.by.person);
+        self.check_visitor_chat(id)?;
+        let chat = self.chat(id)?;
+        // A retry gets its answer even if its sender has left since.
+        if let Some(receipt) = chat.conversation.find_repeat(batch)
+            && !mutants::is(Mutant::MessagesRepeat)
+        {
+            return Ok(Answer::Sent(receipt));
+        }
+        self.check_may_write(chat, &batch.by, batch.list)?;
+        let before = chat.conversation.receipt_for(batch);
+        let next = before.last_sequence + 1;
+        if batch.first_sequence > next {
+            let given = batch.first_sequence;
+            let problem = format!(
+                "first_sequence: {given} leaves a gap; send {next} first, or start a new sender_id at 1"
+            );
+            return Err(Reject::Message(MessageError::OutOfOrder, problem));
+        }
+        if before.newest_number >= ENTRIES_MAX {
+            return Err(Reject::Full {
+                field: "messages".into(),
+                limit: ENTRIES_MAX.into(),
+                retry_ms: 0,
+            });
+        }
+        let list = match mutants::is(Mutant::NotesPublic) {
+            true => EntryList::Public,
+            false => batch.list,
+        };
+        for (content, sequence) in batch.messages.iter().zip(batch.first_sequence..) {
+            if sequence < next && !mutants::is(Mutant::MessagesRepeat) {
+                continue;
+            }
+            let entry = ConversationEntry {
+                content: Some(content.clone()),
+                sender: batch.sender.clone(),
+                sequence,
+                ..self.new_entry(EntryKind::Message, Some(person))
+            };
+            let position = SenderPosition {
+                person: person.clone(),
+                id: batch.sender.clone(),
+                sequence,
+                number: self.append_message(id, list, entry),
+            };
+            self.edit_conversation(id, |c| c.remember_sender(position));
+        }
+        if *person == Person::Visitor {
+            self.resume_chat(id);
+        }
+        Ok(Answer::Sent(self.chats[id].conversation.receipt_for(batch)))
+    }
+
+    /// Appends text that the visitor gave in another command. Returns its number, or 0 if it is
+    /// empty.
+    pub(crate) fn append_visitor_text(&mut self, id: &ChatId, text: &str) -> u32 {
+        if text.is_empty() || self.chats[id].conversation.public_count >= ENTRIES_MAX {
+            return 0;
+        }
+        let entry = ConversationEntry {
+            content: Some(text.into()),
+            ..self.new_entry(EntryKind::Message, Some(&Person::Visitor))
+        };
+        self.append_message(id, EntryList::Public, entry)
+    }
+
+    /// Appends a message and returns its number. A public one updates response times and idle time.
+    fn append_message(&mut self, id: &ChatId, list: EntryList, entry: ConversationEntry) -> u32 {
+        let by_visitor = entry
+            .author
+            .as_ref()
+            .is_some_and(|a| a.person == Person::Visitor);
+        let number = self.append_entry(id, list, entry);
+        let (now, arrived) = (self.meta.now, self.chats[id].arrived);
+        match list {
+            EntryList::Internal => {}
+            EntryList::Public if by_visitor => {
+                self.edit_conversation(id, |c| c.count_visitor_message(now));
+            }
+            EntryList::Public => {
+                let response = self.edit_conversation(id, |c| c.count_staff_message(now, arrived));
+                self.work.response = self.work.response.or(response);
+                self.restart_idle_time(id);
+            }
+        }
+        number
+    }
+
+    /// Returns a chat in wrap-up to its agent, and a tracked chat to the line.
+    fn resume_chat(&mut self, id: &ChatId) {
+        let detail = "the visitor wrote again";
+        match self.chats[id].phase.clone() {
+            Phase::WrapUp { agent, .. } => {
+                if self.chats[id].page_gone() {
+                    self.restart_lease(id);
+                }
+                let event = self.new_event(EventKind::Resumed, Some(&agent), detail);
+                self.edit_chat(id, |c| {
+                    c.phase = Phase::Active { agent };
+                    c.push_event(event);
+                });
+            }
+            Phase::Tracked { .. } => self.requeue_tracked(id, EventKind::Returned, detail),
+            _ => {}
+        }
+    }
+
+    /// Replaces a message by `row`, which has no content, and appends a removal entry.
+    pub(crate) fn remove_message(
+        &mut self,
+        by: &Participant,
+        row: &EntryRow,
+    ) -> Result<Answer, Reject> {
+        let (id, number) = (&row.chat, row.entry.number);
+        self.check_visitor_chat(id)?;
+        let chat = self.chat(id)?;
+        self.check_may_remove(chat, by, row)?;
+        let newest = chat.conversation.newest_number(row.list);
+        crate::offer::check_range("number", number.into(), 1, newest.into())?;
+        // Offers show copies of these two messages.
+        let left_message = chat.conversation.left_message_number;
+        match row.list {
+            EntryList::Public if number == left_message => {
+                self.edit_chat(id, |c| c.message.clear())
+            }
+            EntryList::Public if number == 1 => self.edit_chat(id, |c| c.topic.clear()),
+            _ => {}
+        }
+        self.refresh_assist_previews(id);
+        self.work.entries.push(row.clone());
+        let removal = ConversationEntry {
+            removed_number: number,
+            ..self.new_entry(EntryKind::Removal, Some(&by.person))
+        };
+        self.append_entry(id, row.list, removal);
+        Ok(Answer::Done)
+    }
+
+    /// Copies a chat's first message and left message to its assists.
+    fn refresh_assist_previews(&mut self, id: &ChatId) {
+        let chat = self.chats[id].clone();
+        let assists: Vec<_> = self.assists_of(id).map(|c| c.id.clone()).collect();
+        for assist in assists {
+            self.edit_chat(&assist, |c| {
+                c.topic.clone_from(&chat.topic);
+                c.message.clone_from(&chat.message);
+            });
+        }
+    }
+
+    /// Advances read marks. Skips invalid ones, because a command has the marks of many clients.
+    pub(crate) fn mark_read(&mut self, marks: &[ReadMark]) -> Result<Answer, Reject> {
+        for mark in marks {
+            let Some(chat) = self.chats.get(&mark.chat) else {
+                continue;
+            };
+            let (known, closed) = (&chat.conversation, chat.is_closed());
+            let number = mark.number.min(known.public_count);
+            match &mark.by.person {
+                Person::Visitor if number > known.visitor_read => {
+                    self.edit_conversation(&mark.chat, |c| c.visitor_read = number);
+                }
+                Person::Agent(agent)
+                    if number > known.agent_read
+                        && chat.agent() == Some(agent)
+                        && self.check_session(agent, mark.by.epoch).is_ok() =>
+                {
+                    self.edit_conversation(&mark.chat, |c| c.agent_read = number);
+                }
+                _ => continue,
+            }
+            if closed {
+                let chat = self.chats[&mark.chat].clone();
+                self.work.history.insert(mark.chat.clone(), chat);
+            }
+        }
+        Ok(Answer::Done)
+    }
+}
+
+impl Conversation {
+    /// Stores a sender's position, and forgets the person's oldest sender above the limit.
+    fn remember_sender(&mut self, new: SenderPosition) {
+        self.senders
+            .retain(|s| s.person != new.person || s.id != new.id);
+        let is_theirs = |s: &SenderPosition| s.person == new.person;
+        if self.senders.iter().filter(|s| is_theirs(s)).count() >= SENDERS_MAX
+            && let Some(oldest) = self.senders.iter().position(is_theirs)
+        {
+            self.senders.remove(oldest);
+        }
+        self.senders.reserve_exact(1);
+        self.senders.push(new);
+    }
+
+    fn count_visitor_message(&mut self, now: Millis) {
+        if self.last_staff_number > self.last_visitor_number {
+            self.times.visitor_count += 1;
+            self.times.visitor_ms += now.abs_diff(self.unanswered_since);
+        }
+        if self.last_staff_number >= self.last_visitor_number {
+            self.unanswered_since = now;
+        }
+        self.last_visitor_number = self.public_count;
+        self.idle_due = 0;
+    }
+
+    fn count_staff_message(&mut self, now: Millis, arrived: Millis) -> Option<StaffResponse> {
+        let previous = std::mem::replace(&mut self.last_staff_number, self.public_count);
+        if previous > self.last_visitor_number {
+            return None;
+        }
+        let asked = std::mem::replace(&mut self.unanswered_since, now);
+        if previous == 0 {
+            self.times.first_ms = Some(now.abs_diff(arrived));
+            return self.times.first_ms.map(StaffResponse::First);
+        }
+        self.times.staff_count += 1;
+        self.times.staff_ms += now.abs_diff(asked);
+        Some(StaffResponse::Later(now.abs_diff(asked)))
+    }
+}

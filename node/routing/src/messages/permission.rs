@@ -1,0 +1,110 @@
+//! The permission to write, derived from the routing state.
+//!
+//! | phase | visitor | agent, joined agent or supervisor | adviser, whispering supervisor |
+//! |---|---|---|---|
+//! | active | messages | messages, notes | notes |
+//! | wrap-up | messages | notes | notes |
+//! | other open phases | messages | | |
+
+use crate::conversation::{EntryList, EntryRow, Participant, Person};
+use crate::effect::{MessageError, Reject};
+use crate::model::{Purpose, SupervisionMode};
+use crate::mutants::{self, Mutant};
+use crate::state::{Chat, State};
+
+/// A person's part in a chat.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ChatRole {
+    Visitor,
+    /// The chat's agent or a joined supervisor. They may remove any message.
+    Moderator,
+    JoinedAgent,
+    /// A consulted agent or a whispering supervisor.
+    Adviser,
+}
+
+impl State {
+    /// Checks that a participant may append to a list now.
+    ///
+    /// # Errors
+    /// [`Reject::Fenced`], or [`Reject::Message`] for a closed chat or a missing permission.
+    pub fn check_may_write(
+        &self,
+        chat: &Chat,
+        by: &Participant,
+        list: EntryList,
+    ) -> Result<(), Reject> {
+        let problem = match (self.find_role(chat, by)?, list) {
+            (ChatRole::Visitor, EntryList::Internal) => {
+                "a visitor cannot write notes; send a message"
+            }
+            (ChatRole::Visitor, _) | (_, EntryList::Internal) => return Ok(()),
+            (ChatRole::Adviser, _) => "an adviser cannot write to the visitor; send a note",
+            _ if chat.active_agent().is_none() => "the conversation has ended; send a note",
+            _ => return Ok(()),
+        };
+        Err(not_participant(chat, problem))
+    }
+
+    /// Checks that a participant wrote a message or moderates the chat.
+    pub(super) fn check_may_remove(
+        &self,
+        chat: &Chat,
+        by: &Participant,
+        row: &EntryRow,
+    ) -> Result<(), Reject> {
+        let author = row.entry.author.as_ref();
+        let is_author = author.is_some_and(|author| author.person == by.person);
+        if self.find_role(chat, by)? == ChatRole::Moderator || is_author {
+            return Ok(());
+        }
+        Err(not_participant(
+            chat,
+            "the message is not yours; ask the chat's agent to remove it",
+        ))
+    }
+
+    fn find_role(&self, chat: &Chat, by: &Participant) -> Result<ChatRole, Reject> {
+        if chat.is_closed() {
+            return Err(Reject::chat_closed(&chat.id));
+        }
+        let role = match &by.person {
+            Person::Visitor => return Ok(ChatRole::Visitor),
+            Person::Agent(agent) => {
+                self.check_session(agent, by.epoch)?;
+                if chat.agent() == Some(agent) || mutants::is(Mutant::FormerOwnerWrites) {
+                    return Ok(ChatRole::Moderator);
+                }
+                let assist = self.assists_of(&chat.id).find(|c| c.agent() == Some(agent));
+                assist.map(|assist| match assist.assist {
+                    Some((_, Purpose::Join)) => ChatRole::JoinedAgent,
+                    _ => ChatRole::Adviser,
+                })
+            }
+            Person::Supervisor(_) if chat.agent().is_none() => {
+                return Err(not_participant(
+                    chat,
+                    "it has no agent; move it to one first",
+                ));
+            }
+            Person::Supervisor(actor) => {
+                let watcher = chat.watchers.iter().find(|w| w.who == *actor);
+                watcher.and_then(|watcher| match watcher.mode {
+                    SupervisionMode::Barge => Some(ChatRole::Moderator),
+                    SupervisionMode::Whisper => Some(ChatRole::Adviser),
+                    SupervisionMode::Monitor => None,
+                })
+            }
+        };
+        role.ok_or_else(|| {
+            not_participant(chat, "you do not take part now; accept or join it first")
+        })
+    }
+}
+
+fn not_participant(chat: &Chat, problem: &str) -> Reject {
+    Reject::Message(
+        MessageError::NotParticipant,
+        format!("chat '{}': {problem}", chat.id),
+    )
+}

@@ -1,0 +1,116 @@
+//! Script commands for conversations. A person is `visitor`, `@supervisor` or an agent id.
+
+use meridian_routing::apply::Outcome;
+use meridian_routing::command::Command;
+use meridian_routing::conversation::*;
+use meridian_routing::ids::ChatId;
+
+use super::Play;
+use super::objects::Args;
+
+impl Play {
+    /// Checks and stores the rows of a command.
+    pub(super) fn store_rows(&mut self, command: &Command, outcome: &Outcome) {
+        let checked = self
+            .entry_checker
+            .check_rows(command, &outcome.entries, &self.state);
+        assert_eq!(checked, Ok(()), "after {command:?}");
+        for EntryRow { chat, list, entry } in outcome.entries.iter().cloned() {
+            self.rows.insert((chat, list, entry.number), entry);
+        }
+    }
+
+    fn parse_participant(&self, args: &Args<'_>) -> Participant {
+        let (agent, epoch) = self.epoch(args);
+        let person = match args.word(1).strip_prefix('@') {
+            Some(actor) => Person::Supervisor(actor.into()),
+            None if args.word(1) == "visitor" => Person::Visitor,
+            None => Person::Agent(agent),
+        };
+        Participant { person, epoch }
+    }
+
+    /// Parses `say|note PERSON CHAT TEXT… [sender=ID] [seq=N]`. Each word is one message.
+    pub(super) fn parse_messages(&self, args: &Args<'_>) -> Command {
+        let (by, chat) = (self.parse_participant(args), args.word(2).into());
+        let sender = args.named.get("sender").copied().unwrap_or("page");
+        let known = self.state.chats().get(&chat).into_iter();
+        let mut known = known.flat_map(|chat| &chat.conversation.senders);
+        let known = known.find(|s| s.person == by.person && s.id == sender);
+        let next = known.map_or(1, |s| s.sequence + 1);
+        Command::SendMessages(MessageBatch {
+            chat,
+            by,
+            list: EntryList::from_internal(args.word(0) == "note"),
+            sender: sender.into(),
+            first_sequence: args.number("seq", next.into()) as u32,
+            messages: args.words[3..].iter().map(|&text| text.into()).collect(),
+        })
+    }
+
+    /// Parses `unsay PERSON CHAT number=N [note]`.
+    pub(super) fn parse_removal(&self, args: &Args<'_>) -> Command {
+        let list = EntryList::from_internal(args.words.contains(&"note"));
+        let key = (args.word(2).into(), list, args.number("number", 0) as u32);
+        let mut entry = self.rows.get(&key).cloned().unwrap_or_default();
+        entry.content = None;
+        Command::RemoveMessage {
+            by: self.parse_participant(args),
+            row: Box::new(EntryRow {
+                chat: key.0,
+                list,
+                entry,
+            }),
+        }
+    }
+
+    /// Parses `read PERSON CHAT number=N`.
+    pub(super) fn parse_read_mark(&self, args: &Args<'_>) -> Command {
+        Command::MarkRead(vec![ReadMark {
+            chat: args.word(2).into(),
+            by: self.parse_participant(args),
+            number: args.number("number", 0) as u32,
+        }])
+    }
+
+    pub(super) fn format_transcript(&self, id: &ChatId) -> Vec<String> {
+        let rows = self.rows.iter().filter(|((chat, ..), _)| chat == id);
+        let mut lines: Vec<_> = rows
+            .map(|(key, entry)| format_entry(key.1, entry))
+            .collect();
+        let chat = &self.state.chats()[id];
+        let Conversation {
+            visitor_read,
+            agent_read,
+            times,
+            ..
+        } = &chat.conversation;
+        let (topic, message) = (&chat.topic, &chat.message);
+        lines.push(format!("  topic '{topic}', left message '{message}'"));
+        lines.push(format!(
+            "  read by the visitor to {visitor_read}, by the agent to {agent_read}"
+        ));
+        lines.push(format!("  {times:?}"));
+        lines
+    }
+}
+
+fn format_entry(list: EntryList, entry: &ConversationEntry) -> String {
+    let place = match list {
+        EntryList::Public => entry.number.to_string(),
+        EntryList::Internal => format!("note {} after {}", entry.number, entry.after_number),
+    };
+    let author = match entry.author.as_ref().map(|author| &author.person) {
+        None => String::new(),
+        Some(Person::Visitor) => " visitor".into(),
+        Some(Person::Agent(id)) => format!(" {id}"),
+        Some(Person::Supervisor(actor)) => format!(" @{actor}"),
+    };
+    let body = match (&entry.content, entry.kind) {
+        (Some(content), _) => format!("'{}'", content.text),
+        (None, EntryKind::Message) => "(removed)".into(),
+        (None, EntryKind::Removal) => format!("removed {}", entry.removed_number),
+        (None, kind) => format!("{kind:?}"),
+    };
+    format!("  [{place}] {}ms{author} {body}", entry.at)
+}

@@ -1,0 +1,292 @@
+//! Converts conversations, their entries and their commands to and from the storage format.
+
+use meridian_proto::log::v1 as log;
+use meridian_routing::command::Command;
+use meridian_routing::conversation::*;
+use meridian_routing::ids::ChatId;
+use prost::Message as _;
+
+use super::CodecError;
+use super::access::read_exact_digest;
+use super::model::{CodecResult, require_field};
+
+/// Returns the history key of an entry. Each list is a key range of its own, in number order.
+pub fn entry_key(chat: &ChatId, list: EntryList, number: u32) -> Vec<u8> {
+    let list = match list {
+        EntryList::Public => b'p',
+        EntryList::Internal => b'i',
+    };
+    [
+        &b"m"[..],
+        chat.as_str().as_bytes(),
+        &[0, list],
+        &number.to_be_bytes(),
+    ]
+    .concat()
+}
+
+/// Encodes an entry as a key and a value.
+pub fn encode_row(row: &EntryRow) -> (Vec<u8>, Vec<u8>) {
+    let key = entry_key(&row.chat, row.list, row.entry.number);
+    (key, write_entry(&row.entry).encode_to_vec())
+}
+
+/// Decodes a stored entry.
+///
+/// # Errors
+/// The bytes are not an entry supported by this version.
+pub fn decode_entry(bytes: &[u8]) -> Result<ConversationEntry, CodecError> {
+    read_entry(
+        log::ConversationEntry::decode(bytes).map_err(|e| CodecError::Decode {
+            what: "conversation entry",
+            why: e.to_string(),
+        })?,
+    )
+}
+
+fn write_entry(e: &ConversationEntry) -> log::ConversationEntry {
+    let author = e.author.as_ref();
+    log::ConversationEntry {
+        number: e.number,
+        at: e.at,
+        kind: e.kind as u32,
+        author: author.map(|a| write_person(&a.person)),
+        author_name: author.map(|a| a.name.clone()).unwrap_or_default(),
+        author_is_bot: author.is_some_and(|a| a.bot),
+        content: e.content.as_ref().map(write_content),
+        removed_number: e.removed_number,
+        after_number: e.after_number,
+        sender: e.sender.clone(),
+        sequence: e.sequence,
+    }
+}
+
+fn read_entry(e: log::ConversationEntry) -> CodecResult<ConversationEntry> {
+    let kind = EntryKind::ALL.into_iter().find(|k| *k as u32 == e.kind);
+    Ok(ConversationEntry {
+        number: e.number,
+        at: e.at,
+        kind: require_field(kind, "entry.kind")?,
+        author: e.author.map(|person| Author {
+            person: read_person(person),
+            name: e.author_name,
+            bot: e.author_is_bot,
+        }),
+        content: e.content.map(read_content).transpose()?,
+        removed_number: e.removed_number,
+        after_number: e.after_number,
+        sender: e.sender,
+        sequence: e.sequence,
+    })
+}
+
+fn write_content(content: &MessageContent) -> log::MessageContent {
+    log::MessageContent {
+        text: content.text.clone(),
+        attachment: content.attachment.as_ref().map(write_attachment),
+    }
+}
+
+fn read_content(content: log::MessageContent) -> CodecResult<MessageContent> {
+    Ok(MessageContent {
+        text: content.text,
+        attachment: content.attachment.map(read_attachment).transpose()?,
+    })
+}
+
+pub(crate) fn write_attachment(a: &Attachment) -> log::Attachment {
+    log::Attachment {
+        id: a.id.clone(),
+        name: a.name.clone(),
+        size: a.size,
+        media_type: a.media_type.clone(),
+        sha256: a.sha256.to_vec(),
+        verdict: a.verdict as u32,
+    }
+}
+
+pub(crate) fn read_attachment(a: log::Attachment) -> Result<Attachment, CodecError> {
+    let verdict = ScanVerdict::ALL
+        .into_iter()
+        .find(|v| *v as u32 == a.verdict);
+    Ok(Attachment {
+        id: a.id,
+        name: a.name,
+        size: a.size,
+        media_type: a.media_type,
+        sha256: read_exact_digest(&a.sha256, "attachment.sha256")?,
+        verdict: require_field(verdict, "attachment.verdict")?,
+    })
+}
+
+pub(crate) fn write_person(person: &Person) -> log::Person {
+    let staff = match person {
+        Person::Visitor => None,
+        Person::Agent(id) => Some(log::person::Staff::Agent(id.to_string())),
+        Person::Supervisor(actor) => Some(log::person::Staff::Supervisor(actor.clone())),
+    };
+    log::Person { staff }
+}
+
+pub(crate) fn read_person(person: log::Person) -> Person {
+    match person.staff {
+        None => Person::Visitor,
+        Some(log::person::Staff::Agent(id)) => Person::Agent(id.into()),
+        Some(log::person::Staff::Supervisor(actor)) => Person::Supervisor(actor),
+    }
+}
+
+fn write_participant(by: &Participant) -> log::Participant {
+    log::Participant {
+        person: Some(write_person(&by.person)),
+        epoch: by.epoch,
+    }
+}
+
+fn read_participant(by: Option<log::Participant>) -> CodecResult<Participant> {
+    let by = require_field(by, "by")?;
+    Ok(Participant {
+        person: read_person(require_field(by.person, "by.person")?),
+        epoch: by.epoch,
+    })
+}
+
+pub(super) fn write_batch(batch: &MessageBatch) -> log::SendMessages {
+    log::SendMessages {
+        chat: batch.chat.to_string(),
+        by: Some(write_participant(&batch.by)),
+        internal: batch.list == EntryList::Internal,
+        sender: batch.sender.clone(),
+        first_sequence: batch.first_sequence,
+        messages: batch.messages.iter().map(write_content).collect(),
+    }
+}
+
+pub(super) fn read_batch(batch: log::SendMessages) -> CodecResult<MessageBatch> {
+    let messages = batch.messages.into_iter().map(read_content);
+    Ok(MessageBatch {
+        chat: batch.chat.into(),
+        by: read_participant(batch.by)?,
+        list: EntryList::from_internal(batch.internal),
+        sender: batch.sender,
+        first_sequence: batch.first_sequence,
+        messages: messages.collect::<CodecResult<_>>()?,
+    })
+}
+
+pub(super) fn write_removal(by: &Participant, row: &EntryRow) -> log::RemoveMessage {
+    log::RemoveMessage {
+        chat: row.chat.to_string(),
+        by: Some(write_participant(by)),
+        internal: row.list == EntryList::Internal,
+        entry: Some(write_entry(&row.entry)),
+    }
+}
+
+pub(super) fn read_removal(removal: log::RemoveMessage) -> CodecResult<Command> {
+    Ok(Command::RemoveMessage {
+        by: read_participant(removal.by)?,
+        row: Box::new(EntryRow {
+            chat: removal.chat.into(),
+            list: EntryList::from_internal(removal.internal),
+            entry: read_entry(require_field(removal.entry, "remove_message.entry")?)?,
+        }),
+    })
+}
+
+pub(super) fn write_marks(marks: &[ReadMark]) -> log::MarkRead {
+    let marks = marks.iter().map(|mark| log::mark_read::Mark {
+        chat: mark.chat.to_string(),
+        by: Some(write_participant(&mark.by)),
+        number: mark.number,
+    });
+    log::MarkRead {
+        marks: marks.collect(),
+    }
+}
+
+pub(super) fn read_marks(command: log::MarkRead) -> CodecResult<Vec<ReadMark>> {
+    let marks = command.marks.into_iter().map(|mark| {
+        Ok(ReadMark {
+            chat: mark.chat.into(),
+            by: read_participant(mark.by)?,
+            number: mark.number,
+        })
+    });
+    marks.collect()
+}
+
+pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
+    let senders = c.senders.iter().map(|s| log::conversation::Sender {
+        person: Some(write_person(&s.person)),
+        id: s.id.clone(),
+        sequence: s.sequence,
+        number: s.number,
+    });
+    log::Conversation {
+        public_count: c.public_count,
+        internal_count: c.internal_count,
+        visitor_read: c.visitor_read,
+        agent_read: c.agent_read,
+        last_staff_number: c.last_staff_number,
+        last_visitor_number: c.last_visitor_number,
+        left_message_number: c.left_message_number,
+        unanswered_since: c.unanswered_since,
+        idle_due: c.idle_due,
+        idle_ends: c.idle_ends,
+        checksum: c.checksum,
+        first_response_ms: c.times.first_ms,
+        staff_responses: c.times.staff_count,
+        staff_response_ms: c.times.staff_ms,
+        visitor_responses: c.times.visitor_count,
+        visitor_response_ms: c.times.visitor_ms,
+        senders: senders.collect(),
+    }
+}
+
+pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
+    let senders = c.senders.into_iter().map(|s| SenderPosition {
+        person: read_person(s.person.unwrap_or_default()),
+        id: s.id,
+        sequence: s.sequence,
+        number: s.number,
+    });
+    Conversation {
+        public_count: c.public_count,
+        internal_count: c.internal_count,
+        visitor_read: c.visitor_read,
+        agent_read: c.agent_read,
+        last_staff_number: c.last_staff_number,
+        last_visitor_number: c.last_visitor_number,
+        left_message_number: c.left_message_number,
+        unanswered_since: c.unanswered_since,
+        idle_due: c.idle_due,
+        idle_ends: c.idle_ends,
+        checksum: c.checksum,
+        times: ResponseTimes {
+            first_ms: c.first_response_ms,
+            staff_count: c.staff_responses,
+            staff_ms: c.staff_response_ms,
+            visitor_count: c.visitor_responses,
+            visitor_ms: c.visitor_response_ms,
+        },
+        senders: senders.collect(),
+    }
+}
+
+pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
+    log::VisitContext {
+        zone: visit.zone.clone(),
+        page_url: visit.page_url.clone(),
+        previous_chat: visit.previous_chat.clone(),
+    }
+}
+
+pub(super) fn read_visit(visit: Option<log::VisitContext>) -> Box<VisitContext> {
+    let visit = visit.unwrap_or_default();
+    Box::new(VisitContext {
+        zone: visit.zone,
+        page_url: visit.page_url,
+        previous_chat: visit.previous_chat,
+    })
+}

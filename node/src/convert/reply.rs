@@ -1,0 +1,167 @@
+//! Encodes and decodes the results of commands.
+
+use meridian_proto::log::v1 as log;
+use meridian_routing::conversation::SendReceipt;
+use meridian_routing::effect::{Answer, MessageError, Reject, UnmetPreference};
+use meridian_routing::ids::*;
+use prost::Message as _;
+
+use super::{CodecError, chat};
+
+/// Encodes the result of a command.
+pub fn encode_reply(result: &Result<Answer, Reject>) -> Vec<u8> {
+    write_reply(result).encode_to_vec()
+}
+
+/// Decodes the result of a command.
+///
+/// # Errors
+/// The bytes are not a reply supported by this version.
+pub fn decode_reply(bytes: &[u8]) -> Result<Result<Answer, Reject>, CodecError> {
+    read_reply(log::Reply::decode(bytes).map_err(|e| CodecError::Decode {
+        what: "reply",
+        why: e.to_string(),
+    })?)
+}
+
+pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
+    use log::reject::{Fenced, Full, Invalid, Reason, Unknown};
+    use log::reply::Result as Out;
+    let out = match result {
+        Ok(Answer::Done) => Out::Done(log::Done {}),
+        Ok(Answer::Sent(r)) => Out::Sent(log::SendReceipt {
+            last_sequence: r.last_sequence,
+            last_number: r.last_number,
+            newest_number: r.newest_number,
+        }),
+        Ok(Answer::Session { epoch }) => Out::SessionEpoch(*epoch),
+        Ok(Answer::Chat {
+            chat,
+            phase,
+            ignored,
+        }) => Out::Chat(log::ChatStatus {
+            chat: chat.to_string(),
+            phase: Some(chat::write_phase(phase)),
+            ignored: ignored.iter().map(write_ignored).collect(),
+        }),
+        Err(reject) => {
+            let reason = match reject.clone() {
+                Reject::Invalid {
+                    field,
+                    problem,
+                    fix,
+                } => Reason::Invalid(Invalid {
+                    field,
+                    problem,
+                    fix,
+                }),
+                Reject::Unknown { field, kind, id } => Reason::Unknown(Unknown {
+                    field,
+                    kind: kind.to_owned(),
+                    id,
+                }),
+                Reject::Fenced {
+                    agent,
+                    given,
+                    current,
+                } => Reason::Fenced(Fenced {
+                    agent: agent.to_string(),
+                    given,
+                    current,
+                }),
+                Reject::Conflict(text) => Reason::Conflict(text),
+                Reject::Message(MessageError::OutOfOrder, text) => Reason::OutOfOrder(text),
+                Reject::Message(MessageError::NotParticipant, text) => Reason::NotParticipant(text),
+                Reject::Message(MessageError::ChatClosed, text) => Reason::ChatClosed(text),
+                Reject::Full {
+                    field,
+                    limit,
+                    retry_ms,
+                } => Reason::Full(Full {
+                    field,
+                    limit,
+                    retry_ms,
+                }),
+            };
+            Out::Reject(log::Reject {
+                reason: Some(reason),
+            })
+        }
+    };
+    log::Reply { result: Some(out) }
+}
+
+fn write_ignored(ignored: &UnmetPreference) -> log::IgnoredPreference {
+    log::IgnoredPreference {
+        field: ignored.field.clone(),
+        value: ignored.value.clone(),
+        reason: ignored.reason.clone(),
+    }
+}
+
+fn read_ignored(ignored: log::IgnoredPreference) -> UnmetPreference {
+    UnmetPreference {
+        field: ignored.field,
+        value: ignored.value,
+        reason: ignored.reason,
+    }
+}
+
+pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, CodecError> {
+    use log::reject::Reason;
+    use log::reply::Result as In;
+    Ok(match reply.result.ok_or(CodecError::Missing("reply"))? {
+        In::Done(_) => Ok(Answer::Done),
+        In::Sent(r) => Ok(Answer::Sent(SendReceipt {
+            last_sequence: r.last_sequence,
+            last_number: r.last_number,
+            newest_number: r.newest_number,
+        })),
+        In::SessionEpoch(epoch) => Ok(Answer::Session { epoch }),
+        In::Chat(at) => Ok(Answer::Chat {
+            chat: ChatId::from(at.chat),
+            phase: chat::read_phase(at.phase)?,
+            ignored: at.ignored.into_iter().map(read_ignored).collect(),
+        }),
+        In::Reject(reject) => Err(
+            match reject.reason.ok_or(CodecError::Missing("reply.reject"))? {
+                Reason::Invalid(r) => Reject::Invalid {
+                    field: r.field,
+                    problem: r.problem,
+                    fix: r.fix,
+                },
+                Reason::Unknown(r) => {
+                    let kinds = [
+                        "chat",
+                        "agent",
+                        "queue",
+                        "region",
+                        "schedule",
+                        "API key",
+                        "invitation",
+                    ];
+                    let kind = kinds.into_iter().find(|k| *k == r.kind);
+                    Reject::Unknown {
+                        field: r.field,
+                        kind: kind.unwrap_or("object"),
+                        id: r.id,
+                    }
+                }
+                Reason::Fenced(r) => Reject::Fenced {
+                    agent: AgentId::from(r.agent),
+                    given: r.given,
+                    current: r.current,
+                },
+                Reason::Conflict(text) => Reject::Conflict(text),
+                Reason::OutOfOrder(text) => Reject::Message(MessageError::OutOfOrder, text),
+                Reason::NotParticipant(text) => Reject::Message(MessageError::NotParticipant, text),
+                Reason::ChatClosed(text) => Reject::Message(MessageError::ChatClosed, text),
+                Reason::Full(r) => Reject::Full {
+                    field: r.field,
+                    limit: r.limit,
+                    retry_ms: r.retry_ms,
+                },
+            },
+        ),
+    })
+}
