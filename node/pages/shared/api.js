@@ -20,7 +20,7 @@ export class ApiError extends Error {
     this.reason = info.reason ?? "";
     this.retryMs = 1000 * parseFloat(info.retryDelay ?? 0);
     /** True if the same request may succeed later. */
-    this.transient = /unavailable|deadline|exhausted|cancel|internal|unknown/.test(code);
+    this.transient = this.retryMs > 0 || /unavailable|deadline|cancel|internal|unknown/.test(code);
   }
 
   /** Treats errors of the network or a proxy as "unavailable". @param {unknown} error */
@@ -35,17 +35,26 @@ function backOff(attempt, error) {
   return new Promise((resolve) => setTimeout(resolve, Math.max(ms, error.retryMs)));
 }
 
+/** Fetches, or throws an `ApiError`. @param {string} url @param {RequestInit} options */
+export async function fetchChecked(url, options) {
+  try {
+    const response = await fetch(url, options);
+    nodeVersion = response.headers.get("meridian-pages") ?? "";
+    if (!response.ok) throw new ApiError(await response.json());
+    return response;
+  } catch (error) {
+    throw ApiError.from(error);
+  }
+}
+
 /** @param {string} method @param {object} request @param {AbortSignal} signal */
-async function post(method, request, signal) {
-  const response = await fetch(`${API}/livechat.v1.${method}`, {
+function post(method, request, signal) {
+  return fetchChecked(`${API}/livechat.v1.${method}`, {
     method: "POST",
     headers: { ...headers, "content-type": "application/json" },
     body: JSON.stringify(request),
     signal,
   });
-  nodeVersion = response.headers.get("meridian-pages") ?? "";
-  if (!response.ok) throw new ApiError(await response.json());
-  return response;
 }
 
 /**

@@ -1,6 +1,6 @@
 // The state of one conversation, for visitors and staff. The page feeds it from its stream.
 import { batch, signal } from "@preact/signals";
-import { ApiError, call, retry } from "./api.js";
+import { API, ApiError, call, fetchChecked, retry } from "./api.js";
 
 /**
  * A message that the stream has not shown yet.
@@ -113,6 +113,24 @@ export class Conversation {
   async remove(number, internal = false) {
     const request = { ...this.#caller(), number, internal };
     this.#expect(await call("ConversationService/RemoveMessage", request), internal);
+  }
+
+  /** Returns the receipt to send. @param {File} file @returns {Promise<string>} */
+  async upload(file, internal = false) {
+    const url = this.locateAttachment({ name: file.name, internal });
+    const response = await fetchChecked(url, { method: "POST", body: file });
+    return (await response.json()).receipt;
+  }
+
+  /** @param {{ number?: number, name?: string, internal?: boolean }} file */
+  locateAttachment(file) {
+    const { chatId, staff } = this.#caller();
+    const { agentId, ...rest } = staff ?? {};
+    const fields = { chat_id: chatId, staff: !!staff, agent_id: agentId, ...rest, ...file };
+    const query = Object.entries(fields).flatMap(([key, value]) =>
+      value ? [[key, `${value}`]] : [],
+    );
+    return `${API}/attachments?${new URLSearchParams(query)}`;
   }
 
   markRead() {

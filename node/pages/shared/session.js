@@ -1,16 +1,10 @@
 // Sign-in and upgrades of desk and wallboard.
-import { ApiError, nodeVersion, retry } from "./api.js";
+import { fetchChecked, nodeVersion, retry } from "./api.js";
 
 /** @param {string} path @param {RequestInit} [options] */
-async function fetchPagePath(path, options) {
-  try {
-    const signal = AbortSignal.timeout(10_000);
-    const response = await fetch(`${location.pathname}/${path}`, { ...options, signal });
-    if (!response.ok) throw new ApiError(await response.json());
-    return response;
-  } catch (error) {
-    throw ApiError.from(error);
-  }
+function fetchPagePath(path, options) {
+  const signal = AbortSignal.timeout(10_000);
+  return fetchChecked(`${location.pathname}/${path}`, { ...options, signal });
 }
 
 /** Exchanges an API key for the page's cookie. Throws an `ApiError`. @param {string} key */
