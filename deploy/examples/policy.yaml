@@ -65,6 +65,7 @@ queues:
     idle_warning: 3m
     idle_close: 6m
     keep_card_numbers: true
+    supervisors: [sam]
     languages: [en, de]
     overflow:
       - {after: 40s, queue: support}

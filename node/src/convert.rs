@@ -9,11 +9,13 @@ pub mod command;
 mod config;
 pub mod conversation;
 pub mod entity;
+pub mod entry_view;
 pub mod history;
 mod model;
 mod nodes;
 mod reply;
 mod timeline;
+pub mod typing;
 pub mod view;
 
 /// An error decoding a stored or replicated message.

@@ -14,6 +14,7 @@ pub mod access;
 pub mod apply_observer;
 pub mod background;
 pub mod backup;
+pub mod card_numbers;
 pub mod cluster_time;
 pub mod convert;
 pub mod credentials;
@@ -42,6 +43,7 @@ pub mod subscriptions;
 mod tasks;
 pub mod telemetry;
 pub mod tls;
+pub mod typing;
 pub mod visitor_presence;
 pub mod web;
 

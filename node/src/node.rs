@@ -30,11 +30,12 @@ use crate::leadership::LeadershipTracker;
 use crate::metrics;
 use crate::otlp;
 use crate::replica::RoutingStateMachine;
-use crate::services::{admin, visitor};
+use crate::services::{admin, conversation, visitor};
 use crate::settings::{LeadershipMode, NodeSettings};
 use crate::subscriptions::Subscriptions;
 use crate::tasks::Tasks;
 use crate::tls::{ListenerKind, Tls};
+use crate::visitor_presence::VisitorPresence;
 use crate::web::WebLayer;
 
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
@@ -249,11 +250,19 @@ impl Node {
         let response_limit =
             PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
         let places_max = settings.access.anonymous_waiting_max;
+        let presence = Arc::<VisitorPresence>::default();
+        let conversations = conversation::ConversationHandler::start(
+            driver.clone(),
+            presence.clone(),
+            settings.access.messages_per_second,
+            &mut tasks,
+        );
         tasks.spawn(serve_clients(
             driver.clone(),
             (
                 admin::AdminHandler::new(driver.clone(), settings.cluster.clone(), dial),
-                visitor::VisitorHandler::new(driver.clone(), places_max),
+                visitor::VisitorHandler::new(driver.clone(), presence, places_max),
+                conversations,
             ),
             (connections, response_limit),
             (web, CallLimitLayer::new(settings.calls_max), access),

@@ -2,9 +2,11 @@
 
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 
-/// Maximum size of a non-admin message, far above the limits on texts and lists. Larger messages
+/// Maximum size of an ordinary request, far above the limits on texts and lists. Larger messages
 /// are rejected unread.
 pub const MESSAGE_BYTES_MAX: usize = 128 << 10;
+/// Maximum size of a conversation request. It fits 20 full messages, also with escapes in JSON.
+pub const CONVERSATION_BYTES_MAX: usize = 1 << 20;
 /// Maximum size of an admin request or response. It fits the configuration of a whole organisation.
 pub const ADMIN_BYTES_MAX: usize = 32 << 20;
 

@@ -240,6 +240,7 @@ impl StateMachine for RoutingStateMachine {
             self.subscriptions.traces().record_span(&new.chat, &span);
         }
         crate::metrics::observe_answers(&state, &stamped, &outcome.dirty);
+        crate::metrics::observe_messages(&state, &outcome);
         for key in &outcome.dirty {
             match self.changed.get_mut(key) {
                 Some(hashed) => *hashed = false,
@@ -256,7 +257,12 @@ impl StateMachine for RoutingStateMachine {
                 hash: &mut || self.refresh_hash(&state),
             })
         {
-            tracing::error!(index, command = ?stamped.command, broken, "an invariant is broken; aborting");
+            tracing::error!(
+                index,
+                command = stamped.command.name(),
+                broken,
+                "an invariant is broken; aborting"
+            );
             std::process::abort();
         }
         drop(state);

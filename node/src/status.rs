@@ -233,6 +233,13 @@ pub(crate) fn overloaded(message: impl Into<String>) -> Status {
     status_with_reason(StatusReason::Overloaded, message)
 }
 
+/// Returns the error for a caller that must slow down for `delay`.
+pub(crate) fn rate_limited(message: &str, delay: Duration) -> Status {
+    status_with_details(StatusReason::Overloaded, message, |d| {
+        d.set_retry_info(Some(delay));
+    })
+}
+
 /// Returns a STARTING error for a request that needs data this node lacks so far.
 pub(crate) fn starting_with_message(message: impl Into<String>) -> Status {
     status_with_reason(StatusReason::Starting, message)

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use crate::telemetry::ChatTraces;
+use crate::typing::{TypingNotice, TypingTable};
 
 /// All subscriptions on this node.
 pub struct Subscriptions {
@@ -22,6 +23,7 @@ pub struct Subscriptions {
     /// The deadline for streams to end, while this node is drained.
     drained: watch::Sender<Option<Millis>>,
     traces: ChatTraces,
+    typing: TypingTable,
 }
 
 impl Default for Subscriptions {
@@ -32,6 +34,7 @@ impl Default for Subscriptions {
             changes: watch::channel(0).0,
             drained: watch::Sender::default(),
             traces: ChatTraces::default(),
+            typing: TypingTable::default(),
         }
     }
 }
@@ -42,8 +45,8 @@ pub type ChangeSignal = Arc<Notify>;
 fn register<K: std::hash::Hash + Eq>(
     map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>,
     key: K,
+    wake: ChangeSignal,
 ) -> ChangeSignal {
-    let wake = Arc::new(Notify::new());
     let mut map = map.lock();
     let list = map.entry(key).or_default();
     list.retain(|w| w.strong_count() > 0);
@@ -72,11 +75,16 @@ fn notify_key<K: std::hash::Hash + Eq>(map: &mut HashMap<K, Vec<Weak<Notify>>>, 
 impl Subscriptions {
     /// Watches one chat.
     pub fn subscribe_chat(&self, id: ChatId) -> ChangeSignal {
-        register(&self.chats, id)
+        register(&self.chats, id, ChangeSignal::default())
+    }
+    /// Watches several chats with one signal.
+    pub fn subscribe_chats(&self, ids: impl IntoIterator<Item = ChatId>) -> ChangeSignal {
+        let add = |wake, id| register(&self.chats, id, wake);
+        ids.into_iter().fold(ChangeSignal::default(), add)
     }
     /// Watches one agent: presence, load, offers and chats held.
     pub fn subscribe_agent(&self, id: AgentId) -> ChangeSignal {
-        register(&self.agents, id)
+        register(&self.agents, id, ChangeSignal::default())
     }
     /// Watches everything.
     pub fn subscribe_all(&self) -> watch::Receiver<u64> {
@@ -103,6 +111,16 @@ impl Subscriptions {
     /// Returns the trace contexts of chats.
     pub fn traces(&self) -> &ChatTraces {
         &self.traces
+    }
+    /// Returns the participants who are typing.
+    pub fn typing(&self) -> &TypingTable {
+        &self.typing
+    }
+    /// Records that a participant is typing, and wakes the chat's subscribers.
+    pub fn notify_typing(&self, notice: TypingNotice) {
+        let chat = notice.chat.clone();
+        self.typing.insert(notice);
+        notify_key(&mut self.chats.lock(), &chat);
     }
     /// Returns the numbers of chats and of agents that have subscribers.
     pub fn counts(&self) -> (usize, usize) {

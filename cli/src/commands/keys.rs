@@ -47,6 +47,9 @@ pub struct CreateKeyArgs {
         hide_default_value = true
     )]
     acts_for: String,
+    /// Restrict a visitor or supervisor key to the chats of this queue; may be repeated
+    #[arg(long = "queue", value_name = "QUEUE")]
+    queues: Vec<String>,
     /// Validity, such as 90d; by default the key never expires
     #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
     expires: Option<u64>,
@@ -83,6 +86,8 @@ struct ApiKeyRow {
     name: String,
     role: String,
     acts_for: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    queues: Vec<String>,
     expires: Option<String>,
     created_by: String,
     created: Option<String>,
@@ -98,6 +103,7 @@ impl From<api::ApiKey> for ApiKeyRow {
             name: key.api_key_id,
             role: key.role,
             acts_for: (!key.acts_for.is_empty()).then_some(key.acts_for),
+            queues: key.queue_ids,
             expires: (key.until_ms != 0).then(|| rfc3339(key.until_ms)).flatten(),
             created_by: key.created_by,
             created: rfc3339(key.created_ms),
@@ -120,10 +126,14 @@ impl Tabular for ApiKeyRow {
             until if until <= clock.now_ms => TableCell(clock.format_relative(until), Tone::Bad),
             until => TableCell::from(clock.format_relative(until)),
         };
+        let mut scope = self.acts_for.as_deref().unwrap_or("anybody").to_owned();
+        if !self.queues.is_empty() {
+            scope += &format!(" in {}", self.queues.join(", "));
+        }
         vec![
             TableCell::from(&self.name),
             TableCell::from(&self.role),
-            TableCell::from(self.acts_for.as_deref().unwrap_or("anybody")),
+            TableCell::from(scope),
             expires,
             TableCell::from(clock.format_relative(self.created_ms)),
             TableCell::from(&self.created_by),
@@ -215,6 +225,7 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliE
             api_key_id: create.name.clone(),
             role: create.role.as_str().to_owned(),
             acts_for: create.acts_for,
+            queue_ids: create.queues,
             until_ms: until.unwrap_or(0),
             ..Default::default()
         }),

@@ -397,6 +397,11 @@ impl RaftGroup {
         read.map_err(|panicked| StorageError::io(self.reader.db().dir())(panicked.into()))?
     }
 
+    /// Returns a history record if it is still in the write buffer. It never waits for the disk.
+    pub fn read_buffered_history(&self, key: &[u8]) -> Option<Vec<u8>> {
+        self.reader.read_buffered_history(key)
+    }
+
     /// Runs `read` on a blocking thread, with a function that looks up history records.
     ///
     /// # Errors

@@ -165,6 +165,11 @@ impl StateReader {
         db.get_in(&*view, keys::HISTORY, &db_key, key)
     }
 
+    /// Returns a history record if it is still in the write buffer.
+    pub fn read_buffered_history(&self, key: &[u8]) -> Option<Vec<u8>> {
+        self.0.history.lock().get(key)?.clone()
+    }
+
     /// Returns the replay log, or `None` if replay was never enabled.
     pub fn replay_log(&self) -> Option<&ReplayLog> {
         self.0.replay_log.get()

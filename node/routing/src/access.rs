@@ -3,7 +3,7 @@
 //! The core only replicates them; nodes do the authorization. They are not configuration: files
 //! hold no secrets, and applying a file leaves them unchanged.
 
-use crate::ids::Millis;
+use crate::ids::{Millis, QueueId};
 
 /// A SHA-256 digest.
 pub type Digest = [u8; 32];
@@ -27,6 +27,8 @@ pub struct ApiKey {
     pub role: String,
     /// The only agent or supervisor that the key may act for; empty = any.
     pub acts_for: String,
+    /// The only queues whose chats the key may access; empty = all.
+    pub queues: Vec<QueueId>,
     /// Digest of the secret. The secret itself is not stored.
     pub secret: Digest,
     /// Expiry time; [`crate::limits::TIME_MAX`] = never.

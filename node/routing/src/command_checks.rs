@@ -173,6 +173,15 @@ impl Command {
             Self::PutApiKey(key) => {
                 check_id("id", &key.id)?;
                 check_length("role", &key.role, 1, ROLE_BYTES_MAX)?;
+                check_range(
+                    "queue_ids",
+                    key.queues.len() as u64,
+                    0,
+                    KEY_QUEUES_MAX as u64,
+                )?;
+                for queue in &key.queues {
+                    check_id("queue_ids", queue.as_str())?;
+                }
                 check_length("acts_for", &key.acts_for, 0, NAME_BYTES_MAX)
             }
             Self::RemoveApiKey { id: key } => id("id", key),

@@ -155,6 +155,8 @@ pub const CANDIDATES_MAX: usize = 16;
 pub const ESTIMATE_GROUPS_MAX: usize = 64;
 /// Number of chat groups up to which empty ones stay cached. Recreating one scans the agent groups.
 pub const CHAT_GROUPS_MAX: usize = 1_000;
+/// Maximum queues that an API key is restricted to.
+pub const KEY_QUEUES_MAX: usize = 256;
 /// Maximum text of a message, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 16 * 1024;
 /// Maximum messages in one call.

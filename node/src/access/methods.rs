@@ -13,6 +13,7 @@ const SUPERVISORS: &[AccessRole] = &[Supervisor];
 const AUDITORS: &[AccessRole] = &[Auditor];
 const VISITORS: &[AccessRole] = &[Visitor];
 const AGENTS: &[AccessRole] = &[Agent, Supervisor];
+const PARTICIPANTS: &[AccessRole] = &[Visitor, Agent, Supervisor];
 const INVITED_NODES: &[AccessRole] = &[Node];
 const OPERATORS_ONLY: &[AccessRole] = &[];
 
@@ -27,6 +28,19 @@ const SERVICES: &[(&str, Methods)] = &[
             ("LeaveChat", VISITORS),
             ("RateChat", VISITORS),
             ("IssueToken", VISITORS),
+        ],
+    ),
+    (
+        "livechat.v1.ConversationService",
+        &[
+            ("SendMessages", PARTICIPANTS),
+            ("WatchConversation", VISITORS),
+            ("WatchStaffConversations", AGENTS),
+            ("ListMessages", PARTICIPANTS),
+            ("ListNotes", AGENTS),
+            ("RemoveMessage", PARTICIPANTS),
+            ("MarkRead", PARTICIPANTS),
+            ("SetTyping", PARTICIPANTS),
         ],
     ),
     // Team leads take chats too, but only under their own name.

@@ -5,6 +5,7 @@
 //!
 //! Calls are rejected before any lookup, so an error does not reveal which objects exist.
 
+pub mod chats;
 pub mod methods;
 pub mod oidc;
 
@@ -18,7 +19,7 @@ use axum::response::Response;
 use governor::clock::MonotonicClock;
 use governor::state::keyed::HashMapStateStore;
 use governor::{Quota, RateLimiter};
-use meridian_routing::ids::{ChatId, NodeId};
+use meridian_routing::ids::{ChatId, NodeId, QueueId};
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::Identity;
 use tonic::Status;
@@ -62,6 +63,8 @@ pub struct Principal {
     pub name: String,
     /// The identities that the caller may act for.
     pub scope: Scope,
+    /// The only queues whose chats the caller may access; empty = all.
+    pub queues: Vec<QueueId>,
 }
 
 impl Default for Principal {
@@ -71,6 +74,7 @@ impl Default for Principal {
             role: AccessRole::Operator,
             name: String::new(),
             scope: Scope::Any,
+            queues: Vec::new(),
         }
     }
 }
@@ -123,6 +127,7 @@ impl Principal {
                     role: AccessRole::Visitor,
                     name: chat.to_string(),
                     scope: Scope::Chat(chat),
+                    queues: Vec::new(),
                 });
             }
             Credential::Node(id) => {
@@ -130,6 +135,7 @@ impl Principal {
                 return Some(Self {
                     role: AccessRole::Node,
                     scope: Scope::One(name.clone()),
+                    queues: Vec::new(),
                     name,
                 });
             }
@@ -143,6 +149,7 @@ impl Principal {
         Some(Self {
             role,
             name: key.id,
+            queues: key.queues,
             scope,
         })
     }
@@ -156,7 +163,12 @@ impl Principal {
             AccessRole::Visitor => Scope::Any,
             _ => Scope::One(name.clone()),
         };
-        Some(Self { role, name, scope })
+        Some(Self {
+            role,
+            name,
+            scope,
+            queues: Vec::new(),
+        })
     }
 }
 
@@ -286,6 +298,7 @@ impl AccessControl {
                 role: AccessRole::Visitor,
                 name: String::new(),
                 scope: Scope::Anonymous,
+                queues: Vec::new(),
             }),
             None => {
                 metrics::observe_rejection("call", "unknown");

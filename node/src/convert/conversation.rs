@@ -136,14 +136,14 @@ pub(crate) fn read_person(person: log::Person) -> Person {
     }
 }
 
-fn write_participant(by: &Participant) -> log::Participant {
+pub(super) fn write_participant(by: &Participant) -> log::Participant {
     log::Participant {
         person: Some(write_person(&by.person)),
         epoch: by.epoch,
     }
 }
 
-fn read_participant(by: Option<log::Participant>) -> CodecResult<Participant> {
+pub(super) fn read_participant(by: Option<log::Participant>) -> CodecResult<Participant> {
     let by = require_field(by, "by")?;
     Ok(Participant {
         person: read_person(require_field(by.person, "by.person")?),

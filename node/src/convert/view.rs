@@ -123,6 +123,15 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
     }
 }
 
+/// Converts a chat for an agent. Bots do not get the note, which is internal.
+pub fn agent_chat_to_api(state: &State, c: &Chat, agent: &AgentId) -> api::Chat {
+    let mut chat = chat_to_api(state, c);
+    if state.agents().get(agent).is_none_or(|a| a.config.bot) {
+        chat.note.clear();
+    }
+    chat
+}
+
 /// Converts response times. Returns `None` until the staff has written.
 pub fn response_times_to_api(times: &ResponseTimes) -> Option<api::ResponseTimes> {
     Some(api::ResponseTimes {
@@ -345,6 +354,7 @@ pub fn key_to_api(key: &ApiKey) -> api::ApiKey {
         api_key_id: key.id.clone(),
         role: key.role.clone(),
         acts_for: key.acts_for.clone(),
+        queue_ids: key.queues.iter().map(ToString::to_string).collect(),
         until_ms: match key.until {
             TIME_MAX.. => 0,
             until => until,

@@ -180,6 +180,7 @@ mod tests {
             id: "web.site".into(),
             role: "visitor".into(),
             acts_for: String::new(),
+            queues: Vec::new(),
             secret: Sha256::digest("s3cret").into(),
             until: 5_000,
             by: String::new(),

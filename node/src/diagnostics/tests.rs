@@ -443,6 +443,7 @@ fn reports_expiring_api_keys() {
         id: "site".into(),
         role: "visitor".into(),
         acts_for: String::new(),
+        queues: Vec::new(),
         secret: [1; 32],
         until: NOW + days * DAY_MS,
         by: String::new(),

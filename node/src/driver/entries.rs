@@ -9,6 +9,20 @@ use super::{Driver, WriteError};
 use crate::convert::conversation::{decode_entry, entry_key};
 
 impl Driver {
+    /// Reads entries without leaving this thread. Returns `None` unless all are in the write
+    /// buffer.
+    pub fn read_buffered_entries(
+        &self,
+        chat: &ChatId,
+        list: EntryList,
+        numbers: RangeInclusive<u32>,
+    ) -> Option<Vec<ConversationEntry>> {
+        let group = self.group().ok()?;
+        let rows =
+            numbers.map(|number| group.read_buffered_history(&entry_key(chat, list, number)));
+        rows.map(|row| decode_entry(&row?).ok()).collect()
+    }
+
     /// Reads consecutive entries of one list. It stops at the first number that is not stored.
     ///
     /// # Errors

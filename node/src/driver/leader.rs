@@ -11,7 +11,7 @@ use tracing::{Instrument as _, Span};
 
 use super::Driver;
 use super::error::{AttemptError, retryable, to_peer_status};
-use crate::convert::command;
+use crate::convert::{command, typing};
 use crate::membership;
 use crate::metrics;
 use crate::telemetry;
@@ -80,6 +80,11 @@ impl Driver {
                         },
                     )
                     .await?
+            }
+            LeaderRequest::Typing(notices) => {
+                for notice in typing::read_notices(notices) {
+                    self.subscriptions.notify_typing(notice);
+                }
             }
             LeaderRequest::Promote(id) => group.promote(id).await?,
             LeaderRequest::CheckQuorumWithout(spare) => {

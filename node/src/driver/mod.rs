@@ -12,6 +12,7 @@ mod leader;
 mod read;
 mod readiness;
 mod time;
+mod typing;
 mod write;
 pub mod write_queue;
 

@@ -1,13 +1,28 @@
 //! Linearizable reads.
 
+use std::sync::Arc;
+
 use meridian_raft::NodeId;
+use meridian_routing::ids::ChatId;
 use meridian_routing::mutants::{self, Mutant};
+use meridian_routing::state::Chat;
 use tokio::time::timeout;
 
 use super::error::{AttemptError, WriteError, retryable};
 use super::{Driver, WRITE_TIMEOUT};
 
 impl Driver {
+    /// Returns a chat from the state, or else from the history.
+    ///
+    /// # Errors
+    /// [`WriteError::Internal`] if reading or decoding fails.
+    pub async fn find_chat(&self, id: &ChatId) -> Result<Option<Arc<Chat>>, WriteError> {
+        if let Some(chat) = self.state().chats().get(id) {
+            return Ok(Some(chat.clone()));
+        }
+        Ok(self.read_closed_chat(id).await?.map(Arc::new))
+    }
+
     /// Waits until this replica has applied every write acknowledged before the call.
     ///
     /// # Errors

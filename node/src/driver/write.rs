@@ -10,8 +10,9 @@ use tracing::{Instrument as _, Span};
 
 use super::error::WriteError;
 use super::{Driver, WRITE_TIMEOUT};
+use crate::card_numbers;
 use crate::convert::command::{self, RequestKey};
-use crate::driver::write_queue::QueueFull;
+use crate::driver::write_queue::{QueueFull, WritePriority};
 use crate::language;
 use crate::metrics;
 use crate::telemetry;
@@ -54,7 +55,7 @@ impl Driver {
     /// [`WriteError`]. Oversized commands are never proposed.
     pub async fn write(
         &self,
-        request: RequestKey,
+        mut request: RequestKey,
         actor: String,
         origin: WriteOrigin,
         command: Command,
@@ -67,7 +68,11 @@ impl Driver {
         );
         telemetry::set_parent(&span, &origin.traceparent);
         let began = Instant::now();
-        let command = language::attach_resolved_tags(&self.state(), command);
+        let mut command = language::attach_resolved_tags(&self.state(), command);
+        if let Some(digest) = card_numbers::mask_command(&mut command, || self.state()) {
+            // A digest of the original request would reveal the number to a brute-force search.
+            request.digest = digest;
+        }
         // Boxed to keep the caller's future small: there is one per stream.
         let written = Box::pin(self.write_traced(&request, &actor, &origin, &command));
         let written = written.instrument(span).await;
@@ -94,7 +99,12 @@ impl Driver {
         command.validate().map_err(WriteError::Rejected)?;
         let _permit = match origin.source {
             Some(source) => {
-                let permit = self.writes.acquire(source, origin.visitor);
+                let priority = match command {
+                    Command::SendMessages(_) => WritePriority::Message,
+                    _ if origin.visitor => WritePriority::Visitor,
+                    _ => WritePriority::Staff,
+                };
+                let permit = self.writes.acquire(source, priority);
                 tokio::select! {
                     biased;
                     permit = timeout(WRITE_TIMEOUT, permit) => match permit {

@@ -5,7 +5,7 @@
 //! write.
 //!
 //! Staff go before visitors: each sends one write at a time, and open chats must continue under
-//! overload. [`AdaptiveLimit`] sets the limits.
+//! overload. Messages go last, but keep a small share. [`AdaptiveLimit`] sets the limits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -18,6 +18,21 @@ use tokio::sync::{oneshot, watch};
 
 use super::CallSource;
 use super::adaptive_limit::AdaptiveLimit;
+
+/// Messages get at least one in this many permits and queue slots. Otherwise a flood of new chats
+/// would silence all conversations.
+const MESSAGE_SHARE: usize = 8;
+
+/// The order in which queued writes are served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WritePriority {
+    /// A routing command of the staff.
+    Staff,
+    /// A routing command of a visitor.
+    Visitor,
+    /// A message of either side.
+    Message,
+}
 
 /// Grants write permits fairly. Clones share the queue.
 #[derive(Clone)]
@@ -45,23 +60,33 @@ type Waiter = oneshot::Sender<WritePermit>;
 struct WriteBacklog {
     staff: RoundRobinQueues,
     visitors: RoundRobinQueues,
+    messages: RoundRobinQueues,
+    /// Counts turns, modulo [`MESSAGE_SHARE`].
+    turn: usize,
     limit: AdaptiveLimit,
 }
 
 impl WriteBacklog {
     fn count(&self) -> usize {
-        self.staff.waiting + self.visitors.waiting
+        self.staff.waiting + self.visitors.waiting + self.messages.waiting
     }
 
     /// Removes the next waiter, staff first.
     fn pop_next(&mut self) -> Option<Waiter> {
-        self.staff.pop_next().or_else(|| self.visitors.pop_next())
+        self.turn = (self.turn + 1) % MESSAGE_SHARE;
+        if self.turn == 0 && self.messages.waiting > 0 {
+            return self.messages.pop_next();
+        }
+        let routing = self.staff.pop_next().or_else(|| self.visitors.pop_next());
+        routing.or_else(|| self.messages.pop_next())
     }
 
-    /// Returns the queue limits for staff and for visitors, who get the remainder.
-    fn queue_limits(&self, waiting_max: usize) -> (usize, usize) {
+    /// Returns the queue limits for staff, visitors and messages. Each gets the remainder.
+    fn queue_limits(&self, waiting_max: usize) -> (usize, usize, usize) {
         let most = waiting_max.min(self.limit.waiting_max());
-        (most, most.saturating_sub(self.staff.waiting))
+        let visitors = most.saturating_sub(self.staff.waiting);
+        let messages = visitors.saturating_sub(self.visitors.waiting);
+        (most, visitors, messages.max(most / MESSAGE_SHARE))
     }
 
     /// Records a completed write, and rejects writes that would wait too long.
@@ -70,6 +95,7 @@ impl WriteBacklog {
         if self.limit.record_completion(count) {
             self.staff.shed_to(self.queue_limits(waiting_max).0);
             self.visitors.shed_to(self.queue_limits(waiting_max).1);
+            self.messages.shed_to(self.queue_limits(waiting_max).2);
         }
     }
 }
@@ -193,6 +219,8 @@ impl FairWriteQueue {
             waiting: Mutex::new(WriteBacklog {
                 staff: RoundRobinQueues::default(),
                 visitors: RoundRobinQueues::default(),
+                messages: RoundRobinQueues::default(),
+                turn: 0,
                 limit: AdaptiveLimit::new(write_time, bounds),
             }),
             in_flight: watch::channel(0).0,
@@ -206,7 +234,7 @@ impl FairWriteQueue {
     pub async fn acquire(
         &self,
         source: CallSource,
-        visitor: bool,
+        priority: WritePriority,
     ) -> Result<WritePermit, QueueFull> {
         let receiver = {
             let mut waiting = self.0.waiting.lock();
@@ -215,11 +243,11 @@ impl FairWriteQueue {
                 return Ok(self.grant_permit());
             }
             let (waiter, receiver) = oneshot::channel();
-            let (staff_max, visitors_max) = waiting.queue_limits(self.0.waiting_max);
-            if visitor {
-                waiting.visitors.push(source, waiter, visitors_max);
-            } else {
-                waiting.staff.push(source, waiter, staff_max);
+            let (staff_max, visitors_max, messages_max) = waiting.queue_limits(self.0.waiting_max);
+            match priority {
+                WritePriority::Staff => waiting.staff.push(source, waiter, staff_max),
+                WritePriority::Visitor => waiting.visitors.push(source, waiter, visitors_max),
+                WritePriority::Message => waiting.messages.push(source, waiter, messages_max),
             }
             receiver
         };
@@ -319,14 +347,18 @@ mod tests {
 
     type PermitFuture = std::pin::Pin<Box<dyn Future<Output = Result<WritePermit, QueueFull>>>>;
 
-    fn start_acquire(turns: &FairWriteQueue, source: CallSource, visitor: bool) -> PermitFuture {
+    fn start_acquire(
+        turns: &FairWriteQueue,
+        source: CallSource,
+        priority: WritePriority,
+    ) -> PermitFuture {
         let turns = turns.clone();
-        Box::pin(async move { turns.acquire(source, visitor).await })
+        Box::pin(async move { turns.acquire(source, priority).await })
     }
 
     /// Queues a visitor's write and asserts that it must wait.
     fn enqueue(turns: &FairWriteQueue, source: CallSource) -> PermitFuture {
-        let mut waits = start_acquire(turns, source, true);
+        let mut waits = start_acquire(turns, source, WritePriority::Visitor);
         assert!(waits.as_mut().now_or_never().is_none(), "it has to wait");
         waits
     }
@@ -338,7 +370,10 @@ mod tests {
     }
 
     fn try_acquire(turns: &FairWriteQueue, source: CallSource) -> Option<WritePermit> {
-        turns.acquire(source, true).now_or_never()?.ok()
+        turns
+            .acquire(source, WritePriority::Visitor)
+            .now_or_never()?
+            .ok()
     }
 
     #[test]
@@ -360,11 +395,35 @@ mod tests {
     }
 
     #[test]
+    fn messages_yield_to_routing_but_do_not_starve() {
+        let queue = single_permit_queue(MESSAGE_SHARE * 2);
+        let held = try_acquire(&queue, from(1, 1));
+        let mut message = start_acquire(&queue, from(1, 1), WritePriority::Message);
+        assert!(poll_permit(&mut message).is_none());
+        let mut order: Vec<_> = (0..MESSAGE_SHARE * 2)
+            .map(|_| enqueue(&queue, from(1, 1)))
+            .collect();
+        order.insert(MESSAGE_SHARE - 1, message);
+        let mut late = start_acquire(&queue, from(1, 1), WritePriority::Message);
+        assert!(
+            poll_permit(&mut late).is_none(),
+            "a full queue keeps slots for messages"
+        );
+        order.insert(MESSAGE_SHARE * 2 - 1, late);
+        drop(held);
+        for write in &mut order {
+            assert!(poll_permit(write).is_some());
+        }
+    }
+
+    #[test]
     fn overflow_rejects_from_the_busiest_address() {
         let turns = single_permit_queue(3);
         let held = try_acquire(&turns, from(1, 1));
         let mut flood: Vec<PermitFuture> = (0..3).map(|_| enqueue(&turns, from(1, 1))).collect();
-        let refused = turns.acquire(from(1, 1), true).now_or_never();
+        let refused = turns
+            .acquire(from(1, 1), WritePriority::Visitor)
+            .now_or_never();
         assert!(matches!(refused, Some(Err(QueueFull))), "it has the most");
         let mut other = enqueue(&turns, from(2, 3));
         let newest = flood[2].as_mut().now_or_never();
@@ -445,7 +504,7 @@ mod tests {
         let turns = single_permit_queue(2);
         let held = try_acquire(&turns, from(1, 1));
         let mut flood: Vec<PermitFuture> = (0..2).map(|_| enqueue(&turns, from(1, 1))).collect();
-        let mut agent = start_acquire(&turns, from(1, 1), false);
+        let mut agent = start_acquire(&turns, from(1, 1), WritePriority::Staff);
         assert!(agent.as_mut().now_or_never().is_none(), "it has to wait");
         drop(held);
         assert!(flood[0].as_mut().now_or_never().is_none(), "not yet");
@@ -468,7 +527,7 @@ mod tests {
             for connection in 0..arrivals(ms) {
                 line.push((
                     Instant::now(),
-                    start_acquire(&turns, from(1, connection), true),
+                    start_acquire(&turns, from(1, connection), WritePriority::Visitor),
                 ));
             }
             line.retain_mut(|(came, waits)| {

@@ -4,11 +4,13 @@
 //! Nothing is recorded before that.
 
 mod calls;
+mod messages;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use meridian_language::{FAR, NEAR};
+use meridian_routing::apply::Outcome;
 use meridian_routing::command::StampedCommand;
 use meridian_routing::ids::Millis;
 use meridian_routing::state::{EntityKey, State};
@@ -18,6 +20,7 @@ use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};
 
 pub use self::calls::measure_call;
+use self::messages::MessageInstruments;
 
 static INSTRUMENTS: RwLock<Option<Instruments>> = RwLock::new(None);
 
@@ -45,6 +48,7 @@ struct Instruments {
     answers: Counter<u64>,
     rejected: Counter<u64>,
     transfers: Counter<u64>,
+    messages: MessageInstruments,
 }
 
 /// Creates the instruments, replacing any earlier ones.
@@ -57,6 +61,7 @@ pub(crate) fn install_instruments(meter: &Meter) {
             .build()
     };
     let instruments = Instruments {
+        messages: MessageInstruments::new(meter, &WAIT_BUCKETS),
         calls: seconds(
             // The name and labels follow OpenTelemetry's RPC conventions.
             "rpc.server.call.duration",
@@ -122,7 +127,7 @@ pub(crate) fn install_instruments(meter: &Meter) {
 }
 
 /// All pairs of kind and reason for rejections.
-const REJECTIONS: [(&str, &str); 13] = [
+const REJECTIONS: [(&str, &str); 14] = [
     ("connection", "node"),
     ("connection", "address"),
     ("connection", "silent"),
@@ -134,6 +139,7 @@ const REJECTIONS: [(&str, &str); 13] = [
     ("call", "rate_limit"),
     ("call", "origin"),
     ("call", "waiting_limit"),
+    ("message", "rate_limit"),
     ("message", "node"),
     ("message", "slow"),
 ];
@@ -222,6 +228,13 @@ pub fn observe_answers(state: &State, stamped: &StampedCommand, changed: &[Entit
             KeyValue::new("language", first.language),
         ];
         m.answers.add(1, &labels);
+    }
+}
+
+/// Counts the messages that a command appended, and records the staff's response time.
+pub fn observe_messages(state: &State, outcome: &Outcome) {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.messages.record_outcome(state, outcome);
     }
 }
 

@@ -8,6 +8,7 @@ use futures::stream::BoxStream;
 use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceServer};
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
+use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::supervisor_service_server::{self, SupervisorServiceServer};
 use meridian_proto::livechat::v1::visitor_service_server::{self, VisitorServiceServer};
 use tonic::body::Body;
@@ -24,8 +25,8 @@ use crate::ingress::calls::CallLimitLayer;
 use crate::ingress::connection_limiter::ClientConnection;
 use crate::ingress::serve::serve_http;
 use crate::metrics;
-use crate::protocol::{ADMIN_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER};
-use crate::services::{self, admin, agent, supervisor, visitor};
+use crate::protocol::{ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER};
+use crate::services::{self, admin, agent, conversation, supervisor, visitor};
 use crate::web::{self, WebLayer};
 
 /// Adds [`STALE_HEADER`] to the responses of an isolated node.
@@ -48,6 +49,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         // The node as a whole.
         "",
         agent_service_server::SERVICE_NAME,
+        conversation_service_server::SERVICE_NAME,
         supervisor_service_server::SERVICE_NAME,
         visitor_service_server::SERVICE_NAME,
     ];
@@ -96,7 +98,11 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 
 pub(super) async fn serve_clients(
     driver: Arc<Driver>,
-    (admins, visitors): (admin::AdminHandler, visitor::VisitorHandler),
+    (admins, visitors, conversations): (
+        admin::AdminHandler,
+        visitor::VisitorHandler,
+        conversation::ConversationHandler,
+    ),
     (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
     (web, call_limits, access): (WebLayer, CallLimitLayer, AccessControl),
 ) {
@@ -108,6 +114,10 @@ pub(super) async fn serve_clients(
     let healthy = report_health(driver.clone(), health);
     let services = reflection
         .add_service(health_service)
+        .add_service(
+            ConversationServiceServer::new(conversations)
+                .max_decoding_message_size(CONVERSATION_BYTES_MAX),
+        )
         .add_service(
             VisitorServiceServer::new(visitors).max_decoding_message_size(MESSAGE_BYTES_MAX),
         )

@@ -38,11 +38,17 @@ fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
         let problem = format!("'{}' is unknown; give one of {roles}", key.role);
         return Err(invalid("api_key.role", &problem));
     }
+    let restrictable = [AccessRole::Visitor, AccessRole::Supervisor].map(AccessRole::as_str);
+    if !key.queue_ids.is_empty() && !restrictable.contains(&key.role.as_str()) {
+        let problem = "restricts only visitor and supervisor keys; leave it empty";
+        return Err(invalid("api_key.queue_ids", problem));
+    }
     let secret = parse_digest("secret_sha256", &request.secret_sha256)?;
     Ok(access::ApiKey {
         id: key.api_key_id,
         role: key.role,
         acts_for: key.acts_for,
+        queues: key.queue_ids.into_iter().map(Into::into).collect(),
         secret,
         until: match key.until_ms {
             0 => TIME_MAX,

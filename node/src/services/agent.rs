@@ -342,7 +342,12 @@ impl StreamSession {
                 .held_chats(&self.agent)
                 .filter(|c| !matches!(c.phase, Phase::Offered { .. }));
             self.sent.chats = owned
-                .map(|c| (c.id.clone(), view::chat_to_api(&state, c)))
+                .map(|c| {
+                    (
+                        c.id.clone(),
+                        view::agent_chat_to_api(&state, c, &self.agent),
+                    )
+                })
                 .collect();
             Welcome {
                 epoch: self.epoch,
@@ -399,13 +404,13 @@ impl StreamSession {
                             offers.insert(chat.id.clone(), chat.assignment);
                             if self.sent.offers.get(&chat.id) != Some(&chat.assignment) {
                                 new_offers.push(Event::Offer(Offer {
-                                    chat: Some(view::chat_to_api(&state, chat)),
+                                    chat: Some(view::agent_chat_to_api(&state, chat, &self.agent)),
                                     assignment: chat.assignment,
                                     until_ms: until,
                                 }));
                             }
                         } else {
-                            let now = view::chat_to_api(&state, chat);
+                            let now = view::agent_chat_to_api(&state, chat, &self.agent);
                             if self.sent.chats.get(&chat.id) != Some(&now) {
                                 updates.push(Event::Chat(now.clone()));
                             }
@@ -423,7 +428,11 @@ impl StreamSession {
                                 && c.answered_by.as_ref() == Some(&self.agent)
                         };
                         if let Some(past) = state.chats().get(chat).filter(mine) {
-                            updates.push(Event::Chat(view::chat_to_api(&state, past)));
+                            updates.push(Event::Chat(view::agent_chat_to_api(
+                                &state,
+                                past,
+                                &self.agent,
+                            )));
                         } else {
                             updates.insert(
                                 0,
@@ -436,7 +445,11 @@ impl StreamSession {
                     }
                     for id in self.sent.chats.keys().filter(|id| !chats.contains_key(*id)) {
                         if let Some(gone) = state.chats().get(id) {
-                            updates.push(Event::Chat(view::chat_to_api(&state, gone)));
+                            updates.push(Event::Chat(view::agent_chat_to_api(
+                                &state,
+                                gone,
+                                &self.agent,
+                            )));
                         }
                     }
                     (self.sent.offers, self.sent.chats) = (offers, chats);

@@ -18,7 +18,7 @@ use crate::visitor_presence::VisitorPresence;
 
 /// Polling interval for a waiting chat. Its position and estimated wait change without a
 /// notification.
-const POSITION_POLL_INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const POSITION_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Converts a chat to the message that a service returns.
 pub(super) type ChatViewFn<T> = fn(&State, &Chat) -> T;

@@ -6,6 +6,7 @@ pub mod admin;
 pub mod agent;
 mod backup;
 mod chat_stream;
+pub mod conversation;
 mod diff;
 mod leadership;
 mod members;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_proto::livechat::v1::supervisor_service_server::SupervisorService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
@@ -18,15 +20,15 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::pagination::Paginator;
-use super::{
-    UnboxingStream, chat_stream, format_actor, is_linearizable, origin_of, principal_of,
-    request_key,
-};
+use super::{chat_stream, format_actor, is_linearizable, origin_of, principal_of, request_key};
+use crate::access::Principal;
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
 use crate::driver::{Driver, WriteOrigin, driver_status};
 use crate::replay::ReplayPoint;
-use crate::status::{invalid, not_found, reject_status, replay_status, stream_ended};
+use crate::status::{
+    invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
+};
 
 /// Minimum interval between updates to watchers of queues and agents.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -106,7 +108,7 @@ impl SupervisorHandler {
     async fn write_chat_command(
         &self,
         id: RequestKey,
-        supervisor: &str,
+        (principal, supervisor): (&Principal, &str),
         origin: WriteOrigin,
         chat: ChatId,
         command: Command,
@@ -119,30 +121,46 @@ impl SupervisorHandler {
             return Err(invalid("supervisor_id", &problem));
         }
         let actor = format_actor("supervisor", supervisor);
+        self.check_supervision((principal, supervisor), (&actor, &id), &chat)
+            .await?;
         let written = self.driver.write(id, actor, origin, command).await;
         written.map_err(|e| driver_status(&e))?;
         chat_stream::load_chat(&self.driver, &chat, view::chat_to_api).await
     }
 
-    /// Returns an open or closed chat.
-    async fn find_chat(&self, id: &ChatId) -> Result<Arc<meridian_routing::state::Chat>, Status> {
-        let known = self.driver.state().chats().get(id).cloned();
-        match known {
-            Some(chat) => Ok(chat),
-            None => self.chat_from_history(id).await.map(Arc::new),
+    /// Rejects a command for a chat outside the supervisor's queues.
+    async fn check_supervision(
+        &self,
+        (principal, name): (&Principal, &str),
+        (actor, request): (&str, &RequestKey),
+        chat: &ChatId,
+    ) -> Result<(), Status> {
+        let is_allowed = || {
+            let state = self.driver.state();
+            let queue = &state.chats().get(chat)?.queue;
+            // The first attempt may have moved the chat to another queue.
+            let is_retry = state.cached_request(actor, &request.id).is_some();
+            Some(is_retry || principal.supervises_queue(&state, name, queue.as_str()))
+        };
+        if is_allowed() != Some(true) {
+            self.ensure_consistency(Consistency::Linearizable.into())
+                .await?;
+        }
+        match is_allowed() {
+            Some(false) => Err(permission_denied("you do not supervise this chat's queue")),
+            // The core rejects an unknown chat.
+            Some(true) | None => Ok(()),
         }
     }
 
-    async fn chat_from_history(
-        &self,
-        id: &ChatId,
-    ) -> Result<meridian_routing::state::Chat, Status> {
-        let past = self
+    /// Returns an open or closed chat.
+    async fn find_chat(&self, id: &ChatId) -> Result<Arc<meridian_routing::state::Chat>, Status> {
+        let found = self
             .driver
-            .read_closed_chat(id)
+            .find_chat(id)
             .await
             .map_err(|e| driver_status(&e))?;
-        past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
+        found.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
     }
 
     /// Streams changed items and tombstones when the state changes, at most once per
@@ -186,6 +204,15 @@ impl SupervisorHandler {
         });
         ReceiverStream::new(receive)
     }
+}
+
+/// Removes the copies of messages and notes unless the principal supervises the chat's queue.
+fn redact_chat(principal: &Principal, state: &State, mut chat: Chat) -> Chat {
+    let name = principal.audit_name(String::new());
+    if !principal.supervises_queue(state, &name, &chat.queue_id) {
+        (chat.topic, chat.message, chat.note) = Default::default();
+    }
+    chat
 }
 
 /// Returns a chat's timeline and up to `candidates_max` of its candidates in `state`.
@@ -343,7 +370,7 @@ impl SupervisorService for SupervisorHandler {
         &self,
         request: Request<ListChatsRequest>,
     ) -> Result<Response<ListChatsResponse>, Status> {
-        let ask = request.into_inner();
+        let (principal, ask) = (principal_of(&request), request.into_inner());
         if ChatPhase::try_from(ask.phase).is_err() {
             return Err(invalid(
                 "phase",
@@ -371,7 +398,7 @@ impl SupervisorService for SupervisorHandler {
         Ok(Response::new(ListChatsResponse {
             chats: chats
                 .into_iter()
-                .map(|c| view::chat_to_api(&state, c))
+                .map(|c| redact_chat(&principal, &state, view::chat_to_api(&state, c)))
                 .collect(),
             next_page_token,
             log_index: state.meta().index,
@@ -382,48 +409,53 @@ impl SupervisorService for SupervisorHandler {
         &self,
         request: Request<GetChatRequest>,
     ) -> Result<Response<GetChatResponse>, Status> {
-        let ask = request.into_inner();
+        let (principal, ask) = (principal_of(&request), request.into_inner());
         self.ensure_consistency(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
         // Read the index first, so that the chat is at least as new.
         let log_index = self.driver.state().meta().index;
+        let chat = chat_stream::load_chat(&self.driver, &id, view::chat_to_api).await?;
         Ok(Response::new(GetChatResponse {
-            chat: Some(chat_stream::load_chat(&self.driver, &id, view::chat_to_api).await?),
+            chat: Some(redact_chat(&principal, &self.driver.state(), chat)),
             log_index,
         }))
     }
 
-    type WatchChatStream = UnboxingStream<Result<Chat, Status>>;
+    type WatchChatStream = BoxStream<'static, Result<Chat, Status>>;
 
     async fn watch_chat(
         &self,
         request: Request<GetChatRequest>,
     ) -> Result<Response<Self::WatchChatStream>, Status> {
-        let ask = request.into_inner();
+        let (principal, ask) = (principal_of(&request), request.into_inner());
         self.ensure_consistency(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
         let stream = chat_stream::stream_chat(&self.driver, None, id, view::chat_to_api).await?;
-        Ok(Response::new(stream))
+        let driver = self.driver.clone();
+        let redacted = stream.map_ok(move |chat| redact_chat(&principal, &driver.state(), chat));
+        Ok(Response::new(redacted.boxed()))
     }
 
     async fn explain_chat(
         &self,
         request: Request<ExplainChatRequest>,
     ) -> Result<Response<ExplainChatResponse>, Status> {
-        let ask = request.into_inner();
+        let (principal, ask) = (principal_of(&request), request.into_inner());
         self.ensure_consistency(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
+        let respond = |mut response: ExplainChatResponse| {
+            response.chat = response
+                .chat
+                .map(|chat| redact_chat(&principal, &self.driver.state(), chat));
+            Response::new(response)
+        };
         let moment = match ask.as_of {
             Some(explain_chat_request::AsOf::AtMs(at)) => ReplayPoint::At(at),
             Some(explain_chat_request::AsOf::AtIndex(index)) => ReplayPoint::Index(index),
             None => {
                 let chat = self.find_chat(&id).await?;
-                let state = self.driver.state();
-                return Ok(Response::new(build_explanation(
-                    &state,
-                    &chat,
-                    CANDIDATES_MAX,
-                )));
+                let explained = build_explanation(&self.driver.state(), &chat, CANDIDATES_MAX);
+                return Ok(respond(explained));
             }
         };
         let chat = self.find_chat(&id).await?;
@@ -442,7 +474,7 @@ impl SupervisorService for SupervisorHandler {
                     Ok(explained)
                 });
         let explained = explained.await.map_err(|e| replay_status(&e))?;
-        explained.map(Response::new).map_err(|arrived: i64| {
+        explained.map(respond).map_err(|arrived: i64| {
             let field = match moment {
                 ReplayPoint::At(_) => "at_ms",
                 ReplayPoint::Index(_) => "at_index",
@@ -476,7 +508,7 @@ impl SupervisorService for SupervisorHandler {
             mode: how,
         };
         let chat = self
-            .write_chat_command(id, &supervisor, origin, chat, command)
+            .write_chat_command(id, (&principal, &supervisor), origin, chat, command)
             .await?;
         Ok(Response::new(SuperviseChatResponse { chat: Some(chat) }))
     }
@@ -496,7 +528,7 @@ impl SupervisorService for SupervisorHandler {
             note: request.note,
         };
         let chat = self
-            .write_chat_command(id, &supervisor, origin, chat, command)
+            .write_chat_command(id, (&principal, &supervisor), origin, chat, command)
             .await?;
         Ok(Response::new(MoveChatResponse { chat: Some(chat) }))
     }
@@ -515,7 +547,7 @@ impl SupervisorService for SupervisorHandler {
             outcome: request.outcome,
         };
         let chat = self
-            .write_chat_command(id, &supervisor, origin, chat, command)
+            .write_chat_command(id, (&principal, &supervisor), origin, chat, command)
             .await?;
         Ok(Response::new(CloseTrackedResponse { chat: Some(chat) }))
     }
@@ -524,7 +556,7 @@ impl SupervisorService for SupervisorHandler {
         &self,
         request: Request<WhatIfRequest>,
     ) -> Result<Response<WhatIfResponse>, Status> {
-        let ask = request.into_inner();
+        let (principal, ask) = (principal_of(&request), request.into_inner());
         let agent = AgentId::from(ask.agent_id);
         let copy = self.driver.state().clone();
         let capacity = copy.agents().get(&agent).map_or(0, |a| a.config.capacity);
@@ -539,7 +571,7 @@ impl SupervisorService for SupervisorHandler {
                 offered: what
                     .offered
                     .iter()
-                    .map(|c| view::chat_to_api(&copy, c))
+                    .map(|c| redact_chat(&principal, &copy, view::chat_to_api(&copy, c)))
                     .collect(),
                 load: what.load,
                 capacity,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::{Command, NewChat};
-use meridian_routing::conversation::VisitContext;
+use meridian_routing::conversation::{EntryList, VisitContext};
 use meridian_routing::effect::{Answer, UnmetPreference};
 use meridian_routing::estimated_wait;
 use meridian_routing::ids::*;
@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status};
 
 use super::waiting_limit::{Reservation, WaitingLimit};
 use super::{UnboxingStream, chat_stream, format_actor, principal_of, request_key};
+use crate::access::chats::ChatCaller;
 use crate::access::{Principal, Scope};
 use crate::calendar;
 use crate::convert::command::RequestKey;
@@ -23,9 +24,7 @@ use crate::credentials::{AccessRole, tokens};
 use crate::driver::{Driver, WriteError, WriteOrigin, driver_status};
 use crate::language;
 use crate::metrics;
-use crate::status::{
-    conflict, invalid, overloaded, permission_denied, reject_status, unauthenticated,
-};
+use crate::status::{conflict, invalid, overloaded, permission_denied, reject_status};
 use crate::visitor_presence::VisitorPresence;
 
 /// Minimum length and minimum number of distinct characters of an unguessable request id.
@@ -48,6 +47,9 @@ fn authorize_start(
     principal: &Principal,
     mut request: StartChatRequest,
 ) -> Result<StartChatRequest, Status> {
+    if !principal.covers_queue(&request.queue_id) {
+        return Err(permission_denied("this API key is not made for that queue"));
+    }
     match &principal.scope {
         Scope::One(name) if principal.role == AccessRole::Visitor => {
             request.visitor_id.clone_from(name)
@@ -111,10 +113,10 @@ pub struct VisitorHandler {
 impl VisitorHandler {
     /// Creates the service. Anonymous visitors may have `waiting_max` waiting chats per address and
     /// queue.
-    pub fn new(driver: Arc<Driver>, waiting_max: u32) -> Self {
+    pub fn new(driver: Arc<Driver>, presence: Arc<VisitorPresence>, waiting_max: u32) -> Self {
         Self {
             driver,
-            presence: Arc::default(),
+            presence,
             waiting_limit: WaitingLimit::new(waiting_max),
         }
     }
@@ -203,39 +205,14 @@ impl VisitorHandler {
 
     /// Rejects a caller without access to a chat. The error does not reveal whether the chat
     /// exists.
-    async fn authorize_chat(&self, principal: &Principal, id: &ChatId) -> Result<(), Status> {
-        let allowed = match &principal.scope {
-            Scope::Any => true,
-            Scope::Chat(own) if own != id => false,
-            // A chat token is valid while the chat is in the in-memory state.
-            Scope::Chat(_) => {
-                let exists = self.visitor_of(id).await?.is_some();
-                return exists.then_some(()).ok_or_else(|| {
-                    unauthenticated("the chat of this token was closed more than ten minutes ago")
-                });
-            }
-            Scope::One(visitor) if principal.role == AccessRole::Visitor => {
-                self.visitor_of(id).await?.as_ref() == Some(visitor)
-            }
-            Scope::One(_) => true,
-            Scope::Anonymous => false,
-        };
-        allowed
-            .then_some(())
-            .ok_or_else(|| permission_denied("this is not your chat"))
-    }
-
-    /// Returns the visitor of a chat that is open or closed within the last ten minutes.
-    async fn visitor_of(&self, id: &ChatId) -> Result<Option<String>, Status> {
-        if !self.driver.state().chats().contains_key(id) {
-            // This replica may lag behind the one that accepted the chat.
-            self.driver
-                .wait_linearizable()
-                .await
-                .map_err(|e| driver_status(&e))?;
+    async fn authorize_chat(&self, principal: &Arc<Principal>, id: &ChatId) -> Result<(), Status> {
+        let caller = ChatCaller::identify(principal.clone(), None)?;
+        if !caller.is_unrestricted() {
+            caller
+                .authorize_read(&self.driver, id, EntryList::Public)
+                .await?;
         }
-        let state = self.driver.state();
-        Ok(state.chats().get(id).map(|c| c.visitor.clone()))
+        Ok(())
     }
 
     async fn load_visitor_chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {

@@ -20,6 +20,10 @@ pub struct AccessSettings {
     /// many people get 100 times as many.
     #[arg(long, env = "MERIDIAN_CALLS_PER_SECOND", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub calls_per_second: u32,
+    /// Maximum messages per second that one person may send to one chat through this node. A burst
+    /// may be four times as large.
+    #[arg(long, env = "MERIDIAN_MESSAGES_PER_SECOND", default_value_t = 5, value_parser = clap::value_parser!(u32).range(5..=1_000_000))]
+    pub messages_per_second: u32,
     /// Maximum chats per minute that anonymous visitors may start from one address, and the burst
     /// size. Behind a proxy, also set --trusted-proxies.
     #[arg(long, env = "MERIDIAN_ANONYMOUS_CHATS_PER_MINUTE", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]

@@ -80,9 +80,9 @@ fn event_stream(
     stream::unfold(Some(messages), |messages| async move {
         let mut messages = messages?;
         let next = messages.message().await;
-        let next = next.and_then(|next| next.map(|message| message_json(&message)).transpose());
+        let next = next.and_then(|next| next.map(|message| message_event(&message)).transpose());
         let (event, more) = match next {
-            Ok(Some(message)) => (Event::default().data(message), Some(messages)),
+            Ok(Some(event)) => (event, Some(messages)),
             Ok(None) => (Event::default().event("end").data("{}"), None),
             Err(status) => (
                 Event::default()
@@ -92,6 +92,16 @@ fn event_stream(
             ),
         };
         Some((Ok(event), more))
+    })
+}
+
+/// Converts a message to an event. A field named `event_id` becomes the event's `id`.
+fn message_event(message: &DynamicMessage) -> Result<Event, Status> {
+    let event = Event::default().data(message_json(message)?);
+    let id = message.get_field_by_name("event_id");
+    Ok(match id.as_ref().and_then(|id| id.as_str()) {
+        Some(id) => event.id(id),
+        None => event,
     })
 }
 

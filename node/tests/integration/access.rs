@@ -94,6 +94,7 @@ impl AuthFixture {
             id: id.to_owned(),
             role: role.as_str().to_owned(),
             acts_for: acts_for.to_owned(),
+            queues: Vec::new(),
             secret: Sha256::digest("secret").into(),
             until: TIME_MAX,
             by: String::new(),

@@ -57,6 +57,7 @@ fn token_fixture() -> (State, [(String, Credential); 3]) {
         id: "web.site".to_owned(),
         role: "visitor".to_owned(),
         acts_for: String::new(),
+        queues: Vec::new(),
         secret,
         until: EXPIRES_AT,
         by: String::new(),

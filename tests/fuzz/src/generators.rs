@@ -277,6 +277,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         idle_warning_ms: gen_number(source, &[0, 1_000]),
         idle_close_ms: gen_number(source, &[20_000, 0, 2_000]),
         keep_card_numbers: false,
+        supervisors: Vec::new(),
         decline_reasons: source.vec_of(1, |_| "busy".to_owned()),
         refusal_ms: gen_number(source, &TIMES),
         ignored_max: gen_number(source, &[1, 3, 100]),

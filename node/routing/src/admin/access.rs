@@ -111,6 +111,7 @@ mod tests {
             id: id.into(),
             role: "visitor".into(),
             acts_for: String::new(),
+            queues: Vec::new(),
             secret: [secret; 32],
             until: TIME_MAX,
             by: String::new(),

@@ -64,10 +64,17 @@ fn describe_command(command: &Command, version: Option<&ConfigVersion>) -> Optio
         Command::PinLeader {
             region: Some(region),
         } => format!("pinned leadership to region '{region}'"),
-        Command::PutApiKey(key) => match key.acts_for.as_str() {
-            "" => format!("made API key '{}' of role {}", key.id, key.role),
-            one => format!("made API key '{}' of role {} for '{one}'", key.id, key.role),
-        },
+        Command::PutApiKey(key) => {
+            let mut action = format!("made API key '{}' of role {}", key.id, key.role);
+            if !key.acts_for.is_empty() {
+                action += &format!(" for '{}'", key.acts_for);
+            }
+            if !key.queues.is_empty() {
+                let queues: Vec<_> = key.queues.iter().map(|queue| queue.as_str()).collect();
+                action += &format!(" in {}", queues.join(", "));
+            }
+            action
+        }
         Command::RemoveApiKey { id } => format!("deleted API key '{id}'"),
         Command::SignTokens { replace: true, .. } => "ended all tokens of visitors".to_owned(),
         Command::DrainNodes { nodes, within_ms } => match within_ms {

@@ -274,6 +274,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         idle_warning_ms: args.ms("idlewarn", 300_000),
         idle_close_ms: args.ms("idleclose", 600_000),
         keep_card_numbers: false,
+        supervisors: Vec::new(),
         wrap_up_ms: args.ms("wrap", 0),
         wait_ms_max: args.ms("waitmax", 900_000),
         waiting_max: number("waiting", 1000),

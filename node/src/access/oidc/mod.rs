@@ -169,6 +169,7 @@ impl OidcProvider {
             Some(role) => Ok(Principal {
                 role,
                 scope: Scope::One(name.clone()),
+                queues: Vec::new(),
                 name,
             }),
             None => Err(self.no_role_error(&claims, name)),

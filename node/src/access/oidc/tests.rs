@@ -137,6 +137,7 @@ fn maps_claims_to_a_principal() {
             role,
             name: "anna".to_owned(),
             scope: Scope::One("anna".to_owned()),
+            queues: Vec::new(),
         };
         assert_eq!(who, Ok(anna), "{claims}");
     }

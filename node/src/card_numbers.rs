@@ -1,0 +1,241 @@
+//! Masks payment card numbers before a command is proposed, so that no node stores them.
+
+use std::ops::{Deref, Range};
+
+use meridian_routing::access::Digest;
+use meridian_routing::command::Command;
+use meridian_routing::ids::{ChatId, QueueId};
+use meridian_routing::state::State;
+use sha2::{Digest as _, Sha256};
+
+/// Fewest digits of a card number.
+const DIGITS_MIN: usize = 13;
+/// Most digits of a card number.
+const DIGITS_MAX: usize = 19;
+/// Digits that stay readable at the end.
+const DIGITS_KEPT: usize = 4;
+/// The zeros of ASCII, full-width, Arabic and Persian digits.
+const ZEROS: [char; 4] = ['0', '\u{ff10}', '\u{660}', '\u{6f0}'];
+/// Most separators between two groups of digits, as in `1234 - 5678`.
+const SEPARATORS_MAX: usize = 3;
+
+/// The object that leads to a text's queue.
+enum TextOwner<'a> {
+    Queue(&'a QueueId),
+    Chat(&'a ChatId),
+}
+
+/// Masks the card numbers in a command's free text, unless its queue keeps them.
+///
+/// Returns a digest of the masked text if there is a card number. It locks the state only then.
+pub fn mask_command<S: Deref<Target = State>>(
+    command: &mut Command,
+    lock_state: impl FnOnce() -> S,
+) -> Option<Digest> {
+    let name = command.name();
+    let (owner, texts) = match command {
+        Command::StartChat(new) => (TextOwner::Queue(&new.queue), vec![&mut new.topic]),
+        Command::SendMessages(batch) => {
+            let texts = batch.messages.iter_mut().map(|message| &mut message.text);
+            (TextOwner::Chat(&batch.chat), texts.collect())
+        }
+        Command::Escalate { chat, track, .. } => (TextOwner::Chat(chat), vec![&mut track.note]),
+        Command::LeaveMessage { chat, text, .. }
+        | Command::RateChat {
+            chat,
+            comment: text,
+            ..
+        }
+        | Command::TransferChat {
+            chat, note: text, ..
+        }
+        | Command::RequestAssist {
+            chat, note: text, ..
+        }
+        | Command::MoveChat {
+            chat, note: text, ..
+        }
+        | Command::CloseTracked {
+            chat,
+            outcome: text,
+        } => (TextOwner::Chat(chat), vec![text]),
+        _ => return None,
+    };
+    let changes: Vec<_> = texts
+        .into_iter()
+        .filter_map(|text| Some((mask_text(text)?, text)))
+        .collect();
+    if changes.is_empty() {
+        return None;
+    }
+    let (id, keeps) = {
+        let state = lock_state();
+        let (id, queue) = match owner {
+            TextOwner::Queue(id) => (id.as_str(), Some(id)),
+            TextOwner::Chat(id) => (id.as_str(), state.chats().get(id).map(|chat| &chat.queue)),
+        };
+        let queue = queue.and_then(|id| state.queues().get(id));
+        (id, queue.is_some_and(|queue| queue.keep_card_numbers))
+    };
+    let mut digest = Sha256::new_with_prefix(format!("{name} {id} "));
+    for (masked, text) in changes {
+        digest.update(&masked);
+        if !keeps {
+            *text = masked;
+        }
+    }
+    Some(digest.finalize().into())
+}
+
+/// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is
+/// none.
+pub fn mask_text(text: &str) -> Option<String> {
+    text.chars().filter_map(digit_value).nth(DIGITS_MIN - 1)?;
+    let original: Vec<char> = text.chars().collect();
+    let mut masked = original.clone();
+    let groups = find_digit_groups(&original);
+    // Candidates may overlap, and either may be the real number.
+    for next in 0..groups.len() {
+        let count = count_card_groups(&original, &groups[next..]);
+        let positions = groups[next..next + count].iter().cloned().flatten();
+        positions
+            .rev()
+            .skip(DIGITS_KEPT)
+            .for_each(|at| masked[at] = '*');
+    }
+    (masked != original).then(|| masked.into_iter().collect())
+}
+
+fn digit_value(c: char) -> Option<u32> {
+    let mut offsets = ZEROS
+        .iter()
+        .map(|zero| u32::from(c).wrapping_sub(u32::from(*zero)));
+    offsets.find(|offset| *offset < 10)
+}
+
+fn is_separator(c: &char) -> bool {
+    c.is_whitespace()
+        || matches!(
+            c,
+            '-' | '.' | '\u{2010}'..='\u{2015}' | '\u{30fc}' | '\u{ff0d}'
+        )
+}
+
+/// Returns the positions of all runs of digits.
+fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
+    let mut groups: Vec<Range<usize>> = Vec::new();
+    for at in (0..text.len()).filter(|at| digit_value(text[*at]).is_some()) {
+        match groups.last_mut() {
+            Some(group) if group.end == at => group.end += 1,
+            _ => groups.push(at..at + 1),
+        }
+    }
+    groups
+}
+
+/// Returns how many leading groups form the longest card number; 0 = none.
+fn count_card_groups(text: &[char], groups: &[Range<usize>]) -> usize {
+    // An international phone number can have the length and prefix of a card number.
+    if text[..groups[0].start].last() == Some(&'+') {
+        return 0;
+    }
+    let (mut digits, mut found) = (Vec::new(), 0);
+    for (i, group) in groups.iter().enumerate() {
+        // Lists of small numbers, dates and addresses have shorter groups than a card.
+        let continues = groups[..i].last().is_none_or(|previous| {
+            let gap = &text[previous.end..group.start];
+            previous.len() >= 4
+                && group.len() <= 8
+                && gap.len() <= SEPARATORS_MAX
+                && gap.iter().all(is_separator)
+        });
+        if !continues || digits.len() + group.len() > DIGITS_MAX {
+            break;
+        }
+        digits.extend(text[group.clone()].iter().copied().filter_map(digit_value));
+        if is_card_number(&digits) {
+            found = i + 1;
+        }
+    }
+    found
+}
+
+/// Checks the network's prefix and length, and the Luhn check digit.
+fn is_card_number(digits: &[u32]) -> bool {
+    let prefix = digits.iter().take(4).fold(0, |sum, digit| sum * 10 + digit);
+    let lengths: &[usize] = match prefix {
+        // Visa.
+        4000..=4999 => &[13, 16, 19],
+        // Mastercard.
+        2221..=2720 | 5100..=5599 => &[16],
+        // American Express.
+        3400..=3499 | 3700..=3799 => &[15],
+        // Diners Club.
+        3000..=3059 | 3600..=3699 | 3800..=3999 => &[14, 16],
+        // Mir, JCB, Maestro, Discover, UnionPay and RuPay.
+        2200..=2204 | 3528..=3589 | 5000..=5099 | 5600..=6999 | 8100..=8299 => &[16, 17, 18, 19],
+        _ => &[],
+    };
+    let weighted = digits
+        .iter()
+        .rev()
+        .zip([1, 2].into_iter().cycle())
+        .map(|(digit, weight)| digit * weight);
+    lengths.contains(&digits.len()) && weighted.map(|n| n / 10 + n % 10).sum::<u32>() % 10 == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn masks_all_but_the_last_four_digits() {
+        for (text, masked) in [
+            ("4111111111111111", "************1111"),
+            ("no 5555-5555-5555-4444.", "no ****-****-****-4444."),
+            ("3782 822463 10005", "**** ****** *0005"),
+            (
+                "2024 4111 1111 1111 1111 12/29",
+                "2024 **** **** **** 1111 12/29",
+            ),
+            (
+                "30569309025904 6011111111111117",
+                "**********5904 ************1117",
+            ),
+            (
+                "番号３５３０１１１３３３３０００００",
+                "番号************００００",
+            ),
+        ] {
+            assert_eq!(mask_text(text).as_deref(), Some(masked));
+        }
+    }
+
+    #[test]
+    fn keeps_other_numbers() {
+        for text in [
+            "4111111111111112",
+            "1111111111111117",
+            "41111111111111110000",
+            "+4222222222222",
+            "4111 and 1111 1111 1111",
+            "41 11 11 11 11 11 11 11",
+        ] {
+            assert_eq!(mask_text(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_digest_hides_masked_digits_but_tells_requests_apart() {
+        let digest = |comment: &str| {
+            let mut command = Command::RateChat {
+                chat: "c1".into(),
+                stars: 1,
+                comment: comment.into(),
+            };
+            mask_command(&mut command, Box::<State>::default).expect("a card number")
+        };
+        assert_eq!(digest("4111111111111111"), digest("4012111111111111"));
+        assert_ne!(digest("4111111111111111"), digest("4111111111111111!"));
+    }
+}

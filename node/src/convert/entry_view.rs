@@ -1,0 +1,58 @@
+//! Converts the entries of conversations to public API messages.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_routing::conversation::{Attachment, Author, ConversationEntry, Person};
+
+/// Converts an entry. A visitor gets no ids of the staff or of their senders.
+pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::ConversationEntry {
+    let removed = entry.is_removed();
+    let is_own = entry
+        .author
+        .as_ref()
+        .is_some_and(|author| author.person == *reader);
+    let (sender_id, sequence) = match is_own || *reader != Person::Visitor {
+        true => (entry.sender, entry.sequence),
+        false => Default::default(),
+    };
+    let content = entry.content.unwrap_or_default();
+    api::ConversationEntry {
+        number: entry.number,
+        at_ms: entry.at,
+        kind: entry.kind as i32,
+        author: entry.author.map(|author| author_to_api(author, reader)),
+        text: content.text,
+        attachment: content.attachment.map(attachment_to_api),
+        removed,
+        removed_number: entry.removed_number,
+        after_number: entry.after_number,
+        sender_id,
+        sequence,
+    }
+}
+
+/// Converts an author. A visitor does not get the id.
+pub fn author_to_api(author: Author, reader: &Person) -> api::Author {
+    let (role, id) = match &author.person {
+        Person::Visitor => (api::AuthorRole::Visitor, ""),
+        Person::Agent(id) if author.bot => (api::AuthorRole::Bot, id.as_str()),
+        Person::Agent(id) => (api::AuthorRole::Agent, id.as_str()),
+        Person::Supervisor(actor) => (api::AuthorRole::Supervisor, actor.as_str()),
+    };
+    let id = if *reader == Person::Visitor { "" } else { id };
+    api::Author {
+        role: role.into(),
+        id: id.to_owned(),
+        name: author.name,
+    }
+}
+
+/// Converts the description of an attached file.
+pub fn attachment_to_api(file: Attachment) -> api::Attachment {
+    api::Attachment {
+        name: file.name,
+        size: file.size,
+        media_type: file.media_type,
+        sha256: file.sha256.map(|byte| format!("{byte:02x}")).concat(),
+        verdict: file.verdict as i32,
+    }
+}
