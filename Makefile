@@ -8,7 +8,7 @@ SHELL := /bin/bash
 # deploy/faster speeds up the RocksDB build. Network tests need ip and iptables from sbin.
 export PATH := $(CURDIR)/deploy/faster:$(PATH):/usr/sbin:/sbin
 
-.PHONY: help setup build demo test test-pages test-observe test-deploy deb image chart chart-update schema release bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
+.PHONY: help setup build demo test test-pages test-observe test-openapi test-deploy deb image chart chart-update schema release bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
@@ -42,6 +42,9 @@ test-pages: build ## check the web pages and test them in Chromium; PAGES=wall.t
 test-observe: setup ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
 	@bash deploy/prometheus.sh
 	cargo test --workspace --locked --test integration dashboards
+
+test-openapi: build ## send a node requests that its OpenAPI schema allows; OPENAPI="--examples 500 --seed 2 --only StartChat"
+	@bash tests/openapi/run.sh $(OPENAPI)
 
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)

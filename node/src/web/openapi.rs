@@ -1,9 +1,11 @@
 //! Generates the OpenAPI 3.1 document of the JSON API from the protos and their comments.
 
+mod rules;
+
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use meridian_schema::{Setting, list_settings};
+use meridian_schema::{Setting, ValueFormat, list_settings};
 use prost_reflect::{EnumDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 use serde_json::{Map, Value, json};
 use tonic::Code;
@@ -80,10 +82,11 @@ fn operations(method: &MethodDescriptor, schemas: &mut Schemas) -> Value {
         method.parent_service(),
         proto_comment(&method.parent_file(), method.path()),
     );
-    let (input, output) = (
-        schemas.message_schema(&method.input()),
-        schemas.message_schema(&method.output()),
-    );
+    let mut input = schemas.message_schema(&method.input(), SchemaUse::Request);
+    if let Some(rule) = rules::find_method_rule(method) {
+        input = json!({"allOf": [input, rule]});
+    }
+    let output = schemas.message_schema(&method.output(), SchemaUse::Response);
     let response = match method.is_server_streaming() {
         true => json!({
             "description": "Server-sent events: one with the data of this schema for each message, then `end`, or `error` with an Error.",
@@ -125,6 +128,13 @@ fn first_sentence(text: &str) -> String {
     line[..end].to_owned()
 }
 
+/// The side of a call. Requests have strict schemas. Responses have open ones, as they may grow.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SchemaUse {
+    Request,
+    Response,
+}
+
 /// Schemas of the referenced messages and enums, by name.
 #[derive(Default)]
 struct Schemas(BTreeMap<String, Value>);
@@ -134,15 +144,16 @@ fn schema_ref(name: &str) -> Value {
 }
 
 impl Schemas {
-    fn message_schema(&mut self, message: &MessageDescriptor) -> Value {
-        let name = message.name();
+    fn message_schema(&mut self, message: &MessageDescriptor, side: SchemaUse) -> Value {
+        let is_part = side == SchemaUse::Request && !message.name().ends_with("Request");
+        let name = &format!("{}{}", message.name(), if is_part { "Input" } else { "" });
         if !self.0.contains_key(name) {
             // Insert a placeholder first, because messages may be recursive.
             self.0.insert(name.to_owned(), Value::Null);
             let settings = list_settings(message);
             let fields = settings
                 .iter()
-                .map(|s| (s.field.json_name().to_owned(), self.field_schema(s)));
+                .map(|s| (s.field.json_name().to_owned(), self.field_schema(s, side)));
             let properties: Map<String, Value> = fields.collect();
             let mut about = proto_comment(&message.parent_file(), message.path());
             for choice in message.oneofs().filter(|choice| !choice.is_synthetic()) {
@@ -151,9 +162,12 @@ impl Schemas {
             }
             let mut schema =
                 json!({"type": "object", "description": about, "properties": properties});
-            // The node rejects unknown fields. Other messages stay open, as responses may grow.
-            if name.ends_with("Request") {
+            if side == SchemaUse::Request {
                 schema["additionalProperties"] = false.into();
+                let rules = rules::list_message_rules(message);
+                if !rules.is_empty() {
+                    schema["allOf"] = rules.into();
+                }
             }
             if settings.iter().any(|s| s.required) {
                 let required = settings.iter().filter(|s| s.required);
@@ -184,22 +198,27 @@ impl Schemas {
         schema_ref(name)
     }
 
-    fn field_schema(&mut self, setting: &Setting) -> Value {
+    fn field_schema(&mut self, setting: &Setting, side: SchemaUse) -> Value {
         let field = &setting.field;
         let mut one = match field.kind() {
             Kind::Message(entry) if field.is_map() => {
-                self.kind_schema(&entry.map_entry_value_field().kind())
+                self.kind_schema(&entry.map_entry_value_field().kind(), side)
             }
-            kind => self.kind_schema(&kind),
+            kind => self.kind_schema(&kind, side),
         };
         add_value_rules(&mut one, setting);
+        if side == SchemaUse::Request
+            && let Some(pattern) = find_request_pattern(setting)
+        {
+            one["pattern"] = pattern.into();
+        }
         let mut schema = match (field.is_map(), field.is_list()) {
             (true, _) => json!({"type": "object", "additionalProperties": one}),
             (_, true) => json!({"type": "array", "items": one}),
             _ => one,
         };
         if let Some((min, max)) = setting.entries {
-            schema["minItems"] = min.into();
+            schema["minItems"] = min.max(setting.required.into()).into();
             schema["maxItems"] = max.into();
         }
         if setting.unique {
@@ -211,9 +230,9 @@ impl Schemas {
     }
 
     /// Returns the schema of a type in the protobuf JSON mapping.
-    fn kind_schema(&mut self, kind: &Kind) -> Value {
+    fn kind_schema(&mut self, kind: &Kind, side: SchemaUse) -> Value {
         match kind {
-            Kind::Message(message) => self.message_schema(message),
+            Kind::Message(message) => self.message_schema(message, side),
             Kind::Enum(choices) => self.enum_schema(choices),
             Kind::Bool => json!({"type": "boolean"}),
             Kind::String => json!({"type": "string"}),
@@ -233,6 +252,24 @@ impl Schemas {
             }
         }
     }
+}
+
+/// Returns the pattern of a value that JSON encodes as text. The digits of a number cannot overflow.
+fn find_request_pattern(setting: &Setting) -> Option<&'static str> {
+    Some(match setting.field.kind() {
+        Kind::Int64 if setting.format == ValueFormat::Timestamp => {
+            "^([0-9]{1,14}|253402300799999)$"
+        }
+        Kind::Int64 => "^-?[0-9]{1,18}$",
+        Kind::Uint64 if setting.required => "^[1-9][0-9]{0,18}$",
+        Kind::Uint64 => "^[0-9]{1,19}$",
+        // The unused bits of the last base64 character must be zero.
+        Kind::Bytes if setting.name.ends_with("sha256") => "^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$",
+        Kind::Bytes => {
+            "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$"
+        }
+        _ => return None,
+    })
 }
 
 /// Adds the bounds, pattern and default of a value, or of each entry of a list.
@@ -318,6 +355,15 @@ mod tests {
         assert_eq!(queue["id"]["pattern"], "^[a-z0-9][a-z0-9._-]{0,63}$");
         assert_eq!(queue["declineReasons"]["maxItems"], 32);
         assert_eq!(queue["declineReasons"]["items"]["maxLength"], 256);
+    }
+
+    #[test]
+    fn nested_messages_are_strict_only_in_requests() {
+        let schemas = &build_document()["components"]["schemas"];
+        assert_eq!(schemas["QueueInput"]["additionalProperties"], false);
+        assert!(schemas["Queue"]["additionalProperties"].is_null());
+        let targets = json!([{"required": ["nodeId"]}, {"required": ["regionId"]}]);
+        assert_eq!(schemas["DrainNodesRequest"]["allOf"][0]["oneOf"], targets);
     }
 
     #[test]

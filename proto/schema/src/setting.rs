@@ -67,12 +67,14 @@ impl ValueFormat {
     /// Returns a regular expression that every valid text matches.
     pub fn pattern(self) -> Option<&'static str> {
         Some(match self {
-            Self::Date => r"^\d{4}-\d\d-\d\d$",
-            Self::DateTime => r"^\d{4}-\d\d-\d\dT\d\d:\d\d$",
+            Self::Date => "^[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$",
+            Self::DateTime => {
+                "^[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T([01][0-9]|2[0-3]):[0-5][0-9]$"
+            }
             Self::StartTime => r"^([01]\d|2[0-3]):[0-5]\d$",
             Self::EndTime => r"^(([01]\d|2[0-3]):[0-5]\d|24:00)$",
             Self::Weekday => "^(mon|tue|wed|thu|fri|sat|sun)$",
-            Self::Language => "^.{2,35}$",
+            Self::Language => "^[A-Za-z]{2}[A-Za-z0-9_-]{0,33}$",
             _ if self.is_id() => "^[a-z0-9][a-z0-9._-]{0,63}$",
             _ => return None,
         })

@@ -1,0 +1,52 @@
+"""The reasons for which a node may reject a request that its schema allows. See docs/web.md.
+
+If a schema can express a rule, add it to the proto or to node/src/web/openapi/rules.rs instead.
+"""
+
+import re
+
+# Each pattern is searched in "CODE: MESSAGE".
+REASONS = {
+    "unknown object": [r"^not_found: "],
+    "request id": [r"request_id: (can be guessed|.*(already|different))"],
+    "current state": [
+        r"^(failed_precondition|aborted|already_exists): ",
+        r"node_id: node \d+ is (already|not) a voter",
+        r"region_id: the cluster has no node in",
+        r"peer_address: is (already used|on another machine)",
+        r"weight: \d+ exceeds the capacity",
+        r"is still used by",
+    ],
+    "caller": [r"^(unauthenticated|permission_denied): ", r"supervisor_id: has 0 bytes"],
+    "issued value": [r"page_token: "],
+    "current time": [r"_ms: .*is in the past"],
+    "external syntax": [r": filter: "],
+    "related values": [
+        r"is named twice",
+        r"does not come after|ends before it begins|overlaps",
+        r"the last step has none after it|is the region itself|forms a cycle",
+    ],
+    "rate limit": [r"^resource_exhausted: "],
+    "length in bytes": [],
+}
+
+
+def list_texts(value):
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, (list, dict)):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from list_texts(item)
+
+
+def classify_rejection(request, error):
+    """Returns the reason for a rejection, or None if the schema should have excluded the request."""
+    text = f"{error['code']}: {error['message']}"
+    if length := re.search(r"has (\d+) bytes; give (?:\d+ to|at most) (\d+)", text):
+        size, limit = map(int, length.groups())
+        if any(len(value) <= limit < size == len(value.encode()) for value in list_texts(request)):
+            return "length in bytes"
+    for reason, patterns in REASONS.items():
+        if any(re.search(pattern, text, re.DOTALL) for pattern in patterns):
+            return reason
+    return None
