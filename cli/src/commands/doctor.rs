@@ -453,6 +453,24 @@ fn add_node_findings(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             fix: finding.fix.clone(),
         });
     }
+    merge_round_trip_advice(found);
+}
+
+/// Keeps one advice on `--round-trip-ms`. Each node measures its own value, and the highest is
+/// safe.
+fn merge_round_trip_advice(found: &mut Vec<DoctorFinding>) {
+    let advised_ms = |finding: &DoctorFinding| {
+        let (_, rest) = finding.fix.split_once("--round-trip-ms ")?;
+        rest.split(',').next()?.parse::<u32>().ok()
+    };
+    let advice: Vec<_> = found.extract_if(.., |f| advised_ms(f).is_some()).collect();
+    if let Some(worst) = advice.iter().max_by_key(|f| (f.severity, advised_ms(f))) {
+        let subjects: Vec<_> = advice.iter().map(|f| f.subject.as_str()).collect();
+        found.push(DoctorFinding {
+            subject: subjects.join(", "),
+            ..worst.clone()
+        });
+    }
 }
 
 /// Fetches the current status of the `reachable` endpoints.

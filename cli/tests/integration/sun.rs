@@ -230,3 +230,14 @@ async fn queries_the_cluster_without_a_file() {
     assert_eq!(output.status.code(), Some(1), "{}", err(&output));
     assert!(err(&output).contains("2 gaps"), "{}", err(&output));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gaps_use_the_speakers_zone_even_without_clock_changes() {
+    let output = meridian(&["sun", "gaps", "--file", "../deploy/examples/config.yaml"]).await;
+    let table = out(&output);
+    let chinese = table
+        .lines()
+        .find(|line| line.contains(" zh "))
+        .expect(&table);
+    assert!(chinese.contains("Asia/Singapore"), "{table}");
+}

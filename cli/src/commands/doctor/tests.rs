@@ -217,3 +217,20 @@ async fn reports_diverged_or_incomparable_replicas() {
         "{apart:?}"
     );
 }
+
+#[test]
+fn round_trip_advice_is_given_once_with_the_highest_value() {
+    let mut nodes = healthy_nodes();
+    for (node, ms) in nodes.iter_mut().zip([99, 221, 180]) {
+        node.diagnostics.findings.push(api::Finding {
+            kind: "node".to_owned(),
+            id: node.status.node_id.to_string(),
+            fix: format!("restart with --round-trip-ms {ms}, or more"),
+            ..Default::default()
+        });
+    }
+    let found = run_checks(&nodes);
+    assert_eq!(found.len(), 1);
+    assert_eq!(found[0].subject, "node 1, node 2, node 3");
+    assert!(found[0].fix.contains("221"), "{found:?}");
+}

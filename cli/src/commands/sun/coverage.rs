@@ -249,6 +249,11 @@ fn language_label(variety: &Variety) -> String {
 }
 
 impl<'a> LanguageCoverage<'a> {
+    /// True if a speaker of the language works by this schedule.
+    pub(super) fn uses_schedule(&self, id: &str) -> bool {
+        self.shifts.contains_key(id)
+    }
+
     /// True if an agent with a schedule serves the language.
     pub(super) fn has_scheduled_agents(&self) -> bool {
         !self.shifts.is_empty()

@@ -121,7 +121,6 @@ pub(super) fn find_gaps(
             report.unserved.push(unserved(None));
             continue;
         }
-        let zones = display_zones(configuration, queue);
         // If a queue lists its languages, check only those.
         let judged = |l: &&LanguageCoverage| l.promised || queue.languages.is_empty();
         for language in cover.languages.iter().filter(judged) {
@@ -145,6 +144,7 @@ pub(super) fn find_gaps(
                 continue;
             }
             let gaps = language.gaps(cover.open, window, thin);
+            let zones = display_zones(configuration, queue, language);
             for repeated in group_gaps(&gaps, &zones) {
                 let row = build_gap_row(configuration, &queue.id, language, repeated)?;
                 match row.only {
@@ -160,12 +160,25 @@ pub(super) fn find_gaps(
     Ok(report)
 }
 
-/// Returns candidate display zones: UTC, the zone of the queue's schedule, then the regions' zones.
-fn display_zones(configuration: &api::Configuration, queue: &api::Queue) -> Vec<String> {
+/// Returns candidate display zones, preferred first. Speakers who share a zone get it before UTC.
+fn display_zones(
+    configuration: &api::Configuration,
+    queue: &api::Queue,
+    language: &LanguageCoverage,
+) -> Vec<String> {
+    let worked = configuration
+        .schedules
+        .iter()
+        .filter(|s| language.uses_schedule(&s.id));
+    let mut zones: Vec<_> = worked.map(|s| s.zone.clone()).collect();
+    zones.dedup();
+    if zones.len() > 1 {
+        zones.clear();
+    }
+    zones.push("UTC".to_owned());
     let mut schedules = configuration.schedules.iter();
     let own = schedules.find(|s| s.id == queue.schedule);
     let regions = configuration.regions.iter().map(|r| &r.zone);
-    let mut zones = vec!["UTC".to_owned()];
     for zone in own.map(|s| &s.zone).into_iter().chain(regions) {
         if !zones.contains(zone) {
             zones.push(zone.clone());
