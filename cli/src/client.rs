@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
+use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_tls::address::bracketed;
 use meridian_tls::dial::Dialler;
@@ -118,14 +119,21 @@ impl ClusterClient {
     /// Returns one channel per endpoint, in order. Channels connect lazily and reconnect
     /// automatically.
     pub fn channels(&self) -> Vec<Channel> {
-        let connect = |node: &NodeEndpoint| {
-            let endpoint = node.endpoint.clone().connect_timeout(CONNECT_TIMEOUT);
-            match &node.tls {
-                Some(tls) => endpoint.connect_with_connector_lazy(tls.clone()),
-                None => endpoint.connect_lazy(),
-            }
-        };
-        self.nodes.iter().map(connect).collect()
+        self.nodes
+            .iter()
+            .map(NodeEndpoint::connect_lazily)
+            .collect()
+    }
+
+    /// Returns the endpoints for a conversation, whose calls retry without a deadline.
+    pub fn node_rotation(&self) -> NodeRotation {
+        let nodes = self.nodes.clone();
+        let connect = move |turn: usize| nodes[turn % nodes.len()].connect_lazily();
+        let rotation = NodeRotation::from_fn(connect).with_seed(rand::random());
+        match &self.token {
+            Some(token) => rotation.with_authorization(token.header_value()),
+            None => rotation,
+        }
     }
 
     /// Returns each endpoint with `connections` lazily connected channels.
@@ -405,6 +413,14 @@ enum EndpointError {
 }
 
 impl NodeEndpoint {
+    fn connect_lazily(&self) -> Channel {
+        let endpoint = self.endpoint.clone().connect_timeout(CONNECT_TIMEOUT);
+        match &self.tls {
+            Some(tls) => endpoint.connect_with_connector_lazy(tls.clone()),
+            None => endpoint.connect_lazy(),
+        }
+    }
+
     async fn connect(&self) -> Result<Channel, tonic::transport::Error> {
         match &self.tls {
             Some(tls) => self.endpoint.connect_with_connector(tls.clone()).await,

@@ -100,6 +100,11 @@ impl Token {
         text.parse().map_err(|why| invalid(&why))
     }
 
+    /// Returns the value of the `authorization` header.
+    pub fn header_value(&self) -> AsciiMetadataValue {
+        self.0.clone()
+    }
+
     /// Sets the request's `authorization` header.
     pub fn attach_to<T>(&self, request: &mut Request<T>) {
         request

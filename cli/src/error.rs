@@ -204,6 +204,12 @@ fn common_reason(tried: &[(String, String)]) -> &str {
     }
 }
 
+impl From<Status> for CliError {
+    fn from(status: Status) -> Self {
+        CliError::Server(Box::new(ServerError::new(&status, "the cluster")))
+    }
+}
+
 impl From<std::io::Error> for CliError {
     fn from(error: std::io::Error) -> Self {
         match error.kind() {

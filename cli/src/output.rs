@@ -405,8 +405,13 @@ fn style_cell(TableCell(text, tone): TableCell, paint: Painter) -> Cell {
 /// break a table.
 pub fn printable(text: &str) -> String {
     text.chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
+        .map(|c| if steers_terminal(c) { ' ' } else { c })
         .collect()
+}
+
+/// True for control characters, including those that override the direction of text.
+fn steers_terminal(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Formats a count with its noun: `1 chat`, `2 chats`.
@@ -427,7 +432,16 @@ pub fn encode_json<T: Serialize>(value: &T, pretty: bool) -> Result<String, CliE
     } else {
         serde_json::to_string(value)
     };
-    text.map_err(|e| CliError::Failed(format!("cannot write JSON: {e}")))
+    let text = text.map_err(|e| CliError::Failed(format!("cannot write JSON: {e}")))?;
+    // serde_json escapes only the control characters below the space.
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c > ' ' && steers_terminal(c) {
+            true => escaped += &format!("\\u{:04x}", u32::from(c)),
+            false => escaped.push(c),
+        }
+    }
+    Ok(escaped)
 }
 
 /// Serializes a value as YAML.

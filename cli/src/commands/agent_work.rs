@@ -1,31 +1,23 @@
 //! `meridian agents work`: runs one agent session, to test routing manually.
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_message::Action;
-use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use serde::Serialize;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Response, Streaming};
 
 use super::agent_repl::{self, ReplChats, ReplInput};
-use super::{Context, new_request_id, stop_signal, watch};
-use crate::client::NodeResponse;
+use super::agent_session::AgentSessionStream;
+use super::{Context, stdin, stop_signal};
 use crate::completers;
-use crate::error::{CliError, ServerError};
+use crate::error::CliError;
 use crate::output::{DisplayClock, pluralize};
 use crate::time::parse_duration;
 use crate::view::{AgentStateView, ChatView, OfferView};
-
-/// Timeout for the reply to a sign-off.
-const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Arguments of `meridian agents work`.
 #[derive(Debug, Args)]
@@ -80,7 +72,6 @@ struct AgentConsole {
     auto: bool,
     overtime: bool,
     talk: Duration,
-    epoch: u64,
     /// The time at which `--auto` ends each chat.
     end_times: BTreeMap<String, Instant>,
     /// The assignment number of each offered chat.
@@ -143,7 +134,6 @@ impl AgentConsole {
         self.track_event(event);
         match event {
             Event::Welcome(welcome) => {
-                self.epoch = welcome.epoch;
                 let presence = welcome.state.as_ref().map_or(0, |s| s.presence);
                 let mut actions = Vec::new();
                 // A resumed session may already be available.
@@ -217,15 +207,6 @@ impl AgentConsole {
     }
 }
 
-type Outgoing = mpsc::Sender<api::AgentMessage>;
-
-fn wrap_action(action: Action) -> api::AgentMessage {
-    api::AgentMessage {
-        request_id: new_request_id(),
-        action: Some(action),
-    }
-}
-
 /// Runs the session until the agent signs off.
 ///
 /// # Errors
@@ -239,161 +220,45 @@ pub async fn run(context: &Context, work: AgentWorkArgs) -> Result<(), CliError>
         talk: work.talk,
         ..AgentConsole::default()
     };
-    let mut typed = spawn_stdin_reader(!work.auto);
-    let mut answer = open_session(context, &work, grace_ms, console.epoch).await?;
-    loop {
-        let (send, stream) = answer.value;
-        let endpoint = &answer.endpoint;
-        match run_session(context, &mut console, &mut typed, &send, stream, endpoint).await? {
-            SessionExit::SignedOff => return Ok(()),
-            SessionExit::Broken(why) => {
-                let again = async || open_session(context, &work, grace_ms, console.epoch).await;
-                let opened = watch::reopen(context, (&answer.endpoint, &why), again);
-                // Signing off needs a stream. After Ctrl-C here, the session expires with its grace
-                // period.
-                answer = watch::until_interrupted(opened).await?;
-            }
-        }
-    }
-}
-
-/// Returns a channel of stdin lines. Uses a detached thread, because a blocking read cannot be
-/// cancelled.
-fn spawn_stdin_reader(wanted: bool) -> mpsc::Receiver<String> {
-    let (send, receive) = mpsc::channel(16);
-    // Reading the terminal from a background job would stop the process (SIGTTIN).
-    let stdin = std::io::stdin();
-    let foreground = !stdin.is_terminal()
-        || rustix::termios::tcgetpgrp(&stdin)
-            .is_ok_and(|group| group == rustix::process::getpgrp());
-    if wanted && foreground {
-        std::thread::spawn(move || {
-            for line in std::io::stdin().lines().map_while(Result::ok) {
-                if send.blocking_send(line).is_err() {
-                    break;
-                }
-            }
-        });
-    }
-    receive
-}
-
-type SessionStreams = NodeResponse<(Outgoing, Streaming<api::ServerMessage>)>;
-
-async fn open_session(
-    context: &Context,
-    work: &AgentWorkArgs,
-    grace_ms: u32,
-    resume_epoch: u64,
-) -> Result<SessionStreams, CliError> {
-    let hello = api::Hello {
-        agent_id: work.agent.clone(),
-        resume_epoch,
-        grace_ms,
-    };
-    let open = context
-        .cluster
-        .open_stream(hello, async |channel, request| {
-            let (send, receive) = mpsc::channel(64);
-            // Keep the request's metadata, which carries the token.
-            let request = request.map(|hello| {
-                // The channel is new, so it has room.
-                let _ = send.try_send(wrap_action(Action::Hello(hello)));
-                ReceiverStream::new(receive)
-            });
-            let stream = AgentServiceClient::new(channel).work(request).await?;
-            Ok(Response::new((send, stream.into_inner())))
-        });
-    open.await
-}
-
-enum SessionExit {
-    SignedOff,
-    Broken(String),
-}
-
-async fn run_session(
-    context: &Context,
-    console: &mut AgentConsole,
-    typed: &mut mpsc::Receiver<String>,
-    send: &Outgoing,
-    mut stream: Streaming<api::ServerMessage>,
-    endpoint: &str,
-) -> Result<SessionExit, CliError> {
+    let mut typed = stdin::spawn_line_reader(!work.auto);
+    let mut session = AgentSessionStream::sign_on(context, &work.agent, grace_ms).await?;
+    let mut stopped = std::pin::pin!(stop_signal());
+    // Actions wait here while the session reconnects.
+    let mut actions = Vec::new();
     loop {
         // If no chat is due, the timer branch is disabled and the instant is unused.
         let next_end = console.next_end();
         let wake = next_end.unwrap_or_else(Instant::now);
-        let actions = tokio::select! {
-            _ = stop_signal() => return sign_off(context, send, stream).await,
+        tokio::select! {
+            signal = &mut stopped => match session.is_connected() {
+                true => break,
+                // Signing off needs a stream, so the session expires with its grace period.
+                false => return Err(signal),
+            },
             // The session continues after stdin ends.
             Some(line) = typed.recv() => match agent_repl::parse_line(&line, &console.open_chats()) {
-                ReplInput::Nothing => Vec::new(),
-                ReplInput::Send(action) => vec![*action],
-                ReplInput::Print(text) => {
-                    context.output.print_note(&text);
-                    Vec::new()
-                }
-                ReplInput::SignOff => return sign_off(context, send, stream).await,
+                ReplInput::Nothing => {}
+                ReplInput::Send(action) => actions.push(*action),
+                ReplInput::Print(text) => context.output.print_note(&text),
+                ReplInput::SignOff => break,
             },
             () = tokio::time::sleep_until(wake), if next_end.is_some() => {
-                console.end_due_chats(Instant::now())
+                actions.extend(console.end_due_chats(Instant::now()));
             }
-            received = stream.message() => match received {
-                Ok(None) => return Ok(SessionExit::Broken("the node closed it".to_owned())),
-                Err(status) if watch::may_reopen(&status) => {
-                    return Ok(SessionExit::Broken(status.message().to_owned()));
-                }
-                Err(status) => {
-                    return Err(CliError::Server(Box::new(ServerError::new(&status, endpoint))));
-                }
-                Ok(Some(api::ServerMessage { event: None })) => Vec::new(),
-                Ok(Some(api::ServerMessage { event: Some(event) })) => {
-                    let actions = console.handle_event(&event, Instant::now());
-                    let fenced = matches!(event, Event::Fenced(_));
-                    print_server_event(context, event)?;
-                    if fenced {
-                        let why = "another session of this agent took over";
-                        return Err(CliError::Failed(why.to_owned()));
-                    }
-                    actions
-                }
-            },
-        };
-        for action in actions {
-            if send.send(wrap_action(action)).await.is_err() {
-                return Ok(SessionExit::Broken("the node stopped reading".to_owned()));
+            event = session.next_event() => {
+                let event = event?;
+                actions.extend(console.handle_event(&event, Instant::now()));
+                print_server_event(context, event)?;
+            }
+        }
+        if session.is_connected() {
+            for action in actions.drain(..) {
+                session.send_action(action).await;
             }
         }
     }
-}
-
-async fn sign_off(
-    context: &Context,
-    send: &Outgoing,
-    mut stream: Streaming<api::ServerMessage>,
-) -> Result<SessionExit, CliError> {
-    let goodbye = wrap_action(Action::SignOff(api::SignOff {}));
-    let id = goodbye.request_id.clone();
-    let answered = async {
-        if send.send(goodbye).await.is_err() {
-            return false;
-        }
-        while let Ok(Some(received)) = stream.message().await {
-            if matches!(received.event, Some(Event::Reply(reply)) if reply.request_id == id) {
-                return true;
-            }
-        }
-        // A node may also just close the stream.
-        true
-    };
-    if tokio::time::timeout(SIGN_OFF_TIMEOUT, answered).await != Ok(true) {
-        context
-            .output
-            .print_note("the sign-off was not confirmed; the session ends after its grace period");
-    }
-    print_session_event(context, &SessionEventView::SignedOff)?;
-    Ok(SessionExit::SignedOff)
+    session.sign_off().await;
+    print_session_event(context, &SessionEventView::SignedOff)
 }
 
 fn print_server_event(context: &Context, event: Event) -> Result<(), CliError> {
@@ -497,7 +362,6 @@ mod tests {
             console.handle_event(&welcome, now)[..],
             [Action::SetPresence(_)]
         ));
-        assert_eq!(console.epoch, 7);
         let offer = api::Offer {
             chat: Some(chat_in_phase(api::ChatPhase::Offered)),
             assignment: 3,

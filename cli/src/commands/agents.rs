@@ -40,7 +40,7 @@ enum AgentsSubcommand {
     /// Sign on as an agent and handle chats, for manual testing
     ///
     /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
-    /// list them. Ctrl-C or SIGTERM signs off.
+    /// list them. Ctrl-C or SIGTERM signs off. To write to a visitor, use `meridian chats talk`.
     Work(agent_work::AgentWorkArgs),
 }
 

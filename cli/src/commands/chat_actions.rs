@@ -188,7 +188,18 @@ pub(super) async fn leave_message(
 
 /// Starts, changes or stops the supervision of a chat.
 pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Result<(), CliError> {
-    let mode = match args.mode {
+    let chat = set_supervision(context, &args.chat_id, &args.actor.name, args.mode).await?;
+    chats::print_chat(context, chat)
+}
+
+/// Sets a supervisor's mode in a chat, and returns the chat.
+pub(super) async fn set_supervision(
+    context: &Context,
+    chat_id: &str,
+    name: &str,
+    mode: SuperviseMode,
+) -> Result<Option<api::Chat>, CliError> {
+    let mode = match mode {
         SuperviseMode::Monitor => api::WatchMode::Monitor,
         SuperviseMode::Whisper => api::WatchMode::Whisper,
         SuperviseMode::Barge => api::WatchMode::Barge,
@@ -196,15 +207,15 @@ pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Re
     };
     let request = api::SuperviseChatRequest {
         request_id: new_request_id(),
-        supervisor_id: args.actor.name,
-        chat_id: args.chat_id,
+        supervisor_id: name.to_owned(),
+        chat_id: chat_id.to_owned(),
         mode: mode.into(),
     };
     let call = context.cluster.call(request, async |channel, request| {
         let mut client = SupervisorServiceClient::new(channel);
         client.supervise_chat(request).await
     });
-    chats::print_chat(context, call.await?.value.chat)
+    Ok(call.await?.value.chat)
 }
 
 /// Transfers a chat as a supervisor.

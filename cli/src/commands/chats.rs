@@ -5,12 +5,13 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::explain_chat_request::AsOf;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 
-use super::{Context, chat_actions, new_request_id, pagination, watch};
+use super::chat_watch::watch_chat;
+use super::{Context, chat_actions, new_request_id, pagination, talk, watch};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::supervisor_client;
 use crate::completers;
 use crate::error::CliError;
-use crate::output::{DisplayClock, Tabular as _};
+use crate::output::DisplayClock;
 use crate::view::{ChatView, ExplanationView, parse_timestamp_ms};
 
 /// Subcommands of `meridian chats`.
@@ -22,7 +23,7 @@ pub enum ChatsCommand {
     Show(ShowChatArgs),
     /// Show a chat's timeline and routing decisions, now or at a past time
     Explain(ExplainChatArgs),
-    /// Show every change of a chat until it is closed
+    /// Show the changes and messages of a chat until it is closed
     Watch {
         /// Chat id
         #[arg(add = completers::chat_ids())]
@@ -30,6 +31,11 @@ pub enum ChatsCommand {
     },
     /// Start a chat as a visitor
     Start(StartChatArgs),
+    /// Talk in a chat as its visitor, agent or supervisor
+    ///
+    /// Prints the conversation and sends each line of input. Type /help to list the commands.
+    /// Without --agent or --supervise, you are the visitor.
+    Talk(talk::TalkArgs),
     /// Estimate the wait for a new chat, without starting one
     EstimateWait(chat_actions::EstimateWaitArgs),
     /// Leave a message or request a callback as a visitor
@@ -221,6 +227,7 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::Explain(args) => explain_chat(context, args).await,
         ChatsCommand::Watch { chat_id } => watch_chat(context, chat_id).await,
         ChatsCommand::Start(start_args) => start_chat(context, start_args).await,
+        ChatsCommand::Talk(args) => talk::run(context, args).await,
         ChatsCommand::Leave { chat_id } => leave_chat(context, chat_id).await,
         ChatsCommand::EstimateWait(args) => chat_actions::estimate_wait(context, args).await,
         ChatsCommand::Message(message) => chat_actions::leave_message(context, message).await,
@@ -309,50 +316,6 @@ async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Cl
     })
 }
 
-async fn watch_chat(context: &Context, chat_id: String) -> Result<(), CliError> {
-    let output = &context.output;
-    let show = |chat: api::Chat| {
-        let view = ChatView::from(chat);
-        output.print_event(&view, || match output.quiet {
-            true => view.id(),
-            false => view.event_line(&DisplayClock::system()),
-        })?;
-        Ok(view.is_closed())
-    };
-    watch::until_interrupted(for_each_change(context, chat_id, show)).await
-}
-
-/// Passes the chat and each later change to `on_change`, until it returns true.
-pub(super) async fn for_each_change(
-    context: &Context,
-    chat_id: String,
-    mut on_change: impl FnMut(api::Chat) -> Result<bool, CliError>,
-) -> Result<(), CliError> {
-    let request = api::GetChatRequest {
-        chat_id,
-        ..Default::default()
-    };
-    let open = async || {
-        let call = context
-            .cluster
-            .open_stream(request.clone(), async |channel, request| {
-                supervisor_client(channel).watch_chat(request).await
-            });
-        call.await
-    };
-    let mut last: Option<api::Chat> = None;
-    let skip_stale = |chat: api::Chat| {
-        // A reopened stream repeats the last state, or an older one if the replica lags.
-        let old = |last: &api::Chat| chat.log_index < last.log_index || chat == *last;
-        if last.as_ref().is_some_and(old) {
-            return Ok(false);
-        }
-        last = Some(chat.clone());
-        on_change(chat)
-    };
-    watch::for_each_message(context, open, skip_stale).await
-}
-
 impl StartChatArgs {
     /// Builds the API request.
     pub(super) fn to_request(&self) -> api::StartChatRequest {
@@ -401,6 +364,9 @@ async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliEr
         return watch_chat(context, chat_id).await;
     }
     show_changed(context, &chat_id).await?;
+    context
+        .output
+        .print_note(&format!("talk in it: meridian chats talk {chat_id}"));
     print_next_steps(context, &chat_id);
     Ok(())
 }

@@ -27,13 +27,17 @@ pub mod wait;
 mod what_if;
 
 mod agent_repl;
+mod agent_session;
 mod agent_work;
+mod chat_watch;
 mod confirm;
 mod nodes;
 mod pagination;
 mod ready;
 mod restore;
 mod set_time;
+mod stdin;
+mod talk;
 mod watch;
 
 use tokio::signal::unix::{SignalKind, signal};

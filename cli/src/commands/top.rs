@@ -78,7 +78,7 @@ pub async fn run(context: &Context, command: &TopCommand) -> Result<(), CliError
 /// Handles updates and keys, and redraws, until the user quits.
 async fn run_ui(mut updates: mpsc::Receiver<ModelUpdate>, theme: Theme) -> Result<(), CliError> {
     let mut screen = Screen::enter(theme.colour)?;
-    let mut events = screen::spawn_event_reader();
+    let mut events = super::stdin::spawn_event_reader();
     let mut tick = tokio::time::interval(TICK);
     let (mut model, mut ui) = (DashboardModel::default(), UiState::default());
     loop {

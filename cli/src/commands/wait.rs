@@ -8,7 +8,7 @@ use clap::{Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 
 use super::agents::{self, PresenceArg};
-use super::{Context, chats, cluster, queues, watch};
+use super::{Context, chat_watch, cluster, queues, watch};
 use crate::args::ConsistencyArgs;
 use crate::completers;
 use crate::error::CliError;
@@ -191,7 +191,7 @@ async fn check_condition(
                 seen.replace(format!("chat {chat_id} is {}", phase_word(chat.phase)));
                 state.is_met(&chat)
             };
-            chats::for_each_change(context, chat_id.clone(), take).await?;
+            chat_watch::for_each_change(context, chat_id.clone(), take).await?;
         }
         WaitCommand::Agent { agent_id, state } => {
             // Fetch first, to report an unknown agent and to watch only the agent's region.

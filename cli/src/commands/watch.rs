@@ -119,13 +119,13 @@ pub async fn for_each_message<M>(
 }
 
 /// The result of reading from a stream.
-enum StreamItem<M> {
+pub(super) enum StreamItem<M> {
     Message(M),
     /// The stream ended for this reason and may be reopened.
     Ended(String),
 }
 
-async fn read_stream_item<M>(
+pub(super) async fn read_stream_item<M>(
     stream: &mut Streaming<M>,
     endpoint: &str,
 ) -> Result<StreamItem<M>, CliError> {

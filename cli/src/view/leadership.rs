@@ -3,7 +3,7 @@
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::cluster::role_cell;
+use super::role_cell;
 use crate::output::{DisplayClock, Output, TableCell, Tabular, printable};
 use crate::time::{format_millis, format_relative, rfc3339};
 

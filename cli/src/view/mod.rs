@@ -3,20 +3,23 @@
 mod changes;
 mod chat;
 mod cluster;
+mod conversation;
 mod estimated_wait;
+mod explanation;
 mod leadership;
+mod nodes;
 mod state;
 mod version;
 
 pub use changes::{ChangeView, ChangesView};
-pub use chat::{CandidateView, ChatEventView, ChatView, ExplanationView, OfferView};
-pub(crate) use cluster::role_cell;
-pub use cluster::{
-    ClusterMemberView, ClusterStatusView, EndpointStatusResult, LogFilterView, NodeStatus,
-    newest_status,
-};
+pub use chat::{ChatView, OfferView};
+pub use cluster::{ClusterStatusView, EndpointStatusResult, newest_status};
+pub use conversation::{ConversationEntryView, describe_activity};
 pub use estimated_wait::{AvailabilityView, WaitView, parse_timestamp_ms};
+pub use explanation::{CandidateView, ChatEventView, ExplanationView};
 pub use leadership::LeadershipView;
+pub(crate) use nodes::role_cell;
+pub use nodes::{ClusterMemberView, LogFilterView, NodeStatus};
 pub use state::{AgentStateView, QueueStateView};
 pub use version::ConfigVersionView;
 
@@ -40,6 +43,8 @@ words!(closed_word, api::CloseReason, "CLOSE_REASON_");
 words!(chance_word, api::Availability, "AVAILABILITY_");
 words!(purpose_word, api::Purpose, "PURPOSE_");
 words!(watch_word, api::WatchMode, "WATCH_MODE_");
+words!(entry_word, api::EntryKind, "ENTRY_KIND_");
+words!(role_word, api::AuthorRole, "AUTHOR_ROLE_");
 words!(change_word, api::ChangeKind, "CHANGE_KIND_");
 
 /// Returns the diff marker for a kind of change.

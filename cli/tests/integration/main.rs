@@ -16,6 +16,7 @@ mod real_nodes;
 mod restore;
 mod settings;
 mod sun;
+mod talk;
 mod tls;
 mod top;
 mod transport;

@@ -1,11 +1,7 @@
-//! Full-screen terminal setup and input.
-
-use std::io;
+//! Full-screen terminal setup.
 
 use ratatui::buffer::Buffer;
-use ratatui::crossterm::event::{self, Event};
 use ratatui::crossterm::style::force_color_output;
-use tokio::sync::mpsc;
 
 use crate::error::CliError;
 
@@ -53,20 +49,4 @@ impl Drop for Screen {
 fn restore_terminal() {
     // A closed terminal needs no restoring.
     let _ = ratatui::try_restore();
-}
-
-/// Returns a channel of key and resize events. It ends after the first error.
-pub fn spawn_event_reader() -> mpsc::Receiver<io::Result<Event>> {
-    let (sender, receiver) = mpsc::channel(16);
-    // Use a detached thread: the read cannot be cancelled and must not block process exit.
-    std::thread::spawn(move || {
-        loop {
-            let event = event::read();
-            let failed = event.is_err();
-            if sender.blocking_send(event).is_err() || failed {
-                return;
-            }
-        }
-    });
-    receiver
 }
