@@ -254,7 +254,8 @@ impl Schemas {
     }
 }
 
-/// Returns the pattern of a value that JSON encodes as text. The digits of a number cannot overflow.
+/// Returns the pattern of a value that JSON encodes as text. The digits of a number cannot
+/// overflow.
 fn find_request_pattern(setting: &Setting) -> Option<&'static str> {
     Some(match setting.field.kind() {
         Kind::Int64 if setting.format == ValueFormat::Timestamp => {

@@ -59,20 +59,8 @@ impl Process {
 
     /// Sets the clock offset for the next start. Zero restores the real clock.
     pub fn set_clock_ahead(&mut self, hours: u32) {
-        let library = format!(
-            "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
-            std::env::consts::ARCH
-        );
-        assert!(
-            Path::new(&library).is_file(),
-            "{library} is missing: run `make setup`"
-        );
-        let clock = [
-            ("LD_PRELOAD", library),
-            ("FAKETIME", format!("+{hours}h")),
-            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
-        ];
-        self.environment = if hours > 0 { clock.into() } else { Vec::new() };
+        let clock = fake_clock_environment("FAKETIME", format!("+{hours}h"));
+        self.environment = if hours > 0 { clock } else { Vec::new() };
     }
 
     /// Sends a signal by name, such as `STOP`.
@@ -140,6 +128,31 @@ impl Drop for Process {
     }
 }
 
+/// Returns the variables that load libfaketime, with the one that gives it the time.
+fn fake_clock_environment(name: &'static str, value: String) -> Vec<(&'static str, String)> {
+    let library = format!(
+        "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
+        std::env::consts::ARCH
+    );
+    assert!(
+        Path::new(&library).is_file(),
+        "{library} is missing: run `make setup`"
+    );
+    vec![
+        ("LD_PRELOAD", library),
+        (name, value),
+        ("FAKETIME_CACHE_DURATION", "1".to_owned()),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
+    ]
+}
+
+/// Sets a node's clock ahead, also while it runs. The first call must precede the node's start.
+pub fn set_clock_offset(dir: &Path, id: u64, seconds: u32) {
+    let new = dir.join("new.clock");
+    std::fs::write(&new, format!("+{seconds}\n")).expect("written");
+    std::fs::rename(new, dir.join(format!("{id}.clock"))).expect("renamed");
+}
+
 /// Starts a node on `dir/ID`.
 pub fn spawn_node(
     dir: &Path,
@@ -165,7 +178,12 @@ pub fn spawn_node(
     arguments.push("--check-invariants".to_owned());
     arguments.extend(more.iter().map(|argument| (*argument).to_owned()));
     let log = dir.join(format!("{id}.log"));
-    let child = Process::spawn(&arguments, Vec::new(), &log);
+    let clock = dir.join(format!("{id}.clock"));
+    let environment = match clock.exists() {
+        true => fake_clock_environment("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
+        false => Vec::new(),
+    };
+    let child = Process::spawn(&arguments, environment.clone(), &log);
     let endpoint = Endpoint::from_shared(format!("http://{listen}")).expect("an address");
     let channel = endpoint
         .connect_timeout(Duration::from_millis(500))
@@ -173,7 +191,7 @@ pub fn spawn_node(
     Process {
         id,
         arguments,
-        environment: Vec::new(),
+        environment,
         listen,
         peer_listen,
         log,

@@ -21,6 +21,7 @@ mod lifecycle;
 mod logging;
 mod oidc;
 mod replay;
+mod scenarios;
 mod sessions;
 mod trace;
 mod visitors;

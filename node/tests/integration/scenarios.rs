@@ -1,0 +1,373 @@
+//! Conversations on real nodes, through links that freeze, break and delay.
+
+mod harness;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use meridian_client::EntryList::{Internal, Public};
+use meridian_client::{
+    ConversationFollower, FollowEvent, FollowOptions, NodeRotation, error_reason,
+};
+use meridian_proto::livechat::v1::EntryKind::{
+    Closed, Ended, HandedOver, IdleWarning, Joined, Message,
+};
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::livechat::v1::*;
+use meridian_wan_proxy::Cut;
+use tokio::time::timeout;
+
+use self::harness::{ChatPage, ChatScenario, ChatScreen, connect_through, expect_soon, list_texts};
+use crate::cluster::desktop::{Desktop, start_chat};
+use crate::cluster::{set_clock_offset, wait_until};
+
+/// Returns the reason for the next reconnect. No entry may arrive before it.
+async fn wait_reconnect(screen: &mut ChatScreen) -> String {
+    expect_soon(async {
+        loop {
+            match screen.follower.next_event().await.unwrap().unwrap() {
+                FollowEvent::Reconnecting(status) => return status.message().to_owned(),
+                FollowEvent::Update(update) => assert_eq!(update.messages.entries, []),
+            }
+        }
+    })
+    .await
+}
+
+#[track_caller]
+fn assert_within(began: Instant, seconds: u64) {
+    let took = began.elapsed();
+    assert!(took < Duration::from_secs(seconds), "took {took:?}");
+}
+
+#[tokio::test]
+async fn half_open_stream_catches_up_after_the_network_returns() {
+    let mut chat = ChatScenario::start().await;
+    // The network returns on new links, so the old connections stay dead without closing.
+    let ((wan, old), (_wan, new)) = (chat.open_links().await, chat.open_links().await);
+    let network = Arc::new(AtomicUsize::new(0));
+    let (links, current) = ([old, new], network.clone());
+    let connect =
+        move |turn: usize| links[current.load(Ordering::Relaxed)][turn % 3].connect_lazy();
+    let ChatPage {
+        mut sender,
+        mut screen,
+    } = chat.open_visitor_page(NodeRotation::from_fn(connect)).await;
+    let mut agent = chat.open_agent_page(chat.connect_directly(1)).await;
+
+    wan.cut_where(Cut::HoldBackward, |_| true);
+    for text in ["one", "two", "three"] {
+        agent.say(text).await;
+    }
+    let recover = async {
+        let (reason, ()) = tokio::join!(wait_reconnect(&mut screen), chat.skip_seconds(40));
+        assert_eq!(reason, "the stream is silent");
+        // Let the next attempt get stuck on the dead network too.
+        let attempt = timeout(Duration::from_secs(1), screen.follower.next_update());
+        assert!(attempt.await.is_err());
+        network.store(1, Ordering::Relaxed);
+        let back = Instant::now();
+        screen.read_texts(4).await;
+        assert_within(back, 5);
+    };
+    let (sent, ()) = tokio::join!(expect_soon(sender.send_text(Public, "hello?")), recover);
+    assert_eq!(sent.unwrap() + 1, agent.say("last").await);
+    for screen in [&mut screen, &mut agent.screen] {
+        assert_eq!(
+            screen.read_texts(5).await,
+            ["one", "two", "three", "hello?", "last"]
+        );
+    }
+}
+
+#[tokio::test]
+async fn half_open_stream_is_revealed_by_the_answer_to_a_message() {
+    let chat = ChatScenario::start().await;
+    let (wan, links) = chat.open_links().await;
+    let mut visitor = chat.open_visitor_page(connect_through(&links)).await;
+    wan.cut_where(Cut::Hold, |link| link.to == "1");
+    visitor.sender.participant.nodes.rotate();
+    visitor.say("hello?").await;
+    assert_eq!(
+        wait_reconnect(&mut visitor.screen).await,
+        "the stream lacks the newest message"
+    );
+    assert_eq!(visitor.screen.read_texts(1).await, ["hello?"]);
+}
+
+#[tokio::test]
+async fn lost_answer_is_repeated_at_other_nodes_and_stored_once() {
+    let mut chat = ChatScenario::start().await;
+    let (wan, links) = chat.open_links().await;
+    let mut visitor = chat.open_visitor_page(connect_through(&links[..1])).await;
+    let mut agent = chat.open_agent_page(chat.connect_directly(0)).await;
+    wan.cut_where(Cut::HoldBackward, |_| true);
+    tokio::select! {
+        _ = visitor.say("once") => panic!("the answer passed the frozen link"),
+        _ = agent.screen.read_texts(1) => wan.cut_where(Cut::Reset, |_| true),
+    };
+    let stored = agent.screen.entries.last().unwrap().number;
+    for (node, seconds) in [(1, 5), (2, 15 * 60)] {
+        chat.skip_seconds(seconds).await;
+        visitor.sender.participant.nodes = chat.connect_directly(node);
+        let answer = expect_soon(visitor.sender.repeat_last()).await.unwrap();
+        assert_eq!((answer.last_number, answer.newest_number), (stored, stored));
+    }
+    visitor.say("next").await;
+    assert_eq!(agent.screen.read_texts(2).await, ["once", "next"]);
+}
+
+#[tokio::test]
+async fn order_is_the_same_everywhere_although_clocks_differ() {
+    let chat = ChatScenario::start().await;
+    set_clock_offset(chat.dir.path(), 3, 30);
+    wait_until("the clock of node 3 is ahead", async || {
+        let mut admin = AdminServiceClient::new(chat.nodes[2].channel.clone());
+        let clock = admin
+            .diagnose(DiagnoseRequest {})
+            .await
+            .unwrap()
+            .get_ref()
+            .now_ms;
+        clock > jiff::Timestamp::now().as_millisecond() + 20_000
+    })
+    .await;
+    let (_wan, links) = chat.open_links().await;
+    let mut visitor = chat.open_visitor_page(connect_through(&links[2..])).await;
+    let mut agent = chat.open_agent_page(connect_through(&links[1..2])).await;
+    let numbered = |side: &str| (10..60).map(|n| format!("{side}-{n}")).collect::<Vec<_>>();
+    let talk = async |page: &mut ChatPage, side: &str| {
+        for text in numbered(side) {
+            page.say(&text).await;
+        }
+        page.screen.read_texts(100).await
+    };
+    let (order, of_agent) = tokio::join!(talk(&mut visitor, "ask"), talk(&mut agent, "reply"));
+    assert_eq!(order, of_agent);
+    for side in ["ask", "reply"] {
+        assert!(
+            order
+                .iter()
+                .filter(|text| text.starts_with(side))
+                .eq(&numbered(side)),
+            "{order:?}"
+        );
+    }
+    assert!(visitor.screen.entries.is_sorted_by_key(|entry| entry.at_ms));
+    let mut reader = visitor.sender.participant;
+    for node in 0..3 {
+        reader.nodes = chat.connect_directly(node);
+        let listed = expect_soon(reader.list_entries(Public, 0, 0))
+            .await
+            .unwrap();
+        assert_eq!(listed, visitor.screen.entries);
+    }
+}
+
+#[tokio::test]
+async fn late_bot_is_rejected_after_a_person_took_over() {
+    let mut chat = ChatScenario::start().await;
+    let mut session = Desktop::open_as("robo", &chat.nodes[1].channel, 0, 0)
+        .await
+        .unwrap();
+    session.set_available().await;
+    start_chat(&chat.nodes[0], "second").await;
+    chat.chat_id = session.accept_next().await;
+    let (wan, links) = chat.open_links().await;
+    let mut bot = chat
+        .open_staff_page(connect_through(&links[1..]), "robo", &session)
+        .await;
+    let mut visitor = chat.open_visitor_page(chat.connect_directly(2)).await;
+    bot.say("one moment").await;
+
+    wan.cut_where(Cut::HoldForward, |_| true);
+    let take_over = async {
+        let to = Some(destination::To::AgentId("anna".into()));
+        let request = MoveChatRequest {
+            request_id: "move".into(),
+            supervisor_id: "sam".into(),
+            chat_id: chat.chat_id.clone(),
+            to: Some(Destination { to }),
+            ..Default::default()
+        };
+        chat.supervisor_client().move_chat(request).await.unwrap();
+        chat.anna.accept_next().await;
+        wan.heal_all();
+    };
+    let (late, ()) = tokio::join!(expect_soon(bot.sender.send_text(Public, "late")), take_over);
+    assert_eq!(error_reason(&late.unwrap_err()), "NOT_PARTICIPANT");
+    chat.open_agent_page(chat.connect_directly(0))
+        .await
+        .say("I can help")
+        .await;
+    assert_eq!(
+        visitor.screen.read_texts(2).await,
+        ["one moment", "I can help"]
+    );
+    assert_eq!(
+        visitor.screen.list_kinds(),
+        [Joined, Message, HandedOver, Joined, Message]
+    );
+}
+
+#[tokio::test]
+async fn double_click_at_two_nodes_starts_one_chat() {
+    let mut chat = ChatScenario::start().await;
+    let (_wan, links) = chat.open_links().await;
+    let request = StartChatRequest {
+        request_id: "5d1c0b7e-93af-4c62-8e04-a7b31f6d29c8".into(),
+        queue_id: "support".into(),
+        languages: vec!["en".into()],
+        topic: "hello".into(),
+        ..Default::default()
+    };
+    let click = async |node: usize| {
+        let mut tab = VisitorServiceClient::new(links[node].connect_lazy());
+        tab.start_chat(request.clone())
+            .await
+            .unwrap()
+            .into_inner()
+            .chat
+            .unwrap()
+            .chat_id
+    };
+    let ids = expect_soon(join_all([1, 1, 2, 2].map(click))).await;
+    assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
+    let all = ListChatsRequest {
+        consistency: Consistency::Linearizable.into(),
+        ..Default::default()
+    };
+    let mut listed = chat
+        .supervisor_client()
+        .list_chats(all)
+        .await
+        .unwrap()
+        .into_inner()
+        .chats;
+    listed.retain(|other| other.chat_id != chat.chat_id);
+    assert_eq!(listed.len(), 1);
+    chat.chat_id.clone_from(&ids[0]);
+    let page = chat.open_visitor_page(chat.connect_directly(0)).await;
+    assert_eq!(list_texts(&page.screen.entries), ["hello"]);
+}
+
+#[tokio::test]
+async fn sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap() {
+    let queue = Queue {
+        idle_warning_ms: Some(0),
+        idle_close_ms: Some(0),
+        ..Default::default()
+    };
+    let mut chat = ChatScenario::start_with(queue, &["--messages-per-second", "10000"]).await;
+    let (wan, links) = chat.open_links().await;
+    let mut agent = chat.open_agent_page(chat.connect_directly(0)).await.sender;
+    let ChatPage { sender, mut screen } = chat.open_visitor_page(connect_through(&links)).await;
+    let mut visitor = sender.participant;
+    let options = FollowOptions {
+        fill_gaps: false,
+        ..Default::default()
+    };
+    screen.follower = ConversationFollower::new(visitor.clone(), options);
+    screen.read_kind(Joined).await;
+
+    for (seconds, count, at_once) in [(120, 1, 1), (600, 300, 50), (3 * 86_400, 5_000, 50)] {
+        let position = screen.entries.last().unwrap().number;
+        wan.cut_where(Cut::Reset, |_| true);
+        chat.skip_seconds(seconds).await;
+        let texts: Vec<_> = (0..count).map(|n| format!("{n} of {count}")).collect();
+        for batch in texts.chunks(20) {
+            let message = |text: &String| OutgoingMessage {
+                text: text.clone(),
+                ..Default::default()
+            };
+            let sent = agent.send_messages(Public, batch.iter().map(message).collect());
+            expect_soon(sent).await.unwrap();
+        }
+        // Linearizable reads make every replica current, as it would be after a real sleep.
+        join_all(chat.nodes.iter().map(crate::cluster::world::anna_state)).await;
+        wan.heal_all();
+        let awake = Instant::now();
+        let newest = screen
+            .read_until(|update| !update.messages.entries.is_empty())
+            .await
+            .messages;
+        assert_within(awake, 2);
+        assert_eq!(newest.skipped as usize, count - at_once);
+        let older = visitor.list_entries(Public, position, newest.entries[0].number);
+        let older = expect_soon(older).await.unwrap();
+        assert_eq!(list_texts(&[older, newest.entries].concat()), texts);
+    }
+}
+
+#[tokio::test]
+async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
+    let chat = ChatScenario::start().await;
+    let (wan, links) = chat.open_links().await;
+    let mut agent = chat.open_agent_page(connect_through(&links[1..])).await;
+    let mut visitor = chat.open_visitor_page(chat.connect_directly(2)).await;
+    agent.sender.participant.set_typing(Public).await.unwrap();
+    wan.cut_where(Cut::Hold, |_| true);
+    let typing = visitor
+        .screen
+        .read_until(|update| !update.activity.typing.is_empty())
+        .await;
+    let shown = Instant::now();
+    assert_eq!(typing.activity.typing[0].name, "anna");
+    visitor
+        .screen
+        .read_until(|update| update.activity.typing.is_empty())
+        .await;
+    assert_within(shown, 7);
+
+    // A supervisor shows that the signal for the note has reached the visitor's node.
+    wan.heal_all();
+    let mut supervisor = chat
+        .open_staff_page(chat.connect_directly(2), "", &chat.anna)
+        .await;
+    agent.sender.participant.set_typing(Internal).await.unwrap();
+    supervisor
+        .screen
+        .read_until(|update| !update.typing_notes.is_empty())
+        .await;
+    visitor.say("still there?").await;
+    visitor
+        .screen
+        .read_until(|update| {
+            assert_eq!(update.activity.typing, []);
+            !update.messages.entries.is_empty()
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn idle_chat_ends_only_if_the_visitor_owes_the_answer() {
+    let mut chat = ChatScenario::start().await;
+    let mut agent = chat.open_agent_page(chat.connect_directly(1)).await;
+    let mut visitor = chat.open_visitor_page(chat.connect_directly(2)).await;
+    agent.say("which order?").await;
+    chat.skip_seconds(5 * 60).await;
+    visitor.screen.read_kind(IdleWarning).await;
+    visitor.say("number 7").await;
+    chat.skip_seconds(20 * 60).await;
+    agent.say("anything else?").await;
+    for kind in [IdleWarning, Closed] {
+        chat.skip_seconds(5 * 60).await;
+        visitor.screen.read_kind(kind).await;
+    }
+    let expected = [
+        Joined,
+        Message,
+        IdleWarning,
+        Message,
+        Message,
+        IdleWarning,
+        Ended,
+        Closed,
+    ];
+    assert_eq!(visitor.screen.list_kinds(), expected);
+    let late = expect_soon(visitor.sender.send_text(Public, "wait")).await;
+    assert_eq!(error_reason(&late.unwrap_err()), "CHAT_CLOSED");
+}
