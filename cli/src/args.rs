@@ -7,6 +7,8 @@ use clap::{Args, ValueEnum};
 pub enum RoleArg {
     /// Start and watch chats for visitors
     Visitor,
+    /// Watch the wallboard
+    Board,
     /// Answer chats
     Agent,
     /// Read configuration, state and the audit log
@@ -22,6 +24,7 @@ impl RoleArg {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Visitor => "visitor",
+            Self::Board => "board",
             Self::Agent => "agent",
             Self::Auditor => "auditor",
             Self::Supervisor => "supervisor",

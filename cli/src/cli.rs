@@ -4,7 +4,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
     Context, agents, apply, audit, backup, certs, chats, cluster, completion, config, context,
-    doctor, drill, emergency_close, hours, keys, load, man, queues, sun, support, top, wait,
+    doctor, drill, emergency_close, hours, keys, load, man, queues, sun, support, top, trial, wait,
 };
 use crate::error::CliError;
 use crate::help;
@@ -92,6 +92,8 @@ pub enum CliCommand {
     /// List and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditCommand),
+    /// Run an example team, its web pages and a website locally
+    Try(trial::TryCommand),
     /// Simulate a day of chats and a region outage on a local cluster
     Demo(crate::demo::DemoCommand),
     /// Run a load test against a test cluster and report latencies
@@ -117,7 +119,7 @@ impl CliCommand {
     /// file.
     pub fn is_local(&self) -> bool {
         match self {
-            Self::Completion(_) | Self::Man(_) | Self::Context(_) => true,
+            Self::Completion(_) | Self::Man(_) | Self::Context(_) | Self::Try(_) => true,
             Self::Demo(_) | Self::Hours(_) | Self::Certs(_) | Self::Options => true,
             // With `--file`, the configuration does not come from a cluster.
             Self::Sun(command) => command.config_path().is_some(),
@@ -142,6 +144,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
             CliCommand::Context(command) => context::run(&output, global, command),
             // The demo starts its own cluster.
             CliCommand::Demo(command) => crate::demo::run(&output, command).await,
+            CliCommand::Try(command) => trial::run(&output, &command).await,
             CliCommand::Hours(command) => hours::run(&output, command),
             CliCommand::Certs(command) => certs::run(&output, command),
             CliCommand::Sun(command) => sun::run_file(&output, &command),
@@ -171,7 +174,10 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Keys(command) => keys::run(&context, command).await,
         CliCommand::Audit(command) => audit::run(&context, &command).await,
         // Local commands are handled above.
-        CliCommand::Completion(_) | CliCommand::Man(_) | CliCommand::Context(_) => Ok(()),
+        CliCommand::Completion(_)
+        | CliCommand::Man(_)
+        | CliCommand::Context(_)
+        | CliCommand::Try(_) => Ok(()),
         CliCommand::Demo(_) | CliCommand::Hours(_) | CliCommand::Certs(_) | CliCommand::Options => {
             Ok(())
         }

@@ -27,14 +27,14 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Cluster", &["cluster", "backup", "wait"]),
     ("Troubleshooting", &["doctor", "support-bundle"]),
     ("Security", &["certs", "keys", "audit"]),
-    ("Testing", &["demo", "load", "drill"]),
+    ("Testing", &["try", "demo", "load", "drill"]),
     ("Command line", &["context", "options", "completion", "man"]),
 ];
 
 const ROOT_TEMPLATE: &str = "{before-help}{about}\n\n{usage-heading} {usage}{after-help}";
 const ROOT_EXAMPLES: &str = "\
 Examples:
-  meridian demo          # try it on this machine
+  meridian try           # answer a visitor in your browser
   meridian apply --help  # show the help of a command
   meridian --version";
 

@@ -9,6 +9,19 @@ workspace:
     - {channel: sms, weight: 1, interrupting: true}
   break_after: 4h
   break: 30m
+  widgets:
+    - id: shop
+      title: Acme help
+      origins: ["https://shop.example"]
+      queues: [support]
+      public_keys:
+        - |
+          -----BEGIN PUBLIC KEY-----
+          MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAExlhS2DIyIVyvcc1v1pHfPHqwFSq4
+          V6nomNd6ZK/MxHPiSEkn+78+8ALD6Pht1ojN8x4fA5IiNxXO2++5mmDitg==
+          -----END PUBLIC KEY-----
+      require_token: true
+  saved_replies: [{name: hello, text: "Hello! How can I help?"}]
 
 regions:
   - {id: eu, zone: Europe/Berlin, schedule: day, neighbours: [us]}

@@ -10,6 +10,7 @@ use meridian_node::node::Node;
 use meridian_node::offline::OfflineCommand;
 use meridian_node::otlp;
 use meridian_node::settings::NodeSettings;
+use meridian_node::settings::web::PageFiles;
 use meridian_node::telemetry::Telemetry;
 use rustix::process::{Resource, Rlimit};
 use sd_notify::NotifyState;
@@ -23,12 +24,27 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 /// Time that blocking tasks get to finish after the node has stopped.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The web pages. They are embedded here, so that editing one does not recompile the library.
+#[derive(rust_embed::Embed)]
+#[folder = "pages"]
+#[allow_missing = true]
+struct EmbeddedPages;
+
+fn load_embedded_pages() -> PageFiles {
+    let files = EmbeddedPages::iter().filter_map(|name| {
+        let content = EmbeddedPages::get(&name)?.data;
+        Some((name.into_owned(), content.into_owned()))
+    });
+    files.collect()
+}
+
 fn main() -> ExitCode {
     let first_arg = std::env::args().nth(1).unwrap_or_default();
     let done = if OfflineCommand::NAMES.contains(&first_arg.as_str()) {
         run_offline(OfflineCommand::parse())
     } else {
         let mut settings = NodeSettings::parse();
+        settings.web.embedded_pages = Some(load_embedded_pages);
         raise_file_limit(&mut settings).and_then(|()| start_runtime(&settings))
     };
     match done {

@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use self::clients::serve_clients;
 use crate::access::AccessControl;
 use crate::access::oidc::OidcProvider;
+use crate::access::oidc::code_flow::CodeFlow;
 use crate::apply_observer::{ApplyTraceWriter, InvariantObserver};
 use crate::background::join_request::JoinClient;
 use crate::background::{isolation, orphans, placement, promotion, timers};
@@ -37,6 +38,7 @@ use crate::tasks::Tasks;
 use crate::tls::{ListenerKind, Tls};
 use crate::visitor_presence::VisitorPresence;
 use crate::web::WebLayer;
+use crate::web::pages::PageServer;
 
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
 const EXTRA_RESPONSES: usize = 10_000;
@@ -201,6 +203,7 @@ impl Node {
         let web = WebLayer::new(&settings.web, (!require_auth).then(|| network.clone()));
         let oidc = OidcProvider::open(&settings.access.sign_on, network.clone(), require_auth);
         let oidc = oidc.map_err(NodeError::Oidc)?;
+        let code_flow = CodeFlow::open(oidc.clone(), &settings.web).map_err(NodeError::Oidc)?;
         let dial = Arc::new(PeerDialer::new(
             settings.peer_address_overrides(),
             network,
@@ -239,6 +242,8 @@ impl Node {
             tasks.spawn(oidc.clone().run_key_refresh());
         }
         let access = AccessControl::new(driver.clone(), &settings.access, oidc, require_auth);
+        let access = Arc::new(access);
+        let pages = PageServer::new(driver.clone(), access.clone(), code_flow, &settings.web);
         let listener = (ListenerKind::Clients, tls.clone());
         let proxies = TrustedProxies::new(&settings.trusted_proxies);
         let connections = connection_limiter::accept_clients(
@@ -265,7 +270,7 @@ impl Node {
                 conversations,
             ),
             (connections, response_limit),
-            (web, CallLimitLayer::new(settings.calls_max), access),
+            (pages, web, CallLimitLayer::new(settings.calls_max), access),
         ));
         let (readers, metrics_listen) = scrapes.unzip();
         let exporters =

@@ -183,6 +183,23 @@ impl LocalCluster {
             is_led.then_some(()).ok_or("no leader yet".to_owned())
         })
         .await?;
+        self.wait_serving().await
+    }
+
+    /// Restarts every node with an additional flag.
+    ///
+    /// # Errors
+    /// A node does not start or ends.
+    pub async fn restart_with_flag(&mut self, flag: &str) -> Result<(), ClusterError> {
+        for i in 0..self.nodes.len() {
+            self.kill(i).await?;
+            self.nodes[i].arguments.push(flag.to_owned());
+            self.launch(i)?;
+        }
+        self.wait_serving().await
+    }
+
+    async fn wait_serving(&mut self) -> Result<(), ClusterError> {
         self.wait_until(
             "every node to accept agents",
             START_TIMEOUT,

@@ -27,7 +27,7 @@ pub enum KeysCommand {
     List(WatchArgs),
     /// Delete an API key; new requests with it are rejected
     Delete(DeleteKeyArgs),
-    /// Revoke all visitor tokens; web pages must get new ones from their server
+    /// Revoke all visitor tokens and OIDC sessions; widgets lose their chats
     RevokeTokens(RevokeTokensArgs),
 }
 
@@ -179,7 +179,7 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
             Ok(())
         }
         KeysCommand::RevokeTokens(revoke) => {
-            confirm("Revoke all visitor tokens?", revoke.yes)?;
+            confirm("Revoke all visitor tokens and OIDC sessions?", revoke.yes)?;
             let request = api::RevokeTokensRequest {
                 request_id: new_request_id(),
                 actor: revoke.actor.name,

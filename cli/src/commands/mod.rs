@@ -23,6 +23,7 @@ pub mod queues;
 pub mod sun;
 pub mod support;
 pub mod top;
+pub mod trial;
 pub mod wait;
 mod what_if;
 

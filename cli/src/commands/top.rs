@@ -1,6 +1,5 @@
 //! `meridian top`: a live dashboard of the cluster.
 
-mod coordinates;
 mod daylight;
 mod draw;
 mod map;

@@ -72,6 +72,16 @@ impl DemoRun<'_> {
         })
     }
 
+    /// Returns the wallboard's address on a node that survives. The query gives the simulated time.
+    pub fn wallboard_url(&self, nodes: &LocalCluster) -> String {
+        let (killed, _) = self.plan.busiest_hour();
+        let survivor = nodes.nodes.iter().find(|node| node.region != killed);
+        let node = &survivor.unwrap_or(&nodes.nodes[0]).client;
+        let TimeScale { began, from, .. } = self.scale;
+        let speed = self.scale.span_ms as f64 / self.scale.length_ms as f64;
+        format!("{node}/wall?began={began}&from={from}&speed={speed}")
+    }
+
     /// Runs the day to its end. Returns the report and the cluster state that it is based on.
     ///
     /// # Errors

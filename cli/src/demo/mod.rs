@@ -154,6 +154,10 @@ async fn run_demo(
         default_network: command.round_trips.is_empty(),
     };
     day.configure(nodes).await?;
+    output.print_note(&format!(
+        "watch the wallboard:  {}\n",
+        day.wallboard_url(nodes)
+    ));
     let live = DemoDisplay::new(output);
     let (report, state) = day.run(nodes, &live).await?;
     let printed = print_report(output, &report, &state, &setup.regions);

@@ -14,6 +14,7 @@
 //! - [`osm`] reads OpenStreetMap's `opening_hours`, and [`ical`] reads holidays from iCalendar
 //!   files. Both need the feature `import` and produce only local times.
 
+mod coordinates;
 mod hours;
 #[cfg(feature = "import")]
 pub mod ical;
@@ -22,6 +23,7 @@ pub mod lint;
 pub mod osm;
 pub mod preview;
 
+pub use coordinates::zone_coordinates;
 pub use hours::{CLOSURES_MAX, ClosedPeriod, REASON_BYTES_MAX, WorkingHours};
 pub use lint::LintFinding;
 

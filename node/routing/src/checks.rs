@@ -20,6 +20,7 @@ use crate::state::State;
 /// The current configuration with pending changes overlaid.
 pub(crate) struct PendingConfig<'a> {
     state: &'a State,
+    workspace: &'a Workspace,
     regions: BTreeMap<&'a RegionId, Option<&'a Region>>,
     schedules: BTreeMap<&'a ScheduleId, Option<&'a Schedule>>,
     pub(crate) queues: BTreeMap<&'a QueueId, Option<&'a Queue>>,
@@ -135,6 +136,7 @@ impl<'a> PendingConfig<'a> {
         }
         let mut view = PendingConfig {
             state,
+            workspace: &state.workspace,
             regions: BTreeMap::new(),
             schedules: BTreeMap::new(),
             queues: BTreeMap::new(),
@@ -142,7 +144,10 @@ impl<'a> PendingConfig<'a> {
         };
         for change in changes {
             let twice = match change {
-                ConfigChange::PutWorkspace(_) => None,
+                ConfigChange::PutWorkspace(workspace) => {
+                    view.workspace = workspace;
+                    None
+                }
                 ConfigChange::PutRegion(r) => view
                     .regions
                     .insert(&r.id, Some(r))
@@ -369,6 +374,11 @@ impl<'a> PendingConfig<'a> {
                 if let Some(queue) = agent.queues.iter().find(|s| queues.contains(&s.queue)) {
                     return Err(gone("queue", &queue.queue, by()));
                 }
+            }
+        }
+        for widget in &self.workspace.widgets {
+            if let Some(queue) = widget.queues.iter().find(|queue| queues.contains(queue)) {
+                return Err(gone("queue", queue, format!("widget '{}'", widget.id)));
             }
         }
         for queue in queues {

@@ -14,6 +14,7 @@ const AUDITORS: &[AccessRole] = &[Auditor];
 const VISITORS: &[AccessRole] = &[Visitor];
 const AGENTS: &[AccessRole] = &[Agent, Supervisor];
 const PARTICIPANTS: &[AccessRole] = &[Visitor, Agent, Supervisor];
+const STAFF_AND_BOARDS: &[AccessRole] = &[Board, Agent, Auditor, Supervisor];
 const INVITED_NODES: &[AccessRole] = &[Node];
 const OPERATORS_ONLY: &[AccessRole] = &[];
 
@@ -71,6 +72,16 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     (
+        "livechat.v1.PageService",
+        &[
+            ("WhoAmI", STAFF_AND_BOARDS),
+            ("GetDesk", AGENTS),
+            ("GetChatContext", AGENTS),
+            ("WatchBoard", STAFF_AND_BOARDS),
+            ("GetPanel", VISITORS),
+        ],
+    ),
+    (
         "livechat.v1.AdminService",
         &[
             ("GetConfiguration", READERS),
@@ -120,7 +131,8 @@ const REFLECTION: [&str; 2] = [
 /// Roles that may use reflection.
 const REFLECTION_ROLES: &[AccessRole] = &[Agent, Auditor, Supervisor];
 /// Methods that anonymous visitors may call, if the node allows such visitors.
-const PUBLIC: [&str; 2] = [
+const PUBLIC: [&str; 3] = [
+    "/livechat.v1.PageService/GetPanel",
     "/livechat.v1.VisitorService/EstimateWait",
     "/livechat.v1.VisitorService/StartChat",
 ];

@@ -8,6 +8,7 @@
 pub mod chats;
 pub mod methods;
 pub mod oidc;
+pub(crate) mod widget;
 
 use std::net::IpAddr;
 use std::num::NonZeroU32;
@@ -23,10 +24,11 @@ use meridian_routing::ids::{ChatId, NodeId, QueueId};
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::Identity;
 use tonic::Status;
-use tonic::codegen::http::header;
+use tonic::codegen::http::{HeaderValue, header};
 
 use self::methods::{AccessRule, AccessRules, is_public};
 use self::oidc::{OidcError, OidcProvider};
+use self::widget::WidgetVisit;
 use crate::credentials::AccessRole;
 use crate::credentials::tokens::{self, Credential};
 use crate::driver::{CallSource, Driver, WriteError, driver_status};
@@ -128,6 +130,13 @@ impl Principal {
                     name: chat.to_string(),
                     scope: Scope::Chat(chat),
                     queues: Vec::new(),
+                });
+            }
+            Credential::Session(session) => {
+                return Some(Self {
+                    role: AccessRole::from_name(&session.role)?,
+                    scope: Scope::One(session.name.clone()),
+                    name: session.name,
                 });
             }
             Credential::Node(id) => {
@@ -263,15 +272,15 @@ impl AccessControl {
         Ok(Some(principal))
     }
 
-    fn authenticate(&self, request: &Request) -> Result<Principal, Status> {
+    pub(crate) fn requires_auth(&self) -> bool {
+        self.require_auth
+    }
+
+    pub(crate) fn authenticate(&self, request: &Request) -> Result<Principal, Status> {
         if let Some(value) = request.headers().get(header::AUTHORIZATION) {
-            let parts = value.to_str().unwrap_or_default().split_once(' ');
-            // Schemes are case-insensitive (RFC 9110).
-            let token = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-            let Some((_, token)) = token else {
+            let Some(token) = parse_bearer(value) else {
                 return Err(unauthenticated("authorization must be `Bearer TOKEN`"));
             };
-            let token = token.trim();
             if let Some(oidc) = &self.oidc
                 && !tokens::is_cluster_token(token)
             {
@@ -291,10 +300,15 @@ impl AccessControl {
                     unauthenticated("the token is not valid or has expired: get a new one")
                 });
         }
-        let identity = request.extensions().get::<Arc<Identity>>();
+        // A widget's visitor stays a visitor, even if the browser has a staff certificate.
+        let in_widget = request.extensions().get::<Arc<WidgetVisit>>().is_some();
+        let identity = request
+            .extensions()
+            .get::<Arc<Identity>>()
+            .filter(|_| !in_widget);
         match identity.and_then(|identity| Principal::from_certificate(identity)) {
             Some(principal) => Ok(principal),
-            None if self.allow_anonymous => Ok(Principal {
+            None if self.allow_anonymous || in_widget => Ok(Principal {
                 role: AccessRole::Visitor,
                 name: String::new(),
                 scope: Scope::Anonymous,
@@ -341,11 +355,18 @@ impl AccessControl {
         )
     }
 
-    fn log_rejection(&self, reason: String) {
+    pub(crate) fn log_rejection(&self, reason: String) {
         if self.log_throttle.should_log(reason.clone()) {
             tracing::warn!(reason, "call rejected");
         }
     }
+}
+
+/// Returns the token of an `authorization` header.
+pub(crate) fn parse_bearer(value: &HeaderValue) -> Option<&str> {
+    let (scheme, token) = value.to_str().ok()?.split_once(' ')?;
+    // Schemes are case-insensitive (RFC 9110).
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
 fn missing_credentials() -> Status {

@@ -14,6 +14,8 @@ pub(crate) use schedule::schedule_to_api;
 
 use super::config::{ConfigValue as _, read_from_api};
 use crate::calendar;
+use crate::credentials::visitor_jwt::parse_public_key;
+use crate::settings::web::normalize_origin;
 use meridian_language::LanguageError;
 use meridian_routing::language::UNDETERMINED;
 
@@ -117,7 +119,7 @@ pub fn changes_from_api(
 ) -> Result<Vec<ConfigChange>, Reject> {
     let mut out = Vec::new();
     if let Some(w) = &config.workspace {
-        out.push(ConfigChange::PutWorkspace(read_from_api(w, "workspace")?));
+        out.push(ConfigChange::PutWorkspace(workspace_from_api(w)?));
     }
     for (i, s) in config.schedules.iter().enumerate() {
         out.push(ConfigChange::PutSchedule(resolve_schedule(
@@ -179,6 +181,36 @@ pub fn configuration_to_api(state: &meridian_routing::state::State) -> api::Conf
             .map(|a| agent_to_api(&a.config))
             .collect(),
     }
+}
+
+/// Converts a workspace. Normalizes the widgets' origins and checks their keys.
+fn workspace_from_api(proto: &api::Workspace) -> Result<Workspace, Reject> {
+    let mut workspace: Workspace = read_from_api(proto, "workspace")?;
+    for (i, widget) in workspace.widgets.iter_mut().enumerate() {
+        for (j, origin) in widget.origins.iter_mut().enumerate() {
+            *origin = normalize_origin(origin).map_err(|_| {
+                let fix = "give a URL without a path or wildcard, such as https://shop.example";
+                invalid(
+                    &format!("workspace.widgets[{i}].origins[{j}]"),
+                    "is not an origin",
+                    fix,
+                )
+            })?;
+        }
+        if let Some(j) = widget
+            .public_keys
+            .iter()
+            .position(|pem| parse_public_key(pem).is_none())
+        {
+            let field = format!("workspace.widgets[{i}].public_keys[{j}]");
+            return Err(invalid(
+                &field,
+                "is not a P-256 public key",
+                "give the output of `openssl pkey -pubout`",
+            ));
+        }
+    }
+    Ok(workspace)
 }
 
 pub(crate) fn workspace_to_api(workspace: &Workspace) -> api::Workspace {

@@ -248,6 +248,25 @@ pub fn wait_to_api(w: WaitRange) -> api::ExpectedWait {
     }
 }
 
+/// Returns the working periods that overlap `days`, which are counted from `now`.
+pub fn spans_to_api(
+    state: &State,
+    schedule: Option<&meridian_routing::ids::ScheduleId>,
+    now: Millis,
+    days: std::ops::Range<i64>,
+) -> Vec<api::UtcSpan> {
+    let [from, to] = [days.start, days.end].map(|days| now + days * 86_400_000);
+    let schedule = schedule.and_then(|id| state.schedules().get(id));
+    let spans = schedule.into_iter().flat_map(|schedule| &schedule.spans);
+    let spans = spans.filter(|span| span.end > from && span.start < to);
+    spans
+        .map(|span| api::UtcSpan {
+            from_ms: span.start,
+            to_ms: span.end,
+        })
+        .collect()
+}
+
 /// Returns all emergency closes.
 pub fn emergency_closes_to_api(state: &State) -> Vec<api::EmergencyClose> {
     let one = |(what, c): (&CloseTarget, &EmergencyClose)| api::EmergencyClose {

@@ -1,6 +1,7 @@
 //! Roles and the formats of tokens.
 
 pub mod tokens;
+pub mod visitor_jwt;
 
 /// The role of a principal, ordered from least to most privileged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -9,6 +10,8 @@ pub enum AccessRole {
     Node,
     /// Starts and watches chats.
     Visitor,
+    /// Watches the wallboard's figures, which name no person and no chat.
+    Board,
     /// Answers chats.
     Agent,
     /// Has read-only access to the configuration, the activity and the audit log.
@@ -21,8 +24,9 @@ pub enum AccessRole {
 
 impl AccessRole {
     /// All roles except [`AccessRole::Node`].
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Visitor,
+        Self::Board,
         Self::Agent,
         Self::Auditor,
         Self::Supervisor,
@@ -34,6 +38,7 @@ impl AccessRole {
         match self {
             Self::Node => "node",
             Self::Visitor => "visitor",
+            Self::Board => "board",
             Self::Agent => "agent",
             Self::Auditor => "auditor",
             Self::Supervisor => "supervisor",
@@ -48,6 +53,6 @@ impl AccessRole {
 
     /// Returns true for staff roles, which an OIDC token may grant.
     pub(crate) fn is_staff(self) -> bool {
-        !matches!(self, Self::Node | Self::Visitor)
+        !matches!(self, Self::Node | Self::Visitor | Self::Board)
     }
 }

@@ -1,11 +1,15 @@
-//! Bearer tokens: API keys, node invitations, and chat tokens for visitors.
+//! Bearer tokens: API keys, node invitations, staff sessions, and chat tokens for visitors.
 //!
-//! Chat tokens are signed, not stored. Every node can verify them.
+//! Sessions and chat tokens are signed, not stored. Every node can verify them.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use meridian_routing::access::{ApiKey, Digest, Secret};
 use meridian_routing::ids::{ChatId, Millis, NodeId};
 use meridian_routing::state::State;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 /// Prefix of API keys. It makes a leaked key recognizable in a log or repository.
@@ -14,6 +18,17 @@ const API_KEY_PREFIX: &str = "mkey.";
 pub const INVITATION_PREFIX: &str = "mjoin.";
 /// Prefix of chat tokens.
 const CHAT_PREFIX: &str = "mchat.";
+/// Prefix of staff sessions.
+pub const SESSION_PREFIX: &str = "msession.";
+
+/// A person who signed in with OpenID Connect.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StaffSession {
+    /// The user name.
+    pub name: String,
+    /// The name of the role.
+    pub role: String,
+}
 
 /// A verified token.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,6 +39,8 @@ pub enum Credential {
     Node(NodeId),
     /// A visitor's token for this chat.
     Chat(ChatId),
+    /// A browser's session.
+    Session(StaffSession),
 }
 
 /// Verifies a token. Returns `None` if it is forged, revoked, expired or of an unknown kind.
@@ -43,6 +60,9 @@ pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credentia
         let right = has_digest(secret, &invited.secret) && now < invited.until;
         return right.then_some(Credential::Node(id));
     }
+    if token.starts_with(SESSION_PREFIX) {
+        return verify_value(SESSION_PREFIX, token, state, now).map(Credential::Session);
+    }
     let (chat, signature) = token.strip_prefix(CHAT_PREFIX)?.rsplit_once('.')?;
     let signature = decode_hex(signature)?;
     let signed = signer(state.token_secret()?, chat);
@@ -52,7 +72,13 @@ pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credentia
 
 /// Returns true if the token has one of the cluster's prefixes. Does not verify it.
 pub fn is_cluster_token(token: &str) -> bool {
-    let mut kinds = [API_KEY_PREFIX, INVITATION_PREFIX, CHAT_PREFIX].into_iter();
+    let mut kinds = [
+        API_KEY_PREFIX,
+        INVITATION_PREFIX,
+        CHAT_PREFIX,
+        SESSION_PREFIX,
+    ]
+    .into_iter();
     kinds.any(|kind| token.starts_with(kind))
 }
 
@@ -69,6 +95,40 @@ pub fn issue_chat_token(chat: &ChatId, state: &State) -> Option<String> {
     let signature = signer.finalize().into_bytes();
     let hex: String = signature.iter().map(|b| format!("{b:02x}")).collect();
     Some(format!("{CHAT_PREFIX}{chat}.{hex}"))
+}
+
+/// Signs a value, or returns `None` if there is no signing secret yet. The value stays readable.
+///
+/// The signature covers `prefix`, so one kind of token never passes as another.
+pub fn sign_value(
+    prefix: &str,
+    value: &impl Serialize,
+    state: &State,
+    until: Millis,
+) -> Option<String> {
+    let payload = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&(until, value)).ok()?);
+    let signature = signer(state.token_secret()?, &format!("{prefix}\0{payload}")).finalize();
+    Some(format!(
+        "{prefix}{payload}.{}",
+        URL_SAFE_NO_PAD.encode(signature.into_bytes())
+    ))
+}
+
+/// Returns the value of a token from [`sign_value`], unless it is forged, revoked or expired.
+pub fn verify_value<T: DeserializeOwned>(
+    prefix: &str,
+    token: &str,
+    state: &State,
+    now: Millis,
+) -> Option<T> {
+    let (payload, signature) = token.strip_prefix(prefix)?.split_once('.')?;
+    let signed = signer(state.token_secret()?, &format!("{prefix}\0{payload}"));
+    signed
+        .verify_slice(&URL_SAFE_NO_PAD.decode(signature).ok()?)
+        .ok()?;
+    let (until, value): (Millis, T) =
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()?;
+    (now < until).then_some(value)
 }
 
 fn signer(secret: Secret, message: &str) -> Hmac<Sha256> {
@@ -144,6 +204,22 @@ mod tests {
             assert_eq!(verify_token(forged, &ours, 1_000), None, "{forged}");
         }
         assert_eq!(issue_chat_token(&chat, &State::default()), None);
+    }
+
+    #[test]
+    fn signed_value_is_bound_to_its_kind_secret_and_expiry() {
+        let (ours, revoked) = (state_after(vec![sign(1)]), state_after(vec![sign(2)]));
+        let token = sign_value("a.", &7, &ours, 5_000).unwrap();
+        let verify = verify_value::<u32>;
+        assert_eq!(verify("a.", &token, &ours, 4_999), Some(7));
+        assert_eq!(verify("a.", &token, &ours, 5_000), None);
+        assert_eq!(verify("a.", &token, &revoked, 0), None);
+        assert_eq!(verify("b.", &token.replacen('a', "b", 1), &ours, 0), None);
+        let [signed, forged] = ["[5000,7]", "[5000,8]"].map(|json| URL_SAFE_NO_PAD.encode(json));
+        assert_eq!(
+            verify("a.", &token.replace(&signed, &forged), &ours, 0),
+            None
+        );
     }
 
     #[test]

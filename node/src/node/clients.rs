@@ -9,6 +9,7 @@ use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceSer
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
+use meridian_proto::livechat::v1::page_service_server::{self, PageServiceServer};
 use meridian_proto::livechat::v1::supervisor_service_server::{self, SupervisorServiceServer};
 use meridian_proto::livechat::v1::visitor_service_server::{self, VisitorServiceServer};
 use tonic::body::Body;
@@ -27,6 +28,7 @@ use crate::ingress::serve::serve_http;
 use crate::metrics;
 use crate::protocol::{ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER};
 use crate::services::{self, admin, agent, conversation, supervisor, visitor};
+use crate::web::pages::{PageServer, serve_pages};
 use crate::web::{self, WebLayer};
 
 /// Adds [`STALE_HEADER`] to the responses of an isolated node.
@@ -50,6 +52,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         "",
         agent_service_server::SERVICE_NAME,
         conversation_service_server::SERVICE_NAME,
+        page_service_server::SERVICE_NAME,
         supervisor_service_server::SERVICE_NAME,
         visitor_service_server::SERVICE_NAME,
     ];
@@ -104,7 +107,7 @@ pub(super) async fn serve_clients(
         conversation::ConversationHandler,
     ),
     (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
-    (web, call_limits, access): (WebLayer, CallLimitLayer, AccessControl),
+    (pages, web, call_limits, access): (PageServer, WebLayer, CallLimitLayer, Arc<AccessControl>),
 ) {
     let (health, health_service) = tonic_health::server::health_reporter();
     let reflection = match &*REFLECTION {
@@ -134,12 +137,20 @@ pub(super) async fn serve_clients(
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
+            PageServiceServer::new(services::pages::PageHandler::new(driver.clone()))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
             AdminServiceServer::new(admins)
                 .max_decoding_message_size(ADMIN_BYTES_MAX)
                 .max_encoding_message_size(ADMIN_BYTES_MAX),
         );
     // Requests pass through the layers from top to bottom.
     let stack = ServiceBuilder::new()
+        .map_request(|request: http::Request<Body>| request.map(axum::body::Body::new))
+        .map_response(|response: Response| response.map(Body::new))
+        .layer(from_fn_with_state(Arc::new(pages), serve_pages))
+        .map_request(|request: axum::extract::Request| request.map(Body::new))
         .layer(web)
         .layer(call_limits)
         .map_request(web::transcode_request)
@@ -148,7 +159,7 @@ pub(super) async fn serve_clients(
         .map_response(|response: Response| response.map(Body::new))
         .layer(from_fn(metrics::measure_call))
         .map_response(add_stale_header(driver.clone()))
-        .layer(from_fn_with_state(Arc::new(access), check_access))
+        .layer(from_fn_with_state(access, check_access))
         .service(services.prepare().into_axum_router());
     let stopped = async move { driver.stopped().await };
     tokio::join!(

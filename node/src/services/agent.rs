@@ -443,14 +443,23 @@ impl StreamSession {
                             );
                         }
                     }
-                    for id in self.sent.chats.keys().filter(|id| !chats.contains_key(*id)) {
-                        if let Some(gone) = state.chats().get(id) {
-                            updates.push(Event::Chat(view::agent_chat_to_api(
-                                &state,
-                                gone,
-                                &self.agent,
-                            )));
-                        }
+                    for (id, sent) in self
+                        .sent
+                        .chats
+                        .iter()
+                        .filter(|(id, _)| !chats.contains_key(*id))
+                    {
+                        updates.push(Event::Chat(match state.chats().get(id) {
+                            Some(gone) => view::agent_chat_to_api(&state, gone, &self.agent),
+                            // An assist leaves the state as soon as it ends.
+                            None => Chat {
+                                phase: ChatPhase::Closed.into(),
+                                closed: CloseReason::Answered.into(),
+                                agent_id: String::new(),
+                                log_index: state.meta().index,
+                                ..sent.clone()
+                            },
+                        }));
                     }
                     (self.sent.offers, self.sent.chats) = (offers, chats);
                 }

@@ -11,11 +11,13 @@ use meridian_routing::effect::{Answer, UnmetPreference};
 use meridian_routing::estimated_wait;
 use meridian_routing::ids::*;
 use meridian_routing::limits::CHAT_LANGUAGES_MAX;
+use meridian_routing::model::Phase;
 use tonic::{Request, Response, Status};
 
 use super::waiting_limit::{Reservation, WaitingLimit};
 use super::{UnboxingStream, chat_stream, format_actor, principal_of, request_key};
 use crate::access::chats::ChatCaller;
+use crate::access::widget::WidgetVisit;
 use crate::access::{Principal, Scope};
 use crate::calendar;
 use crate::convert::command::RequestKey;
@@ -130,7 +132,11 @@ impl VisitorHandler {
         new: &NewChat,
     ) -> Result<Option<Reservation>, Status> {
         let state = self.driver.state();
-        if principal.scope != Scope::Anonymous || state.cached_request(VISITOR, &id.id).is_some() {
+        if principal.scope != Scope::Anonymous
+            || state
+                .cached_request(&format_actor(VISITOR, &new.visitor), &id.id)
+                .is_some()
+        {
             return Ok(None);
         }
         let address = origin.source.and_then(|source| source.address);
@@ -144,6 +150,23 @@ impl VisitorHandler {
                  answered (--anonymous-waiting-max)",
             )
         })
+    }
+
+    /// Checks and completes a widget's request. Returns the visitor's running chat, if another tab
+    /// has started one.
+    async fn prepare_widget_chat(
+        &self,
+        visit: &WidgetVisit,
+        request: &mut StartChatRequest,
+    ) -> Result<Option<ChatId>, Status> {
+        visit.check_queue(&request.queue_id)?;
+        request.visitor_id.clone_from(&visit.visitor);
+        let Some(chat) = visit.find_own_chat(&self.driver).await? else {
+            return Ok(None);
+        };
+        request.previous_chat_id = chat.id.to_string();
+        let has_ended = matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_));
+        Ok((!has_ended).then(|| chat.id.clone()))
     }
 
     /// Converts a request to a new chat. Also returns the languages that were ignored.
@@ -230,10 +253,14 @@ impl VisitorService for VisitorHandler {
         if let Scope::Chat(chat) = &principal.scope {
             self.authorize_chat(&principal, chat).await?;
         }
+        let visit = WidgetVisit::from_request(&request);
         let request = request.into_inner();
         // Browsers send Etc/Unknown, or zones newer than this node's data.
         let zone = calendar::zone(&request.zone).unwrap_or(jiff::tz::TimeZone::UTC);
         let start = request.chat.unwrap_or_default();
+        if let Some(visit) = visit {
+            visit.check_queue(&start.queue_id)?;
+        }
         if principal.scope == Scope::Anonymous {
             check_anonymous_fields(&start)?;
         }
@@ -304,8 +331,18 @@ impl VisitorService for VisitorHandler {
         request: Request<StartChatRequest>,
     ) -> Result<Response<StartChatResponse>, Status> {
         let (origin, principal) = (visitor_origin(&request), principal_of(&request));
-        let request = authorize_start(&principal, request.into_inner())?;
+        let visit = WidgetVisit::from_request(&request);
+        let mut request = authorize_start(&principal, request.into_inner())?;
         let id = request_key(&request.request_id, &request)?;
+        if let Some(visit) = &visit
+            && let Some(running) = self.prepare_widget_chat(visit, &mut request).await?
+        {
+            let chat = Some(self.load_visitor_chat(&running).await?);
+            return Ok(Response::new(StartChatResponse {
+                chat,
+                ..Default::default()
+            }));
+        }
         if request.visitor_id.is_empty() {
             check_unguessable(&request.request_id)?;
         }
@@ -328,7 +365,13 @@ impl VisitorService for VisitorHandler {
             place.confirm(&chat);
         }
         let visitor_chat = self.load_visitor_chat(&chat).await?;
-        let token = tokens::issue_chat_token(&chat, &self.driver.state());
+        let mut token = tokens::issue_chat_token(&chat, &self.driver.state());
+        if let Some(visit) = visit {
+            let token = token
+                .take()
+                .ok_or_else(|| driver_status(&WriteError::Starting))?;
+            visit.new_token.get_or_init(|| token);
+        }
         Ok(Response::new(StartChatResponse {
             chat: Some(visitor_chat),
             token: token.unwrap_or_default(),

@@ -4,13 +4,17 @@
 //! Requests are converted to gRPC first, so all protocols share the same handlers and access rules.
 
 mod api;
+mod assets;
+pub mod cookies;
 mod errors;
 mod json_request;
 mod json_response;
 mod openapi;
 mod origins;
+pub mod pages;
 #[cfg(test)]
 mod reference;
+mod sign_in;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};

@@ -194,6 +194,8 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         }),
         break_after_ms: gen_number(source, &TIMES),
         break_ms: gen_number(source, &TIMES),
+        widgets: Vec::new(),
+        saved_replies: Vec::new(),
     }
 }
 

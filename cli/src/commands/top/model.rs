@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use jiff::tz::TimeZone;
+use meridian_calendar::zone_coordinates;
 use meridian_proto::livechat::v1 as api;
 
-use super::coordinates::zone_coordinates;
 use super::nodes::{NodePoll, NodeTracker};
 
 /// The default answer target, used until a queue's configuration is loaded.

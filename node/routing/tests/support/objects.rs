@@ -206,6 +206,8 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         loads: args.list("loads").iter().map(parse_load).collect(),
         break_after_ms: args.ms("break_after", 0),
         break_ms: args.ms("break", 0),
+        widgets: Vec::new(),
+        saved_replies: Vec::new(),
     }));
     Command::Configure(changes)
 }

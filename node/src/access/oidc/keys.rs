@@ -14,7 +14,7 @@ use jsonwebtoken::{AlgorithmFamily, DecodingKey, Validation, decode, decode_head
 use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLock;
 use reqwest::redirect::Policy;
-use reqwest::{Client, Url};
+use reqwest::{Client, RequestBuilder, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
@@ -36,13 +36,24 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The keys of one provider, with the expected issuer and audience.
 pub(super) struct JwksCache {
     issuer: String,
-    audience: String,
+    pub(super) audience: String,
     /// A JWKS file to read instead of fetching the keys.
     file: Option<PathBuf>,
     network: Arc<dyn Network>,
     cached: RwLock<Option<CachedKeys>>,
     /// Notified when a token names an unknown key.
     cache_miss: Notify,
+}
+
+/// The provider's discovery document. Only sign-in needs the two endpoints.
+#[derive(Clone, Deserialize)]
+pub(super) struct ProviderMetadata {
+    issuer: String,
+    jwks_uri: String,
+    #[serde(default)]
+    pub(super) authorization_endpoint: String,
+    #[serde(default)]
+    pub(super) token_endpoint: String,
 }
 
 struct CachedKeys {
@@ -212,13 +223,14 @@ impl JwksCache {
         (!expected.algorithms.is_empty()).then_some(VerificationKey { id, key, expected })
     }
 
-    /// Discovers the JWKS URI and fetches the keys (OpenID Connect Discovery 1.0, section 4).
     async fn fetch_jwks(&self) -> Result<JwkSet, String> {
-        #[derive(Deserialize)]
-        struct ProviderMetadata {
-            issuer: String,
-            jwks_uri: String,
-        }
+        let (client, metadata) = self.discover_provider().await?;
+        self.fetch_json(client.get(&metadata.jwks_uri), &metadata.jwks_uri)
+            .await
+    }
+
+    /// Fetches the provider's endpoints (OpenID Connect Discovery 1.0, section 4).
+    pub(super) async fn discover_provider(&self) -> Result<(Client, ProviderMetadata), String> {
         // Build a client each time to reload the system's trusted CAs.
         let client = block_in_place(|| {
             let client = Client::builder().redirect(Policy::none());
@@ -227,25 +239,26 @@ impl JwksCache {
         let client = client.map_err(format_error_chain)?;
         let at = self.issuer.trim_end_matches('/');
         let at = format!("{at}/.well-known/openid-configuration");
-        let metadata: ProviderMetadata = self.fetch_json(&client, &at).await?;
+        let metadata: ProviderMetadata = self.fetch_json(client.get(&at), &at).await?;
         if metadata.issuer != self.issuer {
             let name = metadata.issuer;
             return Err(format!(
                 "{at} reports the issuer '{name}'; set --oidc-issuer to that value"
             ));
         }
-        self.fetch_json(&client, &metadata.jwks_uri).await
+        Ok((client, metadata))
     }
 
-    async fn fetch_json<T: DeserializeOwned>(
+    /// Sends `request`, whose URL is `at`, and parses the response.
+    pub(super) async fn fetch_json<T: DeserializeOwned>(
         &self,
-        client: &Client,
+        request: RequestBuilder,
         at: &str,
     ) -> Result<T, String> {
         if !self.is_secure_url(at) {
             return Err(format!("cannot fetch {at}: it is not https://"));
         }
-        let mut response = client.get(at).send().await.map_err(format_error_chain)?;
+        let mut response = request.send().await.map_err(format_error_chain)?;
         if !response.status().is_success() {
             return Err(format!("{at} returned {}", response.status()));
         }
@@ -262,7 +275,7 @@ impl JwksCache {
     }
 
     /// Returns true if responses from this URL cannot be altered in transit.
-    fn is_secure_url(&self, at: &str) -> bool {
+    pub(super) fn is_secure_url(&self, at: &str) -> bool {
         Url::parse(at).is_ok_and(|url| match url.scheme() {
             "https" => true,
             "http" => url

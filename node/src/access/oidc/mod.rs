@@ -1,5 +1,6 @@
 //! Verifies OpenID Connect (OIDC) tokens and maps their claims to a name and a role.
 
+pub mod code_flow;
 mod keys;
 #[cfg(test)]
 mod tests;

@@ -1,17 +1,34 @@
-//! Locates regions by their time zones.
+//! Locates regions and visitors by their time zones.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// IANA's table of zones and their principal cities' coordinates (tzdata 2026f, public domain).
 const ZONES: &str = include_str!("zone.tab");
 
-/// Returns the degrees north and east of a zone's city. Returns `None` for obsolete names and zones
-/// such as `UTC`.
-pub fn zone_coordinates(zone: &str) -> Option<(f64, f64)> {
+/// Former names that browsers still report, with the current names.
+const RENAMED_ZONES: [(&str, &str); 7] = [
+    ("America/Buenos_Aires", "America/Argentina/Buenos_Aires"),
+    ("America/Indianapolis", "America/Indiana/Indianapolis"),
+    ("Asia/Calcutta", "Asia/Kolkata"),
+    ("Asia/Katmandu", "Asia/Kathmandu"),
+    ("Asia/Rangoon", "Asia/Yangon"),
+    ("Asia/Saigon", "Asia/Ho_Chi_Minh"),
+    ("Europe/Kiev", "Europe/Kyiv"),
+];
+
+/// The ISO 6709 position of each zone.
+static POSITIONS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     let lines = ZONES.lines().filter(|line| !line.starts_with('#'));
-    let mut rows = lines.map(|line| line.split('\t').skip(1));
-    let coordinates = rows.find_map(|mut row| {
-        let coordinates = row.next()?;
-        (row.next()? == zone).then_some(coordinates)
-    })?;
+    let rows = lines.filter_map(|line| line.split('\t').nth(2).zip(line.split('\t').nth(1)));
+    rows.collect()
+});
+
+/// Returns the degrees north and east of a zone's city. Returns `None` for most obsolete names and
+/// for zones such as `UTC`.
+pub fn zone_coordinates(zone: &str) -> Option<(f64, f64)> {
+    let renamed = RENAMED_ZONES.iter().find(|(former, _)| *former == zone);
+    let coordinates = POSITIONS.get(renamed.map_or(zone, |(_, current)| current))?;
     let east = coordinates.get(1..)?.find(['+', '-'])? + 1;
     let (north, east) = coordinates.split_at(east);
     Some((parse_degrees(north, 2)?, parse_degrees(east, 3)?))
@@ -58,7 +75,7 @@ mod tests {
             let (north, east) =
                 zone_coordinates(zone).unwrap_or_else(|| panic!("{zone} has no place"));
             assert!(north.abs() <= 90.0 && east.abs() <= 180.0, "{zone}");
-            assert!(meridian_calendar::zone(zone).is_ok(), "{zone} is no zone");
+            assert!(crate::zone(zone).is_ok(), "{zone} is no zone");
         }
     }
 }
