@@ -27,7 +27,6 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The web pages. They are embedded here, so that editing one does not recompile the library.
 #[derive(rust_embed::Embed)]
 #[folder = "pages"]
-#[allow_missing = true]
 struct EmbeddedPages;
 
 fn load_embedded_pages() -> PageFiles {

@@ -9,9 +9,9 @@ use std::time::Duration;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::emergency_close::CloseTarget;
 use meridian_routing::ids::{Millis, RegionId};
-use meridian_routing::model::Phase;
+use meridian_routing::model::{Phase, Presence};
 use meridian_routing::service_level::MinuteStats;
-use meridian_routing::state::State;
+use meridian_routing::state::{AgentState, State};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
@@ -116,7 +116,7 @@ async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
                     .as_ref()
                     .and_then(|id| state.agents().get(id))
             {
-                let flow = (chat.zone.to_string(), agent.config.region.clone());
+                let flow = (chat.visit.zone.clone(), agent.config.region.clone());
                 *counts.answered.entry(flow).or_default() += 1;
             }
         }
@@ -132,7 +132,7 @@ fn locate_zone(zone: &str) -> Option<Coordinates> {
     })
 }
 
-/// Returns the largest flows. It drops unknown zones, because visitors can send any text.
+/// Returns the largest flows. It drops zones that have no place on the map.
 fn select_flows(answered: BTreeMap<(String, RegionId), u32>) -> Vec<BoardFlow> {
     let flows = answered.into_iter().filter_map(|((zone, region), chats)| {
         Some(BoardFlow {
@@ -206,12 +206,18 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Board {
     board
 }
 
+/// Returns true if the agent is available, or is still finishing chats.
+fn is_at_work(state: &State, agent: &AgentState) -> bool {
+    agent.presence == Presence::Available && state.is_working(agent)
+        || state.load(&agent.config.id) > 0
+}
+
 fn add_regions(board: &mut Board, state: &State, waiting: &BTreeMap<RegionId, u32>) {
     let (mut at_work, now) = (BTreeMap::new(), board.now_ms);
     for agent in state
         .agents()
         .values()
-        .filter(|agent| state.is_working(agent))
+        .filter(|agent| is_at_work(state, agent))
     {
         *at_work.entry(&agent.config.region).or_default() += 1;
         board.agents_at_work += 1;
@@ -300,7 +306,7 @@ mod tests {
         let known = (1..=60).map(|i: u32| (("Asia/Calcutta".into(), i.to_string().into()), i));
         let flows = select_flows(
             known
-                .chain([(("Rude/Word".into(), "eu".into()), 99)])
+                .chain([(("Etc/UTC".into(), "eu".into()), 99)])
                 .collect(),
         );
         assert_eq!((flows.len(), flows[0].chats), (FLOWS_MAX, 60));

@@ -17,7 +17,7 @@ use crate::access::widget::WidgetVisit;
 use crate::convert::view;
 use crate::credentials::AccessRole;
 use crate::driver::{Driver, driver_status};
-use crate::status::{conflict, not_found, permission_denied};
+use crate::status::{conflict, invalid, not_found, permission_denied};
 
 const COLLEAGUES_MAX: usize = 100;
 const EARLIER_CHATS_MAX: usize = 10;
@@ -68,7 +68,10 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Col
     let mut agents: Vec<_> = agents.collect();
     agents.sort_by_cached_key(|(id, agent)| {
         let occupancy = state.load(id) * 1_000 / agent.config.capacity_at(now).max(1);
-        (!state.takes_chats(agent), occupancy)
+        (
+            agent.presence != Presence::Available || !state.takes_chats(agent),
+            occupancy,
+        )
     });
     let colleagues = agents
         .into_iter()
@@ -222,6 +225,9 @@ impl PageService for PageHandler {
         request: Request<GetChatContextRequest>,
     ) -> Result<Response<GetChatContextResponse>, Status> {
         let (principal, request) = (principal_of(&request), request.into_inner());
+        if request.chat_id.is_empty() {
+            return Err(invalid("chat_id", "is empty; give the id of a chat"));
+        }
         // The offer or the wrap-up may come from a node that is ahead of this one.
         self.driver
             .wait_linearizable()

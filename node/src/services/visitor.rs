@@ -166,7 +166,13 @@ impl VisitorHandler {
         };
         request.previous_chat_id = chat.id.to_string();
         let has_ended = matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_));
-        Ok((!has_ended).then(|| chat.id.clone()))
+        let actor = format_actor(VISITOR, &visit.visitor);
+        let is_retry = self
+            .driver
+            .state()
+            .cached_request(&actor, &request.request_id)
+            .is_some();
+        Ok((!has_ended && !is_retry).then(|| chat.id.clone()))
     }
 
     /// Converts a request to a new chat. Also returns the languages that were ignored.
@@ -340,6 +346,7 @@ impl VisitorService for VisitorHandler {
             let chat = Some(self.load_visitor_chat(&running).await?);
             return Ok(Response::new(StartChatResponse {
                 chat,
+                resumed: true,
                 ..Default::default()
             }));
         }
@@ -375,6 +382,7 @@ impl VisitorService for VisitorHandler {
         Ok(Response::new(StartChatResponse {
             chat: Some(visitor_chat),
             token: token.unwrap_or_default(),
+            resumed: false,
             ignored: unreadable
                 .into_iter()
                 .chain(ignored)

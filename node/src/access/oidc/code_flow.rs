@@ -167,7 +167,8 @@ impl CodeFlow {
         let started = Instant::now();
         let claims = loop {
             match self.provider.keys.verify_token(&token) {
-                // The provider rotated its key. The browser cannot retry, because the code is spent.
+                // The provider rotated its key. The browser cannot retry, because the code is
+                // spent.
                 Err(OidcError::KeysUnavailable) if started.elapsed() < WAIT_MAX => {
                     sleep(KEY_POLL_INTERVAL).await
                 }
