@@ -137,6 +137,7 @@ impl Principal {
                     role: AccessRole::from_name(&session.role)?,
                     scope: Scope::One(session.name.clone()),
                     name: session.name,
+                    queues: Vec::new(),
                 });
             }
             Credential::Node(id) => {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::page_service_server::PageService;
 use meridian_proto::livechat::v1::*;
+use meridian_routing::conversation::EntryList;
 use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::model::{Phase, Presence};
 use meridian_routing::reason::{CandidateVerdict, DecisionReason};
@@ -12,12 +13,12 @@ use tonic::{Request, Response, Status};
 
 use super::board::BoardFeed;
 use super::{UnboxingStream, format_actor, principal_of};
-use crate::access::Principal;
+use crate::access::chats::ChatCaller;
 use crate::access::widget::WidgetVisit;
 use crate::convert::view;
 use crate::credentials::AccessRole;
 use crate::driver::{Driver, driver_status};
-use crate::status::{conflict, invalid, not_found, permission_denied};
+use crate::status::{conflict, not_found};
 
 const COLLEAGUES_MAX: usize = 100;
 const EARLIER_CHATS_MAX: usize = 10;
@@ -35,26 +36,6 @@ impl PageHandler {
             board: BoardFeed::new(driver.clone()),
             driver,
         }
-    }
-
-    /// Returns a chat that the caller may see. An agent's error does not reveal whether it exists.
-    fn find_visible_chat(
-        &self,
-        principal: &Principal,
-        request: &GetChatContextRequest,
-    ) -> Result<Arc<Chat>, Status> {
-        let chat = self
-            .driver
-            .state()
-            .chats()
-            .get(&ChatId::from(request.chat_id.as_str()))
-            .cloned();
-        if request.agent_id.is_empty() && principal.role != AccessRole::Agent {
-            return chat.ok_or_else(|| not_found("chat_id", "chat", &request.chat_id));
-        }
-        principal.check_agent(&request.agent_id)?;
-        let held = chat.filter(|chat| chat.holders().contains(&request.agent_id.as_str().into()));
-        held.ok_or_else(|| permission_denied("you neither own this chat nor have an offer for it"))
     }
 }
 
@@ -225,20 +206,25 @@ impl PageService for PageHandler {
         request: Request<GetChatContextRequest>,
     ) -> Result<Response<GetChatContextResponse>, Status> {
         let (principal, request) = (principal_of(&request), request.into_inner());
-        if request.chat_id.is_empty() {
-            return Err(invalid("chat_id", "is empty; give the id of a chat"));
-        }
+        let staff = StaffMember {
+            agent_id: request.agent_id.clone(),
+            ..Default::default()
+        };
+        let caller = ChatCaller::identify(principal, Some(staff))?;
         // The offer or the wrap-up may come from a node that is ahead of this one.
         self.driver
             .wait_linearizable()
             .await
             .map_err(|e| driver_status(&e))?;
-        let chat = self.find_visible_chat(&principal, &request)?;
-        let original = chat
-            .assist
-            .as_ref()
-            .and_then(|(id, _)| self.driver.state().chats().get(id).cloned());
-        let visitor_id = original.as_ref().unwrap_or(&chat).visitor.clone();
+        let id = ChatId::from(request.chat_id);
+        let named = self.driver.state().chats().get(&id).cloned();
+        let assist = named.as_ref().and_then(|chat| chat.assist.as_ref());
+        let original = assist.map_or(&id, |(original, _)| original);
+        let original = caller
+            .authorize_read(&self.driver, original, EntryList::Public)
+            .await?;
+        let visitor_id = original.visitor.clone();
+        let chat = named.unwrap_or(original);
         let earlier: Vec<Chat> = Vec::with_capacity(EARLIER_CHATS_MAX); // ARCHIVE
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
         let state = self.driver.state();
@@ -250,6 +236,9 @@ impl PageService for PageHandler {
             visitor_id,
             earlier_chats: earlier
                 .iter()
+                .filter(|earlier| {
+                    earlier.id != chat.id && caller.may_read(&state, earlier, EntryList::Public)
+                })
                 .map(|chat| earlier_chat_to_api(&state, chat))
                 .collect(),
             wrap_up_until_ms: match chat.phase {
