@@ -1,10 +1,13 @@
 //! Writes, verifies and restores backups. A backup is one checksummed file with the state and its
 //! history. Restoring it creates the data directory of a new cluster.
 
+mod archive;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use meridian_proto::log::v1 as pb;
+use meridian_storage::archive::ArchiveDir;
 use meridian_storage::keys::MetaKey;
 use meridian_storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
 use meridian_storage::{Batch, Db, RESTORE_MARKER, ReadView, Storage, StorageError};
@@ -41,6 +44,7 @@ pub struct ReplayedState {
 /// The database view that a backup is written from.
 pub(crate) struct BackupView<'a> {
     pub db: &'a Db,
+    pub archive: &'a ArchiveDir,
     pub view: &'a dyn ReadView,
     pub group: u32,
     pub last_applied: Option<LogId>,
@@ -84,11 +88,20 @@ pub(crate) fn write_backup(
         Some(replayed) => (Some(replayed.last_applied), replayed.hash),
         None => (source.last_applied, source.hash),
     };
+    let BackupView {
+        db, view, group, ..
+    } = source;
+    let files = snapshots::live_manifest(db, *view, *group)?.list_files(*view)?;
+    // A file that is newer than a replayed state may hold chats that were open in it.
+    let (newer, older): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| {
+        replayed.is_some_and(|replayed| file.last_index > replayed.last_applied.index)
+    });
     let header = pb::SnapshotHeader {
         group: source.group,
         last_applied: convert::encode_log_id_opt(last_applied.as_ref()),
         membership: source.membership.clone(),
         log_bytes: 0,
+        archive: older,
         backup: Some(pb::Backup {
             state_hash,
             ..backup
@@ -96,11 +109,16 @@ pub(crate) fn write_backup(
     };
     let target = temporary.path().with_extension("backup.tmp");
     let mut writer = SnapshotWriter::create(&target, temporary, &header)?;
-    let BackupView {
-        db, view, group, ..
-    } = source;
     for (key, value) in replayed.iter().flat_map(|f| &f.state) {
         writer.add_record(pb::Family::State, key, value)?;
+    }
+    for file in &header.archive {
+        archive::append_blocks(source.archive, file, &mut writer)?;
+    }
+    if let Some(replayed) = replayed {
+        for file in &newer {
+            archive::append_as_rows(source.archive, file, &replayed.history_filter, &mut writer)?;
+        }
     }
     snapshots::visit_records(
         db,
@@ -156,6 +174,7 @@ pub fn verify_backup(
             pb::Family::State => {
                 state.extend(records.records.into_iter().map(|r| (r.key, r.value)))
             }
+            pb::Family::Archive => {}
             _ => records.records.iter().for_each(|r| history(&r.key)),
         }
         Ok(())
@@ -170,8 +189,19 @@ pub fn verify_backup(
     Ok((file, backup))
 }
 
-/// Creates the seed node's data directory from a verified backup, and adds one history record.
-/// Other nodes join as usual.
+/// Changes to a backup's content during a restore.
+pub struct RestoreEdits<'a> {
+    /// Replaces all state records, if set.
+    pub state: Option<Vec<StateRecord>>,
+    /// History records to add or replace.
+    pub history: Vec<StateRecord>,
+    /// Selects history rows by key and value, including the added ones.
+    pub keep_row: &'a dyn Fn(&[u8], &[u8]) -> bool,
+    /// Selects the bundles of archive files.
+    pub keep_bundle: &'a dyn Fn(&pb::BundleKey) -> bool,
+}
+
+/// Creates the seed node's data directory from a verified backup. Other nodes join as usual.
 ///
 /// # Errors
 /// [`RestoreError`]. The partial directory is then unusable, and no node starts on it.
@@ -180,7 +210,7 @@ pub fn restore_backup(
     backup: &SnapshotFile,
     data_dir: &Path,
     seed: &SeedNode,
-    (key, value): &StateRecord,
+    edits: &RestoreEdits,
 ) -> Result<(), RestoreError> {
     ensure_empty(data_dir)?;
     let last_applied = backup.header().last_applied;
@@ -194,13 +224,6 @@ pub fn restore_backup(
     })?;
     let log_id = convert::decode_log_id_opt(last_applied.as_ref());
     let stored = StoredMembership::new(log_id, membership);
-    let header = pb::SnapshotHeader {
-        group: GROUP,
-        last_applied,
-        membership: Some(convert::encode_stored_membership(&stored)),
-        log_bytes: 0,
-        backup: None,
-    };
     let db = Db::open(storage, data_dir)?;
     let dir = SnapshotDir::new(data_dir.join("snapshots"), GROUP, db.files().clone());
     // This marker keeps nodes from starting on an incomplete directory.
@@ -209,16 +232,33 @@ pub fn restore_backup(
     // The marker is empty, so syncing the directory is enough.
     db.files().sync_dir(data_dir)?;
     db.files().make_dir(dir.path())?;
+    let archive = ArchiveDir::open(db.clone())?;
+    let header = pb::SnapshotHeader {
+        group: GROUP,
+        last_applied,
+        membership: Some(convert::encode_stored_membership(&stored)),
+        log_bytes: 0,
+        backup: None,
+        archive: archive::extract_files(backup, &archive, edits.keep_bundle)?,
+    };
     let target = dir.snapshot_path(last_applied.map_or(0, |id| id.index));
     let mut writer = SnapshotWriter::create(&target, dir.temp_file(), &header)?;
-    backup.read_records(|records| {
-        let family = records.family();
-        for record in &records.records {
-            writer.add_record(family, &record.key, &record.value)?;
-        }
-        Ok(())
+    for (key, value) in edits.state.iter().flatten() {
+        writer.add_record(pb::Family::State, key, value)?;
+    }
+    let mut copy_record = |family, key: &[u8], value: &[u8]| match family {
+        pb::Family::Archive => Ok(()),
+        pb::Family::State if edits.state.is_some() => Ok(()),
+        pb::Family::History if !(edits.keep_row)(key, value) => Ok(()),
+        _ => writer.add_record(family, key, value),
+    };
+    backup.read_records(|frame| {
+        let mut records = frame.records.iter();
+        records.try_for_each(|record| copy_record(frame.family(), &record.key, &record.value))
     })?;
-    writer.add_record(pb::Family::History, key, value)?;
+    for (key, value) in &edits.history {
+        copy_record(pb::Family::History, key, value)?;
+    }
     let file = writer.finish()?;
     snapshots::load_generation(&db, &file, GROUP, 1)?;
     // Its first term must come after that of the last entry.
@@ -350,6 +390,7 @@ impl OfflineStore {
         let view = self.db.view();
         let source = BackupView {
             db: &self.db,
+            archive: &ArchiveDir::open(self.db.clone())?,
             view: &*view,
             group: GROUP,
             last_applied: None,

@@ -177,6 +177,7 @@ pub fn encode_snapshot_meta(group: u32, meta: &SnapshotMeta) -> pb::SnapshotHead
         last_applied: encode_log_id_opt(meta.last_log_id.as_ref()),
         membership: Some(encode_stored_membership(&meta.last_membership)),
         log_bytes: 0,
+        archive: Vec::new(),
     }
 }
 

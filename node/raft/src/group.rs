@@ -1,6 +1,7 @@
 //! Assembles and runs one Raft group on this node.
 
 mod members;
+mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -26,7 +27,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::backup::ReplayedState;
 use crate::campaign::{self, LeaderContact};
 use crate::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
-use crate::error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
+use crate::error::{MemberError, ProposeError, ReadError, StartError};
 use crate::forwarder::Forwarder;
 use crate::log_store::LogStore;
 use crate::machine::StateMachine;
@@ -48,9 +49,6 @@ const CONTROL_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum time that a backup waits for a snapshot installation.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Pause before a snapshot is requested again. While one is written, openraft ignores the request.
-const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Startup configuration of a group.
 #[derive(Clone)]
@@ -123,9 +121,10 @@ pub struct RaftGroup {
     forwarder: Forwarder,
     /// Serializes membership changes.
     pub(crate) membership_lock: Arc<tokio::sync::Mutex<()>>,
-    /// Both background tasks are aborted when the last handle is dropped.
+    /// The background tasks are aborted when the last handle is dropped.
     _membership_task: Arc<AbortOnDropHandle<()>>,
     _campaign_task: Arc<AbortOnDropHandle<Infallible>>,
+    _snapshot_task: Arc<AbortOnDropHandle<()>>,
     leader_contact: LeaderContact,
     cluster: String,
     reader: StateReader,
@@ -195,7 +194,7 @@ impl RaftGroup {
         let raft = Raft::new(
             config.node_id,
             Arc::new(raft_config),
-            PeerNetwork(peers.clone()),
+            PeerNetwork(peers.clone(), reader.clone()),
             log,
             machine,
         )
@@ -217,11 +216,13 @@ impl RaftGroup {
             status.clone(),
             config.timing.clone(),
         );
+        let snapshots = snapshot::trigger_snapshots(raft.clone(), reader.pacer().clone());
         Ok(Self {
             raft,
             membership_lock,
             _membership_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(finisher))),
             _campaign_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(campaigns))),
+            _snapshot_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(snapshots))),
             leader_contact,
             timing: config.timing,
             forwarder: Forwarder::new(peers.clone()),
@@ -585,38 +586,9 @@ impl RaftGroup {
         &self.timing
     }
 
-    /// Writes a snapshot of at least what is applied now, and returns the index that it covers. Set
-    /// a deadline.
-    ///
-    /// # Errors
-    /// [`SnapshotError`].
-    pub async fn take_snapshot(&self) -> Result<u64, SnapshotError> {
-        let wanted = self.status().applied;
-        let (mut status, mut failure) = (self.watch_status(), self.reader.snapshot_failure());
-        loop {
-            let before = status.borrow_and_update().snapshot;
-            if before >= wanted {
-                return Ok(before);
-            }
-            // A snapshot already in progress may cover less. The loop then requests another.
-            let triggered = self.raft.trigger().snapshot().await;
-            triggered.map_err(|fatal| SnapshotError::Stopped(fatal.to_string()))?;
-            let written = async {
-                let written = status.wait_for(|now| now.snapshot != before).await;
-                written.map(drop)
-            };
-            tokio::select! {
-                Ok(()) = written => {}
-                Ok(()) = failure.changed() => {
-                    let why = failure.borrow().clone();
-                    return Err(SnapshotError::Failed(why));
-                }
-                why = self.wait_stopped() => return Err(SnapshotError::Stopped(why)),
-                // openraft silently ignores requests until it has processed the previous snapshot's
-                // result.
-                () = tokio::time::sleep(SNAPSHOT_RETRY_INTERVAL) => {}
-            }
-        }
+    /// Returns the reader of this node's state and history.
+    pub fn state_reader(&self) -> &StateReader {
+        &self.reader
     }
 
     /// Stops Raft. The directory is released once all handles, including the peer service, are

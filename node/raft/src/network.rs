@@ -4,14 +4,12 @@
 //! (`soft_ttl`). Failed calls are reported as unreachable, which makes openraft back off.
 
 mod pipeline;
+mod snapshot;
 
 use std::future::Future;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_client::PeerClient;
 use meridian_storage::snapshot::SnapshotFile;
 use openraft::OptionalSend;
@@ -33,11 +31,10 @@ use tonic::{Response, Status};
 use self::pipeline::Pipeline;
 use crate::convert::{self, MalformedMessage};
 use crate::peers::{Lane, Peers};
+use crate::state_machine::StateReader;
 use crate::types::{Config, LogId, NodeId, RaftNode, StoredSnapshot, Vote};
 use crate::wire;
 
-/// Bytes of a snapshot in one message.
-const CHUNK_BYTES: usize = 256 << 10;
 /// An append stream stalls after this multiple of the hard limit, plus the transfer time of its
 /// pending bytes.
 const STALL_FACTOR: u32 = 3;
@@ -45,17 +42,17 @@ const STALL_FACTOR: u32 = 3;
 pub(crate) type RpcError = RPCError<Config>;
 
 /// Makes the clients openraft asks for.
-pub struct PeerNetwork(pub Peers);
+pub struct PeerNetwork(pub Peers, pub StateReader);
 
 impl RaftNetworkFactory<Config> for PeerNetwork {
     type Network = Peer;
 
     async fn new_client(&mut self, target: NodeId, node: &RaftNode) -> Peer {
-        Peer::new(&self.0, target, node, Lane::Bulk)
+        Peer::new(self, target, node, Lane::Bulk)
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &RaftNode) -> Peer {
-        Peer::new(&self.0, target, node, Lane::Control)
+        Peer::new(self, target, node, Lane::Control)
     }
 }
 
@@ -65,12 +62,19 @@ pub struct Peer {
     pub(crate) target: NodeId,
     node: RaftNode,
     lane: Lane,
+    reader: StateReader,
 }
 
 impl Peer {
-    fn new(peers: &Peers, target: NodeId, node: &RaftNode, lane: Lane) -> Self {
+    fn new(
+        PeerNetwork(peers, reader): &PeerNetwork,
+        target: NodeId,
+        node: &RaftNode,
+        lane: Lane,
+    ) -> Self {
         Self {
             peers: peers.clone(),
+            reader: reader.clone(),
             target,
             node: node.clone(),
             lane,
@@ -310,86 +314,14 @@ impl RaftNetworkV2<Config> for Peer {
         if self.peers.is_paused() {
             return Err(self.paused_error().into());
         }
-        let start = pb::SnapshotStart {
-            route: self.peers.route(self.target),
-            vote: Some(convert::encode_vote(&vote)),
-            header: Some(snapshot.snapshot.header().clone()),
-            length: snapshot.snapshot.length(),
+        let answer = tokio::select! {
+            closed = cancel => return Err(closed.into()),
+            sent = self.send_snapshot(vote, snapshot.snapshot, option.soft_ttl()) => sent?,
         };
-        let (term, covered) = (vote.leader_id.term, snapshot.meta.last_log_id);
-        let progress = Arc::new(AtomicU64::new(0));
-        let parts = snapshot_parts(start, snapshot.snapshot, progress.clone());
-        let mut client = self.client(Lane::Bulk)?;
-        let call = client.snapshot(self.peers.request(parts));
-        tokio::pin!(call, cancel);
-
-        // A large snapshot may take long, so time out only without progress.
-        let limit = option.soft_ttl();
-        let mut seen = 0;
-        loop {
-            tokio::select! {
-                closed = &mut cancel => return Err(closed.into()),
-                result = &mut call => {
-                    let reply = result
-                        .map_err(|status| self.unreachable_error(RPCTypes::InstallSnapshot, &status))?
-                        .into_inner();
-                    let answer = convert::decode_vote(reply.vote.as_ref()).map_err(malformed)?;
-                    if let Some(covered) = covered.filter(|_| answer == vote) {
-                        self.peers.record_match(self.target, term, covered);
-                    }
-                    let vote = answer;
-                    return Ok(SnapshotResponse::new(vote));
-                }
-                () = tokio::time::sleep(limit) => {
-                    let now = progress.load(Ordering::Relaxed);
-                    if now == seen {
-                        return Err(self.timeout_error(RPCTypes::InstallSnapshot, limit).into());
-                    }
-                    seen = now;
-                }
-            }
+        if let Some(covered) = snapshot.meta.last_log_id.filter(|_| answer == vote) {
+            self.peers
+                .record_match(self.target, vote.leader_id.term, covered);
         }
+        Ok(SnapshotResponse::new(answer))
     }
-}
-
-/// Returns the message stream of a snapshot. A read error ends it early, and the receiver rejects
-/// the truncated snapshot.
-fn snapshot_parts(
-    start: pb::SnapshotStart,
-    file: SnapshotFile,
-    progress: Arc<AtomicU64>,
-) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
-    use pb::snapshot_request::Part;
-    let chunks = futures::stream::unfold(0, move |offset| {
-        let (file, progress) = (file.clone(), progress.clone());
-        async move {
-            if offset >= file.length() {
-                return None;
-            }
-            let read = meridian_runtime::blocking::spawn_blocking(move || {
-                file.read_at(offset, CHUNK_BYTES)
-            })
-            .await;
-            let data = match read {
-                Ok(Ok(data)) => data,
-                Ok(Err(error)) => {
-                    tracing::error!(%error, "a snapshot cannot be read for sending");
-                    return None;
-                }
-                Err(_) => return None,
-            };
-            let next = offset + data.len() as u64;
-            progress.store(next, Ordering::Relaxed);
-            let crc32c = crc32c::crc32c(&data);
-            let chunk = pb::SnapshotChunk {
-                offset,
-                data,
-                crc32c,
-            };
-            Some((Part::Chunk(chunk), next))
-        }
-    });
-    futures::stream::once(async { Part::Start(start) })
-        .chain(chunks)
-        .map(|part| pb::SnapshotRequest { part: Some(part) })
 }

@@ -87,6 +87,13 @@ impl ReplayLog {
         self.clear_on_error(self.add_checkpoint(snapshot, dir));
     }
 
+    /// Deletes the purged entries through `index`, and the checkpoints before it.
+    pub(crate) fn expire_through(&self, index: u64) -> Result<(), StorageError> {
+        let _changing = self.change_lock.lock();
+        self.log.keep_after(index)?;
+        self.prune()
+    }
+
     fn clear_on_error(&self, result: Result<(), StorageError>) {
         let Err(error) = result else { return };
         tracing::warn!(%error, "discarding replay data; retention restarts with the next snapshot");
@@ -122,6 +129,7 @@ impl ReplayLog {
         })?;
         let header = pb::SnapshotHeader {
             log_bytes,
+            archive: Vec::new(),
             ..snapshot.header().clone()
         };
         let target = self

@@ -1,6 +1,7 @@
 //! The gRPC service other nodes call.
 
-use std::io::Write as _;
+mod snapshot;
+
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -10,8 +11,6 @@ use meridian_proto::peer::v1::forward_many_reply::Outcome;
 use meridian_proto::peer::v1::peer_server;
 use meridian_runtime::clock::Clock;
 use meridian_runtime::log_throttle::LogThrottle;
-use meridian_storage::StorageError;
-use meridian_storage::snapshot::{SnapshotFile, TempFile};
 use meridian_tls::Identity;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -20,10 +19,9 @@ use parking_lot::Mutex;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::campaign::LeaderContact;
-use crate::chunks::SnapshotReceiver;
 use crate::convert;
 use crate::peers::{CLUSTER_HEADER, CLUSTER_UUID_HEADER, Peers};
-use crate::state_machine::{StateMachineStore, StateReader, run_blocking_io};
+use crate::state_machine::{StateMachineStore, StateReader};
 use crate::types::{Config, LogId, NodeId, Vote};
 use crate::wire;
 
@@ -162,31 +160,6 @@ impl PeerService {
             "this node's log is empty, so it denies its vote in a cluster that has one: if it was a voter, remove it, clear its directory, and add it again under a new id"
         );
         Some(VoteResponse::new(metrics.vote, None, false))
-    }
-
-    /// Receives a snapshot into a temporary file, which is removed on failure.
-    async fn receive_snapshot(
-        &self,
-        length: u64,
-        mut parts: Streaming<pb::SnapshotRequest>,
-    ) -> Result<TempFile, Status> {
-        let failed = |error: std::io::Error| Status::internal(error.to_string());
-        let incoming = self.reader.incoming_snapshot();
-        let made = run_blocking_io(move || incoming.create().map(|file| (incoming, file)));
-        let (mut incoming, mut file) = made.await.map_err(failed)?;
-        let mut receiver = SnapshotReceiver::new(length);
-        while let Some(part) = parts.message().await? {
-            let data = receiver.accept_chunk(part)?;
-            let written = run_blocking_io(move || {
-                file.write_all(&data)
-                    .map_err(StorageError::io(incoming.path()))?;
-                Ok((incoming, file))
-            });
-            (incoming, file) = written.await.map_err(failed)?;
-        }
-        receiver.finish()?;
-        let synced = run_blocking_io(move || incoming.sync(&file).map(|()| incoming));
-        synced.await.map_err(failed)
     }
 }
 
@@ -346,44 +319,22 @@ impl peer_server::Peer for PeerService {
             return Err(Status::invalid_argument("a start was expected"));
         };
         self.check_route(&identity, start.route.as_ref())?;
-        let vote = convert::decode_vote(start.vote.as_ref()).map_err(malformed)?;
-        let header = start.header.clone().unwrap_or_default();
-        if header.group != self.peers.group() {
-            return Err(Status::invalid_argument(format!(
-                "the snapshot is of group {}, its route names group {}",
-                header.group,
-                self.peers.group()
-            )));
-        }
-        let meta = convert::decode_snapshot_meta(header).map_err(malformed)?;
-
-        let incoming = self.receive_snapshot(start.length, parts).await?;
-        let file = run_blocking_io(move || SnapshotFile::open_temporary(incoming))
-            .await
-            .map_err(|error| Status::data_loss(error.to_string()))?;
-        if Some(file.header()) != start.header.as_ref() {
-            return Err(Status::data_loss(
-                "the snapshot file does not match the announced header",
-            ));
-        }
-        // Verify the whole file first. Raft treats a failed install as a disk failure and stops
-        // this node.
-        let checked = file.clone();
-        run_blocking_io(move || checked.read_records(|_| Ok(())))
-            .await
-            .map_err(|error| Status::data_loss(error.to_string()))?;
-        let snapshot = openraft::Snapshot {
-            meta,
-            snapshot: file,
+        let reply = match start.archive_digest.is_empty() {
+            true => self.receive_snapshot(start, parts).await,
+            false => self.receive_archive_file(start, parts).await,
         };
-        let response = self
-            .raft
-            .install_full_snapshot(vote, snapshot)
-            .await
-            .map_err(stopped_status)?;
-        Ok(Response::new(pb::SnapshotReply {
-            vote: Some(convert::encode_vote(&response.vote)),
-        }))
+        reply.map(Response::new)
+    }
+
+    async fn find_missing_files(
+        &self,
+        request: Request<pb::FindMissingFilesRequest>,
+    ) -> Result<Response<pb::FindMissingFilesReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let message = request.into_inner();
+        self.check_route(&identity, message.route.as_ref())?;
+        let digests = self.select_missing(message.digests).await?;
+        Ok(Response::new(pb::FindMissingFilesReply { digests }))
     }
 
     async fn forward(

@@ -16,6 +16,7 @@ use meridian_storage::{Batch, Db, FileSyncer, ReadView, StorageError, record};
 use openraft::storage::RaftSnapshotBuilder;
 use tokio::task::JoinHandle;
 
+use crate::manifest::{self, Manifest};
 use crate::types::{Config, SnapshotMeta, StoredSnapshot};
 
 const EXTENSION: &str = "snap";
@@ -149,6 +150,20 @@ pub fn read_applied(db: &Db, view: &dyn ReadView, group: u32) -> Result<pb::Appl
         .unwrap_or_default())
 }
 
+/// Returns the manifest of the generation that is live in `view`.
+pub(crate) fn live_manifest<'a>(
+    db: &'a Db,
+    view: &dyn ReadView,
+    group: u32,
+) -> Result<Manifest<'a>, StorageError> {
+    let generation = read_applied(db, view, group)?.generation;
+    Ok(Manifest {
+        db,
+        group,
+        generation,
+    })
+}
+
 /// Writes the group's records in `view` to a snapshot file.
 ///
 /// # Errors
@@ -167,6 +182,7 @@ pub fn write_snapshot(
         membership: applied.membership,
         log_bytes: 0,
         backup: None,
+        archive: live_manifest(db, view, group)?.list_files(view)?,
     };
     let index = applied.last_applied.map_or(0, |id| id.index);
     let mut writer = SnapshotWriter::create(&dir.snapshot_path(index), dir.temp_file(), &header)?;
@@ -199,6 +215,9 @@ pub fn visit_records(
         for item in view.range(name, &from, &to) {
             let (key, value) = item.map_err(|e| db.engine_error(e))?;
             let data_key = keys::data_key(&key);
+            if family == pb::Family::History && data_key.starts_with(manifest::PREFIX) {
+                continue;
+            }
             let payload = record::unseal(data_key, &value, || db.describe_record(&key, name))?;
             visit(family, data_key, payload)?;
         }
@@ -218,6 +237,12 @@ pub fn load_generation(
 ) -> Result<(), StorageError> {
     // An earlier attempt may have left something.
     delete_generations(db, group, generation, generation + 1)?;
+    let manifest = Manifest {
+        db,
+        group,
+        generation,
+    };
+    manifest.replace_files(&[], &file.header().archive)?;
     file.read_records(|records| {
         let name = FAMILIES
             .iter()

@@ -1,6 +1,8 @@
 //! Adapts the caller's state machine to openraft: applies batches, persists the state and takes
 //! snapshots.
 
+mod history;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
@@ -11,14 +13,16 @@ use futures::{FutureExt, Stream, StreamExt};
 use meridian_proto::log::v1 as pb;
 use meridian_routing::mutants::{self, Mutant};
 use meridian_runtime::blocking::{block_in_place, spawn_blocking};
+use meridian_storage::archive::ArchiveDir;
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
 use meridian_storage::{Batch, Db, StorageError, record};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{oneshot, watch};
 
+pub use self::history::{ArchiveEditor, HistoryRecords, HistoryView};
 use crate::applied_index::AppliedIndex;
 use crate::backup::{self, BackupView, ReplayedState};
 use crate::convert::{self, MalformedMessage};
@@ -26,6 +30,7 @@ use crate::log_cache::command_bytes;
 use crate::log_store::LogStore;
 use crate::machine::{StateMachine, WriteSet};
 use crate::replay::ReplayLog;
+use crate::snapshot_pacer::SnapshotPacer;
 use crate::snapshots::{self, SnapshotBuilder, SnapshotDir};
 use crate::types::{
     Config, Entry, LogId, NodeId, RaftNode, Reply, SnapshotMeta, StoredMembership, StoredSnapshot,
@@ -83,6 +88,12 @@ struct StoreInner {
     snapshot_failure: watch::Sender<String>,
     applied: AppliedIndex,
     replay_log: OnceLock<ReplayLog>,
+    pacer: Arc<SnapshotPacer>,
+    archive: ArchiveDir,
+    /// Held for reading with every view that may name archive files. Deleting files waits for it.
+    file_users: RwLock<()>,
+    /// Separates the archive's editor, which writes, from incoming snapshots and files.
+    archive_lock: Arc<tokio::sync::RwLock<()>>,
 }
 
 /// The state of one group, as openraft drives it.
@@ -186,6 +197,7 @@ impl StateReader {
         backup: pb::Backup,
     ) -> Result<Option<SnapshotFile>, StorageError> {
         let StoreInner { db, group, .. } = &*self.0;
+        let _files = self.0.file_users.read_recursive();
         let (view, last_applied, hash) = {
             let mut live = self.0.live.lock();
             self.0.flush_state(&mut live)?;
@@ -197,6 +209,7 @@ impl StateReader {
         }
         let membership = applied.membership;
         let source = BackupView {
+            archive: &self.0.archive,
             db,
             view: &*view,
             group: *group,
@@ -205,6 +218,10 @@ impl StateReader {
             hash,
         };
         backup::write_backup(&source, replayed, backup, self.0.dir.temp_file()).map(Some)
+    }
+
+    pub(crate) fn pacer(&self) -> &Arc<SnapshotPacer> {
+        &self.0.pacer
     }
 
     /// Returns the applied membership.
@@ -254,6 +271,12 @@ impl StateMachineStore {
                 end.map_or(0, |id| id.index),
             )));
         }
+        let archive = ArchiveDir::open(db.clone())?;
+        archive.check_files(
+            &snapshots::live_manifest(&db, &*db.view(), group)?.list_files(&*db.view())?,
+        )?;
+        let pacer = Arc::new(SnapshotPacer::default());
+        pacer.set_snapshot_bytes(current.as_ref().map_or(0, SnapshotFile::length));
         let shared = Arc::new(StoreInner {
             live: Mutex::new(LiveState {
                 machine,
@@ -269,6 +292,10 @@ impl StateMachineStore {
             snapshot_failure: watch::Sender::default(),
             applied: AppliedIndex::default(),
             replay_log: OnceLock::new(),
+            pacer,
+            archive,
+            file_users: RwLock::default(),
+            archive_lock: Arc::default(),
             dir,
             db,
             group,
@@ -418,6 +445,7 @@ impl StoreInner {
 
     /// Writes a snapshot of the current state. Signals `taken` once later writes cannot affect it.
     fn write_snapshot(&self, taken: oneshot::Sender<()>) -> Result<StoredSnapshot, StorageError> {
+        let _files = self.file_users.read_recursive();
         let view = {
             let mut live = self.live.lock();
             self.flush_state(&mut live)?;
@@ -519,6 +547,7 @@ impl StoreInner {
             return;
         }
         *current = Some(file.clone());
+        self.pacer.set_snapshot_bytes(file.length());
         if let Err(error) = self.dir.delete_older(index(file)) {
             tracing::warn!(%error, "an old snapshot stays until the next one");
         }
@@ -571,6 +600,7 @@ impl RaftStateMachine<Config> for StateMachineStore {
                 batch.push(next);
             }
             block_in_place(|| self.apply_batch(batch))?;
+            self.shared.pacer.count_applied(bytes);
         }
         Ok(())
     }
@@ -580,6 +610,9 @@ impl RaftStateMachine<Config> for StateMachineStore {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
+        if !self.shared.pacer.admit_snapshot() && !force {
+            return None;
+        }
         Some(self.start_snapshot(force).await)
     }
 

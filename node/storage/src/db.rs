@@ -255,6 +255,16 @@ impl Db {
             .map_err(|e| self.engine_error(e))
     }
 
+    /// Rewrites the database's files without deleted values. Blocks, but does not stop writes.
+    ///
+    /// # Errors
+    /// Any engine error.
+    pub fn compact_tables(&self) -> Result<(), StorageError> {
+        self.engine
+            .compact_tables()
+            .map_err(|e| self.engine_error(e))
+    }
+
     /// A consistent view of the database as it is now.
     pub fn view(&self) -> Box<dyn ReadView + '_> {
         self.engine.view()
@@ -360,6 +370,6 @@ fn describe(identity: &pb::Identity) -> String {
     )
 }
 
-fn hex(key: &[u8]) -> String {
+pub(crate) fn hex(key: &[u8]) -> String {
     key.iter().map(|byte| format!("{byte:02x}")).collect()
 }

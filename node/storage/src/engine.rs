@@ -105,6 +105,11 @@ pub trait Engine: Send + Sync {
 
     /// Flushes the memtables, which otherwise happens when they are full.
     fn flush_memtables(&self) -> Result<(), EngineError>;
+
+    /// Rewrites the engine's files without the deleted values that no open view can read.
+    fn compact_tables(&self) -> Result<(), EngineError> {
+        self.flush_memtables()
+    }
 }
 
 /// Statistics of a storage engine.

@@ -92,6 +92,18 @@ pub enum StorageError {
         /// The problem.
         what: String,
     },
+    /// An archive file is damaged or missing.
+    #[error(
+        "archive file {path} is corrupt: {what}. Copy it from another node that has a file of this \
+         name, or else: {}",
+        REPAIR
+    )]
+    CorruptArchive {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        what: String,
+    },
     /// Written by a newer version of this program.
     #[error(
         "{place} has format {found}, this version reads up to {supported}: start a version that knows format {found}, or rejoin as a learner with an empty directory and a new node id"

@@ -5,6 +5,7 @@
 //! | `raft_log` | group, index |
 //! | `raft_meta` | group, name |
 //! | `state`, `history` | group, generation, the machine's own key |
+//! | `archive_index` | see the `archive` module |
 
 /// The column family of log entries.
 pub const LOG: &str = "raft_log";
@@ -14,8 +15,10 @@ pub const META: &str = "raft_meta";
 pub const STATE: &str = "state";
 /// The column family of history records, which are read by key on demand.
 pub const HISTORY: &str = "history";
+/// The column family that locates records in archive files.
+pub const ARCHIVE_INDEX: &str = "archive_index";
 /// Every column family of a database.
-pub const FAMILIES: [&str; 4] = [LOG, META, STATE, HISTORY];
+pub const FAMILIES: [&str; 5] = [LOG, META, STATE, HISTORY, ARCHIVE_INDEX];
 
 /// A record of `raft_meta`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +35,8 @@ pub enum MetaKey {
     Trimmed,
     /// Last applied entry, membership and live generation.
     Applied,
+    /// The last completed archive run.
+    Archived,
 }
 
 impl MetaKey {
@@ -44,6 +49,7 @@ impl MetaKey {
             Self::Purged => "purged",
             Self::Trimmed => "trimmed",
             Self::Applied => "applied",
+            Self::Archived => "archived",
         }
     }
 
@@ -99,4 +105,14 @@ pub fn data(group: u32, generation_number: u64, key: &[u8]) -> Vec<u8> {
 /// The machine's key inside a data key.
 pub fn data_key(key: &[u8]) -> &[u8] {
     key.get(12..).unwrap_or_default()
+}
+
+/// Returns the smallest key after all keys that start with `prefix`, which is not all `0xff`.
+pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
+    let mut end = prefix.to_vec();
+    while end.pop_if(|byte| *byte == u8::MAX).is_some() {}
+    if let Some(last) = end.last_mut() {
+        *last += 1;
+    }
+    end
 }

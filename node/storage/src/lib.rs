@@ -5,6 +5,7 @@
 //! <data>/synced       the last synced position of the write-ahead log
 //! <data>/db/          the database
 //! <data>/snapshots/   the newest snapshot and temporary files
+//! <data>/archive/     packed history, which snapshots name instead of copying
 //! ```
 //!
 //! The Raft log is synced before it is acknowledged. The state is not, because it can be rebuilt
@@ -14,6 +15,7 @@
 //! A [`Storage`] opens the database's [`Engine`]: RocksDB or in-memory. The other files always use
 //! the real file system.
 
+pub mod archive;
 mod db;
 mod engine;
 mod error;

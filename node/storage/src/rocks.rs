@@ -197,6 +197,20 @@ impl Engine for RocksEngine {
         Some(sum)
     }
 
+    fn compact_tables(&self) -> Result<(), EngineError> {
+        // Flushing also deletes the old write-ahead logs.
+        self.flush_memtables()?;
+        let mut options = rocksdb::CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        options.set_bottommost_level_compaction(rocksdb::BottommostLevelCompaction::ForceOptimized);
+        for name in keys::FAMILIES {
+            self.0
+                .compact_range_cf_opt(self.cf(name), None::<&[u8]>, None::<&[u8]>, &options);
+        }
+        // The binding drops a compaction's result. A failed one makes the next flush fail.
+        self.flush_memtables()
+    }
+
     fn flush_memtables(&self) -> Result<(), EngineError> {
         let families = keys::FAMILIES.map(|name| self.cf(name));
         self.0

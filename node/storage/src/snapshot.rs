@@ -195,11 +195,32 @@ impl SnapshotFile {
         &self,
         mut each: impl FnMut(pb::SnapshotRecords) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
+        self.read_frames(|_, records| each(records))
+    }
+
+    /// Passes every record frame and its offset to `each`, in order.
+    pub(crate) fn read_frames(
+        &self,
+        mut each: impl FnMut(u64, pb::SnapshotRecords) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
         let mut frames = FrameReader::new(&self.path, self.file()?)?;
-        while let Some(records) = frames.next_records()? {
-            each(records)?;
+        loop {
+            let offset = frames.input.get_ref().offset - frames.input.buffer().len() as u64;
+            match frames.next_records()? {
+                Some(records) => each(offset, records)?,
+                None => return Ok(()),
+            }
         }
-        Ok(())
+    }
+
+    /// Reads the record frame at `offset`.
+    pub(crate) fn read_frame_at(&self, offset: u64) -> Result<pb::SnapshotRecords, StorageError> {
+        let file = self.file()?;
+        let mut frames = FrameReader::new(&self.path, file)?;
+        frames.input = BufReader::new(OffsetReader { file, offset });
+        frames
+            .next_records()?
+            .ok_or_else(|| corrupt(&self.path, "a frame is missing"))
     }
 
     /// Writes a synced copy, even if the file was renamed or unlinked.
@@ -283,7 +304,14 @@ impl SnapshotWriter {
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn finish(mut self) -> Result<SnapshotFile, StorageError> {
+    pub fn finish(self) -> Result<SnapshotFile, StorageError> {
+        let target = self.target.clone();
+        self.finish_temporary()?.rename(&target)?;
+        SnapshotFile::open(&target)
+    }
+
+    /// Completes and syncs the file under its temporary name.
+    pub(crate) fn finish_temporary(mut self) -> Result<TempFile, StorageError> {
         self.flush_records()?;
         let footer = pb::SnapshotFooter {
             records: self.count,
@@ -294,11 +322,11 @@ impl SnapshotWriter {
             .flush()
             .map_err(StorageError::io(self.temporary.path()))?;
         self.temporary.sync(self.out.get_ref())?;
-        self.temporary.rename(&self.target)?;
-        SnapshotFile::open(&self.target)
+        Ok(self.temporary)
     }
 
-    fn flush_records(&mut self) -> Result<(), StorageError> {
+    /// Ends the current frame.
+    pub(crate) fn flush_records(&mut self) -> Result<(), StorageError> {
         let records = std::mem::take(&mut self.pending);
         self.pending_bytes = 0;
         if records.records.is_empty() {
