@@ -4,7 +4,8 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
     Context, agents, apply, audit, backup, certs, chats, cluster, completion, config, context,
-    doctor, drill, emergency_close, hours, keys, load, man, queues, sun, support, top, trial, wait,
+    doctor, drill, emergency_close, hours, keys, load, man, queues, sun, support, top, trial,
+    visitors, wait,
 };
 use crate::error::CliError;
 use crate::help;
@@ -89,6 +90,9 @@ pub enum CliCommand {
     /// Manage API keys
     #[command(subcommand)]
     Keys(keys::KeysCommand),
+    /// Export and erase a visitor's personal data
+    #[command(subcommand)]
+    Visitors(visitors::VisitorsCommand),
     /// List and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditCommand),
@@ -172,6 +176,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Config(command) => config::run(&context, command).await,
         CliCommand::Load(command) => load::run(&context, command).await,
         CliCommand::Keys(command) => keys::run(&context, command).await,
+        CliCommand::Visitors(command) => visitors::run(&context, command).await,
         CliCommand::Audit(command) => audit::run(&context, &command).await,
         // Local commands are handled above.
         CliCommand::Completion(_)

@@ -26,7 +26,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Configuration", &["apply", "config", "hours", "sun"]),
     ("Cluster", &["cluster", "backup", "wait"]),
     ("Troubleshooting", &["doctor", "support-bundle"]),
-    ("Security", &["certs", "keys", "audit"]),
+    ("Security", &["certs", "keys", "audit", "visitors"]),
     ("Testing", &["try", "demo", "load", "drill"]),
     ("Command line", &["context", "options", "completion", "man"]),
 ];

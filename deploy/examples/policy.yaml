@@ -75,6 +75,7 @@ queues:
     hold_agent: 30s
     hold_team: 1m
     staff_min: 1
+    retention_days: 365
     idle_warning: 3m
     idle_close: 6m
     keep_card_numbers: true

@@ -1,21 +1,27 @@
 //! Creates backups, restores clusters from them, and salvages data after the permanent loss of a
 //! majority.
 
+mod erasure;
+
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use meridian_proto::log::v1 as log;
 use meridian_raft::ReplayError;
 use meridian_raft::backup::{
-    self, OfflineStore, ReplayedState, RestoreError, SeedNode, StateRecord,
+    self, HistoryFilter, OfflineStore, ReplayedState, RestoreEdits, RestoreError, SeedNode,
+    StateRecord,
 };
+use meridian_routing::conversation::EntryList;
 use meridian_routing::feature_level;
-use meridian_routing::ids::Millis;
+use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::state::State;
 use meridian_storage::Storage;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
+use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::convert::{command, entity, history};
+use crate::convert::{archive, command, conversation, entity, history};
 use crate::driver::Driver;
 use crate::replay::{ReplayPoint, state_at};
 use crate::replica::{self, encode_records};
@@ -102,7 +108,7 @@ impl Driver {
                 last_applied,
                 hash: replica::hash_records(&state),
                 state,
-                history_filter: Box::new(move |key, value| history_value_at(&then, key, value)),
+                history_filter: filter_history_at(then),
                 history: Vec::new(),
             };
             Ok((former, now))
@@ -111,6 +117,34 @@ impl Driver {
         let file = group.write_backup(Some(former), now).await?;
         Ok(Backup { file, _lock: lock })
     }
+}
+
+/// Returns a filter for the history at the state `then`. It needs each chat's keys in order.
+fn filter_history_at(then: State) -> HistoryFilter {
+    let closed = Mutex::new(BTreeSet::new());
+    Box::new(move |key, value| {
+        let Some(id) = archive::chat_of_key(key) else {
+            return history_value_at(&then, key, value);
+        };
+        if key == history::chat_key(&id) {
+            let record = history_value_at(&then, key, value)?;
+            closed.lock().insert(id);
+            return Some(record);
+        }
+        let was_in_list = |list| {
+            let newest = then
+                .chats()
+                .get(&id)
+                .map_or(0, |chat| chat.conversation.newest_number(list));
+            let [first, last] =
+                [1, newest].map(|number| conversation::entry_key(&id, list, number));
+            (&first[..]..=&last[..]).contains(&key)
+        };
+        let existed = closed.lock().contains(&id)
+            || was_in_list(EntryList::Public)
+            || was_in_list(EntryList::Internal);
+        existed.then(|| value.to_vec())
+    })
 }
 
 /// Returns the value that a history key had at the state `then`, or `None` if it did not exist.
@@ -132,6 +166,8 @@ fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         }
         (b'v' | b'w', rest) => (number(rest)? <= then.meta().version).then(|| value.to_vec()),
         (b'a', rest) => (number(rest)? <= then.meta().audit.records).then(|| value.to_vec()),
+        // Going back in time does not undo an erasure.
+        (&archive::TOMBSTONE_PREFIX, _) => Some(value.to_vec()),
         (&history::CLUSTER_ORIGIN_PREFIX, _) => {
             let origin = history::decode_cluster_origin(value).ok()?;
             (origin.log_index <= then.meta().index).then(|| value.to_vec())
@@ -154,6 +190,8 @@ pub struct VerifiedBackup {
     file: SnapshotFile,
     /// Number of earlier restores and recoveries in its history.
     origin_count: u64,
+    /// The chats that were erased before the backup was written.
+    tombstones: BTreeSet<ChatId>,
 }
 
 /// Audit details of a restore or recovery.
@@ -176,11 +214,20 @@ impl VerifiedBackup {
     /// [`RestoreError`].
     pub fn open(path: &Path) -> Result<Self, RestoreError> {
         let mut origin_count = 0;
+        let mut tombstones = BTreeSet::new();
         let count = &mut |key: &[u8]| {
+            tombstones.extend(
+                key.strip_prefix(&[archive::TOMBSTONE_PREFIX])
+                    .map(archive::parse_chat_id),
+            );
             origin_count += u64::from(key.first() == Some(&history::CLUSTER_ORIGIN_PREFIX));
         };
         let (file, _) = backup::verify_backup(path, validate_and_hash, count)?;
-        Ok(Self { file, origin_count })
+        Ok(Self {
+            file,
+            origin_count,
+            tombstones,
+        })
     }
 
     /// Returns the backup's header.
@@ -189,7 +236,7 @@ impl VerifiedBackup {
     }
 
     /// Creates the data directory of a new cluster's first node, and records the restore in its
-    /// history.
+    /// history. Leaves out the chats in `erased`, and those that the backup marks as erased.
     ///
     /// # Errors
     /// [`RestoreError`]. No node starts on a partly restored directory.
@@ -199,6 +246,7 @@ impl VerifiedBackup {
         data: &Path,
         first: &SeedNode,
         audit: &RestoreAudit,
+        mut erased: BTreeSet<ChatId>,
     ) -> Result<(), RestoreError> {
         let origin = log::ClusterOrigin {
             at: audit.at,
@@ -211,7 +259,17 @@ impl VerifiedBackup {
             log_index: last_applied_index(self.header()),
         };
         let record = history::encode_cluster_origin(self.origin_count + 1, &origin);
-        backup::restore_backup(storage, &self.file, data, first, &record)
+        erased.extend(self.tombstones.iter().cloned());
+        let mut changes =
+            erasure::erase_from_state(&self.file, &erased, &self.tombstones, &audit.actor)?;
+        changes.history.push(record);
+        let edits = RestoreEdits {
+            state: changes.state,
+            history: changes.history,
+            keep_row: &|key| archive::chat_of_key(key).is_none_or(|id| !erased.contains(&id)),
+            keep_bundle: &|key| !erased.contains(&archive::parse_chat_id(&key.id)),
+        };
+        backup::restore_backup(storage, &self.file, data, first, &edits)
     }
 }
 

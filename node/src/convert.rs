@@ -4,6 +4,7 @@
 
 mod access;
 pub mod api;
+pub mod archive;
 mod chat;
 pub mod command;
 mod config;

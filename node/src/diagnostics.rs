@@ -64,6 +64,8 @@ pub struct NodeFacts {
     pub disk_free: Option<u64>,
     /// Number of the last thousand fsyncs that exceeded the configured time.
     pub slow_syncs: usize,
+    /// Log index of the last archive run that this node completed.
+    pub archived_index: u64,
     /// The result of the replay check. `None` if no replay data is retained.
     pub replay_check: Option<Result<ReplayCheck, String>>,
     /// The cluster's time and the clocks.
@@ -93,6 +95,10 @@ impl NodeFacts {
             public_certificate_left,
             disk_free: disk.map(|disk| disk.f_bavail * 100 / disk.f_blocks),
             slow_syncs: metrics::slow_syncs(group.timing().slowest_sync()),
+            archived_index: group
+                .state_reader()
+                .read_archive_progress()
+                .map_or(0, |(run, _)| run.index),
             replay_check,
             times,
         }
@@ -120,6 +126,7 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     check_drains(state, facts, &mut found);
     check_certificates(facts, &mut found);
     check_disk(facts, &mut found);
+    check_archive_run(state, facts, &mut found);
     check_long_waits(state, &mut found);
     check_emergency_closes(state, &mut found);
     check_api_keys(state, &mut found);
@@ -193,6 +200,20 @@ fn check_replay(facts: &NodeFacts, found: &mut Vec<Finding>) {
         let what = format!("invariant broken: {broken}");
         let about = (Severity::Critical, "state");
         add_findings(found, about, vec![String::new()], &what, INVARIANT_FIX);
+    }
+}
+
+/// Reports an archive run that is incomplete hours after it was due.
+fn check_archive_run(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let (plan, now) = (&state.meta().archive, state.meta().now);
+    if facts.archived_index < plan.index && now - plan.pack_before > 2 * HOUR_MS {
+        add_findings(
+            found,
+            (Severity::Warning, "node"),
+            vec![facts.node_id.to_string()],
+            "it has not completed today's archive run: erased and expired data stays on its disk",
+            "wait if it has just started or joined; otherwise search its log for \"archive run\"",
+        );
     }
 }
 

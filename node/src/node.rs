@@ -19,7 +19,7 @@ use crate::access::oidc::OidcProvider;
 use crate::access::oidc::code_flow::CodeFlow;
 use crate::apply_observer::{ApplyTraceWriter, InvariantObserver};
 use crate::background::join_request::JoinClient;
-use crate::background::{isolation, orphans, placement, promotion, timers};
+use crate::background::{archive, isolation, orphans, placement, promotion, timers};
 use crate::dial::PeerDialer;
 use crate::driver::{Driver, ForwardHandler, WriteError, WriteOrigin};
 use crate::env::{ApplyObserver, Environment};
@@ -286,6 +286,11 @@ impl Node {
         tasks.spawn(timers::raise_feature_level(driver.clone()));
         tasks.spawn(placement::run_placement(driver.clone()));
         tasks.spawn(orphans::reap_orphans(driver.clone()));
+        tasks.spawn(archive::propose_runs(
+            driver.clone(),
+            settings.archive_interval_ms,
+        ));
+        tasks.spawn(archive::execute_runs(driver.clone()));
         tasks.spawn(isolation::monitor_isolation(
             driver.clone(),
             (timing.isolated_after(), timing.disconnect_agents_after()),

@@ -1,15 +1,16 @@
 //! Offline commands for data directories and backups: verify, restore and recover.
 
+use std::collections::BTreeSet;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
-use meridian_backup_store::{BackupStoreError, download, is_s3_url};
+use meridian_backup_store::{BackupStore, BackupStoreError, download, is_s3_url};
 use meridian_proto::log::v1 as log;
 use meridian_raft::RaftNode;
 use meridian_raft::backup::{RestoreError, SeedNode};
-use meridian_routing::ids::Millis;
+use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::limits;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::Storage;
@@ -172,8 +173,17 @@ impl OfflineCommand {
     pub async fn execute(self, env: Environment) -> Result<String, OfflineError> {
         let (local, _temp_dir) = self.prepare_local_copy().await?;
         let now = env.clock.now();
-        let work =
-            spawn_blocking(move || self.run_blocking(&*env.storage, env.new_id(), now, local));
+        let listed = match &self {
+            // A missing backup has its own error.
+            Self::Restore { from, .. } if local.is_file() => {
+                BackupStore::of_backup(from)?.read_erased_chats().await?
+            }
+            _ => BTreeSet::new(),
+        };
+        let erased = listed.into_iter().map(ChatId::from).collect();
+        let work = spawn_blocking(move || {
+            self.run_blocking(&*env.storage, env.new_id(), now, local, erased)
+        });
         // Dropping `_temp_dir` afterwards removes the copy.
         work.await.map_err(OfflineError::TaskFailed)?
     }
@@ -214,6 +224,7 @@ impl OfflineCommand {
         cluster_uuid: String,
         now: Millis,
         local: PathBuf,
+        erased: BTreeSet<ChatId>,
     ) -> Result<String, OfflineError> {
         match self {
             Self::Verify { file } if file.is_dir() => {
@@ -239,7 +250,7 @@ impl OfflineCommand {
                 let audit = first.restore_audit(&source.given, false, now);
                 let node = first.first_node(backup.header(), cluster_uuid);
                 backup
-                    .restore(storage, &first.data, &node, &audit)
+                    .restore(storage, &first.data, &node, &audit, erased)
                     .map_err(|e| source.add_context(e))?;
                 Ok(first.describe_next_steps(backup.header(), &node))
             }
@@ -252,7 +263,7 @@ impl OfflineCommand {
                 let backup = VerifiedBackup::open(salvaged.path())?;
                 let node = first.first_node(backup.header(), cluster_uuid);
                 let audit = first.restore_audit(&from, accept_loss, now);
-                backup.restore(storage, &first.data, &node, &audit)?;
+                backup.restore(storage, &first.data, &node, &audit, erased)?;
                 Ok(first.describe_next_steps(backup.header(), &node))
             }
         }

@@ -12,7 +12,7 @@ use meridian_routing::audit::AuditEntry;
 use meridian_routing::command::StampedCommand;
 use meridian_routing::ids::*;
 use meridian_routing::invariants::TransitionChecker;
-use meridian_routing::state::{Chat, State};
+use meridian_routing::state::State;
 use meridian_routing::version::ConfigVersion;
 
 use crate::convert::{command, entity, history};
@@ -49,17 +49,6 @@ pub enum ReplayPoint {
 }
 
 impl Driver {
-    /// Reads a closed chat from this replica's history.
-    ///
-    /// # Errors
-    /// [`WriteError::Internal`] if reading or decoding fails.
-    pub async fn read_closed_chat(&self, id: &ChatId) -> Result<Option<Chat>, WriteError> {
-        let found = self.group()?.read_history(history::chat_key(id)).await;
-        let found = found.map_err(WriteError::internal)?;
-        let chat = found.map(|bytes| history::decode_chat(&bytes));
-        chat.transpose().map_err(WriteError::internal)
-    }
-
     /// Reads a configuration version with up to `changes_max` changes, and its total number of
     /// changes. Returns `None` if there is no such version.
     ///

@@ -125,11 +125,12 @@ pub struct NodeSettings {
     /// Override the address of a peer, as ID=HOST:PORT. Useful for tunnels and tests. Repeatable.
     #[arg(long = "peer-address-override", env = "MERIDIAN_PEER_ADDRESS_OVERRIDE", value_parser = parse_address_override, value_delimiter = ',')]
     pub peer_address_overrides: Vec<(u64, String)>,
-    /// Number of log entries between snapshots, at least 100.
+    /// Number of log entries between snapshots, at least 100. A snapshot also follows 64 MiB of
+    /// log, and each day. A larger snapshot waits until the log is as large.
     #[arg(long, env = "MERIDIAN_SNAPSHOT_EVERY", default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(100..))]
     pub snapshot_every: u64,
     /// Extra disk space for old states and log entries, in MiB. They are replayed to explain past
-    /// routing decisions. 0 keeps none.
+    /// routing decisions. 0 keeps none. Nothing older than 7 days is kept.
     #[arg(long, env = "MERIDIAN_REPLAY_RETENTION_MIB", default_value_t = 1_024)]
     pub replay_retention_mib: u64,
     /// Send traces and metrics to this OTLP collector, such as https://collector:4317. Plain
@@ -139,6 +140,9 @@ pub struct NodeSettings {
     /// Check all invariants after every command and abort on a violation. Slow; for tests.
     #[arg(long, env = "MERIDIAN_CHECK_INVARIANTS", hide = true)]
     pub check_invariants: bool,
+    /// Time between archive runs, in ms. For tests.
+    #[arg(long, env = "MERIDIAN_ARCHIVE_INTERVAL_MS", hide = true, default_value_t = 86_400_000, value_parser = clap::value_parser!(i64).range(1_000..=86_400_000))]
+    pub archive_interval_ms: i64,
     /// Write every applied command and the resulting state hash to this file. For tests.
     #[arg(long, env = "MERIDIAN_APPLY_TRACE", hide = true)]
     pub apply_trace: Option<PathBuf>,

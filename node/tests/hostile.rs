@@ -571,6 +571,7 @@ async fn check_dead_peer(node: &Process, snapshots: &Path) {
             ..Default::default()
         }),
         length: 1 << 20,
+        archive_digest: Vec::new(),
     };
     let data = vec![7; 1_000];
     let chunk = peer::SnapshotChunk {

@@ -167,13 +167,7 @@ impl LocalCluster {
         for i in 0..self.nodes.len() {
             self.launch(i)?;
         }
-        let member = |n: &LocalNode| api::Member {
-            node_id: n.id,
-            region_id: n.region.clone(),
-            peer_address: n.peer.to_string(),
-            ..Default::default()
-        };
-        let members: Vec<_> = self.nodes.iter().map(member).collect();
+        let members: Vec<_> = self.nodes.iter().map(LocalNode::member).collect();
         self.wait_until("the cluster to form", START_TIMEOUT, async |nodes| {
             let mut admin = AdminServiceClient::new(nodes[0].channel(0));
             let members = members.clone();
@@ -329,6 +323,16 @@ impl LocalCluster {
 }
 
 impl LocalNode {
+    /// Returns the node's id, region and peer address.
+    pub fn member(&self) -> api::Member {
+        api::Member {
+            node_id: self.id,
+            region_id: self.region.clone(),
+            peer_address: self.peer.to_string(),
+            ..Default::default()
+        }
+    }
+
     /// Returns one of the node's connections, selected by `number`.
     pub fn channel(&self, number: usize) -> Channel {
         self.channels[number % self.channels.len()].clone()

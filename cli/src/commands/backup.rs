@@ -11,10 +11,12 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::backup_request::AsOf;
 use meridian_proto::livechat::v1::backup_response::Part;
+use meridian_routing::retention::{BACKUP_DAYS, days_to_ms};
 use serde::Serialize;
 use tonic::Streaming;
 
 use super::restore::{self, RestoreArgs};
+use super::visitors::update_erased_list;
 use super::{Context, stop_signal};
 use crate::error::{CliError, ServerError};
 use crate::output::{DisplayClock, TableCell, Tabular};
@@ -55,6 +57,9 @@ pub struct CreateBackupArgs {
     /// Back up the state just after this log index
     #[arg(long, value_name = "INDEX")]
     at_index: Option<u64>,
+    /// Keep this cluster's backups that are older than 30 days; by default they are deleted
+    #[arg(long)]
+    keep_expired: bool,
 }
 
 /// Arguments of `meridian backup list`.
@@ -216,6 +221,26 @@ async fn create_backup(
                 }
                 return Err(failure);
             }
+        }
+    }
+    let unfinished = |step: &str, error: &dyn std::fmt::Display| {
+        CliError::Failed(format!(
+            "{} is complete, but {step}: {error}",
+            store.full_name(&name)
+        ))
+    };
+    if head.has_erased_chats {
+        let updated = update_erased_list(context, &store, &[]).await;
+        updated.map_err(|error| unfinished("the list of erased chats is outdated", &error))?;
+    }
+    if !create.keep_expired {
+        let expired =
+            store.expire_backups(&head.cluster_id, head.log_index, days_to_ms(BACKUP_DAYS));
+        let step = "expired backups remain (allow deletion, or give --keep-expired)";
+        for file in expired.await.map_err(|error| unfinished(step, &error))? {
+            context.output.print_note(&format!(
+                "deleted {file}, which is older than {BACKUP_DAYS} days"
+            ));
         }
     }
     Ok(BackupOutput {

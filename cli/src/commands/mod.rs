@@ -24,6 +24,7 @@ pub mod sun;
 pub mod support;
 pub mod top;
 pub mod trial;
+pub mod visitors;
 pub mod wait;
 mod what_if;
 

@@ -20,3 +20,4 @@ mod talk;
 mod tls;
 mod top;
 mod transport;
+mod visitors;

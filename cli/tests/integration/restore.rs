@@ -10,11 +10,11 @@ use crate::support;
 use crate::support::real::{RealNode, node_binary};
 use crate::support::{command, err, meridian, out, test_config_path};
 
-fn parse_json(text: &str) -> Value {
+pub fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
-async fn run_cli(node: &RealNode, args: &[&str]) -> Output {
+pub async fn run_cli(node: &RealNode, args: &[&str]) -> Output {
     let url = node.url();
     let done = meridian(&[args, &["--endpoint", &url, "--timeout", "30s"]].concat()).await;
     assert_eq!(done.status.code(), Some(0), "{}", err(&done));

@@ -10,9 +10,7 @@ use std::time::UNIX_EPOCH;
 
 use tempfile::NamedTempFile;
 
-use crate::{
-    BackupStoreError, DigestBuilder, EXTENSION, ExistingBackup, StoredBackup, parse_log_index,
-};
+use crate::{BackupStoreError, DigestBuilder, ExistingBackup, StoredBackup, parse_log_index};
 
 /// Bytes read at a time.
 const READ_BYTES: usize = 256 << 10;
@@ -93,7 +91,17 @@ impl DirectoryStore {
         })
     }
 
-    pub(crate) fn list(&self) -> Result<Vec<StoredBackup>, BackupStoreError> {
+    pub(crate) fn read_file(&self, name: &str) -> Result<Vec<u8>, BackupStoreError> {
+        let path = self.path(name);
+        std::fs::read(&path).map_err(|why| io_error(&path, why))
+    }
+
+    pub(crate) fn delete_file(&self, name: &str) -> Result<(), BackupStoreError> {
+        let path = self.path(name);
+        std::fs::remove_file(&path).map_err(|why| io_error(&path, why))
+    }
+
+    pub(crate) fn list(&self, extension: &str) -> Result<Vec<StoredBackup>, BackupStoreError> {
         let failed = |why| io_error(&self.path, why);
         let mut backups = Vec::new();
         for entry in std::fs::read_dir(&self.path).map_err(failed)? {
@@ -101,8 +109,11 @@ impl DirectoryStore {
             let Ok(name) = entry.file_name().into_string() else {
                 continue;
             };
+            if !name.ends_with(extension) {
+                continue;
+            }
             let metadata = entry.metadata().map_err(failed)?;
-            if !name.ends_with(EXTENSION) || !metadata.is_file() {
+            if !metadata.is_file() {
                 continue;
             }
             let written = metadata.modified().map_err(failed)?;

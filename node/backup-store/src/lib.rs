@@ -8,6 +8,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 mod directory;
+mod retention;
 mod s3;
 mod settings;
 
@@ -198,9 +199,13 @@ impl BackupStore {
     /// # Errors
     /// Fails if the store cannot be read.
     pub async fn list(&self) -> Result<Vec<StoredBackup>, BackupStoreError> {
+        self.list_files(EXTENSION).await
+    }
+
+    async fn list_files(&self, extension: &str) -> Result<Vec<StoredBackup>, BackupStoreError> {
         let mut backups = match &self.0 {
-            StoreBackend::Directory(directory) => directory.list()?,
-            StoreBackend::Store(store) => store.list().await?,
+            StoreBackend::Directory(directory) => directory.list(extension)?,
+            StoreBackend::Store(store) => store.list(extension).await?,
         };
         backups.sort_by(|a, b| (a.log_index, &a.name).cmp(&(b.log_index, &b.name)));
         Ok(backups)

@@ -14,8 +14,7 @@ use object_store::{
 
 use crate::settings::S3Settings;
 use crate::{
-    BackupDigest, BackupStoreError, DigestBuilder, EXTENSION, ExistingBackup, StoredBackup,
-    parse_log_index,
+    BackupDigest, BackupStoreError, DigestBuilder, ExistingBackup, StoredBackup, parse_log_index,
 };
 
 /// Part size in bytes; S3 requires at least 5 MiB. Backups up to this size use a single request.
@@ -122,12 +121,15 @@ impl S3Store {
         }
     }
 
-    pub(crate) async fn list(&self) -> Result<Vec<StoredBackup>, BackupStoreError> {
+    pub(crate) async fn list(
+        &self,
+        extension: &str,
+    ) -> Result<Vec<StoredBackup>, BackupStoreError> {
         let listed = self.s3.list_with_delimiter(Some(&self.path)).await;
         let listed = listed.map_err(|e| self.convert_error(&self.path, &e))?;
         let backups = listed.objects.into_iter().filter_map(|object| {
             let name = object.location.filename()?.to_owned();
-            name.ends_with(EXTENSION).then(|| StoredBackup {
+            name.ends_with(extension).then(|| StoredBackup {
                 log_index: parse_log_index(&name),
                 bytes: object.size,
                 written_ms: object.last_modified.timestamp_millis(),
@@ -135,6 +137,24 @@ impl S3Store {
             })
         });
         Ok(backups.collect())
+    }
+
+    pub(crate) async fn read_file(&self, name: &str) -> Result<Vec<u8>, BackupStoreError> {
+        let mut bytes = Vec::new();
+        let append = &mut |data: &[u8]| {
+            bytes.extend_from_slice(data);
+            Ok(())
+        };
+        self.read_at(&self.path.clone().join(name), append).await?;
+        Ok(bytes)
+    }
+
+    pub(crate) async fn delete_file(&self, name: &str) -> Result<(), BackupStoreError> {
+        let path = self.path.clone().join(name);
+        self.s3
+            .delete(&path)
+            .await
+            .map_err(|e| self.convert_error(&path, &e))
     }
 
     pub(crate) async fn find_existing(

@@ -195,8 +195,8 @@ pub struct RestoreEdits<'a> {
     pub state: Option<Vec<StateRecord>>,
     /// History records to add or replace.
     pub history: Vec<StateRecord>,
-    /// Selects history rows by key and value, including the added ones.
-    pub keep_row: &'a dyn Fn(&[u8], &[u8]) -> bool,
+    /// Selects history rows by key, including the added ones.
+    pub keep_row: &'a dyn Fn(&[u8]) -> bool,
     /// Selects the bundles of archive files.
     pub keep_bundle: &'a dyn Fn(&pb::BundleKey) -> bool,
 }
@@ -249,7 +249,7 @@ pub fn restore_backup(
     let mut copy_record = |family, key: &[u8], value: &[u8]| match family {
         pb::Family::Archive => Ok(()),
         pb::Family::State if edits.state.is_some() => Ok(()),
-        pb::Family::History if !(edits.keep_row)(key, value) => Ok(()),
+        pb::Family::History if !(edits.keep_row)(key) => Ok(()),
         _ => writer.add_record(family, key, value),
     };
     backup.read_records(|frame| {

@@ -7,7 +7,7 @@ use crate::audit::AuditEntry;
 use crate::command::{Command, StampedCommand};
 use crate::conversation::{EntryRow, StaffResponse};
 use crate::effect::{Answer, Effect, Reject};
-use crate::ids::{AgentId, Epoch};
+use crate::ids::{AgentId, ChatId, Epoch};
 use crate::index::Deadline;
 use crate::limits::*;
 use crate::mutants::{self, Mutant};
@@ -35,6 +35,8 @@ pub struct Outcome {
     pub version: Option<ConfigVersion>,
     /// The audit record to write to the history, if the command is audited.
     pub record: Option<AuditEntry>,
+    /// Chats to mark as erased in the history, each with the log index.
+    pub erased: Vec<(ChatId, u64)>,
 }
 
 impl State {
@@ -164,6 +166,8 @@ impl State {
             Command::SendMessages(batch) => self.send_messages(batch),
             Command::RemoveMessage { by, row } => self.remove_message(by, row),
             Command::MarkRead(marks) => self.mark_read(marks),
+            Command::ArchiveChats { before } => self.plan_archive_run(*before),
+            Command::EraseChats { chats, visitors } => self.erase_chats(chats, visitors),
             Command::Tick => Ok(Answer::Done),
             Command::SetFeatureLevel { level } => self.set_feature_level(*level),
             Command::PinLeader { region } => self.pin_leader(region.as_ref(), &stamped.actor),
@@ -370,6 +374,7 @@ impl State {
             response: work.response,
             version: work.version,
             record: work.record,
+            erased: work.erased,
         }
     }
 }

@@ -147,6 +147,7 @@ impl State {
         let without: Vec<_> = without.collect();
         chat.push_event(self.new_event(EventKind::Arrived, None, &without.join("; ")));
         self.meta.totals.accepted += 1;
+        self.begin_archive_days();
         self.count_accepted(place.as_ref().unwrap_or(&new.queue));
         self.chats.insert(new.chat.clone(), Arc::new(chat));
         self.append_visitor_text(&new.chat, &new.topic);

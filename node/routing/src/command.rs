@@ -249,6 +249,18 @@ pub enum Command {
     },
     /// Advances 1..=`limits::READ_MARKS_MAX` read marks.
     MarkRead(Vec<ReadMark>),
+    /// Starts an archive run; see [`crate::retention`].
+    ArchiveChats {
+        /// Chats closed before this time are packed.
+        before: Millis,
+    },
+    /// Closes and erases chats.
+    EraseChats {
+        /// The chats, 1..=[`crate::retention::ERASED_CHATS_MAX`].
+        chats: Vec<ChatId>,
+        /// Their visitors, whose last agents are forgotten.
+        visitors: Vec<String>,
+    },
     /// Time passed: every deadline at or before `at` fires. Proposed only when one is due.
     Tick,
     /// Raises the [`crate::feature_level`]. Proposed only once every member supports it.
@@ -339,6 +351,8 @@ impl Command {
             Self::SendMessages(_) => "send_messages",
             Self::RemoveMessage { .. } => "remove_message",
             Self::MarkRead(_) => "mark_read",
+            Self::ArchiveChats { .. } => "archive_chats",
+            Self::EraseChats { .. } => "erase_chats",
             Self::Tick => "tick",
             Self::SetFeatureLevel { .. } => "set_feature_level",
             Self::PinLeader { .. } => "pin_leader",

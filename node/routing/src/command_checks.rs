@@ -8,6 +8,7 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
 use crate::offer::{check_length, check_range};
+use crate::retention::ERASED_CHATS_MAX;
 
 impl Command {
     /// Validates lengths, counts and bounds, without the state.
@@ -24,6 +25,20 @@ impl Command {
         match self {
             Self::StartChat(new) => new.validate(),
             Self::LeaveChat { chat } => chat_id(chat),
+            Self::ArchiveChats { .. } => Ok(()),
+            Self::EraseChats { chats, visitors } => {
+                check_range("chats", chats.len() as u64, 1, ERASED_CHATS_MAX as u64)?;
+                check_range(
+                    "visitors",
+                    visitors.len() as u64,
+                    0,
+                    ERASED_CHATS_MAX as u64,
+                )?;
+                for visitor in visitors {
+                    check_length("visitor_id", visitor, 0, NAME_BYTES_MAX)?;
+                }
+                chats.iter().try_for_each(chat_id)
+            }
             Self::RateChat {
                 chat,
                 stars,

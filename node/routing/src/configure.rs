@@ -189,6 +189,7 @@ impl State {
                 EntityKey::Schedule(id.clone())
             }
             ConfigChange::PutQueue(queue) => {
+                self.record_retention(queue);
                 self.queues.insert(queue.id.clone(), queue.clone());
                 EntityKey::Queue(queue.id.clone())
             }

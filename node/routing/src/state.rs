@@ -59,6 +59,7 @@ pub(crate) struct PendingWork {
     pub(crate) configured: bool,
     pub(crate) version: Option<ConfigVersion>,
     pub(crate) record: Option<AuditEntry>,
+    pub(crate) erased: Vec<(ChatId, u64)>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
     /// Chat groups and steps that need matching.

@@ -109,6 +109,14 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     (
+        "livechat.v1.PrivacyService",
+        &[
+            ("ExportVisitor", OPERATORS_ONLY),
+            ("EraseVisitor", OPERATORS_ONLY),
+            ("ListErasedChats", AUDITORS),
+        ],
+    ),
+    (
         "livechat.v1.AccessService",
         &[
             ("ListApiKeys", AUDITORS),

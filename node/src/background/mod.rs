@@ -1,5 +1,6 @@
 //! Tasks and timers that run beside the calls of clients.
 
+pub mod archive;
 pub mod drain;
 pub mod isolation;
 pub mod join_request;

@@ -12,7 +12,11 @@ use crate::replay::tests::{put_queue, start_chat, write_log};
 /// Returns commands that add every kind of history record.
 fn commands() -> Vec<Command> {
     let leave = Command::LeaveChat { chat: "c1".into() };
-    vec![put_queue("q"), start_chat("c1"), leave, put_queue("r")]
+    let mut start = start_chat("c1");
+    if let Command::StartChat(new) = &mut start {
+        (new.visitor, new.topic) = ("v1".into(), "hello".into());
+    }
+    vec![put_queue("q"), start, leave, put_queue("r")]
 }
 
 /// Creates a data directory with only a log. Returns the state and the new history records after
@@ -51,11 +55,10 @@ async fn point_in_time_backup_has_matching_history() {
     let lived = write_log_only_node(dir.path(), commands()).await;
     let now = history_of(&lived);
     let kinds: BTreeSet<u8> = now.keys().map(|key| key[0]).collect();
-    assert_eq!(kinds, BTreeSet::from(*b"acvw"), "something of every kind");
+    assert_eq!(kinds, BTreeSet::from(*b"acmuvw"), "something of every kind");
     for (n, (then, _)) in lived.iter().enumerate() {
-        let shown = |(key, value): (&Vec<u8>, &Vec<u8>)| {
-            Some((key.clone(), history_value_at(then, key, value)?))
-        };
+        let filter = filter_history_at(then.clone());
+        let shown = |(key, value): (&Vec<u8>, &Vec<u8>)| Some((key.clone(), filter(key, value)?));
         let shown: BTreeMap<_, _> = now.iter().filter_map(shown).collect();
         assert_eq!(shown, history_of(&lived[..=n]), "after command {}", n + 1);
     }

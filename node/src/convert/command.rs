@@ -352,6 +352,13 @@ fn write_command(command: &Command) -> Wire {
             Wire::RemoveMessage(conversation::write_removal(by, row))
         }
         Command::MarkRead(marks) => Wire::MarkRead(conversation::write_marks(marks)),
+        Command::ArchiveChats { before } => {
+            Wire::ArchiveChats(log::ArchiveChats { before: *before })
+        }
+        Command::EraseChats { chats, visitors } => Wire::EraseChats(log::EraseChats {
+            chats: chats.iter().map(ChatId::to_string).collect(),
+            visitors: visitors.clone(),
+        }),
         Command::Tick => Wire::Tick(log::Tick {}),
         Command::SetFeatureLevel { level } => {
             Wire::SetFeatureLevel(log::SetFeatureLevel { level: *level })
@@ -573,6 +580,11 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
         Wire::SendMessages(batch) => Command::SendMessages(conversation::read_batch(batch)?),
         Wire::RemoveMessage(removal) => conversation::read_removal(removal)?,
         Wire::MarkRead(marks) => Command::MarkRead(conversation::read_marks(marks)?),
+        Wire::ArchiveChats(a) => Command::ArchiveChats { before: a.before },
+        Wire::EraseChats(e) => Command::EraseChats {
+            chats: e.chats.into_iter().map(ChatId::from).collect(),
+            visitors: e.visitors,
+        },
         Wire::Tick(_) => Command::Tick,
         Wire::SetFeatureLevel(s) => Command::SetFeatureLevel { level: s.level },
         Wire::PinLeader(p) => Command::PinLeader {

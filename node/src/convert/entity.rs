@@ -12,7 +12,7 @@ use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta,
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
-use super::{CodecError, access, chat, command, model, nodes, reply};
+use super::{CodecError, access, archive, chat, command, model, nodes, reply};
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
 /// so keys sort numerically.
@@ -25,7 +25,9 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::Queue(id) => (b'q', id.as_str().as_bytes()),
         EntityKey::Agent(id) => (b'a', id.as_str().as_bytes()),
         EntityKey::Chat(id) => (b'c', id.as_str().as_bytes()),
-        EntityKey::Visitor(visitor) => (b'v', visitor.as_bytes()),
+        EntityKey::Visitor(visitor) => {
+            return [&b"v"[..], &archive::digest_visitor(visitor)].concat();
+        }
         EntityKey::Language(tag) => (b'l', tag.as_str().as_bytes()),
         EntityKey::Stats(id) => (b't', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
@@ -71,6 +73,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             expired: m.totals.expired,
             deferrals: m.totals.deferrals,
             offers: m.totals.offers,
+            archive: archive::write_plan(&m.archive),
         }),
         Entity::Workspace(w) => Out::Workspace(w.to_proto()),
         Entity::Region(r) => Out::Region(r.to_proto()),
@@ -150,6 +153,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                     .map(|(node, invitation)| Ok((node, nodes::read_invitation(invitation)?)))
                     .collect::<Result<_, CodecError>>()?,
                 totals,
+                archive: archive::read_plan(m.archive.unwrap_or_default()),
             })
         }
         In::Workspace(w) => Entity::Workspace(read_stored(&w, "workspace")?),

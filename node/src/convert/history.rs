@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::access::read_exact_digest;
 use super::command::{read_change, write_change};
 use super::model::require_field;
-use super::{CodecError, chat, conversation};
+use super::{CodecError, archive, chat, conversation};
 
 /// Encodes all history entries that a command produces.
 pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
@@ -25,8 +25,16 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
         response: _,
         version,
         record,
+        erased,
     } = outcome;
     let chats = history.iter().map(|chat| encode_chat(chat));
+    let by_visitor = history
+        .iter()
+        .filter_map(|chat| Some((archive::visitor_chat_key(chat)?, Vec::new())));
+    let tombstones = erased
+        .iter()
+        .map(|(chat, index)| (archive::tombstone_key(chat), index.to_be_bytes().to_vec()));
+    let chats = chats.chain(by_visitor).chain(tombstones);
     let version = version.iter().flat_map(encode_version);
     let record = record.iter().map(encode_record);
     let entries = entries.iter().map(conversation::encode_row);

@@ -35,6 +35,7 @@ impl DiagnosticsFixture {
                 public_certificate_left: None,
                 disk_free: Some(DISK_FREE_MIN),
                 slow_syncs: SLOW_SYNCS_MAX,
+                archived_index: 0,
                 replay_check: replay_result(Some(true), None),
                 times: TimeFacts::default(),
             },
@@ -507,5 +508,16 @@ fn reports_a_drained_node() {
     world.apply_at(NOW + HOUR_MS + 1, Command::Tick);
     world.assert_one_finding(Severity::Warning, "node 3", "accepts no agents or visitors");
     world.apply(drain(None));
+    assert_eq!(world.findings(), []);
+}
+
+#[test]
+fn reports_an_overdue_archive_run() {
+    let mut world = DiagnosticsFixture::new();
+    world.apply(Command::ArchiveChats { before: NOW });
+    assert_eq!(world.findings(), []);
+    world.apply_at(NOW + 3 * HOUR_MS, Command::Tick);
+    world.assert_one_finding(Severity::Warning, "node 1", "archive run");
+    world.facts.archived_index = world.state.meta().archive.index;
     assert_eq!(world.findings(), []);
 }

@@ -33,15 +33,33 @@ impl Driver {
         list: EntryList,
         numbers: RangeInclusive<u32>,
     ) -> Result<Vec<ConversationEntry>, WriteError> {
-        self.wait_history().await?;
-        let chat = chat.clone();
-        let read = self.group()?.with_history(move |get| {
-            let rows = numbers.map_while(|number| get(&entry_key(&chat, list, number)).transpose());
-            rows.map(|row| {
-                decode_entry(&row.map_err(WriteError::internal)?).map_err(WriteError::internal)
-            })
+        let stored = self
+            .state()
+            .chats()
+            .get(chat)
+            .map(|chat| chat.conversation.newest_number(list));
+        let numbers = *numbers.start()..=stored.unwrap_or(u32::MAX).min(*numbers.end());
+        let (id, count) = (chat.clone(), numbers.size_hint().0);
+        let keys = numbers.map(move |number| entry_key(&id, list, number));
+        let mut rows = Vec::new();
+        // A chat in the state is rarely packed, and rows are cheaper to read alone.
+        if stored.is_some() {
+            self.wait_history().await?;
+            let keys = keys.clone();
+            let read = self.group()?.with_history(move |get| {
+                keys.map_while(|key| get(&key).transpose())
+                    .collect::<Result<_, _>>()
+            });
+            rows = read
+                .await
+                .map_err(WriteError::internal)?
+                .map_err(WriteError::internal)?;
+        }
+        if rows.len() < count {
+            rows = self.read_chat_records(chat, keys).await?;
+        }
+        rows.iter()
+            .map(|row| decode_entry(row).map_err(WriteError::internal))
             .collect()
-        });
-        read.await.map_err(WriteError::internal)?
     }
 }

@@ -5,6 +5,7 @@
 //! before it.
 
 pub mod adaptive_limit;
+mod closed_chats;
 mod entries;
 mod error;
 mod forward;

@@ -60,10 +60,16 @@ impl Driver {
         origin: WriteOrigin,
         command: Command,
     ) -> Result<WriteOutcome, WriteError> {
+        // Erasure cannot reach logs and traces, so they never name a visitor.
+        let traced_actor = if actor.starts_with("visitor:") {
+            "visitor"
+        } else {
+            &actor
+        };
         let span = tracing::info_span!(
             "write",
             request_id = request.id,
-            actor,
+            actor = traced_actor,
             command = command.name()
         );
         telemetry::set_parent(&span, &origin.traceparent);

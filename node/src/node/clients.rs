@@ -10,6 +10,7 @@ use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServe
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::page_service_server::{self, PageServiceServer};
+use meridian_proto::livechat::v1::privacy_service_server::{self, PrivacyServiceServer};
 use meridian_proto::livechat::v1::supervisor_service_server::{self, SupervisorServiceServer};
 use meridian_proto::livechat::v1::visitor_service_server::{self, VisitorServiceServer};
 use tonic::body::Body;
@@ -48,6 +49,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
     let early = [admin_service_server::SERVICE_NAME];
     let late = [
         access_service_server::SERVICE_NAME,
+        privacy_service_server::SERVICE_NAME,
         // The node as a whole.
         "",
         agent_service_server::SERVICE_NAME,
@@ -138,6 +140,10 @@ pub(super) async fn serve_clients(
         )
         .add_service(
             PageServiceServer::new(services::pages::PageHandler::new(driver.clone()))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            PrivacyServiceServer::new(services::privacy::PrivacyHandler::new(driver.clone()))
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(

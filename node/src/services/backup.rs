@@ -27,7 +27,8 @@ pub(super) fn stream_backup(
     tokio::spawn(async move {
         let sent = match driver.create_backup(moment).await {
             Ok(backup) => {
-                let sent = send_all(Arc::new(backup), &send).await;
+                let has_erased_chats = driver.state().meta().archive.erased_chats > 0;
+                let sent = send_all(Arc::new(backup), has_erased_chats, &send).await;
                 sent.map_err(|error| status_with_reason(StatusReason::Internal, error))
             }
             Err(error) => Err(replay_status(&error)),
@@ -40,7 +41,11 @@ pub(super) fn stream_backup(
     ReceiverStream::new(receive)
 }
 
-async fn send_all(backup: Arc<Backup>, send: &BackupSender) -> Result<(), String> {
+async fn send_all(
+    backup: Arc<Backup>,
+    has_erased_chats: bool,
+    send: &BackupSender,
+) -> Result<(), String> {
     let part = |part| BackupResponse { part: Some(part) };
     let read = backup.clone();
     let crc = spawn_blocking(move || crc_of(&read)).await;
@@ -55,6 +60,7 @@ async fn send_all(backup: Arc<Backup>, send: &BackupSender) -> Result<(), String
         state_hash: source.state_hash,
         bytes: backup.length(),
         crc32c,
+        has_erased_chats,
     };
     let mut next = part(backup_response::Part::Head(head));
     let mut at = 0;

@@ -15,6 +15,7 @@ mod nodes;
 pub mod pages;
 pub mod pagination;
 pub mod plan;
+pub mod privacy;
 pub mod supervisor;
 mod time;
 pub mod visitor;

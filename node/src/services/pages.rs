@@ -225,7 +225,10 @@ impl PageService for PageHandler {
             .await?;
         let visitor_id = original.visitor.clone();
         let chat = named.unwrap_or(original);
-        let earlier: Vec<Chat> = Vec::with_capacity(EARLIER_CHATS_MAX); // ARCHIVE
+        let earlier = self
+            .driver
+            .read_visitor_chats(&visitor_id, EARLIER_CHATS_MAX);
+        let earlier = earlier.await.map_err(|e| driver_status(&e))?;
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
         let state = self.driver.state();
         Ok(Response::new(GetChatContextResponse {

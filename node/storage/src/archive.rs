@@ -30,7 +30,7 @@ use crate::record::FORMAT;
 use crate::snapshot::{SnapshotFile, TEMP_EXTENSION, TempFile};
 
 /// The directory's name in the data directory.
-pub(crate) const NAME: &str = "archive";
+const NAME: &str = "archive";
 const EXTENSION: &str = "chats";
 /// Bytes of the newest files that a start verifies. The others are verified when they are read.
 const START_CHECK_BYTES: u64 = 1 << 20;

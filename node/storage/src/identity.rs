@@ -145,7 +145,7 @@ fn reject_unknown_files(data_dir: &Path) -> Result<(), StorageError> {
     let own = [
         "db",
         "snapshots",
-        crate::archive::NAME,
+        "archive",
         NAME,
         &unfinished,
         watermark::NAME,

@@ -43,7 +43,7 @@ async fn start_chat(nodes: &[Process], request_id: &str) -> Chat {
     chat.expect("the chat")
 }
 
-async fn leave_chat(nodes: &[Process], chat_id: &str) {
+pub async fn leave_chat(nodes: &[Process], chat_id: &str) {
     let request = LeaveChatRequest {
         request_id: format!("leave {chat_id}"),
         chat_id: chat_id.to_owned(),
@@ -61,7 +61,7 @@ async fn leave_chat(nodes: &[Process], chat_id: &str) {
 }
 
 /// Returns a chat's phase, even if it closed long ago. Returns `None` for an unknown chat.
-async fn phase(node: &Process, chat_id: &str) -> Option<ChatPhase> {
+pub async fn phase(node: &Process, chat_id: &str) -> Option<ChatPhase> {
     let request = ExplainChatRequest {
         consistency: Consistency::Linearizable.into(),
         chat_id: chat_id.to_owned(),
@@ -88,7 +88,7 @@ async fn wait_for_origins(node: &Process, count: usize) -> Vec<ClusterOrigin> {
     fetch().await
 }
 
-async fn download_backup(node: &Process, then: Option<AsOf>, file: &Path) -> BackupHead {
+pub async fn download_backup(node: &Process, then: Option<AsOf>, file: &Path) -> BackupHead {
     let mut admin = AdminServiceClient::new(node.channel.clone());
     let stream = admin.backup(BackupRequest { as_of: then }).await;
     let mut stream = stream.expect("a backup").into_inner();
@@ -117,7 +117,7 @@ fn output_text(output: &Output) -> String {
 }
 
 /// Creates node `id` of a new cluster with the subcommand in `how`, and starts it.
-fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketAddr) {
+pub fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketAddr) {
     let ports = meridian_local_cluster::free_ports(2).expect("ports");
     let data = dir.join(id.to_string()).display().to_string();
     let (id_given, peers) = (id.to_string(), ports[1].to_string());

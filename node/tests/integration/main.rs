@@ -11,6 +11,7 @@ mod curl;
 mod prometheus;
 
 mod access;
+mod archive;
 mod backup;
 mod clients;
 mod dashboards;

@@ -491,6 +491,13 @@ impl ApplyFuzzer {
                     false => Some(source.choose(&REGIONS).into()),
                 },
             },
+            60 if source.once_in(4) => Command::ArchiveChats {
+                before: self.gen_timestamp(source),
+            },
+            60 if source.once_in(2) => Command::EraseChats {
+                chats: vec![chat],
+                visitors: Vec::new(),
+            },
             60 => Command::SetTime {
                 to: self.gen_timestamp(source),
             },

@@ -309,6 +309,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         hold_agent_ms: gen_number(source, &TIMES[..9]),
         hold_team_ms: gen_number(source, &TIMES[..9]),
         staff_min: gen_number(source, &[0, 0, 1, 2]),
+        retention_days: 1,
         languages: source.vec_of(2, |s| s.choose(&["en", "pt-BR", "x"]).into()),
     }
 }

@@ -11,6 +11,7 @@
 
 mod access;
 mod apply;
+mod archive;
 mod calendar;
 mod clients;
 mod configuration;
@@ -23,6 +24,7 @@ mod words;
 
 pub use access::{certificate, shown, sign_on};
 pub use apply::apply;
+pub use archive::archive;
 pub use calendar::{ical, opening_hours, plan};
 pub use clients::{address, frames, json, tokens, trace};
 pub use configuration::{api, config};
@@ -35,10 +37,11 @@ pub use words::words;
 pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// Every target, by name.
-pub const TARGETS: [FuzzTarget; 23] = [
+pub const TARGETS: [FuzzTarget; 24] = [
     ("address", address),
     ("api", api),
     ("apply", apply),
+    ("archive", archive),
     ("certificate", certificate),
     ("command", command),
     ("config", config),

@@ -58,6 +58,7 @@ pub fn sim_settings() -> NodeSettings {
         cluster: "sim".to_owned(),
         round_trip_ms: 200,
         snapshot_every: 100,
+        archive_interval_ms: 8_000,
         replay_retention_mib: 1,
         ..<NodeSettings as clap::Parser>::parse_from(["sim", "--node-id=1", "--data=."])
     }

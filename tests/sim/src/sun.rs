@@ -248,6 +248,7 @@ impl SunCluster {
                 },
                 // As rare as in production.
                 snapshot_every: 50_000,
+                archive_interval_ms: 86_400_000,
                 replay_retention_mib: 0,
                 ..usual
             },

@@ -70,6 +70,7 @@ fn random_seeds_pass() {
     assert!(
         count("faults") > 1_000
             && count("commands") > 20_000
+            && report["commands"]["archive_chats"].as_u64() > Some(200)
             && report["lost"].as_u64() > Some(100),
         "{report}"
     );

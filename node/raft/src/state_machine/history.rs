@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_proto::log::v1 as pb;
-use meridian_storage::archive::{self, ArchiveDir, ArchiveWriter};
+use meridian_storage::archive::{self, ArchiveDir, ArchiveWriter, RecordBundle};
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::{Batch, ReadView, StorageError, record};
 use parking_lot::{MutexGuard, RwLockReadGuard};
@@ -54,13 +54,12 @@ impl StateReader {
         &self.0.archive
     }
 
-    /// Returns the archive's only editor, or `None` while it is in use or a snapshot arrives.
-    pub fn try_edit_archive(&self) -> Option<ArchiveEditor> {
-        let lock = self.0.archive_lock.clone().try_write_owned().ok()?;
-        Some(ArchiveEditor {
+    /// Returns the archive's only editor. Waits while a snapshot is being installed.
+    pub async fn edit_archive(&self) -> ArchiveEditor {
+        ArchiveEditor {
+            _lock: self.0.archive_lock.clone().write_owned().await,
             reader: self.clone(),
-            _lock: lock,
-        })
+        }
     }
 
     /// Waits for the archive's editor to finish, and blocks the next one.
@@ -276,12 +275,18 @@ impl ArchiveEditor {
     pub fn delete_packed_rows(&self, file: &pb::ArchiveFile) -> Result<(), StorageError> {
         let dir = self.reader.archive();
         let path = dir.file_path(&file.digest);
+        // The parts of a large bundle are deleted together, so that a crash leaves no orphans.
+        let mut whole = RecordBundle::default();
         dir.visit_blocks(&file.digest, |block| {
-            let bundles = archive::unpack_block(&path, block)?;
-            bundles
-                .iter()
-                .try_for_each(|bundle| self.delete_rows(&bundle.records))
-        })
+            for part in archive::unpack_block(&path, block)? {
+                match part.key == whole.key {
+                    true => whole.records.extend(part.records),
+                    false => self.delete_rows(&std::mem::replace(&mut whole, part).records)?,
+                }
+            }
+            Ok(())
+        })?;
+        self.delete_rows(&whole.records)
     }
 
     /// Deletes `rows` in one batch, except those whose value has changed.

@@ -34,7 +34,11 @@ async fn pre_vote_requires_an_up_to_date_log() {
         Timing::derive(5, 50).unwrap(),
     )
     .unwrap();
-    let mut peer = PeerNetwork(peers).new_client(voter, &node).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (_, store) = super::store::open_store(dir.path());
+    let mut peer = PeerNetwork(peers, store.reader())
+        .new_client(voter, &node)
+        .await;
     let before = cluster.group(voter).status();
     let whole = Some(LogId::new(before.term.into(), before.last_log));
     let ask = |last_log_id| VoteRequest::new(Vote::new(before.term + 1, candidate), last_log_id);

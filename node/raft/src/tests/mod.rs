@@ -1,5 +1,6 @@
 //! Tests Raft with real disks and loopback connections.
 
+mod archive;
 mod cluster;
 mod damage;
 mod disk;

@@ -103,6 +103,13 @@ impl peer_server::Peer for MockFollower {
         not_mocked()
     }
 
+    async fn find_missing_files(
+        &self,
+        _: Request<pb::FindMissingFilesRequest>,
+    ) -> Result<Response<pb::FindMissingFilesReply>, Status> {
+        not_mocked()
+    }
+
     async fn ping(&self, _: Request<pb::PingRequest>) -> Result<Response<pb::PingReply>, Status> {
         not_mocked()
     }
@@ -150,7 +157,9 @@ async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
     let connector = Arc::new(DirectConnector);
     let peers = Peers::new("test", 1, 1, connector, Timing::derive(1_000, 50).unwrap()).unwrap();
     let region = String::new();
-    let mut peer = PeerNetwork(peers)
+    let dir = tempfile::tempdir().unwrap();
+    let (_, store) = super::store::open_store(dir.path());
+    let mut peer = PeerNetwork(peers, store.reader())
         .new_client(
             2,
             &RaftNode {

@@ -80,6 +80,7 @@ async fn rejects_misaddressed_messages() {
             ..Default::default()
         }),
         length: 0,
+        archive_digest: Vec::new(),
     };
     let part = pb::SnapshotRequest {
         part: Some(pb::snapshot_request::Part::Start(start)),

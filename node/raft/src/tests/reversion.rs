@@ -58,7 +58,11 @@ async fn wiped_voter_neither_stops_the_leader_nor_votes() {
     let connector = Arc::new(DirectConnector);
     let peers = Peers::new("test", 1, asker, connector, Timing::derive(5, 50).unwrap()).unwrap();
     let node = cluster.node(emptied);
-    let mut peer = PeerNetwork(peers).new_client(emptied, &node).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (_, store) = super::store::open_store(dir.path());
+    let mut peer = PeerNetwork(peers, store.reader())
+        .new_client(emptied, &node)
+        .await;
     let whole = Some(LogId::new(term.into(), status.last_log));
     let mut request = VoteRequest::new(Vote::new(term + 1, asker), whole);
     request.leadership_transfer = true;

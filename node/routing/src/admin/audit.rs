@@ -60,6 +60,10 @@ fn describe_command(command: &Command, version: Option<&ConfigVersion>) -> Optio
             mode: Some(how),
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
+        Command::EraseChats { chats, .. } => {
+            let ids: Vec<&str> = chats.iter().map(|chat| chat.as_str()).collect();
+            format!("erased chat {}", ids.join(", "))
+        }
         Command::PinLeader { region: None } => "unpinned leadership".to_owned(),
         Command::PinLeader {
             region: Some(region),

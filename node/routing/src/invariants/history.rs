@@ -20,6 +20,7 @@ pub struct TransitionChecker {
     now: Millis,
     correction: Millis,
     version: u64,
+    erased_chats: u64,
     chats: BTreeMap<ChatId, ChatSnapshot>,
     sessions: BTreeMap<AgentId, SessionSnapshot>,
     /// The offer timeout of each queue.
@@ -64,9 +65,14 @@ impl TransitionChecker {
         monotonic::check_progress(self.index, self.now, state)?;
         // After this long, a chat may have been both closed and evicted.
         let outlived = meta.now - self.now >= CLOSED_KEPT_MS;
+        let mut erased = self.erased_chats..meta.archive.erased_chats;
         for (id, old) in &self.chats {
             let Some(new) = state.chats.get(id) else {
-                if old.closed.is_some() || old.assist.is_some() || outlived {
+                if old.closed.is_some()
+                    || old.assist.is_some()
+                    || outlived
+                    || erased.next().is_some()
+                {
                     continue;
                 }
                 return Err(format!("9: chat '{id}' is gone and was not closed"));
@@ -106,6 +112,7 @@ impl TransitionChecker {
         (self.index, self.now) = (state.meta.index, state.meta.now);
         self.correction = state.meta.correction;
         self.version = state.meta.version;
+        self.erased_chats = state.meta.archive.erased_chats;
         self.chats.retain(|id, _| state.chats.contains_key(id));
         for (id, chat) in &state.chats {
             let known = self

@@ -15,6 +15,7 @@ use crate::mutants::{self, Mutant};
 use crate::name::Name;
 use crate::nodes::{Invitation, NodeDrain};
 use crate::pin::LeadershipPin;
+use crate::retention::ArchivePlan;
 use crate::service_level::QueueStats;
 use crate::timeline::TimelineEvent;
 
@@ -45,6 +46,8 @@ pub struct Meta {
     pub invited: BTreeMap<NodeId, Invitation>,
     /// Chat counts since the cluster was created.
     pub totals: Totals,
+    /// The cut-offs for packing and deleting old data.
+    pub archive: ArchivePlan,
 }
 
 impl Default for Meta {
@@ -62,6 +65,7 @@ impl Default for Meta {
             drains: BTreeMap::new(),
             invited: BTreeMap::new(),
             totals: Totals::default(),
+            archive: ArchivePlan::default(),
         }
     }
 }

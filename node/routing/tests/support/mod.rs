@@ -341,6 +341,25 @@ impl Play {
                 region: Some(args.words.get(1).copied().unwrap_or_default().into()),
             },
             "unpin" => Command::PinLeader { region: None },
+            "archive" => Command::ArchiveChats {
+                before: Millis::MAX,
+            },
+            "cutoffs" => {
+                let plan = &self.state.meta().archive;
+                let queues = plan
+                    .queues
+                    .iter()
+                    .map(|(id, q)| format!("  {id} keeps day {} and later", q.first_day));
+                let log = format!(
+                    "  the log keeps entries after {}",
+                    plan.log_expired_through()
+                );
+                return queues.chain([log]).collect();
+            }
+            "erase" => Command::EraseChats {
+                chats: args.words[1..].iter().map(|id| (*id).into()).collect(),
+                visitors: Vec::new(),
+            },
             "settime" => Command::SetTime {
                 to: millis(args.word(1)),
             },

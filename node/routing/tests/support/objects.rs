@@ -291,6 +291,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         hold_agent_ms: args.ms("hold", 0),
         hold_team_ms: args.ms("holdteam", 0),
         staff_min: number("staff", 0),
+        retention_days: number("retention", 0),
         languages: args.list("promises").into_iter().map(Into::into).collect(),
     })])
 }

@@ -5,6 +5,7 @@ pub mod decision;
 pub mod durable;
 pub mod floor;
 pub mod footprint;
+pub mod growth;
 pub mod overload;
 pub mod planet;
 pub mod scale;
@@ -87,6 +88,8 @@ pub enum Benchmark {
     Decision,
     /// Memory, disk usage and restart time.
     Footprint,
+    /// Start, snapshot and copy times with many closed chats.
+    Growth,
 }
 
 impl Benchmark {
@@ -106,6 +109,7 @@ impl Benchmark {
             Self::Planet => "cross-region commit latency",
             Self::Decision => "routing decision cost",
             Self::Footprint => "memory, disk usage and restart time",
+            Self::Growth => "growth with closed chats",
         }
     }
 
@@ -123,6 +127,7 @@ impl Benchmark {
             Self::Planet => planet::measure_cross_region(bench).await,
             Self::Decision => decision::measure_decisions(bench).await,
             Self::Footprint => footprint::measure_footprint(bench).await,
+            Self::Growth => growth::measure_growth(bench).await,
         }
     }
 }

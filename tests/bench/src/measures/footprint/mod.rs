@@ -3,7 +3,7 @@
 mod fill;
 pub mod held;
 mod snapshot;
-mod start;
+pub mod start;
 mod streams;
 mod written;
 

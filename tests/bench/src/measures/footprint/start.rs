@@ -84,7 +84,7 @@ pub async fn measure_restarts(bench: &BenchContext) -> anyhow::Result<FootprintR
 }
 
 /// Launches the only node and returns the time until it accepts a chat.
-async fn launch(cluster: &mut BenchCluster, time: usize) -> anyhow::Result<Duration> {
+pub async fn launch(cluster: &mut BenchCluster, time: usize) -> anyhow::Result<Duration> {
     let uri = cluster.uris()[0].clone();
     let began = Instant::now();
     cluster.nodes.launch(0)?;

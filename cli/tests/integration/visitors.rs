@@ -1,0 +1,99 @@
+//! Tests `meridian visitors`, the list of erased chats and the expiry of backups on a real node.
+
+use std::fs::File;
+use std::time::{Duration, SystemTime};
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::restore::{parse_json, run_cli};
+use crate::support::real::RealNode;
+use crate::support::{err, meridian, out, test_config_path};
+
+async fn run_line(node: &RealNode, line: &str) -> String {
+    out(&run_cli(node, &line.split(' ').collect::<Vec<_>>()).await)
+        .trim()
+        .to_owned()
+}
+
+async fn run_json(node: &RealNode, line: &str) -> Value {
+    parse_json(&run_line(node, &format!("{line} -o json")).await)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
+    let dir = tempfile::tempdir().unwrap();
+    let backups = dir.path().display();
+    let node = RealNode::start();
+    run_line(
+        &node,
+        &format!("cluster init --member 1=eu-west@{}", node.peer),
+    )
+    .await;
+    run_cli(&node, &["apply", "-f", &test_config_path()]).await;
+    let start = "chats start --queue support --language en --topic hello -q --visitor";
+    let mut chats = Vec::new();
+    for visitor in ["ada", "bob", "bob"] {
+        chats.push(run_line(&node, &format!("{start} {visitor}")).await);
+    }
+    let export = parse_json(&run_line(&node, "visitors export ada").await);
+    assert_eq!(export[0]["chat"]["chatId"], chats[0]);
+    assert_eq!(export[0]["messages"][0]["text"], "hello");
+
+    let old = [("meridian", 1, 31), ("meridian", 2, 29), ("other", 1, 31)].map(
+        |(cluster, index, days)| {
+            let path = dir
+                .path()
+                .join(meridian_backup_store::backup_name(cluster, index));
+            let written = SystemTime::now() - Duration::from_secs(days * 86_400);
+            File::create(&path).unwrap().set_modified(written).unwrap();
+            path
+        },
+    );
+    let backup = run_json(&node, &format!("backup create {backups} --keep-expired")).await;
+    assert!(old[0].exists());
+    let unconfirmed = meridian(&["visitors", "erase", "ada", "--endpoint", &node.url()]).await;
+    assert!(err(&unconfirmed).contains("--yes"), "{}", err(&unconfirmed));
+    let erased = run_json(&node, "visitors erase ada --yes").await;
+    assert_eq!(erased["chats"], json!([chats[0]]));
+    let promised: Timestamp = erased["no_copy_left_by"].as_str().unwrap().parse().unwrap();
+    assert_eq!(
+        (promised.as_second() - Timestamp::now().as_second() + 3_600) / 86_400,
+        37
+    );
+    run_line(&node, &format!("backup create {backups}")).await;
+    assert_eq!(old.map(|path| path.exists()), [false, true, true]);
+    let store = meridian_backup_store::BackupStore::new(dir.path()).unwrap();
+    assert_eq!(
+        store.read_erased_chats().await.unwrap(),
+        [chats[0].clone()].into()
+    );
+    let erase_one = format!(
+        "visitors erase --chat {} --yes --backups {backups}",
+        chats[1]
+    );
+    assert!(
+        run_line(&node, &erase_one)
+            .await
+            .starts_with("Erased 1 chat.")
+    );
+    assert!(run_line(&node, &erase_one).await.starts_with("No chat"));
+
+    let (from, data) = (backup["file"].as_str().unwrap(), dir.path().join("new"));
+    let seed = "--node-id 2 --region eu-west --peer-address 127.0.0.1:7101";
+    run_line(
+        &node,
+        &format!(
+            "backup restore --from {from} --data {} {seed}",
+            data.display()
+        ),
+    )
+    .await;
+    let node = RealNode::start_on(2, "eu-west", &data);
+    run_line(&node, "cluster init --member 2=eu-west@127.0.0.1:7101").await;
+    assert_eq!(run_json(&node, "visitors export ada").await, json!([]));
+    assert_eq!(
+        run_json(&node, "visitors export bob").await[0]["chat"]["chatId"],
+        chats[2]
+    );
+}

@@ -1,0 +1,223 @@
+//! Tests packing: crashes at every step, later writes, damage, and the transfer to other nodes.
+
+use std::path::Path;
+use std::time::Duration;
+
+use meridian_proto::log::v1 as pb;
+use meridian_storage::archive::RecordBundle;
+use meridian_storage::{Db, MemoryStorage, StorageError};
+
+use super::cluster::RaftTestCluster;
+use super::store::{append_and_apply, open_store, try_open};
+use super::{Counter, add_command, large_command};
+use crate::snapshot_pacer::SNAPSHOT_LOG_BYTES;
+use crate::state_machine::{HistoryRecords, StateMachineStore, StateReader};
+
+/// Packs `rows` into one file, as the bundles `[0]` and `[1]` for even and odd indexes.
+async fn pack_records(
+    reader: &StateReader,
+    rows: &HistoryRecords,
+) -> Result<pb::ArchiveFile, StorageError> {
+    let editor = reader.edit_archive().await;
+    drop(editor.view_flushed()?);
+    let mut writer = editor.start_file()?;
+    for parity in [0, 1] {
+        let own = rows
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| key[7] % 2 == parity);
+        writer.add_bundle(RecordBundle {
+            key: pb::BundleKey {
+                id: vec![parity],
+                owner: b"owner".to_vec(),
+            },
+            records: own
+                .map(|(key, value)| pb::KeyValue { key, value })
+                .collect(),
+        })?;
+    }
+    let file = editor
+        .add_file(writer, pb::ArchiveFile::default())?
+        .unwrap();
+    editor.delete_packed_rows(&file)?;
+    Ok(file)
+}
+
+fn unpacked_rows(reader: &StateReader) -> HistoryRecords {
+    reader
+        .view_history()
+        .unwrap()
+        .read_rows(&[0], &[], usize::MAX)
+        .unwrap()
+}
+
+fn all_records(reader: &StateReader) -> HistoryRecords {
+    let view = reader.view_history().unwrap();
+    let ids = view.list_owned(b"owner").unwrap();
+    let packed = ids.iter().flat_map(|id| view.read_packed(id).unwrap());
+    packed.chain(unpacked_rows(reader)).collect()
+}
+
+#[tokio::test]
+async fn power_loss_at_any_step_keeps_the_history() {
+    let open = |disk: &MemoryStorage, data: &Path| {
+        let db = Db::open(disk, data).unwrap();
+        let store = StateMachineStore::open(
+            db.clone(),
+            1,
+            data.join("snapshots"),
+            Box::new(Counter::default()),
+        );
+        (db, store.unwrap())
+    };
+    // Either the database or the directory keeps its unsynced changes.
+    for (batches, choice) in [(usize::MAX, 1), (0, 0)] {
+        for steps in 0.. {
+            assert!(steps < 100, "the edits never complete");
+            let dir = tempfile::tempdir().unwrap();
+            let [data, image] = ["data", "image"].map(|name| dir.path().join(name));
+            let disk = MemoryStorage::simulated(Duration::ZERO);
+            let (db, mut store) = open(&disk, &data);
+            append_and_apply(&db, &mut store, 0..9, "a").await;
+            store.flush_state().unwrap();
+            db.sync_blocking().unwrap();
+            let reader = store.reader();
+            let whole = unpacked_rows(&reader);
+            let mut even = whole.clone();
+            even.retain(|key, _| key[7] % 2 == 0);
+
+            disk.crash_after(steps);
+            let edited = async {
+                let file = pack_records(&reader, &whole).await?;
+                let editor = reader.edit_archive().await;
+                editor.rewrite_file(file, &|key| key.id == [0])?;
+                editor.delete_unused_files()
+            };
+            let completed = edited.await.is_ok();
+            let after = disk
+                .crash_with(batches)
+                .move_database(&data.join("db"), &image.join("db"));
+            disk.write_crash_image(&data, &image, |_| choice).unwrap();
+
+            let reader = open(&after, &image).1.reader();
+            reader.edit_archive().await.delete_unused_files().unwrap();
+            let found = all_records(&reader);
+            assert!(
+                found == even || (found == whole && !completed),
+                "step {steps}"
+            );
+            let listed = reader.view_history().unwrap().list_files().unwrap();
+            assert_eq!(
+                image.join("archive").read_dir().unwrap().count(),
+                listed.len()
+            );
+            if completed {
+                break;
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn changed_row_survives_packing_and_overrides_the_older_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let (db, mut store) = open_store(dir.path());
+    append_and_apply(&db, &mut store, 0..9, "a").await;
+    let reader = store.reader();
+    let current = unpacked_rows(&reader);
+    let mut outdated = current.clone();
+    // Large enough to split its bundle.
+    outdated.insert(3_u64.to_be_bytes().to_vec(), vec![7; 2 << 20]);
+    pack_records(&reader, &outdated).await.unwrap();
+    assert_eq!(unpacked_rows(&reader).len(), 1);
+    pack_records(&reader, &unpacked_rows(&reader))
+        .await
+        .unwrap();
+    assert!(unpacked_rows(&reader).is_empty());
+    assert_eq!(all_records(&reader), current);
+}
+
+#[tokio::test]
+async fn damaged_or_missing_file_fails_reads_and_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let (db, mut store) = open_store(dir.path());
+    append_and_apply(&db, &mut store, 0..9, "a").await;
+    let reader = store.reader();
+    let file = pack_records(&reader, &unpacked_rows(&reader))
+        .await
+        .unwrap();
+    let path = reader.archive().file_path(&file.digest);
+    let intact = std::fs::read(&path).unwrap();
+    let mut damaged = intact.clone();
+    damaged[intact.len() / 2] ^= 1;
+    std::fs::write(&path, damaged).unwrap();
+    let is_reported = |error| matches!(error, Some(StorageError::CorruptArchive { .. }));
+    assert!(is_reported(
+        reader.view_history().unwrap().read_packed(&[0]).err()
+    ));
+    drop((db, store, reader));
+    assert!(is_reported(try_open(dir.path()).err()));
+    std::fs::remove_file(&path).unwrap();
+    assert!(is_reported(try_open(dir.path()).err()));
+    std::fs::write(&path, intact).unwrap();
+    assert_eq!(all_records(&open_store(dir.path()).1.reader()).len(), 8);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn snapshot_keeps_its_files_until_it_is_replaced() {
+    let mut cluster = RaftTestCluster::new(1).await;
+    cluster.propose(&add_command("a", 1)).await;
+    let reader = cluster.group(1).state_reader().clone();
+    let records = unpacked_rows(&reader);
+    let file = pack_records(&reader, &records).await.unwrap();
+    let take_snapshot = async |cluster: &RaftTestCluster| {
+        let (index, _) = cluster.propose(&add_command("a", 1)).await;
+        let group = cluster.group(1);
+        drop(
+            group
+                .watch_status()
+                .wait_for(|now| now.applied >= index)
+                .await,
+        );
+        group.take_snapshot().await.unwrap()
+    };
+    let index = take_snapshot(&cluster).await;
+    cluster.group(1).expire_log(index).await.unwrap();
+    let editor = reader.edit_archive().await;
+    editor.unlist_file(file.clone()).unwrap();
+    editor.delete_unused_files().unwrap();
+
+    cluster.start(2).await;
+    cluster
+        .group(1)
+        .add_learner(2, cluster.node(2))
+        .await
+        .unwrap();
+    cluster.group(2).wait_applied(index).await.unwrap();
+    let copy = all_records(cluster.group(2).state_reader());
+    assert!(records.iter().all(|(key, value)| copy[key] == *value));
+
+    take_snapshot(&cluster).await;
+    editor.delete_unused_files().unwrap();
+    assert!(reader.archive().list_digests().unwrap().is_empty());
+    drop((editor, reader));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn few_large_commands_trigger_a_snapshot() {
+    let cluster = RaftTestCluster::new(1).await;
+    for _ in 0..SNAPSHOT_LOG_BYTES / (4 << 20) {
+        assert_eq!(cluster.group(1).status().snapshot, 0);
+        cluster.propose(&large_command("a", 1, 4 << 20)).await;
+    }
+    let mut status = cluster.group(1).watch_status();
+    let taken = status.wait_for(|now| now.snapshot > 0);
+    assert!(
+        tokio::time::timeout(Duration::from_secs(60), taken)
+            .await
+            .unwrap()
+            .is_ok()
+    );
+    cluster.shutdown().await;
+}

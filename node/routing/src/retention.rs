@@ -1,0 +1,66 @@
+//! The replicated cut-offs for packing and deleting old data. No node deletes by its own clock.
+
+use std::collections::BTreeMap;
+
+use crate::ids::{Millis, QueueId};
+use crate::limits::DAY_MS;
+
+/// The log and the replay data keep nothing older than this.
+pub const LOG_DAYS: i64 = 7;
+/// Backups expire after this many days.
+pub const BACKUP_DAYS: i64 = 30;
+/// One run moves the cut-offs of queues by at most this many days of time. A time that is far
+/// ahead thus cannot delete all chats.
+pub const EXPIRY_STEP_DAYS: i64 = 7;
+/// Maximum chats per erasure command. Its audit record names them all.
+pub const ERASED_CHATS_MAX: usize = 100;
+
+/// Returns the UTC days since 1970.
+pub fn day_of(at: Millis) -> i64 {
+    at.div_euclid(DAY_MS.into())
+}
+
+/// Converts days to milliseconds.
+pub fn days_to_ms(days: i64) -> Millis {
+    days.saturating_mul(DAY_MS.into())
+}
+
+/// The cut-offs of the newest archive run. Each node carries them out in the background.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ArchivePlan {
+    /// Log index of the run's command; 0 = no run yet.
+    pub index: u64,
+    /// Chats closed before this time are packed. Before the first run, the first chat's arrival.
+    pub pack_before: Millis,
+    /// The day from which retention counts back; see [`EXPIRY_STEP_DAYS`].
+    pub expiry_day: i64,
+    /// Queues that have or had a retention, including removed ones.
+    pub queues: BTreeMap<QueueId, QueueRetention>,
+    /// For each day that the log keeps, the index of its first run. Empty before the first chat.
+    pub log_days: BTreeMap<i64, u64>,
+    /// Number of chats ever erased.
+    pub erased_chats: u64,
+}
+
+/// The retention of one queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct QueueRetention {
+    /// The queue's last setting; 0 = no further chats expire.
+    pub days: u32,
+    /// Chats closed on an earlier day are deleted.
+    pub first_day: i64,
+}
+
+impl ArchivePlan {
+    /// True if the chats of `queue` that closed on `day` are past their retention.
+    pub fn is_expired(&self, queue: &QueueId, day: i64) -> bool {
+        self.queues
+            .get(queue)
+            .is_some_and(|retention| day < retention.first_day)
+    }
+
+    /// Returns the last log index that is too old to keep; 0 = none.
+    pub fn log_expired_through(&self) -> u64 {
+        self.log_days.values().next().copied().unwrap_or(0)
+    }
+}

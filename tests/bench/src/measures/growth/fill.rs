@@ -1,0 +1,147 @@
+//! Writes closed chats straight into the archive of a stopped node.
+
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use meridian_node::convert::{archive, conversation, history};
+use meridian_node::replica::RoutingStateMachine;
+use meridian_proto::log::v1 as log;
+use meridian_raft::state_machine::{ArchiveEditor, StateMachineStore};
+use meridian_routing::command::{Command, ConfigChange, NewChat, StampedCommand};
+use meridian_routing::conversation::{EntryList, EntryRow, MessageBatch, Participant};
+use meridian_routing::feature_level;
+use meridian_routing::model::{Queue, WantedLanguage};
+use meridian_routing::retention::{day_of, days_to_ms};
+use meridian_routing::state::{Chat, State};
+use meridian_storage::archive::RecordBundle;
+use meridian_storage::{Db, RocksStorage};
+
+use crate::cluster::QUEUE;
+
+/// Messages per chat.
+pub const MESSAGES: usize = 20;
+const MESSAGE_BYTES: usize = 60;
+const DAY_CHATS: usize = 50_000;
+const FIRST_DAY: i64 = 20_000;
+const WRITER_THREADS: usize = 2;
+
+/// Returns the visitor of the chat with this number.
+pub fn visitor_id(number: usize) -> String {
+    format!("customer-{number}")
+}
+
+/// Adds `chats` closed chats to the node in `data`. Returns the bytes of their files.
+pub async fn fill_archive(data: &Path, chats: usize) -> anyhow::Result<u64> {
+    let (machine, ..) =
+        RoutingStateMachine::new((1, feature_level::SUPPORTED), Arc::default(), None);
+    let db = Db::open(&RocksStorage, data)?;
+    let store = StateMachineStore::open(db.clone(), 1, data.join("snapshots"), Box::new(machine))?;
+    let (editor, text) = (store.reader().edit_archive().await, generate_text());
+    let write_share = |thread: usize| {
+        let firsts = (0..chats)
+            .step_by(DAY_CHATS)
+            .skip(thread)
+            .step_by(WRITER_THREADS);
+        let files =
+            firsts.map(|first| write_day(&editor, &text, first..chats.min(first + DAY_CHATS)));
+        files.sum::<anyhow::Result<u64>>()
+    };
+    let bytes = std::thread::scope(|scope| {
+        let writers: Vec<_> = (0..WRITER_THREADS)
+            .map(|thread| scope.spawn(move || write_share(thread)))
+            .collect();
+        writers
+            .into_iter()
+            .map(|writer| writer.join().ok().context("a writer panicked")?)
+            .sum()
+    });
+    // An archive run ends with a compaction too.
+    db.compact_tables()?;
+    bytes
+}
+
+fn write_day(editor: &ArchiveEditor, text: &str, numbers: Range<usize>) -> anyhow::Result<u64> {
+    let (mut chat, mut rows) = play_chat(FIRST_DAY + (numbers.start / DAY_CHATS) as i64)?;
+    let mut writer = editor.start_file()?;
+    let mut at = 0;
+    for number in numbers {
+        chat.id = format!("{number:020x}{:016x}", scramble(number)).into();
+        chat.visitor = visitor_id(number);
+        let (key, value) = history::encode_chat(&chat);
+        let mut records = vec![log::KeyValue { key, value }];
+        for row in &mut rows {
+            at = (at + MESSAGE_BYTES) % (text.len() - MESSAGE_BYTES);
+            row.chat = chat.id.clone();
+            if let Some(content) = &mut row.entry.content {
+                content.text = text[at..at + MESSAGE_BYTES].to_owned();
+            }
+            let (key, value) = conversation::encode_row(row);
+            records.push(log::KeyValue { key, value });
+        }
+        writer.add_bundle(RecordBundle {
+            key: archive::bundle_key(&chat),
+            records,
+        })?;
+    }
+    let file = log::ArchiveFile {
+        queue: QUEUE.to_owned(),
+        day: day_of(chat.closed),
+        ..Default::default()
+    };
+    Ok(editor.add_file(writer, file)?.map_or(0, |file| file.bytes))
+}
+
+/// Runs one chat through the routing core. Returns its record and its entries.
+fn play_chat(day: i64) -> anyhow::Result<(Chat, Vec<EntryRow>)> {
+    let commands = [
+        Command::Configure(vec![ConfigChange::PutQueue(Queue {
+            id: QUEUE.into(),
+            ..Queue::default()
+        })]),
+        Command::StartChat(NewChat {
+            chat: "c".into(),
+            queue: QUEUE.into(),
+            languages: vec![WantedLanguage {
+                language: "en".into(),
+                weight: 1_000,
+            }],
+            ..NewChat::default()
+        }),
+        Command::SendMessages(MessageBatch {
+            chat: "c".into(),
+            by: Participant::VISITOR,
+            list: EntryList::Public,
+            sender: "page".to_owned(),
+            first_sequence: 1,
+            messages: vec!["text".into(); MESSAGES],
+        }),
+        Command::LeaveChat { chat: "c".into() },
+    ];
+    let (mut state, mut rows) = (State::default(), Vec::new());
+    for (index, command) in (1..).zip(commands) {
+        let outcome = state.apply(&StampedCommand {
+            index,
+            at: days_to_ms(day),
+            request_id: String::new(),
+            request_digest: [0; 32],
+            actor: String::new(),
+            command,
+        });
+        outcome.result?;
+        rows.extend(outcome.entries);
+    }
+    Ok((Chat::clone(&state.chats()[&"c".into()]), rows))
+}
+
+/// Returns random words of a small vocabulary, so that messages do not compress unusually well.
+fn generate_text() -> String {
+    let word = |position| format!("{:x} ", scramble(scramble(position) % 1_000) % 0xf_ffff);
+    (0..100_000).map(word).collect()
+}
+
+fn scramble(number: usize) -> usize {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(number) as usize
+}
