@@ -23,12 +23,17 @@ const DOCUMENTED_PREFIX: &str = "10.0.0.";
 const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 
 /// Pages or sections that other tests cover: path, heading (empty for the whole page) and test.
-const PAGES_TESTED_ELSEWHERE: [(&str, &str, &str); 6] = [
+const PAGES_TESTED_ELSEWHERE: [(&str, &str, &str); 7] = [
     ("docs/quickstart.md", "", "make test-deploy"),
     ("docs/deployment.md", "Containers\n", "make test-deploy"),
     ("docs/runbooks/upgrade.md", "", "make test-deploy"),
     ("docs/runbooks/disaster.md", "", "make test-deploy"),
     ("docs/runbooks/maintenance.md", "", "make test-deploy"),
+    (
+        "docs/conversation.md",
+        "",
+        "node/tests/integration/clients.rs",
+    ),
     ("docs/web.md", "", "node/tests/integration/clients.rs"),
 ];
 /// Marks commands that need Kubernetes. They are not run; the chart and its output are only

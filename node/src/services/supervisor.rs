@@ -465,8 +465,15 @@ impl SupervisorService for SupervisorHandler {
                     let was = then.chats().get(&id);
                     // A chat that closed long before that time was no longer in the state.
                     let over = chat.closed != 0 && chat.closed <= then.meta().now;
-                    let chat = was.or(over.then_some(&chat)).ok_or(chat.arrived)?;
-                    let mut explained = build_explanation(then, chat, REPLAY_CANDIDATES_MAX);
+                    let past = was.or(over.then_some(&chat)).ok_or(chat.arrived)?;
+                    let mut explained = build_explanation(then, past, REPLAY_CANDIDATES_MAX);
+                    // A replay must not bring back a removed message.
+                    if let Some(view) = &mut explained.chat {
+                        view.topic.clone_from(&chat.topic);
+                        if view.message != chat.message {
+                            view.message.clear();
+                        }
+                    }
                     for event in &mut explained.events {
                         event.complete =
                             Some(event.log_index) == complete_index && !event.candidates.is_empty();

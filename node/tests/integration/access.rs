@@ -1,5 +1,6 @@
 //! Tests authorization by API keys and tokens on a real node. The CLI tests cover certificates.
 
+mod conversation;
 mod visitors;
 
 use std::collections::BTreeMap;

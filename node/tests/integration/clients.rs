@@ -1,8 +1,10 @@
-//! Runs the examples of docs/web.md and docs/clients verbatim against a real node.
+//! Runs the examples of the API guides verbatim against a real node.
 
 use std::path::{Path, PathBuf};
 
 use meridian_proto::livechat::v1::Queue;
+use meridian_proto::livechat::v1::SetLogFilterRequest;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tokio::process::Command;
 
 use crate::cluster::world::{always_open, apply_config, support_agent};
@@ -106,4 +108,37 @@ async fn documented_examples_work() {
          {python} -m openapi_spec_validator openapi.json"
     );
     shell(dir.path(), &script).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn documented_conversation_works_and_logs_no_text() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_example_cluster(dir.path()).await;
+    for node in &nodes {
+        let request = SetLogFilterRequest {
+            filter: "trace,openraft=debug".into(),
+            for_ms: 60_000,
+        };
+        AdminServiceClient::new(node.channel.clone())
+            .set_log_filter(request)
+            .await
+            .expect("a filter");
+    }
+    let page = std::fs::read_to_string(project("docs/conversation.md")).expect("the page");
+    let script: String = meridian_local_cluster::shell_blocks(&page).collect();
+    let output = shell(
+        dir.path(),
+        &script.replace("127.0.0.1:7001", &nodes[1].listen.to_string()),
+    )
+    .await;
+    for twice in [
+        r#""lastNumber":2"#,
+        "ENTRY_KIND_REMOVAL",
+        "My card is **** **** **** 1111",
+        "event: end",
+    ] {
+        assert_eq!(output.matches(twice).count(), 2, "{twice} in:\n{output}");
+    }
+    let logs: String = nodes.iter().map(Process::log).collect();
+    assert!(logs.contains("DEBUG") && !logs.contains("My card"));
 }

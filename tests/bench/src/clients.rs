@@ -18,6 +18,11 @@ pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A client that repeats one operation.
 pub trait BenchClient: Send + 'static {
+    /// Waits until the next operation is due. The wait does not count as latency.
+    fn wait_turn(&mut self) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
     /// Runs the operation once.
     ///
     /// # Errors
@@ -149,6 +154,7 @@ pub async fn closed_loop<C: BenchClient>(
         tasks.spawn(async move {
             let mut stats = OperationStats::new(over);
             loop {
+                client.wait_turn().await;
                 let began = Instant::now();
                 if began >= ends {
                     return stats;

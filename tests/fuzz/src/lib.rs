@@ -15,6 +15,7 @@ mod archive;
 mod calendar;
 mod clients;
 mod configuration;
+mod conversation;
 mod disk;
 mod durable;
 mod generators;
@@ -28,6 +29,7 @@ pub use archive::archive;
 pub use calendar::{ical, opening_hours, plan};
 pub use clients::{address, frames, json, tokens, trace};
 pub use configuration::{api, config};
+pub use conversation::{cards, cursor};
 pub use disk::{directory, log, snapshot};
 pub use durable::{command, state};
 pub use raft::{handed, raft, transfer};
@@ -37,14 +39,16 @@ pub use words::words;
 pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// Every target, by name.
-pub const TARGETS: [FuzzTarget; 24] = [
+pub const TARGETS: [FuzzTarget; 26] = [
     ("address", address),
     ("api", api),
     ("apply", apply),
     ("archive", archive),
+    ("cards", cards),
     ("certificate", certificate),
     ("command", command),
     ("config", config),
+    ("cursor", cursor),
     ("directory", directory),
     ("frames", frames),
     ("handed", handed),

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use sha2::Sha256;
 
 /// Fields with names of people, or of API keys, which are often named after people.
-const NAME_FIELDS: [&str; 4] = ["agent_id", "name", "actor", "by"];
+const NAME_FIELDS: [&str; 5] = ["agent_id", "name", "actor", "by", "supervisors"];
 /// Fields with free text.
 const FREE_TEXT_FIELDS: [&str; 3] = ["reason", "closed_reason", "decline_reasons"];
 /// Fields with the addresses of nodes.

@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 
 use super::durable::{ratios, stats_row, stats_table};
 use super::visitor::{TOPIC_BYTES, failure_reason, start_chat_request};
-use crate::clients::{BenchClient, OperationStats, closed_loop_with_cpu};
+use crate::clients::{BenchClient, OperationStats, PAUSE, closed_loop_with_cpu};
 use crate::cluster::{BenchCluster, agent_id};
 use crate::measures::BenchContext;
 use crate::peers::postgres::Postgres;
@@ -32,6 +32,8 @@ use crate::report::{GoalResult, Section};
 const VISITORS: usize = 64;
 /// Number of agents, each with capacity 1.
 const AGENTS: usize = 64;
+/// Agents do not end chats with this topic.
+pub(super) const LASTING_TOPIC: &str = "lasting";
 /// Target throughput relative to the other systems.
 const GOAL: f64 = 3.0;
 
@@ -118,7 +120,7 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
     let (mut own, mut rabbit_rounds, mut postgres_rounds) = (Vec::new(), Vec::new(), Vec::new());
     let mut versions = (String::new(), String::new());
     for _ in 0..bench.rounds() {
-        own.push(meridian(bench).await.context("Meridian")?);
+        own.push(saturate_cluster(bench).await.context("Meridian")?);
 
         let mut rabbit = Rabbit::start(bench).await.context("RabbitMQ")?;
         versions.0 = rabbit.version().await?;
@@ -169,10 +171,24 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
     })
 }
 
-async fn meridian(bench: &BenchContext) -> anyhow::Result<OperationStats> {
+/// Runs chats back to back on a new cluster.
+pub(super) async fn saturate_cluster(bench: &BenchContext) -> anyhow::Result<OperationStats> {
     let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
-    cluster.add_agents(AGENTS, 1).await?;
     let (notifier, ended) = ChatEndNotifier::new(VISITORS);
+    let agents = start_agents(&cluster, 1, &notifier).await?;
+    let visitors = connect_visitors(&cluster).await?;
+    let stats = run_chats(bench, &cluster.pids(), agents, visitors, ended).await?;
+    cluster.stop().await;
+    Ok(stats)
+}
+
+/// Starts agents that accept each chat and end it at once.
+pub(super) async fn start_agents(
+    cluster: &BenchCluster,
+    capacity: u32,
+    notifier: &Arc<ChatEndNotifier>,
+) -> anyhow::Result<AgentTasks> {
+    cluster.add_agents(AGENTS, capacity).await?;
     let mut agents = AgentTasks::new();
     for (n, channel) in cluster
         .channels(AGENTS, None)
@@ -186,6 +202,7 @@ async fn meridian(bench: &BenchContext) -> anyhow::Result<OperationStats> {
             next: 0,
             notifier: notifier.clone(),
             pending: BTreeMap::new(),
+            unanswered: BTreeMap::new(),
         };
         agent.sign_in(n).await?;
         let stream = AgentServiceClient::new(channel)
@@ -194,6 +211,13 @@ async fn meridian(bench: &BenchContext) -> anyhow::Result<OperationStats> {
             .into_inner();
         agents.spawn(agent.work(stream));
     }
+    Ok(agents)
+}
+
+/// Connects the visitors, round-robin.
+pub(super) async fn connect_visitors(
+    cluster: &BenchCluster,
+) -> anyhow::Result<Vec<MeridianVisitor>> {
     let visitors = cluster.channels(VISITORS, None).await?;
     let visitors = visitors
         .into_iter()
@@ -203,13 +227,11 @@ async fn meridian(bench: &BenchContext) -> anyhow::Result<OperationStats> {
             name: format!("visitor{n}"),
             sequence: 0,
         });
-    let stats = run_chats(bench, &cluster.pids(), agents, visitors.collect(), ended).await?;
-    cluster.stop().await;
-    Ok(stats)
+    Ok(visitors.collect())
 }
 
 /// A visitor connected to Meridian.
-struct MeridianVisitor {
+pub(super) struct MeridianVisitor {
     service: VisitorServiceClient<Channel>,
     name: String,
     sequence: u64,
@@ -231,6 +253,8 @@ struct MeridianAgent {
     notifier: Arc<ChatEndNotifier>,
     /// Requests in flight, by ID.
     pending: BTreeMap<u64, PendingAgentRequest>,
+    /// Messages in flight by ID, for retries under overload.
+    unanswered: BTreeMap<u64, api::AgentMessage>,
 }
 
 /// An agent request in flight, with its chat's topic.
@@ -246,6 +270,7 @@ impl MeridianAgent {
             request_id: self.next.to_string(),
             action: Some(action),
         };
+        self.unanswered.insert(self.next, message.clone());
         self.send.send(message).await?;
         Ok(self.next)
     }
@@ -281,8 +306,17 @@ impl MeridianAgent {
                 }
                 Some(Event::Reply(reply)) => {
                     let sequence = reply.request_id.parse().unwrap_or(0);
+                    if reply.retry_ms > 0
+                        && let Some(message) = self.unanswered.get(&sequence)
+                    {
+                        tokio::time::sleep(PAUSE).await;
+                        self.send.send(message.clone()).await?;
+                        continue;
+                    }
+                    self.unanswered.remove(&sequence);
                     ensure!(reply.code == 0, "{}", reply.message);
                     match self.pending.remove(&sequence) {
+                        Some(PendingAgentRequest::Accept(_, topic)) if topic == LASTING_TOPIC => {}
                         Some(PendingAgentRequest::Accept(chat_id, topic)) => {
                             let sequence = self
                                 .send_action(Action::EndChat(api::EndChat { chat_id }))

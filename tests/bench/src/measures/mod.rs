@@ -6,6 +6,7 @@ pub mod durable;
 pub mod floor;
 pub mod footprint;
 pub mod growth;
+pub mod messages;
 pub mod overload;
 pub mod planet;
 pub mod scale;
@@ -76,6 +77,8 @@ pub enum Benchmark {
     Durable,
     /// Chat throughput, compared with RabbitMQ and PostgreSQL.
     Chats,
+    /// Message throughput and cost, beside routing.
+    Messages,
     /// Single-client latency, compared with the floor for a replicated log.
     Floor,
     /// Behaviour under overload.
@@ -103,6 +106,7 @@ impl Benchmark {
         match self {
             Self::Durable => "durable write throughput, compared with etcd",
             Self::Chats => "chat throughput, compared with RabbitMQ and PostgreSQL",
+            Self::Messages => "message throughput and cost, beside routing",
             Self::Floor => "single-client latency, compared with the floor",
             Self::Overload => "behaviour under overload",
             Self::Scale => "scaling with clients, nodes, agents and message size",
@@ -121,6 +125,7 @@ impl Benchmark {
         match self {
             Self::Durable => durable::measure_throughput(bench).await,
             Self::Chats => chats::measure_chats(bench).await,
+            Self::Messages => messages::measure_messages(bench).await,
             Self::Floor => floor::measure_floor(bench).await,
             Self::Overload => overload::measure_overload(bench).await,
             Self::Scale => scale::measure_scaling(bench).await,

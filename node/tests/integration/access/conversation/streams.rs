@@ -1,0 +1,244 @@
+//! Tests positions, sizes, leases and the end of streams.
+
+use meridian_routing::limits::MESSAGE_BYTES_MAX;
+use meridian_routing::model::PageState;
+
+use super::*;
+use crate::cluster::wait_until;
+
+async fn watch_as_visitor(
+    fixture: &AuthFixture,
+    visitor: &JsonCaller,
+    after_number: u32,
+) -> Streaming<ConversationUpdate> {
+    let request = WatchConversationRequest {
+        chat_id: visitor.chat_id(),
+        after_number,
+    };
+    let mut client = ConversationServiceClient::new(fixture.channel.clone());
+    let opened = client
+        .watch_conversation(with_token(request, Some(&visitor.token)))
+        .await;
+    opened.expect("a stream").into_inner()
+}
+
+/// Reads server-sent events to their end. Returns each one's id and count of entries, or the HTTP
+/// status of an error.
+async fn read_events(
+    caller: &JsonCaller,
+    method: &str,
+    last_id: &str,
+) -> Result<Vec<(String, usize)>, u16> {
+    let url = format!("{}ConversationService/{method}", caller.url);
+    let (message, last_id) = (
+        format!("message={}", caller.fields),
+        format!("Last-Event-ID: {last_id}"),
+    );
+    let response = curl(&[
+        "-G",
+        "-H",
+        &caller.build_header(),
+        "-H",
+        &last_id,
+        "--data-urlencode",
+        &message,
+        &url,
+    ])
+    .await;
+    let events = response
+        .body
+        .strip_suffix("\n\nevent: end\ndata: {}\n\n")
+        .ok_or(response.status)?;
+    let events = events.split("\n\n").map(|event| {
+        let id = event.lines().find_map(|line| line.strip_prefix("id: "));
+        (
+            id.expect("an id").to_owned(),
+            event.matches("ENTRY_KIND_").count(),
+        )
+    });
+    Ok(events.collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn last_event_id_resumes_server_sent_events() {
+    let fixture = AuthFixture::new(&[]).await;
+    let mut first = fixture.open_chat(json!({})).await;
+    let second = fixture.open_chat(json!({})).await;
+    first
+        .call_ok(SEND, message_body(1, &["two\n\nid: 9", "three"]))
+        .await;
+    close_chat(&first).await;
+    close_chat(&second).await;
+    first.fields["afterNumber"] = 1.into();
+    for (last_id, count) in [
+        ("", Ok(3)),
+        ("0", Ok(4)),
+        ("3", Ok(1)),
+        ("4", Ok(0)),
+        ("5", Err(400)),
+        ("x", Err(400)),
+    ] {
+        let events = read_events(&first, "WatchConversation", last_id).await;
+        assert_eq!(
+            events,
+            count.map(|count| vec![("4".to_owned(), count)]),
+            "{last_id}"
+        );
+    }
+
+    fixture.evict_closed_chats().await;
+    let read = async |chats: [&JsonCaller; 2], last_id: &str| {
+        let fields = json!({"chats": chats.map(|chat| &chat.fields)});
+        read_events(
+            &fixture.json_caller("supervisor", fields),
+            "WatchStaffConversations",
+            last_id,
+        )
+        .await
+    };
+    let events = read([&first, &second], "").await.expect("events");
+    assert_eq!((events[0].1, events[1].1), (3, 2));
+    let resumed = read([&first, &second], &events[0].0).await.expect("events");
+    assert_eq!((resumed[0].1, resumed[1].1), (0, 2));
+    assert_eq!(read([&first, &first], &events[0].0).await, Err(400));
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn updates_and_pages_are_bounded_and_complete() {
+    let fixture =
+        AuthFixture::new(&["--messages-per-second=1000", "--calls-per-second=1000"]).await;
+    let visitor = fixture.open_chat(json!({})).await;
+    let mut client = ConversationServiceClient::new(fixture.channel.clone());
+    for call in 0..11 {
+        let text = "x".repeat(if call == 10 { MESSAGE_BYTES_MAX } else { 1 });
+        let request = SendMessagesRequest {
+            chat_id: visitor.chat_id(),
+            sender_id: "page".into(),
+            first_sequence: call * 20 + 1,
+            messages: vec![
+                OutgoingMessage {
+                    text,
+                    ..Default::default()
+                };
+                20
+            ],
+            ..Default::default()
+        };
+        client
+            .send_messages(with_token(request, Some("visitor")))
+            .await
+            .expect("a receipt");
+    }
+    close_chat(&visitor).await;
+    let (newest, bytes_max) = (222, 100_000);
+    for (behind, delivered) in [(200, 200), (201, 50)] {
+        let mut stream = watch_as_visitor(&fixture, &visitor, newest - behind).await;
+        let (mut numbers, mut skipped) = (Vec::new(), 0);
+        read_until(&mut stream, |update| {
+            assert!(update.encoded_len() < bytes_max);
+            let batch = update.messages?;
+            skipped += batch.skipped;
+            numbers.extend(batch.entries.iter().map(|entry| entry.number));
+            update.chat
+        })
+        .await;
+        assert_eq!(numbers, Vec::from_iter(newest - delivered + 1..=newest));
+        assert_eq!(skipped, behind - delivered);
+    }
+    let mut before = newest + 1;
+    while before > 1 {
+        let page = visitor
+            .call_ok(MESSAGES, json!({"beforeNumber": before, "pageSize": 60}))
+            .await;
+        let entries = page["entries"].as_array().expect("entries");
+        assert!(entries.len() <= 60 && page.to_string().len() < bytes_max);
+        for entry in entries.iter().rev() {
+            before -= 1;
+            assert_eq!(entry["number"], before);
+        }
+    }
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_holds_the_lease_shows_activity_and_leaves_an_isolated_node() {
+    let fixture = AuthFixture::new(&[]).await;
+    let driver = fixture.node.driver();
+    let visitor = fixture.open_chat(json!({"leaseMs": 600_000})).await;
+    let is_connected =
+        || driver.state().chats()[&visitor.chat_id().into()].page == PageState::Connected(1);
+    let stream = watch_as_visitor(&fixture, &visitor, 0).await;
+    wait_until("the page is connected", async || is_connected()).await;
+    drop(stream);
+    wait_until("the page is gone", async || !is_connected()).await;
+
+    let mut stream = watch_as_visitor(&fixture, &visitor, 0).await;
+    let mut anna = fixture.log_in("anna").await;
+    anna.accept_offer(&fixture).await;
+    let agent = fixture.chat_caller("agent", &visitor, anna.to_staff());
+    for (reader, number) in [(&agent, 99), (&agent, 1), (&visitor, 1)] {
+        reader
+            .call_ok("ConversationService/MarkRead", json!({"number": number}))
+            .await;
+    }
+    agent
+        .call_ok("ConversationService/SetTyping", json!({}))
+        .await;
+    let activity = read_until(&mut stream, |update| {
+        update.activity.filter(|a| !a.typing.is_empty())
+    })
+    .await;
+    assert_eq!(
+        (activity.visitor_read_number, activity.agent_read_number),
+        (1, 2)
+    );
+    assert_eq!(
+        (&*activity.typing[0].name, &*activity.typing[0].id),
+        ("anna", "")
+    );
+    agent.call_ok(SEND, message_body(1, &["hello"])).await;
+    let activity = read_until(&mut stream, |update| {
+        update.activity.filter(|_| update.event_id == "3")
+    })
+    .await;
+    assert_eq!(activity.typing, []);
+
+    driver.set_not_ready();
+    let rest = futures::TryStreamExt::try_collect::<Vec<_>>(stream);
+    assert_eq!(
+        error_code(timeout(TIMEOUT, rest).await.expect("in time")),
+        Code::Unavailable
+    );
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn read_marks_of_many_clients_share_commands() {
+    let fixture = AuthFixture::new(&[]).await;
+    let mut requests = Vec::new();
+    for _ in 0..20 {
+        let chat_id = fixture.open_chat(json!({})).await.chat_id();
+        requests.push(MarkReadRequest {
+            chat_id,
+            staff: None,
+            number: 1,
+        });
+    }
+    let driver = fixture.node.driver();
+    let before = driver.state().meta().index;
+    let calls = requests.into_iter().map(async |request| {
+        let mut client = ConversationServiceClient::new(fixture.channel.clone());
+        client.mark_read(with_token(request, Some("visitor"))).await
+    });
+    futures::future::try_join_all(calls).await.expect("marks");
+    assert!(
+        driver
+            .state()
+            .chats()
+            .values()
+            .all(|chat| chat.conversation.visitor_read == 1)
+    );
+    assert!(driver.state().meta().index - before < 10);
+    fixture.node.stop().await;
+}

@@ -1,0 +1,276 @@
+//! Measures messages beside a steady flow of routed chats.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use tokio::time::{Instant, Interval, interval_at};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use super::chats::{self, ChatEndNotifier, ChatSource as _, LASTING_TOPIC, MeridianVisitor};
+use super::visitor::{TOPIC_BYTES, failure_reason, start_chat_request};
+use crate::clients::{BenchClient, OperationStats, closed_loop, closed_loop_with_cpu};
+use crate::cluster::BenchCluster;
+use crate::measures::BenchContext;
+use crate::report::{GoalResult, Section, Table, figure, median};
+
+/// New chats per second: a million per hour.
+const CHAT_RATE: u32 = 278;
+/// Routed writes per chat: start, accept and end.
+const WRITES_PER_CHAT: f64 = 3.0;
+/// Offered messages per second. A million chats per hour need the last rate.
+const MESSAGE_RATES: [u32; 4] = [0, 500, 2_000, 7_000];
+/// Conversations that carry the messages.
+const CONVERSATIONS: usize = 128;
+/// Capacity of each agent. It leaves room for new chats beside the conversations.
+const CAPACITY: u32 = 8;
+/// A message of typical length.
+const TEXT: &str = "My order 48213 has not arrived yet. Could you please check?";
+
+/// Limits a client to a fixed rate. After a delay it catches up.
+struct PacedClient<C>(C, Interval);
+
+impl<C: BenchClient> BenchClient for PacedClient<C> {
+    async fn wait_turn(&mut self) {
+        self.1.tick().await;
+    }
+
+    async fn run_operation(&mut self) -> Result<(), String> {
+        self.0.run_operation().await
+    }
+}
+
+/// Spreads `rate` operations per second evenly over clients and time.
+fn pace_clients<C>(clients: Vec<C>, rate: u32) -> Vec<PacedClient<C>> {
+    let (now, gap) = (Instant::now(), Duration::from_secs(1) / rate);
+    let period = gap * clients.len() as u32;
+    let pace = |(client, n)| PacedClient(client, interval_at(now + gap * n, period));
+    clients.into_iter().zip(0..).map(pace).collect()
+}
+
+impl BenchClient for MeridianVisitor {
+    async fn run_operation(&mut self) -> Result<(), String> {
+        self.arrive("x".repeat(TOPIC_BYTES)).await
+    }
+}
+
+/// Sends a message, and waits until a stream on another node delivers it.
+struct MessageClient {
+    service: ConversationServiceClient<Channel>,
+    request: api::SendMessagesRequest,
+    batches: BoxStream<'static, Result<Option<api::EntryBatch>, Status>>,
+}
+
+impl MessageClient {
+    /// Starts conversation `n`. Visitor streams and staff streams alternate.
+    async fn open_conversation(n: usize, writer: Channel, reader: Channel) -> anyhow::Result<Self> {
+        let start = start_chat_request(format!("conversation{n}"), LASTING_TOPIC.to_owned());
+        let started = VisitorServiceClient::new(writer.clone())
+            .start_chat(start)
+            .await?;
+        let chat_id = started.into_inner().chat.context("no chat")?.chat_id;
+        let request = api::SendMessagesRequest {
+            chat_id: chat_id.clone(),
+            sender_id: format!("page{n}"),
+            first_sequence: 1,
+            messages: vec![api::OutgoingMessage {
+                text: TEXT.to_owned(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let mut reader = ConversationServiceClient::new(reader);
+        let batches = if n.is_multiple_of(2) {
+            let watch = api::WatchConversationRequest {
+                chat_id,
+                after_number: 0,
+            };
+            reader
+                .watch_conversation(watch)
+                .await?
+                .into_inner()
+                .map_ok(|update| update.messages)
+                .boxed()
+        } else {
+            let chats = vec![api::ConversationCursor {
+                chat_id,
+                ..Default::default()
+            }];
+            let watch = api::WatchStaffConversationsRequest { chats, staff: None };
+            reader
+                .watch_staff_conversations(watch)
+                .await?
+                .into_inner()
+                .map_ok(|update| update.messages)
+                .boxed()
+        };
+        Ok(Self {
+            service: ConversationServiceClient::new(writer),
+            request,
+            batches,
+        })
+    }
+}
+
+impl BenchClient for MessageClient {
+    async fn run_operation(&mut self) -> Result<(), String> {
+        let sent = self.service.send_messages(self.request.clone()).await;
+        let number = sent
+            .map_err(|status| failure_reason(&status))?
+            .get_ref()
+            .last_number;
+        self.request.first_sequence += 1;
+        while let Some(batch) = self
+            .batches
+            .try_next()
+            .await
+            .map_err(|status| failure_reason(&status))?
+        {
+            if batch.is_some_and(|batch| batch.entries.iter().any(|entry| entry.number == number)) {
+                return Ok(());
+            }
+        }
+        Err("the stream ended".to_owned())
+    }
+}
+
+/// The result of one message rate. `chats` has the processor time of both loads.
+struct MixedLoad {
+    chats: OperationStats,
+    messages: OperationStats,
+}
+
+impl MixedLoad {
+    /// Returns the processor time that each message adds to the chats of `base`, in µs.
+    fn message_cost(&self, base: &Self) -> f64 {
+        let added = (self.chats.busy_us() - base.chats.busy_us()) * self.chats.took.len() as f64;
+        added / self.messages.took.len().max(1) as f64
+    }
+}
+
+/// Runs chats and `rate` messages per second on a new cluster.
+async fn run_mixed_load(bench: &BenchContext, rate: u32) -> anyhow::Result<MixedLoad> {
+    let cluster =
+        BenchCluster::start_local(bench, 3, &["--messages-per-second=1000".to_owned()]).await?;
+    let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
+    let channels = cluster.channels(2 * CONVERSATIONS, None).await?;
+    let talkers = channels
+        .chunks(2)
+        .enumerate()
+        .map(|(n, pair)| MessageClient::open_conversation(n, pair[0].clone(), pair[1].clone()));
+    let talkers = futures::future::try_join_all(talkers).await?;
+    let visitors = pace_clients(chats::connect_visitors(&cluster).await?, CHAT_RATE);
+    let (pids, warm_up, window) = (cluster.pids(), bench.warm_up() / 2, bench.window() / 2);
+    let messages = async {
+        match rate {
+            0 => Ok(OperationStats::new(window)),
+            _ => closed_loop(pace_clients(talkers, rate), warm_up, window).await,
+        }
+    };
+    let both = futures::future::try_join(
+        closed_loop_with_cpu(&pids, visitors, warm_up, window),
+        messages,
+    );
+    let (chats, messages) = tokio::select! {
+        both = both => both?,
+        Some(exited) = agents.join_next() => bail!("an agent exited early: {exited:?}"),
+    };
+    agents.shutdown().await;
+    cluster.stop().await;
+    Ok(MixedLoad { chats, messages })
+}
+
+/// Measures each message rate.
+///
+/// # Errors
+/// A node does not start, or a client fails.
+pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
+    let mut loads = MESSAGE_RATES.map(|_| Vec::new());
+    for _ in 0..bench.either(1, 3) {
+        for (rounds, rate) in loads.iter_mut().zip(MESSAGE_RATES) {
+            rounds.push(run_mixed_load(bench, rate).await?);
+        }
+    }
+    let saturated_us = chats::saturate_cluster(bench).await?.busy_us() / WRITES_PER_CHAT;
+    let write_us = |base: &MixedLoad| base.chats.busy_us() / WRITES_PER_CHAT;
+    let mut table = Table::new(
+        "",
+        &[
+            "messages/s offered",
+            "delivered",
+            "p50 ms",
+            "p99 ms",
+            "CPU us/message",
+            "chats/s",
+            "routing p50 ms",
+            "p99 ms",
+        ],
+    );
+    let mut reaches = Vec::new();
+    for (rounds, rate) in loads.iter().zip(MESSAGE_RATES) {
+        let each = |value: &dyn Fn(&MixedLoad, &MixedLoad) -> f64| -> Vec<f64> {
+            rounds
+                .iter()
+                .zip(&loads[0])
+                .map(|(load, base)| value(load, base))
+                .collect()
+        };
+        let cells = [
+            vec![rate.into()],
+            each(&|load, _| load.messages.per_second()),
+            each(&|load, _| load.messages.percentile_ms(50.0)),
+            each(&|load, _| load.messages.percentile_ms(99.0)),
+            each(&MixedLoad::message_cost),
+            each(&|load, _| load.chats.per_second()),
+            each(&|load, _| load.chats.percentile_ms(50.0)),
+            each(&|load, _| load.chats.percentile_ms(99.0)),
+        ];
+        table.row(cells.map(|values| figure(median(&values))));
+        let shares = each(&|load, base| {
+            load.chats.per_second().min(base.chats.per_second()) / f64::from(CHAT_RATE)
+        });
+        let label = format!("{rate} messages/s offered: share of the chat rate");
+        let steady = GoalResult::ratio_at_least(&label, &shares, 0.95);
+        // The ratios compare two runs, so both must have routed the same chats.
+        if !steady.reached() {
+            reaches.push(steady);
+        } else if rate > 0 {
+            let cost = each(&|load, base| load.message_cost(base) / write_us(base));
+            let delay =
+                each(&|load, base| load.chats.percentile_ms(50.0) / base.chats.percentile_ms(50.0));
+            for (name, ratios, goal) in [
+                ("CPU time per message relative to a routed write", cost, 0.5),
+                ("routing p50 relative to no messages", delay, 1.5),
+            ] {
+                reaches.push(GoalResult::ratio_at_most(
+                    &format!("{rate} messages/s offered: {name}"),
+                    &ratios,
+                    goal,
+                ));
+            }
+        }
+    }
+    let mut writes = Table::new("Routed writes without messages", &["load", "CPU us/write"]);
+    let steady_us: Vec<_> = loads[0].iter().map(write_us).collect();
+    writes.row([format!("{CHAT_RATE} chats/s"), figure(median(&steady_us))]);
+    writes.row(["saturated".to_owned(), figure(saturated_us)]);
+    Ok(Section {
+        title: "Messages beside routing".to_owned(),
+        how: format!(
+            "Three local nodes start, offer, accept and end {CHAT_RATE} chats per second. \
+             {CONVERSATIONS} visitors send one message per call, which a stream on another node \
+             delivers. Each client has its own connection and one call in flight. Routing time is \
+             the latency of StartChat, which also makes the offer. A message's CPU time is the \
+             time that it adds on all nodes. The goals compare it with a write at {CHAT_RATE} \
+             chats per second. Batching makes writes cheaper on a saturated cluster."
+        ),
+        tables: vec![table, writes],
+        reaches,
+        ..Default::default()
+    })
+}
