@@ -36,6 +36,10 @@ async fn region_outage_loses_no_chat() {
     for must_be_0 in ["lost", "double_assigned", "over_capacity", "open"] {
         assert_eq!(number(must_be_0), 0, "{must_be_0} in {report}");
     }
+    assert!(report["messages"]["sent"].as_u64() > Some(100), "{report}");
+    for must_be_0 in ["lost", "duplicated", "out_of_order"] {
+        assert_eq!(report["messages"][must_be_0], 0, "{report}");
+    }
     let outcomes = ["answered", "abandoned", "deferred", "expired"].map(number);
     assert_eq!(outcomes.iter().sum::<u64>(), number("accepted"), "{report}");
     assert!(outcomes[0] > 0, "{report}");

@@ -22,8 +22,7 @@ pub struct FollowOptions {
     pub fill_gaps: bool,
     /// Time limit between updates. Nodes send one at least every 15 s.
     pub silence_limit: Duration,
-    /// Time limit for a stream to advance toward a known newer number, plus up to a fifth at
-    /// random.
+    /// Time limit for a stream to advance toward a known newer number. Jitter adds up to 20 %.
     pub lag_limit: Duration,
 }
 

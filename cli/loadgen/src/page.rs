@@ -140,6 +140,7 @@ pub fn describe_operation(operation: ClientOperation) -> &'static str {
         ClientOperation::Answer => "until the visitor sees an answer",
         ClientOperation::Accept => "an agent accepts",
         ClientOperation::Notice => "from accept until the visitor sees it",
+        ClientOperation::Send => "a message is acknowledged",
         ClientOperation::End => "an agent ends the chat",
         ClientOperation::WrapUp => "an agent finishes wrap-up",
         ClientOperation::Leave => "a visitor leaves",

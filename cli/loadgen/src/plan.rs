@@ -174,6 +174,10 @@ impl LoadPlan {
             accept_delay: agents.accept_delay.log_normal(),
             talk: agents.talk.log_normal(),
             wrap_up: agents.wrap_up.log_normal(),
+            message_pause: self
+                .scenario
+                .messages
+                .map(|messages| messages.pause.log_normal()),
             grace_ms: GRACE_MS,
             rate: visitors.rate,
             seed: self.scenario.seed,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use jiff::Timestamp;
+use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_traffic::organisation::OrgAgent;
@@ -15,7 +16,7 @@ use tonic::transport::Channel;
 
 use crate::clients::ClientBehavior;
 use crate::clients::agent::SimulatedAgent;
-use crate::clients::connection::{NodeChannels, RunEnd};
+use crate::clients::connection::{RunEnd, build_rotation};
 use crate::clients::recorder::ClientRecorder as _;
 use crate::clients::visitor::SimulatedVisitor;
 use crate::configure::{build_configuration, schedules, spans};
@@ -185,9 +186,9 @@ impl TargetCluster {
             .max_decoding_message_size(MESSAGE_BYTES_MAX * 2)
     }
 
-    /// Returns channels to all nodes, those in `region` first. `number` spreads clients across
+    /// Returns a rotation over all nodes, those in `region` first. `number` spreads clients across
     /// nodes and connections.
-    fn channels_from(&self, region: &str, number: u64) -> NodeChannels {
+    fn rotation_from(&self, region: &str, number: u64) -> NodeRotation {
         let turn = |nodes: Vec<&TargetNode>| -> Vec<Channel> {
             let first = (number as usize).checked_rem(nodes.len()).unwrap_or(0);
             let nodes = nodes[first..].iter().chain(&nodes[..first]);
@@ -200,7 +201,7 @@ impl TargetCluster {
         let (near, far) = self.nodes.iter().partition(|n| n.region == region);
         let mut channels = turn(near);
         channels.extend(turn(far));
-        NodeChannels(channels)
+        build_rotation(channels)
     }
 
     async fn check_test_cluster(
@@ -330,7 +331,7 @@ impl LoadRun<'_> {
             let visitor = SimulatedVisitor {
                 number,
                 arrives_at: comes,
-                channels: self.cluster.channels_from(arrival.region.as_str(), number),
+                nodes: self.cluster.rotation_from(arrival.region.as_str(), number),
                 arrival,
                 run_end: run_end.clone(),
                 behavior: self.behavior.clone(),
@@ -422,7 +423,7 @@ impl LoadRun<'_> {
             number,
             id: agent.id.clone(),
             shifts,
-            channels: self.cluster.channels_from(agent.region.as_str(), number),
+            nodes: self.cluster.rotation_from(agent.region.as_str(), number),
             run_end: run_end.clone(),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),

@@ -64,6 +64,28 @@ pub struct Scenario {
     /// Agent numbers and behaviour.
     #[serde(default)]
     pub agents: AgentsSection,
+    /// The conversation in answered chats. Default: no messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub messages: Option<MessagesSection>,
+}
+
+/// The messages that visitors and agents exchange.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct MessagesSection {
+    /// Pause between one person's messages. Default: median 45s, deviation 0.5.
+    pub pause: DurationSpec,
+}
+
+impl Default for MessagesSection {
+    fn default() -> Self {
+        Self {
+            pause: DurationSpec {
+                median: Duration::secs(45),
+                deviation: 0.5,
+            },
+        }
+    }
 }
 
 /// The simulated period and the real time into which it is compressed.
@@ -355,6 +377,7 @@ impl Scenario {
             ("agents.accept_delay", self.agents.accept_delay),
             ("agents.talk", self.agents.talk),
             ("agents.wrap_up", self.agents.wrap_up),
+            ("messages.pause", self.messages.unwrap_or_default().pause),
         ] {
             check_range(
                 &format!("{field}.median"),

@@ -37,6 +37,9 @@ pub struct LoadCommand {
     /// Override the scenario's number of chats
     #[arg(long)]
     chats: Option<u64>,
+    /// Exchange messages in answered chats, even if the scenario has none
+    #[arg(long)]
+    messages: bool,
     /// Run one share of a distributed run, such as 1/3; requires --start-at
     #[arg(long, value_name = "NUMBER/OF", requires = "start_at")]
     share: Option<LoadShare>,
@@ -98,6 +101,9 @@ impl LoadCommand {
         };
         scenario.seed = self.seed.unwrap_or(scenario.seed);
         scenario.arrivals.chats = self.chats.unwrap_or(scenario.arrivals.chats);
+        if self.messages {
+            scenario.messages.get_or_insert_default();
+        }
         scenario.validate()?;
         Ok(scenario)
     }

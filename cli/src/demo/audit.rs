@@ -60,7 +60,7 @@ fn list_owner_changes(events: &[api::ChatEvent]) -> Vec<(&str, u64, i64)> {
     for event in events {
         let (agent, index) = (event.agent_id.as_str(), event.log_index);
         match event.kind.as_str() {
-            "accepted" if owners.insert(agent) => changes.push((agent, index, 1)),
+            "accepted" | "resumed" if owners.insert(agent) => changes.push((agent, index, 1)),
             "agent lost" | "transferred" | "ended" => {
                 let former = std::mem::take(&mut owners).into_iter();
                 changes.extend(former.map(|agent| (agent, index, -1)));

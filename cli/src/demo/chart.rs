@@ -90,8 +90,13 @@ fn write_audit(out: &mut String, r: &DemoReport) {
     let _ = writeln!(out, "\nAudit");
     let _ = writeln!(
         out,
-        "  lost {}, with two owners {}, agents over capacity {}",
+        "  chats lost {}, with two owners {}, agents over capacity {}",
         r.lost, r.double_assigned, r.over_capacity
+    );
+    let _ = writeln!(
+        out,
+        "  messages sent {}, lost {}, duplicated {}, out of order {}",
+        r.messages.sent, r.messages.lost, r.messages.duplicated, r.messages.out_of_order
     );
     for fault in r.faults.iter().take(FAULTS_SHOWN_MAX) {
         let _ = writeln!(out, "  FAULT: {fault}");

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_client::NodeRotation;
 use meridian_loadgen::clients::agent::SimulatedAgent;
-use meridian_loadgen::clients::connection::{NodeChannels, RunEnd};
+use meridian_loadgen::clients::connection::{RunEnd, build_rotation};
 use meridian_loadgen::clients::recorder::ClientRecorder as _;
 use meridian_loadgen::clients::visitor::SimulatedVisitor;
 use meridian_loadgen::time_scale::TimeScale;
@@ -20,6 +21,7 @@ use super::error::DemoError;
 use super::failover;
 use super::final_state::{self, FinalState};
 use super::history::DemoHistory;
+use super::message_audit::audit_messages;
 use super::plan::DemoPlan;
 use super::report::{DemoReport, FAILOVER_TARGET_MS};
 use super::summary::summarize_run;
@@ -153,6 +155,7 @@ impl DemoRun<'_> {
         };
         let capacities = agents.iter().map(|a| (a.id.as_str(), a.capacity)).collect();
         audit_run(&mut report, &entries, &state, &capacities);
+        audit_messages(&mut report, &entries, &state);
         Ok((report, state))
     }
 
@@ -181,7 +184,7 @@ impl DemoRun<'_> {
                 number: number as u64,
                 id: agent.id.clone(),
                 shifts: shifts.collect(),
-                channels: channels_for(nodes, agent.region.as_str(), number),
+                nodes: rotation_from(nodes, agent.region.as_str(), number),
                 run_end: run_end.clone(),
                 behavior: behavior.clone(),
                 recorder: history.clone(),
@@ -203,7 +206,7 @@ impl DemoRun<'_> {
             let visitor = SimulatedVisitor {
                 number: number as u64,
                 arrives_at: self.instant_at(self.scale.wall_ms(arrival.at_ms)),
-                channels: channels_for(nodes, arrival.region.as_str(), number),
+                nodes: rotation_from(nodes, arrival.region.as_str(), number),
                 arrival,
                 run_end: run_end.clone(),
                 behavior: behavior.clone(),
@@ -215,11 +218,11 @@ impl DemoRun<'_> {
     }
 }
 
-/// Returns channels to all nodes, starting with those in `region`.
-fn channels_for(nodes: &LocalCluster, region: &str, number: usize) -> NodeChannels {
+/// Returns a rotation over all nodes, starting with those in `region`.
+fn rotation_from(nodes: &LocalCluster, region: &str, number: usize) -> NodeRotation {
     let (near, far): (Vec<_>, Vec<_>) = nodes.nodes.iter().partition(|n| n.region == region);
     let all = near.into_iter().chain(far);
-    NodeChannels(all.map(|n| n.channel(number)).collect())
+    build_rotation(all.map(|n| n.channel(number)).collect())
 }
 
 fn record_task_result(kind: &str, ended: Result<(), JoinError>, history: &DemoHistory) {

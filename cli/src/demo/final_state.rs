@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_client::{ChatParticipant, EntryList, NodeRotation};
 use meridian_local_cluster::{ClusterError, LocalCluster};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
-use tokio::time::{Instant, sleep};
-use tonic::transport::Channel;
+use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::error::DemoError;
 use super::history::DemoHistoryEntries;
 use crate::client::supervisor_client;
 
-/// Maximum time to retry one request.
+/// Maximum time to fetch one chat.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// One chat as reported by the cluster.
@@ -24,12 +23,14 @@ pub struct FinalChat {
     pub chat: api::Chat,
     /// The timeline, in order. Only the latest 64 events are kept.
     pub events: Vec<api::ChatEvent>,
+    /// The public entries.
+    pub conversation: Vec<api::ConversationEntry>,
 }
 
 /// The accepted chats that the cluster knows at the end of the run, by id.
 pub type FinalState = BTreeMap<String, FinalChat>;
 
-/// Fetches every accepted chat with its timeline.
+/// Fetches every accepted chat with its timeline and conversation.
 ///
 /// # Errors
 /// Fails if the cluster does not respond in time.
@@ -37,7 +38,7 @@ pub async fn fetch_final_state(
     nodes: &LocalCluster,
     entries: &DemoHistoryEntries,
 ) -> Result<FinalState, DemoError> {
-    let supervisor = supervisor_client(nodes.nodes[0].channel(0));
+    let node = NodeRotation::new(vec![nodes.nodes[0].channel(0)]);
     let mut state = FinalState::new();
     for id in entries.visits.keys() {
         // After one linearizable read, the node's local state is recent enough.
@@ -45,55 +46,46 @@ pub async fn fetch_final_state(
             true => api::Consistency::Linearizable,
             false => api::Consistency::Local,
         };
-        if let Some(record) = fetch_chat(&supervisor, id, consistency).await? {
-            state.insert(id.clone(), record);
+        let what = format!("a read of chat {id}");
+        match timeout(RETRY_TIMEOUT, fetch_chat(node.clone(), id, consistency)).await {
+            Ok(Ok(record)) => drop(state.insert(id.clone(), record)),
+            Ok(Err(status)) if status.code() == Code::NotFound => {}
+            Ok(Err(status)) => {
+                return Err(DemoError::Rejected {
+                    what,
+                    answer: status.message().to_owned(),
+                });
+            }
+            Err(_) => {
+                return Err(DemoError::from(ClusterError::Timeout {
+                    what,
+                    seconds: RETRY_TIMEOUT.as_secs(),
+                    last: "the node is unavailable".to_owned(),
+                }));
+            }
         }
     }
     Ok(state)
 }
 
 async fn fetch_chat(
-    supervisor: &SupervisorServiceClient<Channel>,
+    mut node: NodeRotation,
     id: &str,
     consistency: api::Consistency,
-) -> Result<Option<FinalChat>, DemoError> {
+) -> Result<FinalChat, Status> {
     let request = api::ExplainChatRequest {
         consistency: consistency.into(),
         chat_id: id.to_owned(),
         as_of: None,
     };
-    let call = retry_request("a chat's timeline", async || {
-        match supervisor.clone().explain_chat(request.clone()).await {
-            Ok(response) => Ok(Some(response.into_inner())),
-            Err(status) if status.code() == Code::NotFound => Ok(None),
-            Err(status) => Err(status),
-        }
+    let response = node.call(request, |channel, request| async move {
+        supervisor_client(channel).explain_chat(request).await
     });
-    let response = call.await?;
-    Ok(response.and_then(|response| {
-        Some(FinalChat {
-            chat: response.chat?,
-            events: response.events,
-        })
-    }))
-}
-
-async fn retry_request<T>(
-    what: &str,
-    request: impl AsyncFn() -> Result<T, Status>,
-) -> Result<T, DemoError> {
-    let began = Instant::now();
-    loop {
-        match request().await {
-            Ok(answer) => return Ok(answer),
-            Err(status) if began.elapsed() > RETRY_TIMEOUT => {
-                return Err(DemoError::from(ClusterError::Timeout {
-                    what: what.to_owned(),
-                    seconds: RETRY_TIMEOUT.as_secs(),
-                    last: status.message().to_owned(),
-                }));
-            }
-            Err(_) => sleep(Duration::from_millis(200)).await,
-        }
-    }
+    let response = response.await?;
+    let mut visitor = ChatParticipant::new(node, id, None);
+    Ok(FinalChat {
+        chat: response.chat.ok_or_else(|| Status::not_found(id))?,
+        events: response.events,
+        conversation: visitor.list_entries(EntryList::Public, 0, 0).await?,
+    })
 }

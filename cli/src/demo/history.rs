@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_loadgen::clients::recorder::{
-    ArrivalTime, ClientOperation, ClientRecorder, OperationAck,
+    ArrivalTime, ClientOperation, ClientRecorder, MessageAck, OperationAck,
 };
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::Arrival;
@@ -30,6 +30,8 @@ pub struct DemoHistoryEntries {
     pub timed_out: u64,
     /// Accepted chats, by id.
     pub visits: BTreeMap<String, Visit>,
+    /// Acknowledged messages by chat, in the order of their responses.
+    pub messages: BTreeMap<String, Vec<MessageAck>>,
     /// The highest load reported to each agent.
     pub peak_loads: BTreeMap<String, u32>,
     /// Failures of simulated clients.
@@ -55,6 +57,10 @@ pub struct Visit {
     pub client_wait_ms: Option<i64>,
     /// Time from the arrival until the visitor's leave request was acknowledged.
     pub left_ms: Option<i64>,
+    /// The entries that the visitor received, in order of arrival.
+    pub screen: Vec<api::ConversationEntry>,
+    /// True if the visitor's stream reached the close of the chat.
+    pub saw_close: bool,
 }
 
 /// Current counts for the progress table.
@@ -123,8 +129,7 @@ impl ClientRecorder for DemoHistory {
             talk_ms: visitor.talk_ms,
             arrived_ms: arrived.ms,
             last: chat.clone(),
-            client_wait_ms: None,
-            left_ms: None,
+            ..Default::default()
         };
         let mut entries = self.entries.lock();
         entries.visits.insert(chat.chat_id.clone(), visit);
@@ -145,6 +150,24 @@ impl ClientRecorder for DemoHistory {
             && let Some(visit) = entries.visits.get_mut(&ack.chat)
         {
             visit.left_ms = Some(now_ms() - visit.arrived_ms);
+        }
+    }
+    fn on_message_sent(&self, chat: &str, ack: MessageAck) {
+        let mut entries = self.entries.lock();
+        entries
+            .messages
+            .entry(chat.to_owned())
+            .or_default()
+            .push(ack);
+    }
+    fn on_entries_shown(&self, chat: &str, entries: Vec<api::ConversationEntry>) {
+        if let Some(visit) = self.entries.lock().visits.get_mut(chat) {
+            visit.screen.extend(entries);
+        }
+    }
+    fn on_closed(&self, _visitor: &Arrival, _arrived: ArrivalTime, chat: &api::Chat) {
+        if let Some(visit) = self.entries.lock().visits.get_mut(&chat.chat_id) {
+            visit.saw_close = true;
         }
     }
     fn on_agent_state(&self, agent: &api::AgentState) {
@@ -229,8 +252,7 @@ mod tests {
             talk_ms: 1,
             arrived_ms: 0,
             last: chat.clone(),
-            client_wait_ms: None,
-            left_ms: None,
+            ..Default::default()
         }
     }
 

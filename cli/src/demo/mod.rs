@@ -12,6 +12,7 @@ mod error;
 mod failover;
 mod final_state;
 mod history;
+mod message_audit;
 mod options;
 mod plan;
 mod report;

@@ -106,6 +106,7 @@ impl DemoPlan {
             accept_delay: lengths(10_000, 0.4),
             talk: TALK,
             wrap_up: lengths(20_000, 0.0),
+            message_pause: Some(lengths(45_000, 0.5)),
             grace_ms: GRACE_MS,
             rate: 100,
             seed,

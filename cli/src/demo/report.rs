@@ -68,6 +68,8 @@ pub struct DemoReport {
     pub double_assigned: u64,
     /// Agents who ever carried more than their capacity: must be 0.
     pub over_capacity: u64,
+    /// Messages between visitors and agents.
+    pub messages: MessageCounts,
     /// From SIGKILL of the leader's region to the first new commit.
     pub failover_ms: Option<u64>,
     /// Measurements of the region outage.
@@ -97,6 +99,19 @@ pub struct DemoReport {
     pub day_ms: i64,
     /// Faults found by the audit, and failures of simulated clients.
     pub faults: Vec<String>,
+}
+
+/// The audit of messages. All counts except `sent` must be 0.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct MessageCounts {
+    /// Acknowledged messages.
+    pub sent: usize,
+    /// Messages missing from the stored conversation or from the visitor's screen.
+    pub lost: usize,
+    /// Messages stored or shown twice.
+    pub duplicated: usize,
+    /// Messages that left their acknowledged position or their sender's order.
+    pub out_of_order: usize,
 }
 
 /// Waiting times in ms, by nearest rank.

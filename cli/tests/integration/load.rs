@@ -92,7 +92,15 @@ async fn runs_a_scenario_and_writes_all_report_formats() {
         cluster.temp_path("report.json"),
     );
     let output = cluster
-        .run_load(&["--scenario", &scenario, "--html", &page, "--json", &json])
+        .run_load(&[
+            "--scenario",
+            &scenario,
+            "--messages",
+            "--html",
+            &page,
+            "--json",
+            &json,
+        ])
         .await;
     let (stdout, stderr) = (out(&output), err(&output));
     assert_eq!(output.status.code(), Some(0), "{stdout}{stderr}");
@@ -115,6 +123,7 @@ async fn runs_a_scenario_and_writes_all_report_formats() {
     assert_eq!(times("start"), count("admitted"));
     assert_eq!(times("answer"), count("answered"));
     assert_eq!(times("sign_on"), 60);
+    assert!(times("send") > count("answered"), "{report}");
     assert!(
         times("accept") >= count("answered") && times("notice") > 0,
         "{report}"

@@ -155,6 +155,8 @@ pub struct Arrival {
     pub at_ms: i64,
     /// ISO 3166 code of the visitor's territory.
     pub territory: String,
+    /// IANA name of the territory's main time zone.
+    pub zone: String,
     /// The cluster region the visitor connects to.
     pub region: RegionId,
     /// Canonical tags, best first, 1..=[`LANGUAGES_MAX`].
@@ -341,6 +343,7 @@ impl Iterator for Arrivals<'_> {
         Some(Arrival {
             at_ms,
             territory: home.code.clone(),
+            zone: home.zone_name.clone(),
             region: home.region,
             queue: topic.queue.to_owned(),
             skills: skills.collect(),

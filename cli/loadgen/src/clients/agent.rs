@@ -4,20 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_client::{ChatParticipant, NodeRotation, SessionClient};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_message::Action;
-use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_traffic::draw::Draw;
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tokio_stream::StreamExt as _;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
 use super::ClientBehavior;
-use super::connection::{CALL_TIMEOUT, NodeChannels, RETRY_DELAY, RunEnd};
+use super::connection::RunEnd;
 use super::recorder::{ClientOperation, ClientRecorder, OperationAck};
+use super::talker::Talker;
 
 /// Separates the agents' random streams from all others.
 const STREAM: u64 = 1 << 32;
@@ -31,7 +30,7 @@ pub struct SimulatedAgent<N> {
     /// Shifts, as instants of this process.
     pub shifts: Vec<(Instant, Instant)>,
     /// Connections to the cluster.
-    pub channels: NodeChannels,
+    pub nodes: NodeRotation,
     /// Signals the end of the run.
     pub run_end: RunEnd,
     /// Timing parameters.
@@ -56,16 +55,24 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 behavior: self.behavior.clone(),
                 recorder: self.recorder.clone(),
                 connected: false,
-                epoch: 0,
-                next: 0,
+                number: self.number,
+                nodes: self.nodes.clone(),
+                client: SessionClient::new(
+                    self.id.clone(),
+                    self.behavior.grace_ms,
+                    uuid::Uuid::now_v7().simple().to_string(),
+                ),
+                conversations: BTreeMap::new(),
+                talkers: JoinSet::new(),
+                talkers_started: 0,
                 chats: BTreeMap::new(),
                 in_flight: BTreeMap::new(),
                 due: BTreeMap::new(),
                 draining: false,
                 signing_off: false,
             };
-            for channel in self.channels.0.iter().cycle() {
-                let end = session.run_stream(channel).await;
+            loop {
+                let end = session.run_stream().await;
                 if std::mem::take(&mut session.connected) {
                     let broken = matches!(end, WorkStreamEnd::Broken);
                     self.recorder.on_session_closed(&self.id, broken);
@@ -73,7 +80,7 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 match end {
                     WorkStreamEnd::ShiftOver => break,
                     WorkStreamEnd::Stopped => return,
-                    WorkStreamEnd::Broken => sleep(RETRY_DELAY).await,
+                    WorkStreamEnd::Broken => session.nodes.fail_over().await,
                 }
             }
         }
@@ -96,8 +103,13 @@ struct ShiftSession<N> {
     recorder: Arc<N>,
     /// True while a session is open.
     connected: bool,
-    epoch: u64,
-    next: u64,
+    number: u64,
+    nodes: NodeRotation,
+    client: SessionClient,
+    /// Controls the talker of each active chat. Talkers outlive a broken stream.
+    conversations: BTreeMap<String, watch::Sender<Option<u64>>>,
+    talkers: JoinSet<()>,
+    talkers_started: u64,
     chats: BTreeMap<String, api::ChatPhase>,
     /// Requests without a response, by id, with their scheduled time.
     in_flight: BTreeMap<String, (ClientOperation, String, Instant)>,
@@ -110,22 +122,18 @@ struct ShiftSession<N> {
 
 impl<N: ClientRecorder> ShiftSession<N> {
     fn build_message(&mut self, action: Action, scheduled: Instant) -> api::AgentMessage {
-        self.next += 1;
-        let request_id = format!("{}-{}", self.epoch, self.next);
         let operation = match &action {
             Action::AcceptOffer(a) => Some((ClientOperation::Accept, a.chat_id.clone())),
             Action::EndChat(e) => Some((ClientOperation::End, e.chat_id.clone())),
             Action::FinishWrapUp(f) => Some((ClientOperation::WrapUp, f.chat_id.clone())),
             _ => None,
         };
+        let message = self.client.build_message(action);
         if let Some((operation, chat)) = operation {
             self.in_flight
-                .insert(request_id.clone(), (operation, chat, scheduled));
+                .insert(message.request_id.clone(), (operation, chat, scheduled));
         }
-        api::AgentMessage {
-            request_id,
-            action: Some(action),
-        }
+        message
     }
 
     fn schedule_action(&mut self, after: Duration, action: Action) {
@@ -134,31 +142,15 @@ impl<N: ClientRecorder> ShiftSession<N> {
     }
 
     /// Runs one stream until it ends.
-    async fn run_stream(&mut self, way: &Channel) -> WorkStreamEnd {
+    async fn run_stream(&mut self) -> WorkStreamEnd {
         let started = Instant::now();
-        let (send, receive) = mpsc::channel(64);
-        let hello = api::Hello {
-            agent_id: self.id.clone(),
-            resume_epoch: self.epoch,
-            grace_ms: self.behavior.grace_ms,
-        };
-        // Use a new id for each hello. A cached response would return an old session.
-        let hello = api::AgentMessage {
-            request_id: format!("hello-{}", uuid::Uuid::now_v7()),
-            action: Some(Action::Hello(hello)),
-        };
-        if send.send(hello).await.is_err() {
-            return WorkStreamEnd::Broken;
-        }
-        let mut client = AgentServiceClient::new(way.clone());
         let opened = tokio::select! {
-            opened = timeout(CALL_TIMEOUT, client.work(ReceiverStream::new(receive))) => opened,
+            opened = self.client.connect(&mut self.nodes) => opened,
             () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
         };
-        let Ok(Ok(stream)) = opened else {
+        let Ok(mut connection) = opened else {
             return WorkStreamEnd::Broken;
         };
-        let mut stream = stream.into_inner();
         loop {
             // Without anything to do the branch is never polled; any instant will do.
             let due = self
@@ -182,23 +174,24 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     }
                     actions
                 }
-                event = stream.next() => {
+                event = self.client.next_event(&mut connection) => {
                     match event {
-                        Some(Ok(message)) => match message.event {
-                            Some(Event::Fenced(_)) => return WorkStreamEnd::Broken,
-                            Some(event) => self.handle_event(event, started),
-                            None => {}
-                        },
+                        Ok(Some(event)) => self.handle_event(event, started),
                         // The end of the stream is normal only after a sign-off.
-                        None if self.draining && self.chats.is_empty() => return WorkStreamEnd::ShiftOver,
-                        None | Some(Err(_)) => return WorkStreamEnd::Broken,
+                        Ok(None) if self.draining && self.chats.is_empty() => return WorkStreamEnd::ShiftOver,
+                        Ok(None) | Err(_) => return WorkStreamEnd::Broken,
                     }
                     Vec::new()
                 }
             };
             for action in actions {
+                if let Action::EndChat(end) = &action
+                    && self.chats.get(&end.chat_id) != Some(&api::ChatPhase::Active)
+                {
+                    continue;
+                }
                 let message = self.build_message(action, scheduled);
-                if send.send(message).await.is_err() {
+                if !connection.send_action(message).await {
                     return WorkStreamEnd::Broken;
                 }
             }
@@ -208,7 +201,6 @@ impl<N: ClientRecorder> ShiftSession<N> {
     fn handle_event(&mut self, event: Event, since: Instant) {
         match event {
             Event::Welcome(welcome) => {
-                self.epoch = welcome.epoch;
                 self.connected = true;
                 self.signing_off = false;
                 self.recorder.on_session_opened(&self.id, since.elapsed());
@@ -253,6 +245,10 @@ impl<N: ClientRecorder> ShiftSession<N> {
             Event::Reply(reply) => {
                 let request = self.in_flight.remove(&reply.request_id);
                 if let Some((operation, chat, scheduled)) = request.filter(|_| reply.code == 0) {
+                    // A message may resume the chat before the stream shows its wrap-up.
+                    if operation == ClientOperation::End && self.behavior.message_pause.is_some() {
+                        self.schedule_second_end(chat.clone());
+                    }
                     let ack = OperationAck {
                         operation,
                         chat,
@@ -264,12 +260,59 @@ impl<N: ClientRecorder> ShiftSession<N> {
             }
             Event::Fenced(_) => {}
         }
+        self.conversations
+            .retain(|chat, _| self.chats.get(chat) == Some(&api::ChatPhase::Active));
         // Any remaining actions belong to chats that are gone.
         if self.draining && self.chats.is_empty() && !self.signing_off {
             self.signing_off = true;
             self.due.clear();
             self.schedule_action(Duration::ZERO, Action::SignOff(api::SignOff {}));
         }
+    }
+
+    /// Ends a chat again shortly, if a visitor's last message has resumed it.
+    fn schedule_second_end(&mut self, chat_id: String) {
+        let delay = self
+            .behavior
+            .sample_duration(&mut self.draw, self.behavior.accept_delay);
+        self.schedule_action(delay, Action::EndChat(api::EndChat { chat_id }));
+    }
+
+    /// Starts the talker of a chat, or passes it the epoch of a resumed session.
+    fn start_talking(&mut self, chat: &str) {
+        if self.behavior.message_pause.is_none() {
+            return;
+        }
+        let staff = self.client.staff_member();
+        if let Some(active) = self.conversations.get(chat) {
+            active.send_replace(Some(staff.epoch));
+            return;
+        }
+        while let Some(ended) = self.talkers.try_join_next() {
+            if let Err(error) = ended {
+                self.recorder
+                    .on_client_error(format!("a simulated agent failed: {error}"));
+            }
+        }
+        let (active, active_epoch) = watch::channel(Some(staff.epoch));
+        self.conversations.insert(chat.to_owned(), active);
+        self.talkers_started += 1;
+        let talker = Talker {
+            sender_id: format!(
+                "agent/{}/{}/{}",
+                self.number, staff.epoch, self.talkers_started
+            ),
+            participant: ChatParticipant::new(self.nodes.clone(), chat, Some(staff)),
+            region: String::new(),
+            active_epoch,
+            draw: Draw::new(
+                self.behavior.seed,
+                (self.talkers_started << 34) | STREAM | self.number,
+            ),
+            behavior: self.behavior.clone(),
+            recorder: self.recorder.clone(),
+        };
+        self.talkers.spawn(talker.read_and_write());
     }
 
     /// Records a chat update and schedules the agent's next action.
@@ -286,11 +329,16 @@ impl<N: ClientRecorder> ShiftSession<N> {
             self.chats.remove(&id);
             return;
         }
-        if self.chats.insert(id.clone(), phase) == Some(phase) {
+        let before = self.chats.insert(id.clone(), phase);
+        if before == Some(phase) {
             return;
         }
         match phase {
+            api::ChatPhase::Active if before == Some(api::ChatPhase::WrapUp) => {
+                self.schedule_second_end(id)
+            }
             api::ChatPhase::Active => {
+                self.start_talking(&id);
                 let specified = self.recorder.talk_ms(&id);
                 let specified = specified.map(|ms| self.behavior.scale_ms(ms.into()));
                 let talk = specified.unwrap_or_else(|| {

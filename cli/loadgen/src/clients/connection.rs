@@ -1,20 +1,25 @@
-//! Connections, retries and the stop signal of the simulated clients.
+//! The retry settings and the stop signal of the simulated clients.
 
 use std::time::Duration;
 
+use meridian_client::NodeRotation;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 /// Time limit for one call. Meanwhile the node itself retries across leader changes.
-pub const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Pause before the next node is tried.
-pub const RETRY_DELAY: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Channels to the nodes, nearest first.
-#[derive(Clone)]
-pub struct NodeChannels(pub Vec<Channel>);
+/// Returns the rotation of a simulated client over `channels`, nearest first.
+///
+/// The pause does not grow, so that latencies measure the cluster and not the backoff.
+pub fn build_rotation(channels: Vec<Channel>) -> NodeRotation {
+    NodeRotation::new(channels)
+        .with_attempt_timeout(CALL_TIMEOUT)
+        .with_backoff(RETRY_DELAY, RETRY_DELAY)
+}
 
 /// Signals the end of a run.
 #[derive(Clone)]
@@ -26,72 +31,13 @@ pub struct RunEnd {
 
 impl RunEnd {
     /// Creates the signal and the sender that stops all clients.
-    pub fn new(home: Instant) -> (watch::Sender<bool>, Self) {
+    pub fn new(leave_at: Instant) -> (watch::Sender<bool>, Self) {
         let (sender, stop) = watch::channel(false);
-        (
-            sender,
-            Self {
-                leave_at: home,
-                stop,
-            },
-        )
+        (sender, Self { leave_at, stop })
     }
     /// Waits for the stop signal.
     pub async fn stopped(&mut self) {
         // A dropped sender also stops the clients.
         let _ = self.stop.wait_for(|stop| *stop).await;
     }
-}
-
-/// The reason a call failed.
-pub enum ClientCallError {
-    /// The cluster rejected the request.
-    Rejected(Status),
-    /// No response arrived in time. The outcome is unknown.
-    TimedOut,
-}
-
-/// Tries the nodes in turn until one responds or the run stops. The request id makes retries safe.
-///
-/// # Errors
-/// [`ClientCallError`].
-pub async fn call_with_retry<T, F>(
-    channels: &NodeChannels,
-    run_end: &mut RunEnd,
-    send: impl Fn(Channel) -> F,
-) -> Result<T, ClientCallError>
-where
-    F: Future<Output = Result<T, Status>>,
-{
-    for channel in channels.0.iter().cycle() {
-        let answer = tokio::select! {
-            answer = timeout(CALL_TIMEOUT, send(channel.clone())) => answer,
-            () = run_end.stopped() => return Err(ClientCallError::TimedOut),
-        };
-        match answer {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(status)) if !is_retryable(&status) => {
-                return Err(ClientCallError::Rejected(status));
-            }
-            Ok(Err(_)) | Err(_) => {}
-        }
-        tokio::select! {
-            () = sleep(RETRY_DELAY) => {}
-            () = run_end.stopped() => return Err(ClientCallError::TimedOut),
-        }
-    }
-    Err(ClientCallError::TimedOut)
-}
-
-/// Returns true if the node or the connection failed, or the node is overloaded. Other rejections
-/// would only repeat.
-fn is_retryable(status: &Status) -> bool {
-    matches!(
-        status.code(),
-        Code::Unavailable
-            | Code::Unknown
-            | Code::Cancelled
-            | Code::DeadlineExceeded
-            | Code::ResourceExhausted
-    )
 }

@@ -3,6 +3,7 @@
 pub mod agent;
 pub mod connection;
 pub mod recorder;
+mod talker;
 pub mod visitor;
 
 use std::time::Duration;
@@ -21,6 +22,8 @@ pub struct ClientBehavior {
     pub talk: LogNormal,
     /// Length of wrap-up, before speedup.
     pub wrap_up: LogNormal,
+    /// Pause between one person's messages, before speedup. `None` disables conversations.
+    pub message_pause: Option<LogNormal>,
     /// Grace period of a broken session, in ms.
     pub grace_ms: u32,
     /// Percentage of visitors that rate an answered chat.

@@ -22,6 +22,8 @@ pub enum ClientOperation {
     Accept,
     /// From an agent's click on an offer until the visitor sees the answer.
     Notice,
+    /// A visitor or agent sends a message.
+    Send,
     /// An agent ends a conversation.
     End,
     /// An agent finishes wrap-up.
@@ -36,12 +38,13 @@ pub enum ClientOperation {
 
 impl ClientOperation {
     /// All operations with their names.
-    pub const ALL: [(Self, &str); 10] = [
+    pub const ALL: [(Self, &str); 11] = [
         (Self::Start, "start"),
         (Self::Offer, "offer"),
         (Self::Answer, "answer"),
         (Self::Accept, "accept"),
         (Self::Notice, "notice"),
+        (Self::Send, "send"),
         (Self::End, "end"),
         (Self::WrapUp, "wrap_up"),
         (Self::Leave, "leave"),
@@ -78,6 +81,17 @@ pub struct OperationAck {
     pub region: String,
 }
 
+/// An acknowledged message.
+#[derive(Clone, Debug)]
+pub struct MessageAck {
+    /// The sender, which has one message in flight at a time.
+    pub sender_id: String,
+    /// The entry number in the response.
+    pub number: u32,
+    /// The text, unique within the chat.
+    pub text: String,
+}
+
 /// Receives the observations of simulated clients.
 ///
 /// Durations count from an operation's scheduled time, not its send time, to avoid coordinated
@@ -99,6 +113,10 @@ pub trait ClientRecorder: Send + Sync + 'static {
     fn on_chat_update(&self, _chat: &api::Chat) {}
     /// Records an acknowledged operation and its latency.
     fn on_acknowledged(&self, ack: OperationAck, took: Duration);
+    /// Records an acknowledged message, which must not be lost from now on.
+    fn on_message_sent(&self, _chat: &str, _ack: MessageAck) {}
+    /// Records entries that a visitor received.
+    fn on_entries_shown(&self, _chat: &str, _entries: Vec<api::ConversationEntry>) {}
     /// Records an offer to an agent.
     fn on_offer(&self, _chat: &api::Chat) {}
     /// Records an update of an agent's load.

@@ -3,18 +3,25 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use meridian_client::{
+    ChatParticipant, ChatWatcher, ConversationFollower, FollowOptions, NodeRotation,
+};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_traffic::arrivals::Arrival;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tokio_stream::StreamExt as _;
+use meridian_traffic::draw::Draw;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+use tonic::Status;
 
 use super::ClientBehavior;
-use super::connection::{
-    CALL_TIMEOUT, ClientCallError, NodeChannels, RETRY_DELAY, RunEnd, call_with_retry,
-};
+use super::connection::RunEnd;
 use super::recorder::{ArrivalTime, ClientOperation, ClientRecorder, OperationAck};
+use super::talker::Talker;
 use crate::configure::convert_skills;
+
+/// Separates the visitors' random streams from all others.
+const STREAM: u64 = 1 << 33;
 
 /// A simulated visitor with one chat.
 pub struct SimulatedVisitor<N> {
@@ -25,7 +32,7 @@ pub struct SimulatedVisitor<N> {
     /// The scheduled arrival.
     pub arrives_at: Instant,
     /// Connections to the cluster.
-    pub channels: NodeChannels,
+    pub nodes: NodeRotation,
     /// Signals the end of the run.
     pub run_end: RunEnd,
     /// Timing parameters.
@@ -34,21 +41,31 @@ pub struct SimulatedVisitor<N> {
     pub recorder: Arc<N>,
 }
 
-/// The reason a watch ended.
-enum WatchStreamEnd {
-    Closed(api::CloseReason),
-    Broken,
-    Stopped,
+/// The one stream of a visitor's page.
+enum VisitorFeed {
+    Chat(Box<ChatWatcher>),
+    Conversation(ConversationFollower),
 }
 
-/// The progress of a visit.
-struct VisitState {
-    arrived: ArrivalTime,
-    patience: Instant,
-    answered: bool,
-    leaving: bool,
-    /// Two flags: the chat is deferred now, and it was ever deferred.
-    deferred: (bool, bool),
+impl VisitorFeed {
+    /// Returns the chat's next state, and records the entries up to it. Cancel safe.
+    async fn read_state(
+        &mut self,
+        chat: &str,
+        recorder: &impl ClientRecorder,
+    ) -> Result<api::VisitorChat, Status> {
+        let follower = match self {
+            Self::Chat(watcher) => return watcher.next_state().await,
+            Self::Conversation(follower) => follower,
+        };
+        while let Some(update) = follower.next_update().await? {
+            recorder.on_entries_shown(chat, update.messages.entries);
+            if let Some(state) = update.chat {
+                return Ok(state);
+            }
+        }
+        Err(Status::data_loss("the conversation ended before its chat"))
+    }
 }
 
 /// Converts the visitor's view of a chat to the agent's message type, without a log index.
@@ -74,41 +91,49 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             ms: Timestamp::now().as_millisecond(),
         };
         self.recorder.on_arrival(&self.arrival, arrived);
-        let Some(chat) = self.start_chat(arrived).await else {
-            return;
+        let mut run_end = self.run_end.clone();
+        let started = tokio::select! {
+            started = self.start_chat(arrived) => started,
+            () = run_end.stopped() => return self.recorder.on_timeout(&self.arrival, arrived),
         };
-        let mut visit = VisitState {
-            arrived,
-            patience: self.arrives_at + self.behavior.scale_ms(self.arrival.patience_ms.into()),
-            answered: false,
-            leaving: false,
-            deferred: (false, false),
-        };
-        let mut closed = api::CloseReason::Unspecified;
-        for channel in self.channels.0.clone().iter().cycle() {
-            let request = api::WatchChatRequest {
-                chat_id: chat.clone(),
-            };
-            let mut client = VisitorServiceClient::new(channel.clone());
-            let opened = tokio::select! {
-                opened = timeout(CALL_TIMEOUT, client.watch_chat(request)) => opened,
-                () = self.run_end.stopped() => return,
-            };
-            if let Ok(Ok(watched)) = opened {
-                match self
-                    .watch_chat(&chat, watched.into_inner(), &mut visit)
-                    .await
-                {
-                    WatchStreamEnd::Closed(how) => {
-                        closed = how;
-                        break;
-                    }
-                    WatchStreamEnd::Stopped => return,
-                    WatchStreamEnd::Broken => {}
-                }
-            }
-            sleep(RETRY_DELAY).await;
+        let Some(chat) = started else { return };
+        tokio::select! {
+            () = self.attend_chat(chat, arrived) => {}
+            () = run_end.stopped() => {}
         }
+    }
+
+    /// Watches an admitted chat, talks while it is active, and may rate it.
+    async fn attend_chat(&mut self, chat: String, arrived: ArrivalTime) {
+        let participant = ChatParticipant::new(self.nodes.clone(), &chat, None);
+        let feed = match self.behavior.message_pause {
+            Some(_) => VisitorFeed::Conversation(ConversationFollower::new(
+                participant.clone(),
+                FollowOptions::default(),
+            )),
+            None => VisitorFeed::Chat(Box::new(ChatWatcher::new(self.nodes.clone(), &chat))),
+        };
+        let (active, active_epoch) = watch::channel(None);
+        let talker = Talker {
+            participant,
+            sender_id: "visitor".to_owned(),
+            region: self.arrival.region.to_string(),
+            active_epoch,
+            draw: Draw::new(self.behavior.seed, STREAM | self.number),
+            behavior: self.behavior.clone(),
+            recorder: self.recorder.clone(),
+        };
+        let watching = self.watch_chat(&chat, feed, arrived, active);
+        let closed = match tokio::join!(watching, talker.write_messages()).0 {
+            Ok(reason) => reason,
+            Err(status) => {
+                let problem = format!(
+                    "a visitor could not watch chat {chat}: {}",
+                    status.message()
+                );
+                return self.recorder.on_client_error(problem);
+            }
+        };
         // Choose by number, so that the same visitors rate in every run.
         let rates = self.number * 61 % 100 < self.behavior.rate.into();
         if closed == api::CloseReason::Answered && rates {
@@ -130,13 +155,13 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             priority: arrival.priority,
             weight: arrival.weight,
             topic: arrival.topic.clone(),
+            zone: arrival.zone.clone(),
             ..Default::default()
         };
-        let started = call_with_retry(&self.channels, &mut self.run_end, |channel| {
-            let request = request.clone();
-            async move { VisitorServiceClient::new(channel).start_chat(request).await }
+        let started = self.nodes.call(request, |channel, request| async move {
+            VisitorServiceClient::new(channel).start_chat(request).await
         });
-        match started.await.map(|s| s.into_inner().chat) {
+        match started.await.map(|s| s.chat) {
             Ok(Some(chat)) => {
                 let chat = to_api_chat(chat);
                 self.recorder.on_admitted(&self.arrival, arrived, &chat);
@@ -156,68 +181,67 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                     .on_client_error("the StartChat response contains no chat".to_owned());
                 None
             }
-            Err(ClientCallError::Rejected(status)) => {
+            Err(status) => {
                 self.recorder.on_rejected(&self.arrival, arrived, &status);
                 None
             }
-            Err(ClientCallError::TimedOut) => {
-                self.recorder.on_timeout(&self.arrival, arrived);
-                None
-            }
         }
     }
 
-    /// Watches the chat on one stream.
+    /// Watches the chat until it closes, and leaves it when the visitor's time is up.
     async fn watch_chat(
         &mut self,
         chat: &str,
-        mut watched: tonic::Streaming<api::VisitorChat>,
-        visit: &mut VisitState,
-    ) -> WatchStreamEnd {
+        mut feed: VisitorFeed,
+        arrived: ArrivalTime,
+        active: watch::Sender<Option<u64>>,
+    ) -> Result<api::CloseReason, Status> {
+        let patience = self.arrives_at + self.behavior.scale_ms(self.arrival.patience_ms.into());
+        let (mut answered, mut left) = (false, false);
+        let (mut deferred, mut ever_deferred) = (false, false);
         loop {
             // Patience does not apply once a chat was deferred. At the end, all leave except the
             // currently deferred.
-            let (deferred, ever) = visit.deferred;
-            let impatient = !(visit.answered || visit.leaving || ever);
-            let lingers = !(visit.leaving || deferred);
-            let home = self.run_end.leave_at;
-            tokio::select! {
-                () = self.run_end.stopped() => return WatchStreamEnd::Stopped,
-                () = sleep_until(visit.patience), if impatient => self.leave_chat(chat, visit).await,
-                () = sleep_until(home), if lingers => self.leave_chat(chat, visit).await,
-                seen = watched.next() => {
-                    let Some(Ok(now)) = seen else { return WatchStreamEnd::Broken };
-                    let now = to_api_chat(now);
-                    if now.answered_ms > 0 && !visit.answered {
-                        visit.answered = true;
-                        self.recorder.on_answered(&self.arrival, visit.arrived, chat);
-                    }
-                    visit.deferred.0 = now.phase() == api::ChatPhase::Deferred;
-                    visit.deferred.1 |= visit.deferred.0;
-                    self.recorder.on_chat_update(&now);
-                    if now.phase() == api::ChatPhase::Closed {
-                        self.recorder.on_closed(&self.arrival, visit.arrived, &now);
-                        return WatchStreamEnd::Closed(now.closed());
-                    }
+            let leave_at = match answered || ever_deferred {
+                true => self.run_end.leave_at,
+                false => self.run_end.leave_at.min(patience),
+            };
+            let now = tokio::select! {
+                () = sleep_until(leave_at), if !left && !deferred => {
+                    left = true;
+                    active.send_replace(None);
+                    self.leave_chat(chat).await;
+                    continue;
                 }
+                state = feed.read_state(chat, &*self.recorder) => to_api_chat(state?),
+            };
+            if now.answered_ms > 0 && !answered {
+                answered = true;
+                self.recorder.on_answered(&self.arrival, arrived, chat);
+            }
+            deferred = now.phase() == api::ChatPhase::Deferred;
+            ever_deferred |= deferred;
+            active.send_replace((now.phase() == api::ChatPhase::Active && !left).then_some(0));
+            self.recorder.on_chat_update(&now);
+            if now.phase() == api::ChatPhase::Closed {
+                self.recorder.on_closed(&self.arrival, arrived, &now);
+                return Ok(now.closed());
             }
         }
     }
 
-    async fn leave_chat(&mut self, chat: &str, visit: &mut VisitState) {
+    async fn leave_chat(&mut self, chat: &str) {
         let scheduled = Instant::now();
-        visit.leaving = true;
         let leave = api::LeaveChatRequest {
             request_id: format!("{}-leave-{}", self.behavior.run, self.number),
             chat_id: chat.to_owned(),
         };
-        let left = call_with_retry(&self.channels, &mut self.run_end, |channel| {
-            let leave = leave.clone();
-            async move { VisitorServiceClient::new(channel).leave_chat(leave).await }
+        let left = self.nodes.call(leave, |channel, leave| async move {
+            VisitorServiceClient::new(channel).leave_chat(leave).await
         });
         match left.await {
             Ok(answer) => {
-                let now = to_api_chat(answer.into_inner().chat.unwrap_or_default());
+                let now = to_api_chat(answer.chat.unwrap_or_default());
                 let ack = OperationAck {
                     operation: ClientOperation::Leave,
                     chat: chat.to_owned(),
@@ -227,12 +251,10 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 self.recorder.on_acknowledged(ack, scheduled.elapsed());
                 self.recorder.on_chat_update(&now);
             }
-            Err(ClientCallError::Rejected(status)) => self.recorder.on_client_error(format!(
+            Err(status) => self.recorder.on_client_error(format!(
                 "a visitor could not leave chat {chat}: {}",
                 status.message()
             )),
-            // The watch reports the outcome.
-            Err(ClientCallError::TimedOut) => {}
         }
     }
 
@@ -244,9 +266,8 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             comment: String::new(),
         };
         let scheduled = Instant::now();
-        let rated = call_with_retry(&self.channels, &mut self.run_end, |channel| {
-            let rate = rate.clone();
-            async move { VisitorServiceClient::new(channel).rate_chat(rate).await }
+        let rated = self.nodes.call(rate, |channel, rate| async move {
+            VisitorServiceClient::new(channel).rate_chat(rate).await
         });
         match rated.await {
             Ok(_) => {
@@ -258,11 +279,10 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 };
                 self.recorder.on_acknowledged(ack, scheduled.elapsed());
             }
-            Err(ClientCallError::Rejected(status)) => self.recorder.on_client_error(format!(
+            Err(status) => self.recorder.on_client_error(format!(
                 "a visitor could not rate chat {chat}: {}",
                 status.message()
             )),
-            Err(ClientCallError::TimedOut) => {}
         }
     }
 }
