@@ -41,7 +41,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
                 destination::To::Skills(skills) => To::Skills(skills),
                 destination::To::Region(region) => To::Region(region),
             }),
-            note: "goes on".to_owned(),
+            note: "please continue".to_owned(),
             take_back: random.random_bool(0.5),
         }),
         2 | 3 => {

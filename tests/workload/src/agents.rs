@@ -1,24 +1,24 @@
 //! Simulated agents that work shifts, respond slowly, disconnect and sometimes send invalid
 //! requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use meridian_client::{SessionClient, SessionConnection};
 use meridian_proto::livechat::v1::agent_message::Action;
-use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::*;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until, timeout};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
 use crate::agent_actions;
 use crate::chat_model::ChatOp;
 use crate::fixture::home_region;
-use crate::harness::{ClientHost, RESPONSE_TIMEOUT, RunPhase, WorkloadHarness, random_delay};
+use crate::harness::{ClientHost, RunPhase, WorkloadHarness, random_delay};
 use crate::history_checker::RequestStart;
+use crate::talk::WorkloadTalker;
 
 /// One agent.
 struct WorkloadAgent {
@@ -26,10 +26,13 @@ struct WorkloadAgent {
     me: ClientHost,
     name: String,
     random: ChaCha8Rng,
-    /// The epoch of the last session.
-    epoch: u64,
-    /// Messages sent in all.
-    sent: u64,
+    session: SessionClient,
+    /// The identity of the latest welcomed session.
+    staff: StaffMember,
+    /// The chats in which the agent talks during this session.
+    talking: BTreeSet<String>,
+    /// Talkers outlive their chats and sessions, so some of their writes come too late.
+    talkers: JoinSet<()>,
 }
 
 /// Runs one agent through all shifts and the cooldown, connecting to random nodes.
@@ -43,8 +46,10 @@ pub async fn run_agent(harness: WorkloadHarness, number: u64, seed: u64) {
         },
         name: format!("a{number}"),
         random,
-        epoch: 0,
-        sent: 0,
+        session: SessionClient::new(format!("a{number}"), 4_000, format!("a{number}")),
+        staff: StaffMember::default(),
+        talking: BTreeSet::new(),
+        talkers: JoinSet::new(),
         harness,
     };
     for (from, to) in agent.harness.calendar.shifts(home_region(number)) {
@@ -57,6 +62,7 @@ pub async fn run_agent(harness: WorkloadHarness, number: u64, seed: u64) {
     }
     agent.harness.wait_for_phase(RunPhase::Cooldown).await;
     agent.work_shift(None).await;
+    agent.talkers.join_all().await;
 }
 
 /// The reason a session ended.
@@ -103,11 +109,44 @@ impl WorkloadAgent {
         self.harness.trace.log_event(what);
     }
 
-    fn build_message(&mut self, action: Action) -> AgentMessage {
-        self.sent += 1;
-        AgentMessage {
-            request_id: format!("{}-{}", self.name, self.sent),
-            action: Some(action),
+    fn new_talker(&mut self, chat: &str, staff: StaffMember) -> WorkloadTalker {
+        WorkloadTalker::new(&self.harness, self.me, chat, Some(staff), &mut self.random)
+    }
+
+    /// Starts to talk in an active chat. Writes once more when the chat goes to another agent.
+    fn talk_in_chat(&mut self, chat: &Chat) {
+        if self.harness.current_phase() > RunPhase::Faults {
+            return;
+        }
+        let is_mine = chat.agent_id == self.name;
+        if is_mine && chat.phase() == ChatPhase::Active {
+            if self.talking.insert(chat.chat_id.clone()) {
+                let talker = self.new_talker(conversation_id(chat), self.staff.clone());
+                self.talkers.spawn(talker.talk());
+            }
+        } else if self.talking.remove(&chat.chat_id) && !is_mine {
+            let talker = self.new_talker(conversation_id(chat), self.staff.clone());
+            self.talkers.spawn(talker.write_late());
+        }
+    }
+
+    /// Talks in the chats of a new session. The session that it fenced tries to write too.
+    fn resume_talking(&mut self, chats: &[Chat]) {
+        let former = std::mem::replace(&mut self.staff, self.session.staff_member());
+        self.talking.clear();
+        if let Some(chat) = chats.first()
+            && (1..self.staff.epoch).contains(&former.epoch)
+        {
+            let talker = self.new_talker(conversation_id(chat), former);
+            self.talkers.spawn(talker.write_fenced());
+        }
+        chats.iter().for_each(|chat| self.talk_in_chat(chat));
+        // Transfers are rare, so agents also intrude on random chats.
+        if self.random.random_bool(0.15)
+            && let Some(chat) = self.harness.random_recent_chat(&mut self.random)
+        {
+            let talker = self.new_talker(&chat, self.staff.clone());
+            self.talkers.spawn(talker.write_late());
         }
     }
 
@@ -118,45 +157,29 @@ impl WorkloadAgent {
         shift_ends: Option<Instant>,
         phase: RunPhase,
     ) -> WorkloadSessionEnd {
-        let (send, receive) = mpsc::channel(64);
-        let hello = self.build_message(Action::Hello(Hello {
-            agent_id: self.name.clone(),
-            resume_epoch: self.epoch,
-            grace_ms: 4_000,
-        }));
-        let _ = send.send(hello).await;
-        let mut client = AgentServiceClient::new(self.harness.channels.channel(self.me, node));
-        let opening = client.work(ReceiverStream::new(receive));
-        let stream = match timeout(RESPONSE_TIMEOUT, opening).await {
-            Ok(Ok(stream)) => stream.into_inner(),
-            Ok(Err(status)) => {
-                // Another session of this agent is active. Take over on the next attempt.
-                if status.code() == tonic::Code::Aborted {
-                    self.epoch = 0;
-                }
-                return WorkloadSessionEnd::Lost(format!("{:?}", status.code()));
-            }
-            Err(_) => return WorkloadSessionEnd::Lost("no answer".to_owned()),
+        let mut nodes = self.harness.pinned_rotation(self.me, node);
+        let connection = match self.session.connect(&mut nodes).await {
+            Ok(connection) => connection,
+            Err(status) => return WorkloadSessionEnd::Lost(format!("{:?}", status.code())),
         };
         let breaks = match shift_ends {
             Some(_) => random_delay(&mut self.random, 3_000, 60_000),
             None => Duration::from_secs(3_600),
         };
         let actions = SessionActions {
-            send,
+            connection,
             plan: BTreeMap::new(),
             planned: 0,
             in_flight: BTreeMap::new(),
             reliable: shift_ends.is_none(),
         };
-        self.run_event_loop(actions, stream, Instant::now() + breaks, shift_ends, phase)
+        self.run_event_loop(actions, Instant::now() + breaks, shift_ends, phase)
             .await
     }
 
     async fn run_event_loop(
         &mut self,
         mut actions: SessionActions,
-        mut stream: tonic::Streaming<ServerMessage>,
         breaks: Instant,
         shift_ends: Option<Instant>,
         phase: RunPhase,
@@ -172,8 +195,8 @@ impl WorkloadAgent {
                 () = sleep_until(breaks) => return WorkloadSessionEnd::Lost("the client crashes".to_owned()),
                 () = sleep_until(leaves), if shift_ends.is_some() => {
                     if self.random.random_bool(0.7) {
-                        let bye = self.build_message(Action::SignOff(SignOff {}));
-                        let _ = actions.send.send(bye).await;
+                        let bye = self.session.build_message(Action::SignOff(SignOff {}));
+                        actions.connection.send_action(bye).await;
                     }
                     return WorkloadSessionEnd::Finished;
                 }
@@ -185,16 +208,13 @@ impl WorkloadAgent {
                     }
                     continue;
                 }
-                received = stream.message() => match received {
-                    Ok(Some(message)) => message.event,
+                received = self.session.next_event(&mut actions.connection) => match received {
+                    Ok(Some(event)) => event,
                     Ok(None) => return WorkloadSessionEnd::Lost("the stream ends".to_owned()),
                     Err(status) => return WorkloadSessionEnd::Lost(format!("{:?}", status.code())),
                 },
             };
-            let Some(event) = event else { continue };
-            if let Some(end) = self.handle_event(&mut actions, event) {
-                return end;
-            }
+            self.handle_event(&mut actions, event);
         }
     }
 
@@ -203,30 +223,30 @@ impl WorkloadAgent {
     async fn send_action(&mut self, actions: &mut SessionActions, action: Action) -> bool {
         if !actions.reliable
             && self.random.random_bool(0.05)
-            && let Some(lie) = self.bogus_action()
+            && let Some(bogus) = self.bogus_action()
         {
-            let lie = self.build_message(lie);
+            let bogus = self.session.build_message(bogus);
             actions
                 .in_flight
-                .insert(lie.request_id.clone(), self.begin_request(&lie));
-            if actions.send.send(lie).await.is_err() {
+                .insert(bogus.request_id.clone(), self.begin_request(&bogus));
+            if !actions.connection.send_action(bogus).await {
                 return false;
             }
         }
-        let message = self.build_message(action);
+        let message = self.session.build_message(action);
         let started = self.begin_request(&message);
         actions
             .in_flight
             .insert(message.request_id.clone(), started);
-        if self.random.random_bool(0.05) && actions.send.send(message.clone()).await.is_err() {
+        if self.random.random_bool(0.05) && !actions.connection.send_action(message.clone()).await {
             return false;
         }
-        actions.send.send(message).await.is_ok()
+        actions.connection.send_action(message).await
     }
 
     /// Returns the actor name of this session.
     fn actor(&self) -> String {
-        format!("agent:{}/{}", self.name, self.epoch)
+        format!("agent:{}/{}", self.name, self.staff.epoch)
     }
 
     /// Registers a message with the checker right before it is first sent.
@@ -265,21 +285,17 @@ impl WorkloadAgent {
         })
     }
 
-    /// Handles an event from the node. Returns the reason if it ends the session.
-    fn handle_event(
-        &mut self,
-        actions: &mut SessionActions,
-        event: Event,
-    ) -> Option<WorkloadSessionEnd> {
+    /// Handles an event from the node.
+    fn handle_event(&mut self, actions: &mut SessionActions, event: Event) {
         let (random, agents) = (&mut self.random, self.harness.agents);
         match event {
             Event::Welcome(welcome) => {
-                self.epoch = welcome.epoch;
                 actions.schedule_action(random, 0, 500, available());
                 for chat in &welcome.chats {
                     actions.schedule_chat_actions(random, chat, agents);
                 }
-                self.log_event(format!("signs on, session {}", self.epoch));
+                self.resume_talking(&welcome.chats);
+                self.log_event(format!("signs on, session {}", self.staff.epoch));
             }
             Event::Offer(offer) => {
                 let chat_id = offer.chat.map(|c| c.chat_id).unwrap_or_default();
@@ -305,6 +321,7 @@ impl WorkloadAgent {
             }
             Event::Chat(chat) => {
                 actions.schedule_chat_actions(random, &chat, agents);
+                self.talk_in_chat(&chat);
                 if chat.phase() == ChatPhase::Active {
                     self.record_assignment(chat.chat_id);
                 }
@@ -325,14 +342,8 @@ impl WorkloadAgent {
                     );
                 }
             }
-            Event::Fenced(_) => {
-                return Some(WorkloadSessionEnd::Lost(
-                    "another session took over".to_owned(),
-                ));
-            }
-            Event::OfferWithdrawn(_) | Event::State(_) => {}
+            Event::Fenced(_) | Event::OfferWithdrawn(_) | Event::State(_) => {}
         }
-        None
     }
 
     /// Records that the agent saw the chat assigned to it.
@@ -348,7 +359,7 @@ impl WorkloadAgent {
 
 /// The scheduled and in-flight actions of one session.
 struct SessionActions {
-    send: mpsc::Sender<AgentMessage>,
+    connection: SessionConnection,
     /// Scheduled actions, by due time.
     plan: BTreeMap<(Instant, u64), Action>,
     planned: u64,
@@ -379,6 +390,14 @@ impl SessionActions {
         if let Some(next) = agent_actions::next_action(chat) {
             self.schedule_action(random, 300, 10_000, next);
         }
+    }
+}
+
+/// Returns the chat that holds the conversation of a chat or an assist.
+fn conversation_id(chat: &Chat) -> &str {
+    match chat.assist_of.as_str() {
+        "" => &chat.chat_id,
+        assisted => assisted,
     }
 }
 

@@ -2,17 +2,19 @@
 
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use meridian_client::{ChatParticipant, EntryList};
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::fixture;
 use crate::harness::{RESPONSE_TIMEOUT, WorkloadHarness};
 use crate::history_checker::HistoryChecker;
+use crate::observers::SUPERVISOR;
 use crate::operator::{OPERATOR, failover_bound};
 use crate::trace::Trace;
 
@@ -180,6 +182,60 @@ async fn check_timeline(
     Ok(())
 }
 
+/// Checks that every node returns all entries that clients sent or saw.
+///
+/// Returns the number of acknowledged messages and notes.
+///
+/// # Errors
+/// A conversation is unreadable or violates an invariant.
+pub async fn check_conversations(harness: &WorkloadHarness) -> anyhow::Result<usize> {
+    let chats: Vec<_> = harness
+        .results
+        .lock()
+        .conversations
+        .keys()
+        .cloned()
+        .collect();
+    let supervisor = StaffMember {
+        actor: SUPERVISOR.to_owned(),
+        ..Default::default()
+    };
+    let nodes = harness.nodes.lock().clone();
+    for node in nodes {
+        let rotation = harness.pinned_rotation(OPERATOR, node);
+        let checks = chats.iter().map(|chat| {
+            let reader = ChatParticipant::new(rotation.clone(), chat, Some(supervisor.clone()));
+            async move {
+                let checked = check_stored_lists(harness, reader).await;
+                checked.with_context(|| format!("the conversation of {chat} on node {node}"))
+            }
+        });
+        stream::iter(checks)
+            .buffer_unordered(CONCURRENT_READS)
+            .try_collect::<()>()
+            .await?;
+    }
+    let results = harness.results.lock();
+    Ok(results
+        .conversations
+        .values()
+        .map(|chat| chat.count_acknowledged())
+        .sum())
+}
+
+async fn check_stored_lists(
+    harness: &WorkloadHarness,
+    mut reader: ChatParticipant,
+) -> anyhow::Result<()> {
+    for list in [EntryList::Public, EntryList::Internal] {
+        let entries = timeout(CONVERGENCE_TIMEOUT, reader.list_entries(list, 0, 0)).await??;
+        harness.with_conversation(reader.chat_id(), |chat| {
+            chat.check_final_list(list, &entries)
+        })?;
+    }
+    Ok(())
+}
+
 /// Formats a timeline on one line.
 fn format_timeline(events: &[ChatEvent]) -> String {
     let short = |e: &ChatEvent| format!("{} {} {}", e.log_index, e.kind, e.agent_id);
@@ -190,7 +246,7 @@ fn check_single_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()>
     let mut owner: Option<&str> = None;
     for event in events {
         match event.kind.as_str() {
-            "accepted" => {
+            "accepted" | "resumed" => {
                 let by = &event.agent_id;
                 ensure!(
                     owner.is_none(),
@@ -204,8 +260,8 @@ fn check_single_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()>
             | "transferred"
             | "moved by a supervisor"
             | "ended"
-            | "shift over"
-            | "goes on elsewhere" => owner = None,
+            | "shift ended"
+            | "escalated" => owner = None,
             _ => {}
         }
     }

@@ -1,6 +1,7 @@
 //! A minimal sequential model of a chat: it has one owner at a time, and only an offer can be
 //! accepted.
 
+use meridian_proto::livechat::v1::{ChatPhase, VisitorChat};
 use meridian_routing::command::Command;
 use meridian_routing::model::Phase;
 use meridian_routing::state::Chat;
@@ -24,6 +25,8 @@ pub enum ChatOp {
     Assigned(String),
     /// The cluster ends it.
     Ended,
+    /// A visitor's message returns a chat in wrap-up to this agent and accepted offer.
+    Resumed(String, u64),
     /// An agent accepts an offer.
     Accept(String, u64),
     /// An agent declines an offer.
@@ -73,6 +76,15 @@ impl ChatOp {
     }
 }
 
+/// Converts a visitor's view of a chat to a model read. Agent names equal agent ids here.
+pub(crate) fn visitor_read_op(chat: &VisitorChat) -> ChatOp {
+    let phase = chat.phase();
+    ChatOp::Read {
+        owner: (phase == ChatPhase::Active).then(|| chat.agent_name.clone()),
+        over: matches!(phase, ChatPhase::WrapUp | ChatPhase::Closed),
+    }
+}
+
 /// The model state of one chat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ChatModel {
@@ -107,6 +119,11 @@ impl ChatModel {
                 ops.push(ChatOp::Ended);
             }
             return ops;
+        }
+        if self.over
+            && let Some((agent, assignment)) = &there.owner
+        {
+            return vec![ChatOp::Resumed(agent.clone(), *assignment)];
         }
         let changed = owner(self) != owner(there);
         if changed && self.owner.is_some() {
@@ -159,7 +176,7 @@ impl SequentialSpec for ChatModel {
             ChatOp::End(agent) | ChatOp::Transfer(agent) => {
                 self.owner.as_ref().is_some_and(|(owner, _)| owner == agent)
             }
-            ChatOp::Finish(_) => self.over,
+            ChatOp::Finish(_) | ChatOp::Resumed(..) => self.over,
             ChatOp::Leave => true,
             ChatOp::Read { owner, over } => {
                 let own = self.owner.as_ref().map(|(agent, _)| agent);
@@ -176,6 +193,9 @@ impl SequentialSpec for ChatModel {
             ChatOp::Assigned(agent) => (self.owner, self.offer) = (Some((agent.clone(), 0)), None),
             ChatOp::Accept(agent, number) => {
                 (self.owner, self.offer) = (Some((agent.clone(), *number)), None);
+            }
+            ChatOp::Resumed(agent, number) => {
+                (self.owner, self.over) = (Some((agent.clone(), *number)), false)
             }
             ChatOp::Ended | ChatOp::End(_) | ChatOp::Leave => {
                 *self = Self {

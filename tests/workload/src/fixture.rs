@@ -57,7 +57,7 @@ impl RunCalendar {
             let at = self.begins + self.day_length.mul_f64(f64::from(n.max(0)) / 24.0);
             at.min(self.ends)
         };
-        let firsts = (-1..days).map(|calendar| 24 * calendar + 8 * region as i32);
+        let firsts = (-1..days).map(|day| 24 * day + 8 * region as i32);
         let shifts = firsts.map(|from| (hour(from), hour(from + 10)));
         shifts.filter(|(from, to)| from < to).collect()
     }

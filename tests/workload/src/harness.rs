@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_client::NodeRotation;
 use parking_lot::Mutex;
-use rand::RngExt as _;
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
+use crate::conversation_checker::ConversationChecker;
 use crate::fixture::RunCalendar;
 use crate::history_checker::HistoryChecker;
 use crate::trace::Trace;
@@ -46,6 +48,8 @@ pub struct ClientResults {
     pub accepted: BTreeMap<String, Vec<String>>,
     /// Requests with an unknown outcome.
     pub unknown: u64,
+    /// The messages that clients sent and saw, by chat.
+    pub conversations: BTreeMap<String, ConversationChecker>,
 }
 
 /// The phase of a run.
@@ -85,6 +89,52 @@ impl WorkloadHarness {
     pub fn random_node(&self, random: &mut ChaCha8Rng) -> u64 {
         let nodes = self.nodes.lock();
         nodes[random.random_range(0..nodes.len())]
+    }
+
+    /// Returns a rotation that opens a new connection to a random node after each failure.
+    pub fn random_rotation(&self, host: ClientHost, random: &mut ChaCha8Rng) -> NodeRotation {
+        let (harness, seed) = (self.clone(), random.random::<u64>());
+        let nodes = NodeRotation::from_fn(move |turn| {
+            let node = harness.random_node(&mut ChaCha8Rng::seed_from_u64(seed ^ turn as u64));
+            harness.channels.channel(host, node)
+        });
+        nodes
+            .with_attempt_timeout(RESPONSE_TIMEOUT)
+            .with_seed(random.random())
+    }
+
+    /// Returns a rotation that stays with one node, and reconnects after each failure.
+    pub fn pinned_rotation(&self, host: ClientHost, node: u64) -> NodeRotation {
+        let channels = self.channels.clone();
+        NodeRotation::from_fn(move |_| channels.channel(host, node))
+            .with_attempt_timeout(RESPONSE_TIMEOUT)
+    }
+
+    /// Gives access to the checker of a chat's conversation.
+    pub(crate) fn with_conversation<T>(
+        &self,
+        chat: &str,
+        access: impl FnOnce(&mut ConversationChecker) -> T,
+    ) -> T {
+        access(
+            self.results
+                .lock()
+                .conversations
+                .entry(chat.to_owned())
+                .or_default(),
+        )
+    }
+
+    /// Runs a check of a chat's conversation, and records its violation.
+    pub(crate) fn check_conversation(
+        &self,
+        chat: &str,
+        check: impl FnOnce(&mut ConversationChecker) -> anyhow::Result<()>,
+    ) {
+        if let Err(violation) = self.with_conversation(chat, check) {
+            self.checker
+                .record_violation(format!("{violation}, in {chat}"));
+        }
     }
 
     /// Records that a request created this chat.

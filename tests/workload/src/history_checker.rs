@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_node::env::{ApplyEvent, ApplyObserver};
-use meridian_routing::invariants::{self, TransitionChecker};
+use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
 use meridian_routing::model::PageState;
 use meridian_routing::state::{Chat, EntityKey};
 use parking_lot::{Mutex, MutexGuard};
@@ -48,6 +48,7 @@ struct CheckerState {
     /// The log index of the newest checked state.
     checked: u64,
     seen: TransitionChecker,
+    entries: EntryChecker,
     /// Results and acknowledgements of requests.
     acknowledged: Acknowledgements,
     /// Each increase of the highest acknowledged log index, with its time.
@@ -355,7 +356,11 @@ impl ApplyObserver for HistoryChecker {
             true => invariants::check_command_fencing(command, moment.state),
             false => Ok(()),
         });
-        if let Err(violation) = acted {
+        let appended =
+            state
+                .entries
+                .check_rows(&command.command, &moment.outcome.entries, moment.state);
+        if let Err(violation) = acted.and(appended) {
             state.record_violation(violation);
         }
         let granted = moment.outcome.result.is_ok();

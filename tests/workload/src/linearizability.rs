@@ -151,8 +151,8 @@ impl LinearizabilityChecker {
 
     fn update_chat(&mut self, id: &str, index: u64, asked: Option<&ChatOp>, there: ChatModel) {
         let here = self.current.get(id);
-        // A command leaves most chats unchanged.
-        if asked.is_none() && here == Some(&there) {
+        // A command leaves most chats unchanged. So does a retried end of a resumed chat.
+        if here == Some(&there) {
             return;
         }
         let mut here = here.cloned().unwrap_or_default();
@@ -297,8 +297,26 @@ mod tests {
     }
 
     #[test]
+    fn only_a_resumed_chat_ends_twice() {
+        let end = |key| {
+            vec![
+                HistoryEvent::Invoked(key, ChatOp::End("a0".to_owned())),
+                HistoryEvent::Completed(key),
+            ]
+        };
+        let assigned = vec![HistoryEvent::Internal(ChatOp::Assigned("a0".to_owned()))];
+        let resumed = vec![HistoryEvent::Internal(ChatOp::Resumed("a0".to_owned(), 0))];
+        assert!(!is_valid_history(
+            &[assigned.clone(), end(1), end(2)].concat()
+        ));
+        assert!(is_valid_history(
+            &[assigned, end(1), resumed, end(2)].concat()
+        ));
+    }
+
+    #[test]
     fn detects_stale_read() {
-        let nobody = ChatOp::Read {
+        let unowned = ChatOp::Read {
             owner: None,
             over: false,
         };
@@ -308,9 +326,9 @@ mod tests {
         let before = checker.begin_read("c");
         checker.complete_op("a0", "1");
         let after = checker.begin_read("c");
-        checker.complete_read("c", before, nobody.clone());
+        checker.complete_read("c", before, unowned.clone());
         assert_eq!(checker.check_histories().0.violations, 0);
-        checker.complete_read("c", after, nobody);
+        checker.complete_read("c", after, unowned);
         assert_eq!(checker.check_histories().0.violations, 1);
     }
 

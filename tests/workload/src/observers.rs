@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use meridian_client::ChatWatcher;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
-use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -16,14 +16,15 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::agent_actions;
-use crate::chat_model::ChatOp;
+use crate::chat_model::{ChatOp, visitor_read_op};
 use crate::harness::{
     ClientHost, RESPONSE_TIMEOUT, RunPhase, WorkloadHarness, await_response, random_delay,
 };
 use crate::history_checker::RequestStart;
+use crate::talk::WorkloadTalker;
 
-/// The number of concurrent visitor pages.
-const PAGES: u64 = 3;
+/// The number of concurrent visitor pages. The first follows conversations, the others only chats.
+const PAGES: u64 = 4;
 /// Time limit for a page to see its chat closed once all chats are. Allows two timeouts.
 const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(2 * RESPONSE_TIMEOUT.as_secs());
 /// The supervisor's id. A client certificate must carry the same name, because it takes precedence.
@@ -56,13 +57,23 @@ async fn run_page(harness: WorkloadHarness, number: u64, seed: u64) {
         let Some(chat) = harness.random_recent_chat(&mut random) else {
             continue;
         };
+        let watching = async {
+            match number {
+                0 => {
+                    WorkloadTalker::new(&harness, host, &chat, None, &mut random)
+                        .read_until_closed()
+                        .await
+                }
+                _ => watch_until_closed(&harness, &mut random, host, &chat).await,
+            }
+        };
         let too_late = async {
             harness.wait_for_phase(RunPhase::Done).await;
             sleep(NOTIFICATION_TIMEOUT).await;
         };
         tokio::select! {
             biased;
-            () = watch_until_closed(&harness, &mut random, host, &chat) => {}
+            () = watching => {}
             () = too_late => {
                 // The run does not wait for a deferred chat without a page. If this page revived
                 // such a chat after the agents left, there is no close to report.
@@ -88,7 +99,7 @@ pub(crate) async fn watch_until_closed(
     }
 }
 
-/// Watches a chat on one stream. Returns true if it closed before a disconnect or page reload.
+/// Watches a chat until the page reloads. Returns true if the chat closed first.
 ///
 /// Pages stop reloading after the last fault, because a reload would hide a missed notification.
 async fn watch_once(
@@ -97,16 +108,9 @@ async fn watch_once(
     host: ClientHost,
     chat: &str,
 ) -> bool {
-    let node = harness.random_node(random);
-    let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
+    let mut watcher = ChatWatcher::new(harness.random_rotation(host, random), chat);
     let reload_after = random_delay(random, 1_000, 60_000);
     let faults_active = harness.current_phase() == RunPhase::Faults;
-    let request = WatchChatRequest {
-        chat_id: chat.to_owned(),
-    };
-    let Ok(mut stream) = await_response(client.watch_chat(request)).await else {
-        return false;
-    };
     let ends = async {
         match faults_active {
             true => {
@@ -122,9 +126,9 @@ async fn watch_once(
         let response = tokio::select! {
             biased;
             () = &mut ends => return false,
-            told = stream.message() => told,
+            state = watcher.next_state() => state,
         };
-        let Ok(Some(response)) = response else {
+        let Ok(response) = response else {
             return false;
         };
         harness
@@ -261,15 +265,6 @@ impl WorkloadSupervisor {
         self.harness
             .checker
             .check_response(&actor, request, started, true, None);
-    }
-}
-
-/// Converts a visitor's view of a chat to a model read. Agent names equal agent ids here.
-fn visitor_read_op(chat: &VisitorChat) -> ChatOp {
-    let phase = chat.phase();
-    ChatOp::Read {
-        owner: (phase == ChatPhase::Active).then(|| chat.agent_name.clone()),
-        over: matches!(phase, ChatPhase::WrapUp | ChatPhase::Closed),
     }
 }
 

@@ -4,20 +4,21 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
 use crate::chat_model::ChatOp;
 use crate::fixture::{LANGUAGES, QUEUES};
 use crate::harness::{ClientHost, RunPhase, WorkloadHarness, await_response, random_delay};
 use crate::observers::watch_until_closed;
 use crate::operator::failover_bound;
+use crate::talk::WorkloadTalker;
 
 /// Time after which a visitor stops retrying.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -66,59 +67,21 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
         lease_ms: if random.random_bool(0.2) { 5_000 } else { 0 },
         ..Default::default()
     };
-    let (mut began, mut phase) = (Instant::now(), harness.current_phase());
     let started = harness.checker.begin_request();
-    let mut sent = 0;
-    let chat = loop {
-        let now = harness.current_phase();
-        if now > phase {
-            // The faults have ended. Restart the time limit, within which the visitor must be
-            // admitted.
-            (began, phase) = (Instant::now(), now);
-        }
-        if began.elapsed() > PATIENCE {
-            let gives_up = format!("{request} gives up after {sent} tries");
-            harness.trace.log_event(&gives_up);
-            harness.results.lock().unknown += 1;
-            if phase > RunPhase::Faults {
-                let what = format!("5: {gives_up}, {PATIENCE:?} after the last fault");
-                harness.checker.record_violation(what);
-            }
-            return;
-        }
-        sent += 1;
-        let node = harness.random_node(&mut random);
-        let answer = if random.random_bool(0.1) {
-            let other = harness.random_node(&mut random);
-            let (one, two) = tokio::join!(
-                start_chat(&harness, host, node, ask.clone()),
-                start_chat(&harness, host, other, ask.clone())
-            );
-            for response in [&one, &two].into_iter().flatten() {
-                harness
-                    .checker
-                    .check_chat_id(&actor, &request, &response.chat_id);
-            }
-            one.or(two)
-        } else {
-            start_chat(&harness, host, node, ask.clone()).await
-        };
-        match answer {
-            Ok(chat) => break chat,
-            Err(status) if status.code() == Code::InvalidArgument => {
-                let why = status.message();
-                harness
-                    .trace
-                    .log_event(format!("{request} rejected: {why}"));
-                return;
-            }
-            Err(_) => sleep(random_delay(&mut random, 50, 1_000)).await,
+    let admitted = tokio::select! {
+        biased;
+        admitted = retry_start(&harness, &mut random, host, &actor, &ask) => admitted,
+        () = run_out_of_patience(&harness, &request) => return,
+    };
+    let id = match admitted {
+        Ok(chat) => chat.chat_id,
+        Err(status) => {
+            return harness
+                .trace
+                .log_event(format!("{request} rejected: {}", status.message()));
         }
     };
-    let id = chat.chat_id;
-    harness
-        .trace
-        .log_event(format!("{request} is {id} after {sent} tries"));
+    harness.trace.log_event(format!("{request} is {id}"));
     harness
         .checker
         .check_response(&actor, &request, started, true, None);
@@ -148,7 +111,57 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
         harness
             .trace
             .log_event(format!("{request} leaves, acknowledged: {acknowledged}"));
+    } else if random.random_bool(0.5) {
+        WorkloadTalker::new(&harness, host, &id, None, &mut random)
+            .talk()
+            .await;
     }
+}
+
+/// Retries a start until it is admitted or invalid. Some attempts go to two nodes at once.
+async fn retry_start(
+    harness: &WorkloadHarness,
+    random: &mut ChaCha8Rng,
+    host: ClientHost,
+    actor: &str,
+    ask: &StartChatRequest,
+) -> Result<VisitorChat, Status> {
+    let mut nodes = harness.random_rotation(host, random);
+    let attempt = |channel, _| {
+        let mut channels = vec![channel];
+        if random.random_bool(0.1) {
+            channels.push(harness.channels.channel(host, harness.random_node(random)));
+        }
+        async move {
+            let calls = channels
+                .into_iter()
+                .map(|channel| start_chat(channel, ask.clone()));
+            let answers = join_all(calls).await;
+            for chat in answers.iter().flatten() {
+                harness
+                    .checker
+                    .check_chat_id(actor, &ask.request_id, &chat.chat_id);
+            }
+            match answers.into_iter().reduce(Result::or) {
+                Some(Ok(chat)) => Ok(Response::new(chat)),
+                Some(Err(status)) if status.code() == Code::InvalidArgument => Err(status),
+                _ => Err(Status::unavailable("not admitted")),
+            }
+        }
+    };
+    nodes.call((), attempt).await
+}
+
+/// Waits until a visitor gives up. After the last fault, the time limit restarts and is binding.
+async fn run_out_of_patience(harness: &WorkloadHarness, request: &str) {
+    if harness.sleep_or_phase(PATIENCE, RunPhase::Cooldown).await {
+        sleep(PATIENCE).await;
+        harness.checker.record_violation(format!(
+            "5: {request} gives up {PATIENCE:?} after the last fault"
+        ));
+    }
+    harness.trace.log_event(format!("{request} gives up"));
+    harness.results.lock().unknown += 1;
 }
 
 /// Reuses a chat's request id from another client with different content. That client must not get
@@ -164,11 +177,11 @@ async fn reuse_request_id(
         region: random.random_range(0..3),
     };
     let request = StartChatRequest {
-        topic: "somebody else's".to_owned(),
+        topic: "another topic".to_owned(),
         ..first.clone()
     };
     let node = harness.random_node(random);
-    if let Ok(given) = start_chat(harness, stranger, node, request).await {
+    if let Ok(given) = start_chat(harness.channels.channel(stranger, node), request).await {
         harness.checker.record_violation(format!(
             "13: another client reused the request id of {chat} and received {}",
             given.chat_id
@@ -225,13 +238,8 @@ async fn leave_message(
     left
 }
 
-async fn start_chat(
-    harness: &WorkloadHarness,
-    host: ClientHost,
-    node: u64,
-    request: StartChatRequest,
-) -> Result<VisitorChat, Status> {
-    let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
+async fn start_chat(channel: Channel, request: StartChatRequest) -> Result<VisitorChat, Status> {
+    let mut client = VisitorServiceClient::new(channel);
     let started = await_response(client.start_chat(request)).await?;
     let chat = started.chat;
     chat.ok_or_else(|| Status::internal("no chat in the response"))
@@ -263,21 +271,21 @@ pub async fn probe_every_node(harness: &WorkloadHarness) -> anyhow::Result<()> {
         format!("visitor:{request}"),
         harness.checker.begin_request(),
     );
-    let taken_in = nodes.iter().map(|&node| async move {
-        let insists = async {
+    let admissions = nodes.iter().map(|&node| async move {
+        let retries = async {
             loop {
-                match start_chat(harness, host, node, ask.clone()).await {
+                match start_chat(harness.channels.channel(host, node), ask.clone()).await {
                     Ok(chat) => return chat,
                     Err(_) => sleep(RETRY_DELAY).await,
                 }
             }
         };
-        let chat = timeout(within, insists).await;
+        let chat = timeout(within, retries).await;
         chat.with_context(|| {
             format!("5: node {node} admitted no chat within {within:?} after the last fault")
         })
     });
-    let chats = try_join_all(taken_in).await?;
+    let chats = try_join_all(admissions).await?;
     for chat in &chats {
         harness
             .checker
