@@ -31,19 +31,19 @@ pub enum ChaosFault {
     /// Every node of another region is killed.
     OtherRegionLost,
     /// The leader's region is isolated.
-    LeaderRegionCutOff,
+    LeaderRegionIsolated,
     /// A partition leaves the leader in the minority.
     LeaderInMinority,
     /// A node's inbound or outbound traffic is dropped.
-    OneWayCut,
+    OneWayPartition,
     /// The link between two nodes fails.
-    PairCut,
+    LinkDown,
     /// Packets are lost, duplicated, delayed and reordered.
-    BadWeather,
+    PacketFaults,
     /// A clock jumps.
-    ClockWrong,
+    ClockJump,
     /// A node is killed, and one of its files is corrupted.
-    Damaged,
+    DiskCorrupted,
     /// A node is lost permanently and replaced.
     Replaced,
 }
@@ -55,11 +55,11 @@ impl ChaosFault {
             self,
             Self::LeaderDiskFull
                 | Self::AllDisksFull
-                | Self::LeaderRegionCutOff
+                | Self::LeaderRegionIsolated
                 | Self::LeaderInMinority
-                | Self::OneWayCut
-                | Self::PairCut
-                | Self::BadWeather
+                | Self::OneWayPartition
+                | Self::LinkDown
+                | Self::PacketFaults
         );
         !needs_namespaces || on == SandboxKind::Namespaces
     }

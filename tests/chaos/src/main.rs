@@ -72,16 +72,19 @@ fn main() -> ExitCode {
                 .out
                 .and_then(|dir| write_report(&dir, seed, &json).err());
             let unwritten = unwritten.map(|error| format!("{error:#}"));
-            let Some(broken) = report.broken.or(unwritten) else {
+            let Some(violation) = report.violation.or(unwritten) else {
                 return ExitCode::SUCCESS;
             };
-            eprintln!("error: {broken} (seed {seed})");
+            eprintln!("error: {violation} (seed {seed})");
             ExitCode::FAILURE
         }
-        Err(broken) => {
-            eprintln!("error: {broken:#} (seed {seed})");
-            let message = format!("{broken:#}");
-            println!("{}", serde_json::json!({ "seed": seed, "broken": message }));
+        Err(violation) => {
+            eprintln!("error: {violation:#} (seed {seed})");
+            let message = format!("{violation:#}");
+            println!(
+                "{}",
+                serde_json::json!({ "seed": seed, "violation": message })
+            );
             ExitCode::FAILURE
         }
     }
@@ -152,7 +155,7 @@ fn run_chaos(
     // Do not wait for clients with requests in flight.
     runtime.shutdown_background();
     sandbox::unmount_disks(sandbox, &dir);
-    let passed = gone.as_ref().is_ok_and(|report| report.broken.is_none());
+    let passed = gone.as_ref().is_ok_and(|report| report.violation.is_none());
     if !passed && let Some(out) = &options.out {
         let to = out.join(seed.to_string());
         match artifacts::save_artifacts(&trace, &dir, &to) {

@@ -143,7 +143,7 @@ impl ChaosNemesis {
                 since = self.blackhole(&lost)?;
                 self.kill_nodes(&lost)?
             }
-            ChaosFault::LeaderRegionCutOff => {
+            ChaosFault::LeaderRegionIsolated => {
                 let region = self.nodes[leader].region;
                 let lost = self.nodes_in_region(region);
                 let mut partitions = self.isolation_of(&lost, (true, true));
@@ -156,13 +156,13 @@ impl ChaosNemesis {
                 since = self.install_partitions(&self.isolation_of(&lost, (true, true)))?;
                 lost
             }
-            ChaosFault::OneWayCut => {
+            ChaosFault::OneWayPartition => {
                 let one = self.random.random_range(0..self.nodes.len());
                 let mute = self.random.random_bool(0.5);
                 since = self.install_partitions(&self.isolation_of(&[one], (mute, !mute)))?;
                 vec![one]
             }
-            ChaosFault::PairCut => {
+            ChaosFault::LinkDown => {
                 let (one, two) = (self.nodes[leader].id, self.nodes[other].id);
                 let mut partitions = Partitions::default();
                 for (node, from) in [(one, two), (two, one)] {
@@ -171,7 +171,7 @@ impl ChaosNemesis {
                 since = self.install_partitions(&partitions)?;
                 Vec::new()
             }
-            ChaosFault::BadWeather => {
+            ChaosFault::PacketFaults => {
                 let faults = PacketFaults {
                     lost: self.random.random_range(0.0..0.1),
                     duplicated: self.random.random_range(0.0..0.1),
@@ -182,13 +182,13 @@ impl ChaosNemesis {
                 self.context.sandbox.set_packet_faults(faults);
                 Vec::new()
             }
-            ChaosFault::ClockWrong => {
+            ChaosFault::ClockJump => {
                 let one = self.random.random_range(0..self.nodes.len());
                 let wrong = self.random.random_range(-3_000..3_000);
                 self.nodes[one].set_clock_skew(wrong)?;
                 Vec::new()
             }
-            ChaosFault::Damaged | ChaosFault::Replaced => {
+            ChaosFault::DiskCorrupted | ChaosFault::Replaced => {
                 let leads = self.random.random_bool(0.3);
                 self.kill_nodes(&[if leads { leader } else { other }])?
             }
@@ -200,7 +200,7 @@ impl ChaosNemesis {
         let taken_in = recovery::measure_recovery(&self.harness, &name, &survivors, since);
         let splits = matches!(
             fault,
-            ChaosFault::LeaderInMinority | ChaosFault::LeaderRegionCutOff
+            ChaosFault::LeaderInMinority | ChaosFault::LeaderRegionIsolated
         );
         let (took, refused) = if splits {
             let bound = self.rejection_bound;
@@ -225,19 +225,19 @@ impl ChaosNemesis {
             // Every other outage ends at about the time its nodes would be declared lost.
             self.long_outage = !self.long_outage;
             if self.long_outage {
-                let given_up =
+                let session_expiry =
                     sessions::wait_sessions_expired(&self.harness, survivors[0], &gone, since)
                         .await?;
-                self.log_event(format!("the region's sessions expired: {given_up:?}"));
-                self.expiries.push(given_up);
+                self.log_event(format!("the region's sessions expired: {session_expiry:?}"));
+                self.expiries.push(session_expiry);
                 return self.heal_all().await;
             }
         }
         let pause = match (fault, &lost[..]) {
-            (ChaosFault::Damaged, [one]) => return self.corrupt_node(*one).await,
+            (ChaosFault::DiskCorrupted, [one]) => return self.corrupt_node(*one).await,
             (ChaosFault::Replaced, [one]) => return self.replace_node(*one).await,
             // A clock change takes up to two seconds to show.
-            (ChaosFault::ClockWrong, _) => self.random.random_range(2_500..4_500),
+            (ChaosFault::ClockJump, _) => self.random.random_range(2_500..4_500),
             _ => self.random.random_range(200..3_000),
         };
         sleep(Duration::from_millis(pause)).await;

@@ -125,8 +125,8 @@ impl PacketRouter {
     }
 
     /// Sets the packet faults between regions.
-    pub fn set_faults(&self, weather: PacketFaults) {
-        self.shared.lock().faults = weather;
+    pub fn set_faults(&self, faults: PacketFaults) {
+        self.shared.lock().faults = faults;
     }
 
     fn send(&self, bytes: &[u8]) {

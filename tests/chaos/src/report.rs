@@ -14,7 +14,7 @@ use crate::sessions;
 #[derive(Debug, Serialize)]
 pub struct ChaosReport {
     /// The kind of sandbox.
-    pub ground: SandboxKind,
+    pub sandbox: SandboxKind,
     /// The seed.
     pub seed: u64,
     /// Completed rounds.
@@ -23,7 +23,7 @@ pub struct ChaosReport {
     pub seconds: u64,
     /// The violation, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub broken: Option<String>,
+    pub violation: Option<String>,
     /// Acknowledged commands.
     pub acknowledged: usize,
     /// Acknowledged commands that were not applied or were lost.
@@ -40,19 +40,21 @@ pub struct ChaosReport {
     pub unknown: u64,
     /// Assignments that agents saw.
     pub accepted: usize,
+    /// Acknowledged messages and notes, each read back from every node at the end.
+    pub messages: usize,
     /// Chats open when a round began.
     pub open: Spread,
     /// Acknowledged commands per second, across rounds.
-    pub answered_a_second: Spread,
+    pub acknowledged_per_second: Spread,
     /// Committed writes of the background load. They have no effect and otherwise count only in
     /// `commands`.
     pub load_answered: u64,
     /// Injected faults, by kind.
     pub faults: BTreeMap<String, u32>,
     /// Damaged nodes that refused to start.
-    pub damaged_refused: u32,
+    pub corrupt_refused: u32,
     /// Damaged nodes that started, as they did not need what was damaged.
-    pub damaged_unharmed: u32,
+    pub corrupt_started: u32,
     /// Applied commands, by kind.
     pub commands: BTreeMap<&'static str, u64>,
     /// Longest round trip between nodes, in ms.
@@ -65,13 +67,13 @@ pub struct ChaosReport {
     pub recovery: BTreeMap<String, Recovery>,
     /// Times until the minority of a partition rejected writes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub refusals: Option<RejectionSummary>,
+    pub rejections: Option<RejectionSummary>,
     /// Times until the sessions of a lost region expired, measured in every other region outage.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub given_up: Option<sessions::ExpirySummary>,
+    pub session_expiry: Option<sessions::ExpirySummary>,
     /// Log index at the end, and the hash of the state, the same on every node.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub rest: Option<(u64, String)>,
+    pub final_state: Option<(u64, String)>,
 }
 
 /// The range and median of a set of numbers.

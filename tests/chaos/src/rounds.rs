@@ -88,7 +88,7 @@ pub async fn run_rounds(
     trace.log_event("the cluster is formed");
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let begins = Instant::now();
-    let day = RunCalendar {
+    let calendar = RunCalendar {
         origin: begins,
         origin_ms: i64::try_from(now.as_millis())?,
         begins,
@@ -103,27 +103,28 @@ pub async fn run_rounds(
         checker: checker.clone(),
         nodes: Arc::new(Mutex::new((1..=NODES).collect())),
         agents: AGENTS,
-        calendar: day,
+        calendar,
         phase: phases,
     };
     let handover = random.random_bool(0.5);
-    operator::apply_configuration(&harness, "world", &day, handover).await?;
+    operator::apply_configuration(&harness, "world", &calendar, handover).await?;
     let mut clients = Vec::new();
     for number in 0..AGENTS {
         let agent = agents::run_agent(harness.clone(), number, random.random());
         clients.push(tokio::spawn(agent));
     }
-    let come = visitors::run_arrivals(harness.clone(), random.random(), VISITOR_EVERY);
-    let come = tokio::spawn(come);
+    let arrivals = visitors::run_arrivals(harness.clone(), random.random(), VISITOR_EVERY);
+    let arrivals = tokio::spawn(arrivals);
     clients.extend(observers::spawn_observers(&harness, &mut random));
     clients.push(tokio::spawn(poll_traces(harness.clone(), watch.clone())));
 
-    let chance = ChaCha8Rng::seed_from_u64(random.random());
-    let mut nemesis = ChaosNemesis::new(machines, context, harness.clone(), chance)?;
+    let rng = ChaCha8Rng::seed_from_u64(random.random());
+    let mut nemesis = ChaosNemesis::new(machines, context, harness.clone(), rng)?;
     let bound = nemesis.failover_bound().await? + sandbox.round_trip();
     let bound_one_lost = bound + timing(&sandbox)?.election_retry_bound();
     let mut failed = BTreeMap::new();
     let (mut open, mut answered) = (Vec::new(), Vec::new());
+    let mut messages = 0;
     let outcome = async {
         let mut bag = Vec::new();
         for number in 1..=plan.rounds {
@@ -145,41 +146,42 @@ pub async fn run_rounds(
         trace.log_event("all faults are healed");
         let over = RunCalendar {
             ends: Instant::now(),
-            ..day
+            ..calendar
         };
         operator::apply_configuration(&harness, "evening", &over, handover).await?;
         phase.send_replace(RunPhase::Cooldown);
-        come.await.context("a visitor panicked")?;
+        arrivals.await.context("a visitor panicked")?;
         watch.catch_up();
         audit::wait_chats_finished(&harness).await?;
         phase.send_replace(RunPhase::Done);
-        for person in clients {
-            person.await.context("a client panicked")?;
+        for client in clients {
+            client.await.context("a client panicked")?;
         }
         let state = |status: Option<ClusterStatusResponse>| {
             status.map(|response| (response.applied_index, response.state_hash))
         };
         let states = async || nemesis.statuses().await.into_iter().map(state).collect();
-        let rest = audit::wait_converged(&trace, states).await?;
+        let final_state = audit::wait_converged(&trace, states).await?;
         watch.catch_up();
         audit::check_timelines(&harness).await?;
-        trace.log_event("every node knows every chat");
-        anyhow::Ok(rest)
+        messages = audit::check_conversations(&harness).await?;
+        trace.log_event("every node knows every chat and message");
+        anyhow::Ok(final_state)
     };
     let outcome = outcome.await;
     let tally = checker.summarize();
     trace.log_event("the history is checked");
-    let broken = match &outcome {
-        Err(broken) => Some(format!("{broken:#}")),
+    let violation = match &outcome {
+        Err(violation) => Some(format!("{violation:#}")),
         Ok(_) => checker.violation().or(tally.unexplained),
     };
     let results = harness.results.lock();
     Ok(ChaosReport {
-        ground: plan.sandbox,
+        sandbox: plan.sandbox,
         seed: plan.seed,
         rounds: failed.values().sum(),
         seconds: began.elapsed().as_secs(),
-        broken,
+        violation,
         acknowledged: tally.acknowledged,
         acknowledged_lost: tally.acknowledged_lost,
         chats: results.chats.len(),
@@ -188,20 +190,21 @@ pub async fn run_rounds(
         over_capacity: tally.over_capacity,
         unknown: results.unknown,
         accepted: results.accepted.values().map(Vec::len).sum(),
+        messages,
         open: Spread::from_samples(open),
-        answered_a_second: Spread::from_samples(answered),
+        acknowledged_per_second: Spread::from_samples(answered),
         load_answered: *nemesis.load_answered.borrow(),
         faults: failed,
-        damaged_refused: nemesis.corrupt_refused,
-        damaged_unharmed: nemesis.corrupt_started,
+        corrupt_refused: nemesis.corrupt_refused,
+        corrupt_started: nemesis.corrupt_started,
         commands: checker.command_counts(),
         round_trip_ms: sandbox.round_trip().as_millis(),
         bound_ms: bound.as_millis(),
         bound_one_lost_ms: bound_one_lost.as_millis(),
         recovery: nemesis.recoveries.summarize(bound, bound_one_lost),
-        refusals: nemesis.rejections.summarize(nemesis.rejection_bound),
-        given_up: sessions::ExpirySummary::from_samples(&nemesis.expiries),
-        rest: outcome
+        rejections: nemesis.rejections.summarize(nemesis.rejection_bound),
+        session_expiry: sessions::ExpirySummary::from_samples(&nemesis.expiries),
+        final_state: outcome
             .ok()
             .map(|(index, hash)| (index, format!("{hash:016x}"))),
     })

@@ -149,9 +149,9 @@ impl Sandbox {
     }
 
     /// Sets the packet faults between regions.
-    pub fn set_packet_faults(&self, weather: PacketFaults) {
+    pub fn set_packet_faults(&self, faults: PacketFaults) {
         if let Some(router) = &self.router {
-            router.set_faults(weather);
+            router.set_faults(faults);
         }
     }
 

@@ -23,24 +23,28 @@ fn invariants_hold_under_every_fault() {
     assert!(report["chats"].as_u64() > Some(50), "{report}");
     assert!(report["accepted"].as_u64() > Some(40), "{report}");
     assert!(report["acknowledged"].as_u64() > Some(300), "{report}");
+    assert!(report["messages"].as_u64() > Some(50), "{report}");
     assert!(report["agents"].as_u64() > Some(20), "{report}");
     assert!(report["load_answered"].as_u64() > Some(500), "{report}");
-    assert!(report["given_up"]["rounds"].as_u64() > Some(0), "{report}");
+    assert!(
+        report["session_expiry"]["rounds"].as_u64() > Some(0),
+        "{report}"
+    );
     for none in ["acknowledged_lost", "double_owners", "over_capacity"] {
         assert_eq!(report[none], 0, "{report}");
     }
     // Every kind of fault is possible in namespaces; on loopback fewer are, and come more than
     // once.
     let kinds = report["faults"].as_object().map_or(0, |kinds| kinds.len());
-    let expected = if report["ground"] == "namespaces" {
+    let expected = if report["sandbox"] == "namespaces" {
         19
     } else {
         12
     };
     assert_eq!(kinds, expected, "{report}");
-    let refusals = report["refusals"]["first"]["rounds"].as_u64();
+    let rejections = report["rejections"]["first"]["rounds"].as_u64();
     let splits = (expected == 19).then_some(2);
-    assert_eq!(refusals, splits, "{report}");
+    assert_eq!(rejections, splits, "{report}");
 }
 
 #[test]

@@ -49,6 +49,7 @@ pub struct BatchConfig {
 struct BatchTotals {
     runs: u64,
     chats: u64,
+    messages: u64,
     faults: BTreeMap<String, u64>,
     lost: u64,
     duplicated: BTreeMap<String, u64>,
@@ -113,24 +114,24 @@ impl BatchConfig {
             Err(error) => (Vec::new(), Some(error.to_string())),
             Ok(outcome) => {
                 let reports = serde_json::Deserializer::from_slice(&outcome.stdout).into_iter();
-                let days: Vec<Value> = reports.map_while(Result::ok).collect();
-                let all = days.len() as u64 == count;
-                (days, (!all).then(|| failure_reason(&outcome)))
+                let reports: Vec<Value> = reports.map_while(Result::ok).collect();
+                let all = reports.len() as u64 == count;
+                (reports, (!all).then(|| failure_reason(&outcome)))
             }
         }
     }
 
     fn build_command(&self, first: u64, count: u64) -> Command {
         // External programs enforce the limits, because time in this program is simulated.
-        let mut days = Command::new("timeout");
+        let mut command = Command::new("timeout");
         let limit = CPU_LIMIT_SECS + CPU_SECS_PER_MINUTE * self.minutes * count as f64;
-        days.arg((limit * WALL_LIMIT_FACTOR).to_string());
+        command.arg((limit * WALL_LIMIT_FACTOR).to_string());
         // The soft limit sends SIGXCPU. The hard limit would kill the process without a reason.
-        days.arg("prlimit");
-        days.arg(format!("--cpu={}:{}", limit.ceil(), limit.ceil() + 9.0));
-        days.arg(this_program()).args(self.arguments(first));
-        days.arg(format!("--in-turn={count}"));
-        days
+        command.arg("prlimit");
+        command.arg(format!("--cpu={}:{}", limit.ceil(), limit.ceil() + 9.0));
+        command.arg(this_program()).args(self.arguments(first));
+        command.arg(format!("--in-turn={count}"));
+        command
     }
 
     /// Runs the seeds `first..end` and passes each result to the callback.
@@ -139,15 +140,15 @@ impl BatchConfig {
     fn run_range(&self, mut first: u64, end: u64, on_result: impl Fn(u64, Result<Value, String>)) {
         while first < end {
             let (outcome, failed) = self.run_in_process(first, end - first);
-            for day in outcome {
+            for report in outcome {
                 let again = first
                     .is_multiple_of(RERUN_EVERY)
                     .then(|| self.run_seed(first));
                 let checked = match again {
-                    Some(again) if again.as_ref() != Ok(&day) => Err(format!(
-                        "seed {first} is not deterministic: {day} and {again:?}"
+                    Some(again) if again.as_ref() != Ok(&report) => Err(format!(
+                        "seed {first} is not deterministic: {report} and {again:?}"
                     )),
-                    _ => Ok(day),
+                    _ => Ok(report),
                 };
                 on_result(first, checked);
                 first += 1;
@@ -178,14 +179,15 @@ fn failure_reason(outcome: &Output) -> String {
 }
 
 impl BatchTotals {
-    fn add_report(&mut self, day: &Value) {
-        self.chats += day["chats"].as_u64().unwrap_or(0);
-        self.simulated += day["seconds"].as_u64().unwrap_or(0);
-        self.lost += day["lost"].as_u64().unwrap_or(0);
+    fn add_report(&mut self, report: &Value) {
+        self.chats += report["chats"].as_u64().unwrap_or(0);
+        self.messages += report["messages"].as_u64().unwrap_or(0);
+        self.simulated += report["seconds"].as_u64().unwrap_or(0);
+        self.lost += report["lost"].as_u64().unwrap_or(0);
         for (into, from) in [
-            (&mut self.faults, &day["faults"]),
-            (&mut self.duplicated, &day["again"]),
-            (&mut self.commands, &day["commands"]),
+            (&mut self.faults, &report["faults"]),
+            (&mut self.duplicated, &report["duplicated"]),
+            (&mut self.commands, &report["commands"]),
         ] {
             for (name, count) in from.as_object().into_iter().flatten() {
                 *into.entry(name.clone()).or_default() += count.as_u64().unwrap_or(0);
@@ -208,7 +210,7 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
     let on_result = |seed, outcome| {
         let Ok(mut sum) = sum.lock() else { return };
         match outcome {
-            Ok(day) => sum.add_report(&day),
+            Ok(report) => sum.add_report(&report),
             Err(why) => {
                 eprintln!("{}\n  {why}", config.repro_command(seed));
                 sum.failed.push(seed);
@@ -255,9 +257,10 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
             "minutes_each": config.minutes,
             "simulated_seconds": sum.simulated,
             "chats": sum.chats,
+            "messages": sum.messages,
             "faults": sum.faults,
             "lost": sum.lost,
-            "again": sum.duplicated,
+            "duplicated": sum.duplicated,
             "commands": sum.commands,
             "failed": sum.failed,
         })
@@ -272,8 +275,8 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
 pub fn shrink(seed: u64, config: BatchConfig) -> ExitCode {
     let fails = |config: &BatchConfig| config.run_seed(seed).err();
     match minimize_run(config, fails) {
-        Some((days, why)) => {
-            println!("{}\n  {why}", days.repro_command(seed));
+        Some((smallest, why)) => {
+            println!("{}\n  {why}", smallest.repro_command(seed));
             ExitCode::SUCCESS
         }
         None => {

@@ -291,8 +291,8 @@ impl SimNode {
     /// Simulates a power loss. Of the unsynced data, `batches` batches and some random files
     /// survive.
     pub fn lose_power(&mut self, batches: usize) {
-        let chance = ChaCha8Rng::seed_from_u64(self.seed ^ self.incarnation);
-        self.crash(|disk| disk.crash_with(batches), Some(chance));
+        let rng = ChaCha8Rng::seed_from_u64(self.seed ^ self.incarnation);
+        self.crash(|disk| disk.crash_with(batches), Some(rng));
     }
 
     fn crash(
@@ -322,9 +322,9 @@ impl SimNode {
         let disk = left(&self.disk);
         let dir = self.dir.with_extension(self.incarnation.to_string());
         let choose = |choices: usize| {
-            let chance = files.as_mut();
+            let rng = files.as_mut();
             // Choice 0 keeps the current content.
-            chance.map_or(0, |chance| chance.random_range(0..choices))
+            rng.map_or(0, |rng| rng.random_range(0..choices))
         };
         let left = self.disk.write_crash_image(&self.dir, &dir, choose);
         self.disk = disk.move_database(&self.dir.join("db"), &dir.join("db"));
@@ -491,6 +491,6 @@ fn connect_to_node(side: &HostNetwork, node: u64) -> Channel {
 }
 
 /// Returns the host of a client. It never collides with a node's host.
-fn client_host(number: u64) -> Host {
+pub fn client_host(number: u64) -> Host {
     FIRST_CLIENT_HOST + number
 }

@@ -71,11 +71,11 @@ impl SimNemesis {
             harness,
             random,
             mix,
-            crash_points: plan.fault_rng(SimFault::CutShort),
+            crash_points: plan.fault_rng(SimFault::CrashPoint),
             maintenance: plan.fault_rng(SimFault::Drained),
             invitations: plan.fault_rng(SimFault::Invited),
-            log_conflicts: plan.fault_rng(SimFault::Overruled),
-            wrong_clocks: plan.fault_rng(SimFault::ClockFarOff),
+            log_conflicts: plan.fault_rng(SimFault::LogConflict),
+            wrong_clocks: plan.fault_rng(SimFault::LargeClockSkew),
             replacing: None,
             damaged: None,
             drained: None,
@@ -105,14 +105,14 @@ impl SimNemesis {
                 }
             }
             if self.maybe_crash_mid_write().await? {
-                self.count_fault(SimFault::CutShort);
+                self.count_fault(SimFault::CrashPoint);
             }
             self.maybe_run_maintenance().await?;
             if self.maybe_force_log_conflict().await? {
-                self.count_fault(SimFault::Overruled);
+                self.count_fault(SimFault::LogConflict);
             }
             if self.maybe_skew_clock() {
-                self.count_fault(SimFault::ClockFarOff);
+                self.count_fault(SimFault::LargeClockSkew);
             }
             self.check_time_not_ahead()?;
         }
@@ -216,14 +216,14 @@ impl SimNemesis {
                 | SimFault::LostPower
                 | SimFault::DiskFull
                 | SimFault::Replaced
-                | SimFault::Damaged
+                | SimFault::DiskCorrupted
         );
         if ends && !(runs && self.can_lose_node()) {
             return Ok(false);
         }
         // A node with a corrupted disk may be lost permanently at any time.
         let lost = self.damaged.is_some() || self.is_replacing();
-        if lost && matches!(fault, SimFault::Replaced | SimFault::Damaged) {
+        if lost && matches!(fault, SimFault::Replaced | SimFault::DiskCorrupted) {
             return Ok(false);
         }
         match fault {
@@ -248,22 +248,22 @@ impl SimNemesis {
                 self.log_event("the power is back");
                 self.start_all_stopped().await?;
             }
-            SimFault::CutOff => self.isolate_nodes(|machine| machine.id == id),
-            SimFault::RegionCutOff => {
+            SimFault::NodeIsolated => self.isolate_nodes(|machine| machine.id == id),
+            SimFault::RegionIsolated => {
                 let region = self.nodes[one].region;
                 self.isolate_nodes(|machine| machine.region == region);
             }
-            SimFault::PairCut => {
+            SimFault::LinkDown => {
                 let other = self.nodes[self.random.random_range(0..self.nodes.len())].id;
                 self.log_event(format!("the link between nodes {id} and {other} fails"));
                 self.net().block_link(id, other);
                 self.net().block_link(other, id);
             }
-            SimFault::Snapped => {
+            SimFault::ConnectionsReset => {
                 self.log_event(format!("every connection of node {id} breaks"));
                 self.net().reset_connections(id);
             }
-            SimFault::SlowWay => {
+            SimFault::LatencySpike => {
                 let (a, b) = (
                     self.random.random_range(0..3),
                     self.random.random_range(0..3),
@@ -274,7 +274,7 @@ impl SimNemesis {
                 ));
                 self.net().slow_down(a, b, times);
             }
-            SimFault::ClockWrong => {
+            SimFault::ClockJump => {
                 let wrong = self.random.random_range(-3_000..3_000);
                 self.log_event(format!("the clock of node {id} is wrong by {wrong} ms"));
                 self.nodes[one].set_clock_skew(wrong, 0);
@@ -305,7 +305,7 @@ impl SimNemesis {
                 self.restart(self.running_except(&[]), SimNode::kill)
                     .await?;
             }
-            SimFault::Usurped => return self.depose_leader().await,
+            SimFault::LeaderChurn => return self.depose_leader().await,
             SimFault::Transferred => {
                 let to = self.nodes[self.random.random_range(0..self.nodes.len())].id;
                 self.log_event(format!("node {id} is asked to have node {to} lead"));
@@ -342,7 +342,7 @@ impl SimNemesis {
                 });
             }
             SimFault::Replaced => self.replace_node(one).await?,
-            SimFault::Damaged => {
+            SimFault::DiskCorrupted => {
                 self.wait_mid_write(one).await;
                 self.nodes[one].kill();
                 let what = self.nodes[one].corrupt_disk(&mut self.random)?;
@@ -350,12 +350,12 @@ impl SimNemesis {
                 self.damaged = Some(id);
             }
             // These faults have their own random streams.
-            SimFault::MixedUp
-            | SimFault::CutShort
+            SimFault::MessageFaults
+            | SimFault::CrashPoint
             | SimFault::Drained
             | SimFault::Invited
-            | SimFault::Overruled
-            | SimFault::ClockFarOff => return Ok(false),
+            | SimFault::LogConflict
+            | SimFault::LargeClockSkew => return Ok(false),
         }
         Ok(true)
     }
@@ -363,28 +363,28 @@ impl SimNemesis {
     /// Sometimes crashes a node between two disk operations, so that no later write survives.
     /// Returns true if it did.
     async fn maybe_crash_mid_write(&mut self) -> anyhow::Result<bool> {
-        let Some(mut chance) = self.crash_points.clone() else {
+        let Some(mut rng) = self.crash_points.clone() else {
             return Ok(false);
         };
-        let struck = chance.random_bool(0.4) && self.crash_mid_write(&mut chance).await?;
-        self.crash_points = Some(chance);
-        Ok(struck)
+        let injected = rng.random_bool(0.4) && self.crash_mid_write(&mut rng).await?;
+        self.crash_points = Some(rng);
+        Ok(injected)
     }
 
-    async fn crash_mid_write(&mut self, chance: &mut ChaCha8Rng) -> anyhow::Result<bool> {
-        let one = chance.random_range(0..self.nodes.len());
+    async fn crash_mid_write(&mut self, rng: &mut ChaCha8Rng) -> anyhow::Result<bool> {
+        let one = rng.random_range(0..self.nodes.len());
         let id = self.nodes[one].id;
         // Startup takes a few dozen steps, other operations far fewer.
-        let doubled = chance.random_range(0..8);
-        let steps = chance.random_range(0..1 << doubled);
-        let starts = chance.random_bool(0.4);
-        let with_all = chance.random_bool(0.2);
+        let doubled = rng.random_range(0..8);
+        let steps = rng.random_range(0..1 << doubled);
+        let starts = rng.random_bool(0.4);
+        let with_all = rng.random_bool(0.2);
         // Skip a corrupted node, because the cause of its exit would be ambiguous.
         if self.damaged == Some(id) || !self.nodes[one].is_running() || !self.can_lose_node() {
             return Ok(false);
         }
         if starts {
-            self.nodes[one].lose_power(chance.random_range(0..3));
+            self.nodes[one].lose_power(rng.random_range(0..3));
         }
         self.nodes[one].set_steps_left(steps);
         if starts && let Err(refused) = self.nodes[one].start().await {
@@ -392,17 +392,17 @@ impl SimNemesis {
         }
         self.nodes[one].wait_crash_point().await;
         // The node can still send briefly. Its messages must not depend on the lost writes.
-        sleep(Duration::from_micros(chance.random_range(0..20_000))).await;
+        sleep(Duration::from_micros(rng.random_range(0..20_000))).await;
         let during = if starts { "its start" } else { "a moment" };
         let whom = if with_all { "with all others" } else { "alone" };
         self.log_event(format!(
             "node {id} dies {whom} after {steps} steps of {during}"
         ));
         for (other, machine) in self.nodes.iter_mut().enumerate() {
-            match chance.random_range(0..3) {
+            match rng.random_range(0..3) {
                 _ if other != one && !with_all => {}
                 0 => machine.kill(),
-                _ => machine.lose_power(chance.random_range(0..4)),
+                _ => machine.lose_power(rng.random_range(0..4)),
             }
         }
         if with_all {
@@ -414,11 +414,11 @@ impl SimNemesis {
     /// Sometimes crashes a new node while it installs its first snapshot. Other faults rarely hit
     /// that moment.
     fn maybe_crash_in_snapshot(&mut self, new: &SimNode) {
-        let Some(chance) = &mut self.crash_points else {
+        let Some(rng) = &mut self.crash_points else {
             return;
         };
-        if chance.random_bool(0.6) {
-            new.set_steps_left_after_file(chance.random_range(0..8));
+        if rng.random_bool(0.6) {
+            new.set_steps_left_after_file(rng.random_range(0..8));
         }
     }
 
@@ -426,16 +426,16 @@ impl SimNemesis {
     fn reap_crashed(&mut self) {
         for one in 0..self.nodes.len() {
             let machine = &mut self.nodes[one];
-            if let Some(chance) = &mut self.crash_points
+            if let Some(rng) = &mut self.crash_points
                 && machine.is_running()
                 && machine.has_no_steps_left()
             {
-                machine.lose_power(chance.random_range(0..4));
+                machine.lose_power(rng.random_range(0..4));
                 self.log_event(format!(
                     "node {} crashes while catching up",
                     self.nodes[one].id
                 ));
-                self.count_fault(SimFault::CutShort);
+                self.count_fault(SimFault::CrashPoint);
             }
         }
     }

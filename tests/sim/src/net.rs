@@ -99,11 +99,11 @@ impl SimNetwork {
     pub fn attach_host(&self, host: Host, region: usize) -> HostNetwork {
         let mut state = self.0.lock();
         state.regions.insert(host, region);
-        let life = state.incarnation(host);
+        let incarnation = state.incarnation(host);
         HostNetwork {
             net: self.clone(),
             host,
-            incarnation: life,
+            incarnation,
         }
     }
 
@@ -142,14 +142,14 @@ impl SimNetwork {
     /// Waits until traffic from one host to the other is not blocked.
     async fn wait_unblocked(&self, from: Host, to: Host) {
         loop {
-            let mended = {
+            let healed = {
                 let state = self.0.lock();
                 if !state.cut.contains(&(from, to)) {
                     return;
                 }
                 state.healed.clone()
             };
-            let waits = mended.notified();
+            let waits = healed.notified();
             tokio::pin!(waits);
             waits.as_mut().enable();
             if !self.0.lock().cut.contains(&(from, to)) {
@@ -173,14 +173,19 @@ impl SimNetwork {
         Some((message_faults, self.attach_host(Host::MAX - to, region)))
     }
 
-    async fn dial(self, from: Host, life: u64, address: SocketAddr) -> io::Result<DuplexStream> {
+    async fn dial(
+        self,
+        from: Host,
+        incarnation: u64,
+        address: SocketAddr,
+    ) -> io::Result<DuplexStream> {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let there = {
             let mut state = self.0.lock();
             let found = state.listeners.get(&address).cloned();
             found.map(|(to, listener)| (to, state.incarnation(to), listener))
         };
-        let Some((to, its_life, listener)) = there else {
+        let Some((to, peer_incarnation, listener)) = there else {
             tokio::time::sleep(Duration::from_millis(1)).await;
             return Err(refused());
         };
@@ -197,20 +202,20 @@ impl SimNetwork {
         }
         let (near, near_end) = tokio::io::duplex(WINDOW);
         let (far, far_end) = tokio::io::duplex(WINDOW);
-        let (tie, broken) = watch::channel(false);
+        let (reset, broken) = watch::channel(false);
         {
             let mut state = self.0.lock();
-            if state.incarnation(from) != life || state.incarnation(to) != its_life {
+            if state.incarnation(from) != incarnation || state.incarnation(to) != peer_incarnation {
                 return Err(refused());
             }
-            state.resets.retain(|(_, tie)| !tie.is_closed());
-            state.resets.push(((from, to), tie));
+            state.resets.retain(|(_, reset)| !reset.is_closed());
+            state.resets.push(((from, to), reset));
         }
         // A joining node uses the client port, which has no message faults.
         let as_peers = address.port() == PEER_PORT;
         match self.fault_proxy(from, to).filter(|_| as_peers) {
-            Some((mixer, beside)) => {
-                tokio::spawn(proxy_connection(mixer, far, beside, address));
+            Some((faults, proxy)) => {
+                tokio::spawn(proxy_connection(faults, far, proxy, address));
             }
             None if listener.send(Ok(IncomingConnection::new(far))).is_err() => {
                 return Err(refused());
@@ -233,8 +238,8 @@ impl SimNetworkState {
     }
 
     fn reset_connections(&mut self, which: impl Fn(Host, Host) -> bool) {
-        for (_, tie) in self.resets.iter().filter(|((a, b), _)| which(*a, *b)) {
-            tie.send_replace(true);
+        for (_, reset) in self.resets.iter().filter(|((a, b), _)| which(*a, *b)) {
+            reset.send_replace(true);
         }
     }
 
@@ -262,11 +267,11 @@ struct SimPacket {
 }
 
 /// Runs a transfer until the connection is reset.
-async fn run_until_reset(mut broken: watch::Receiver<bool>, carrying: impl Future<Output = ()>) {
+async fn run_until_reset(mut broken: watch::Receiver<bool>, transfer: impl Future<Output = ()>) {
     tokio::select! {
         biased;
         _ = broken.wait_for(|broken| *broken) => {}
-        () = carrying => {}
+        () = transfer => {}
     }
 }
 

@@ -18,22 +18,22 @@ pub enum SimFault {
     /// All nodes lose power at once.
     AllLostPower,
     /// A node is isolated in one or both directions.
-    CutOff,
+    NodeIsolated,
     /// A region is isolated.
-    RegionCutOff,
+    RegionIsolated,
     /// The link between two nodes fails.
-    PairCut,
+    LinkDown,
     /// All connections of a node are reset, and data in flight is lost.
-    Snapped,
+    ConnectionsReset,
     /// The latency between two regions rises sharply.
-    SlowWay,
+    LatencySpike,
     /// A clock jumps.
-    ClockWrong,
+    ClockJump,
     /// A clock goes too fast or too slow.
     ClockDrifts,
     /// The leader is isolated, then its successor, while the voters briefly lose power. The old
     /// leader reconnects and loses power while catching up.
-    Usurped,
+    LeaderChurn,
     /// A node's fsync slows down.
     DiskSlow,
     /// A disk is full, which stops the node.
@@ -50,30 +50,30 @@ pub enum SimFault {
     Replaced,
     /// A node is killed, and its database or another file is corrupted. It is replaced if it then
     /// fails to start or exits.
-    Damaged,
+    DiskCorrupted,
     /// Peer messages are delayed, reordered, duplicated and lost throughout the run.
-    MixedUp,
+    MessageFaults,
     /// A node crashes between two disk operations, while running or starting. Sometimes all nodes
     /// crash with it.
-    CutShort,
+    CrashPoint,
     /// An operator drains a node or region, later restarts it and undoes the drain.
     Drained,
     /// A replacement node joins by invitation.
     Invited,
     /// A leader is isolated with uncommitted entries and is killed while they are overwritten.
-    Overruled,
+    LogConflict,
     /// One node's clock is hours or days off, from the start or from a later time.
-    ClockFarOff,
+    LargeClockSkew,
 }
 
 /// Faults with their own random streams, so that adding one does not change the plan of a seed.
 const INDEPENDENT_FAULTS: [SimFault; 6] = [
-    SimFault::MixedUp,
-    SimFault::CutShort,
+    SimFault::MessageFaults,
+    SimFault::CrashPoint,
     SimFault::Drained,
     SimFault::Invited,
-    SimFault::Overruled,
-    SimFault::ClockFarOff,
+    SimFault::LogConflict,
+    SimFault::LargeClockSkew,
 ];
 
 /// The parameters of a simulation run.
@@ -130,12 +130,14 @@ pub struct SimReport {
     pub unknown: u64,
     /// Assignments that agents saw.
     pub accepted: usize,
+    /// Acknowledged messages and notes, each read back from every node.
+    pub messages: usize,
     /// Injected faults, by kind.
     pub faults: BTreeMap<String, u32>,
     /// Peer requests and responses dropped on open connections.
     pub lost: u64,
     /// Duplicated peer messages, by method.
-    pub again: BTreeMap<String, u64>,
+    pub duplicated: BTreeMap<String, u64>,
     /// Applied commands, by kind.
     pub commands: BTreeMap<&'static str, u64>,
     /// Log index at the end.

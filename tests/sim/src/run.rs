@@ -37,7 +37,9 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         trace.log_event(format!("regions {a} and {b} are {least:?} apart"));
         net.set_delay(a, b, least, least.mul_f64(1.3));
     }
-    let message_faults = plan.fault_rng(SimFault::MixedUp).map(MessageFaults::new);
+    let message_faults = plan
+        .fault_rng(SimFault::MessageFaults)
+        .map(MessageFaults::new);
     if let Some(message_faults) = &message_faults {
         trace.log_event("peer messages are delayed, reordered, duplicated and lost");
         net.set_message_faults(message_faults.clone());
@@ -46,7 +48,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     let nodes: u64 = if random.random_bool(0.9) { 3 } else { 5 };
     let checker = Arc::new(HistoryChecker::new(trace.clone()));
     let origin = Instant::now();
-    let day = RunCalendar {
+    let calendar = RunCalendar {
         origin,
         origin_ms: ORIGIN_MS,
         begins: origin,
@@ -55,7 +57,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     };
     let environment = SimEnvironment {
         net: net.clone(),
-        calendar: day,
+        calendar,
         dir: dir.to_owned(),
         // Slow disks expose responses that are sent before the fsync.
         settings: NodeSettings {
@@ -73,9 +75,9 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
             SimNode::new(&environment, at, random.random(), fsync_latency)
         })
         .collect();
-    if let Some(mut chance) = plan.fault_rng(SimFault::ClockFarOff) {
-        let one = chance.random_range(0..machines.len());
-        let wrong = random_large_skew(&mut chance);
+    if let Some(mut rng) = plan.fault_rng(SimFault::LargeClockSkew) {
+        let one = rng.random_range(0..machines.len());
+        let wrong = random_large_skew(&mut rng);
         let id = machines[one].id;
         trace.log_event(format!(
             "the clock of node {id} is wrong by {wrong} ms from the start"
@@ -94,10 +96,10 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     let members = machines.iter().map(SimNode::member).collect();
     operator::form_cluster(&net, members).await?;
     let begins = Instant::now();
-    let day = RunCalendar {
+    let calendar = RunCalendar {
         begins,
         ends: begins + plan.duration,
-        ..day
+        ..calendar
     };
     let (phase, phases) = watch::channel(RunPhase::Faults);
     let harness = WorkloadHarness {
@@ -107,10 +109,10 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         checker: checker.clone(),
         nodes: Arc::new(Mutex::new((1..=nodes).collect())),
         agents: AGENTS,
-        calendar: day,
+        calendar,
         phase: phases,
     };
-    operator::apply_configuration(&harness, "world", &day, random.random_bool(0.5)).await?;
+    operator::apply_configuration(&harness, "world", &calendar, random.random_bool(0.5)).await?;
     let mut clients = Vec::new();
     for number in 0..AGENTS {
         clients.push(tokio::spawn(agents::run_agent(
@@ -121,15 +123,15 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     }
     // Keep visitors few, so that many of their requests meet a fault.
     let every = plan.duration / random.random_range(10..50);
-    let come = visitors::run_arrivals(harness.clone(), random.random(), every);
-    let come = tokio::spawn(come);
+    let arrivals = visitors::run_arrivals(harness.clone(), random.random(), every);
+    let arrivals = tokio::spawn(arrivals);
     clients.extend(observers::spawn_observers(&harness, &mut random));
 
     let mut nemesis = SimNemesis::new(machines, environment, harness.clone(), random, &plan);
-    nemesis.run_until(day.ends).await?;
+    nemesis.run_until(calendar.ends).await?;
     if let Some(message_faults) = &message_faults {
         message_faults.stop();
-        nemesis.count_fault(SimFault::MixedUp);
+        nemesis.count_fault(SimFault::MessageFaults);
     }
     nemesis.heal_all().await?;
     while let Err(late) = visitors::probe_every_node(&harness).await {
@@ -138,11 +140,11 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         nemesis.finish_replacement().await?;
     }
     phase.send_replace(RunPhase::Cooldown);
-    come.await.context("a visitor panicked")?;
+    arrivals.await.context("a visitor panicked")?;
     audit::wait_chats_finished(&harness).await?;
     phase.send_replace(RunPhase::Done);
-    for person in clients {
-        person.await.context("a client panicked")?;
+    for client in clients {
+        client.await.context("a client panicked")?;
     }
     // A node that is not ready or has an older feature level has not converged.
     let state = |m: &SimNode| {
@@ -161,17 +163,19 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     audit::check_no_violation(&checker)?;
     audit::check_linearizable(&checker)?;
     let (chats, accepted) = audit::check_timelines(&harness).await?;
+    let messages = audit::check_conversations(&harness).await?;
     let unknown = harness.results.lock().unknown;
     Ok(SimReport {
         seed: plan.seed,
         nodes,
-        seconds: day.origin.elapsed().as_secs(),
+        seconds: calendar.origin.elapsed().as_secs(),
         chats,
         unknown,
         accepted,
+        messages,
         faults: nemesis.fault_counts,
         lost: message_faults.as_ref().map_or(0, MessageFaults::lost),
-        again: message_faults
+        duplicated: message_faults
             .map(|message_faults| message_faults.duplicated())
             .unwrap_or_default(),
         commands: checker.command_counts(),

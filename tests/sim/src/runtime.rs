@@ -34,10 +34,10 @@ where
     install_panic_hook();
     align_runtime_count(seed % SEEDS_PER_PROCESS)?;
     // This controls the order of hash maps and of futures that are ready together.
-    let chance = StdRng::seed_from_u64(seed);
+    let rng = StdRng::seed_from_u64(seed);
     match mad_turmoil::rand::try_rng() {
-        Some(mut former) => *former = chance,
-        None => mad_turmoil::rand::set_rng(chance),
+        Some(mut former) => *former = rng,
+        None => mad_turmoil::rand::set_rng(rng),
     }
     // Hash maps are seeded once per thread, so each run needs a new thread.
     let outcome = std::thread::spawn(move || run_on_paused_runtime(simulation)).join();

@@ -71,6 +71,7 @@ fn random_seeds_pass() {
         count("faults") > 1_000
             && count("commands") > 20_000
             && report["commands"]["archive_chats"].as_u64() > Some(200)
+            && report["messages"].as_u64() > Some(2_000)
             && report["lost"].as_u64() > Some(100),
         "{report}"
     );

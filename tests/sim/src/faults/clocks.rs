@@ -17,12 +17,12 @@ const HOUR_MS: i64 = 3_600_000;
 const TIME_OFF_MAX: Duration = Duration::from_secs(60);
 
 /// Returns a clock offset of one hour to 40 days, ahead or behind, in ms.
-pub fn random_large_skew(chance: &mut ChaCha8Rng) -> i64 {
-    let hours = match chance.random_bool(0.5) {
-        true => chance.random_range(1..24),
-        false => chance.random_range(24..960),
+pub fn random_large_skew(rng: &mut ChaCha8Rng) -> i64 {
+    let hours = match rng.random_bool(0.5) {
+        true => rng.random_range(1..24),
+        false => rng.random_range(24..960),
     };
-    let side = if chance.random_bool(0.5) { 1 } else { -1 };
+    let side = if rng.random_bool(0.5) { 1 } else { -1 };
     side * hours * HOUR_MS
 }
 
@@ -32,11 +32,11 @@ impl SimNemesis {
     ///
     /// Only one clock is wrong at a time, because a wrong majority cannot be detected.
     pub(super) fn maybe_skew_clock(&mut self) -> bool {
-        let Some(mut chance) = self.wrong_clocks.clone() else {
+        let Some(mut rng) = self.wrong_clocks.clone() else {
             return false;
         };
         let wrong = self.nodes.iter().position(SimNode::has_far_clock);
-        let struck = match (chance.random_range(0..10), wrong) {
+        let injected = match (rng.random_range(0..10), wrong) {
             (0..3, Some(wrong)) => {
                 self.log_event(format!(
                     "the clock of node {} is right again",
@@ -46,14 +46,14 @@ impl SimNemesis {
                 false
             }
             (0..4, None) => {
-                let any = chance.random_range(0..self.nodes.len());
+                let any = rng.random_range(0..self.nodes.len());
                 let leader = self.leader().map(|(_, leader)| leader);
-                let one = leader.filter(|_| chance.random_bool(0.5)).unwrap_or(any);
+                let one = leader.filter(|_| rng.random_bool(0.5)).unwrap_or(any);
                 // Nodes remember a silent node's clock for a minute, so a second wrong clock could
                 // form a majority.
                 let before = self.nodes.iter().position(SimNode::had_far_clock);
                 let one = before.unwrap_or(one);
-                let (id, wrong) = (self.nodes[one].id, random_large_skew(&mut chance));
+                let (id, wrong) = (self.nodes[one].id, random_large_skew(&mut rng));
                 self.log_event(format!(
                     "the clock of node {id} is {} h off",
                     wrong / HOUR_MS
@@ -62,10 +62,10 @@ impl SimNemesis {
                 true
             }
             (9, _) => {
-                let id = self.nodes[chance.random_range(0..self.nodes.len())].id;
+                let id = self.nodes[rng.random_range(0..self.nodes.len())].id;
                 self.log_event(format!("node {id} is asked to correct the cluster's time"));
                 let request = SetTimeRequest {
-                    request_id: format!("time {:016x}", chance.random::<u64>()),
+                    request_id: format!("time {:016x}", rng.random::<u64>()),
                     ..Default::default()
                 };
                 let mut admin = self.admin_client(id);
@@ -77,8 +77,8 @@ impl SimNemesis {
             }
             _ => false,
         };
-        self.wrong_clocks = Some(chance);
-        struck
+        self.wrong_clocks = Some(rng);
+        injected
     }
 
     /// Checks that the cluster time is not ahead on any node. It may lag after a long outage.

@@ -80,19 +80,19 @@ impl SimNemesis {
 
     /// Sometimes forces a log conflict. Returns true if it did.
     pub(super) async fn maybe_force_log_conflict(&mut self) -> anyhow::Result<bool> {
-        let Some(mut chance) = self.log_conflicts.clone() else {
+        let Some(mut rng) = self.log_conflicts.clone() else {
             return Ok(false);
         };
-        let struck = chance.random_bool(0.1) && self.force_log_conflict(&mut chance).await?;
-        self.log_conflicts = Some(chance);
-        Ok(struck)
+        let injected = rng.random_bool(0.1) && self.force_log_conflict(&mut rng).await?;
+        self.log_conflicts = Some(rng);
+        Ok(injected)
     }
 
     /// Isolates the leader with a longer log than its successor's, then kills it while that log is
     /// overwritten.
     ///
     /// Conflicting entries that were not truncated reappear after the restart.
-    async fn force_log_conflict(&mut self, chance: &mut ChaCha8Rng) -> anyhow::Result<bool> {
+    async fn force_log_conflict(&mut self, rng: &mut ChaCha8Rng) -> anyhow::Result<bool> {
         let Some((term, old)) = self.leader() else {
             return Ok(false);
         };
@@ -103,14 +103,14 @@ impl SimNemesis {
         self.heal_network_and_disks();
         self.isolate_fully(old);
         let near = ClientHost {
-            region: chance.random_range(0..3),
+            region: rng.random_range(0..3),
             ..OPERATOR
         };
         let channel = self.net().channel(near, id);
-        for _ in 0..chance.random_range(20..200) {
+        for _ in 0..rng.random_range(20..200) {
             // A command without effect still enters the log, and no other command depends on it.
             let request = LeaveChatRequest {
-                request_id: format!("leave {:016x}", chance.random::<u64>()),
+                request_id: format!("leave {:016x}", rng.random::<u64>()),
                 chat_id: "nothing".to_owned(),
             };
             let mut visitor = VisitorServiceClient::new(channel.clone());
@@ -129,7 +129,7 @@ impl SimNemesis {
         ));
         self.net().heal();
         self.nodes[old].wait_unsynced_write().await;
-        sleep(Duration::from_millis(chance.random_range(0..300))).await;
+        sleep(Duration::from_millis(rng.random_range(0..300))).await;
         self.restart(vec![id], SimNode::kill).await?;
         Ok(undecided > 0)
     }

@@ -81,8 +81,8 @@ impl SimNemesis {
         let fsync_latency = Duration::from_micros(self.random.random_range(300..30_000));
         let at = (id, old.region);
         let mut new = SimNode::new(&self.environment, at, self.random.random(), fsync_latency);
-        let chance = self.invitations.as_mut();
-        let invited = chance.is_some_and(|chance| chance.random_bool(0.6));
+        let rng = self.invitations.as_mut();
+        let invited = rng.is_some_and(|rng| rng.random_bool(0.6));
         if invited {
             new.set_invitation(self.nodes.iter().map(|m| m.id));
             self.count_fault(SimFault::Invited);
@@ -105,28 +105,28 @@ impl SimNemesis {
 
     /// Sometimes drains nodes, or restarts the drained ones and undoes the drain.
     pub(super) async fn maybe_run_maintenance(&mut self) -> anyhow::Result<()> {
-        let Some(mut chance) = self.maintenance.clone() else {
+        let Some(mut rng) = self.maintenance.clone() else {
             return Ok(());
         };
-        if chance.random_bool(0.4) {
+        if rng.random_bool(0.4) {
             match self.drained.take() {
-                None => self.drain_random(&mut chance).await,
-                Some(what) => self.restart_drained(what, &mut chance).await?,
+                None => self.drain_random(&mut rng).await,
+                Some(what) => self.restart_drained(what, &mut rng).await?,
             }
         }
-        self.maintenance = Some(chance);
+        self.maintenance = Some(rng);
         Ok(())
     }
 
     /// Drains a random node or its whole region.
-    async fn drain_random(&mut self, chance: &mut ChaCha8Rng) {
-        let one = &self.nodes[chance.random_range(0..self.nodes.len())];
-        let what = match chance.random_bool(0.3) {
+    async fn drain_random(&mut self, rng: &mut ChaCha8Rng) {
+        let one = &self.nodes[rng.random_range(0..self.nodes.len())];
+        let what = match rng.random_bool(0.3) {
             true => Target::RegionId(region_name(one.region)),
             false => Target::NodeId(one.id),
         };
-        let within_ms = chance.random_range(1_000..15_000);
-        if self.request_drain(&what, Some(within_ms), chance).await {
+        let within_ms = rng.random_range(1_000..15_000);
+        if self.request_drain(&what, Some(within_ms), rng).await {
             self.log_event(format!("{what:?} is drained within {within_ms} ms"));
             self.count_fault(SimFault::Drained);
             self.drained = Some(what);
@@ -134,11 +134,7 @@ impl SimNemesis {
     }
 
     /// Stops or kills the drained nodes, and restarts them after a while.
-    async fn restart_drained(
-        &mut self,
-        what: Target,
-        chance: &mut ChaCha8Rng,
-    ) -> anyhow::Result<()> {
+    async fn restart_drained(&mut self, what: Target, rng: &mut ChaCha8Rng) -> anyhow::Result<()> {
         let drained = |machine: &&SimNode| match &what {
             Target::NodeId(id) => machine.id == *id,
             Target::RegionId(region) => region_name(machine.region) == *region,
@@ -146,19 +142,19 @@ impl SimNemesis {
         let drained = self.nodes.iter().filter(drained);
         let ids: Vec<u64> = drained.map(|m| m.id).collect();
         for id in &ids {
-            let gently = chance.random_bool(0.6);
+            let graceful = rng.random_bool(0.6);
             // Skip nodes that have failed meanwhile or are now needed for a majority.
             let runs = |one: &usize| self.nodes[*one].is_running() && self.can_lose_node();
             let Some(one) = self.index_of(*id).filter(runs) else {
                 continue;
             };
-            self.log_event(format!("node {id} is stopped, gracefully: {gently}"));
-            match gently {
+            self.log_event(format!("node {id} is stopped, gracefully: {graceful}"));
+            match graceful {
                 true => self.nodes[one].stop().await?,
                 false => self.nodes[one].kill(),
             }
         }
-        sleep(Duration::from_millis(chance.random_range(100..5_000))).await;
+        sleep(Duration::from_millis(rng.random_range(100..5_000))).await;
         for id in ids {
             if let Some(one) = self
                 .index_of(id)
@@ -168,7 +164,7 @@ impl SimNemesis {
             }
         }
         // If this times out, `end_maintenance` undoes the drain.
-        let again = self.request_drain(&what, None, chance).await;
+        let again = self.request_drain(&what, None, rng).await;
         self.log_event(format!("{what:?} is back, drain undone: {again}"));
         Ok(())
     }
@@ -179,26 +175,22 @@ impl SimNemesis {
         &self,
         what: &Target,
         within_ms: Option<u32>,
-        chance: &mut ChaCha8Rng,
+        rng: &mut ChaCha8Rng,
     ) -> bool {
-        let asked = operator::drain_nodes(
-            self.harness.clone(),
-            what.clone(),
-            within_ms,
-            chance.random(),
-        );
+        let asked =
+            operator::drain_nodes(self.harness.clone(), what.clone(), within_ms, rng.random());
         timeout(DRAIN_TIMEOUT, asked).await.unwrap_or(false)
     }
 
     /// Undoes all drains, including unacknowledged ones, and disables further maintenance.
     pub(super) async fn end_maintenance(&mut self) -> anyhow::Result<()> {
         self.drained = None;
-        let Some(mut chance) = self.maintenance.take() else {
+        let Some(mut rng) = self.maintenance.take() else {
             return Ok(());
         };
         for region in 0..3 {
             let region = Target::RegionId(region_name(region));
-            let asked = operator::drain_nodes(self.harness.clone(), region, None, chance.random());
+            let asked = operator::drain_nodes(self.harness.clone(), region, None, rng.random());
             let asked = timeout(MEMBERSHIP_TIMEOUT, asked).await;
             asked.context("cannot undo the drain")?;
         }
