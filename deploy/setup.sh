@@ -18,6 +18,9 @@ command -v curl >/dev/null || need+=(curl)
 command -v jq >/dev/null || need+=(jq)
 python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv)
 
+# Tests deliver email to a real SMTP server.
+/usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || need+=(python3-aiosmtpd)
+
 # Tests with real processes use network namespaces and skewed clocks.
 command -v unshare >/dev/null || need+=(util-linux)
 command -v ip >/dev/null || [ -x /usr/sbin/ip ] || need+=(iproute2)

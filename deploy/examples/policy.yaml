@@ -7,6 +7,7 @@ workspace:
     - {channel: chat, weight: 1}
     - {channel: chat, kind: sales, weight: 2}
     - {channel: sms, weight: 1, interrupting: true}
+  email_unread_after: 5m
   break_after: 4h
   break: 30m
   widgets:

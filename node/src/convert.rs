@@ -14,6 +14,7 @@ pub mod entry_view;
 pub mod history;
 mod model;
 mod nodes;
+mod outbox;
 mod reply;
 mod timeline;
 pub mod typing;

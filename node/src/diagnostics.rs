@@ -17,8 +17,10 @@ use crate::language;
 use crate::metrics;
 use crate::replay::ReplayCheck;
 
+mod files;
 mod time;
 
+pub use files::FileFacts;
 pub use time::TimeFacts;
 
 #[cfg(test)]
@@ -70,6 +72,8 @@ pub struct NodeFacts {
     pub replay_check: Option<Result<ReplayCheck, String>>,
     /// The cluster's time and the clocks.
     pub times: TimeFacts,
+    /// The attachment store and email.
+    pub files: FileFacts,
 }
 
 impl NodeFacts {
@@ -79,6 +83,7 @@ impl NodeFacts {
         (certificate_left, public_certificate_left): (Option<Duration>, Option<Duration>),
         replay_check: Option<Result<ReplayCheck, String>>,
         times: TimeFacts,
+        files: FileFacts,
     ) -> Self {
         let status = group.status();
         let members = status.members.into_iter();
@@ -101,6 +106,7 @@ impl NodeFacts {
                 .map_or(0, |(run, _)| run.index),
             replay_check,
             times,
+            files,
         }
     }
 
@@ -127,6 +133,7 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     check_certificates(facts, &mut found);
     check_disk(facts, &mut found);
     check_archive_run(state, facts, &mut found);
+    files::check_files(state, facts.node_id, &facts.files, &mut found);
     check_long_waits(state, &mut found);
     check_emergency_closes(state, &mut found);
     check_api_keys(state, &mut found);

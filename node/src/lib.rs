@@ -5,13 +5,14 @@
 //! 1. Assembly: `node`, `offline`, `exporter`.
 //! 2. The API: `services`, `web`.
 //! 3. Admission: `ingress`, `access`.
-//! 4. `background`.
+//! 4. `background`, then `attachments`, `email` and `transcript`.
 //! 5. Writes and reads: `driver`.
 //! 6. The replicated state: `replica`, `subscriptions`, `convert`.
 //! 7. Leaves, such as `settings`, `metrics`, `status` and `env`.
 
 pub mod access;
 pub mod apply_observer;
+pub mod attachments;
 pub mod background;
 pub mod backup;
 pub mod card_numbers;
@@ -21,8 +22,10 @@ pub mod credentials;
 pub mod diagnostics;
 pub mod dial;
 pub mod driver;
+pub mod email;
 pub mod env;
 mod exporter;
+pub mod grants;
 pub mod ingress;
 pub mod language;
 pub mod leadership;
@@ -43,6 +46,7 @@ pub mod subscriptions;
 mod tasks;
 pub mod telemetry;
 pub mod tls;
+pub mod transcript;
 pub mod typing;
 pub mod visitor_presence;
 pub mod web;

@@ -18,10 +18,12 @@ use crate::access::AccessControl;
 use crate::access::oidc::OidcProvider;
 use crate::access::oidc::code_flow::CodeFlow;
 use crate::apply_observer::{ApplyTraceWriter, InvariantObserver};
+use crate::attachments::AttachmentStore;
 use crate::background::join_request::JoinClient;
-use crate::background::{archive, isolation, orphans, placement, promotion, timers};
+use crate::background::{archive, isolation, orphans, outbox, placement, promotion, timers};
 use crate::dial::PeerDialer;
 use crate::driver::{Driver, ForwardHandler, WriteError, WriteOrigin};
+use crate::email::Mailer;
 use crate::env::{ApplyObserver, Environment};
 use crate::exporter::{self, METRICS_CONNECTIONS_MAX};
 use crate::ingress::calls::CallLimitLayer;
@@ -31,6 +33,7 @@ use crate::leadership::LeadershipTracker;
 use crate::metrics;
 use crate::otlp;
 use crate::replica::RoutingStateMachine;
+use crate::services::files::FileHandler;
 use crate::services::{admin, conversation, visitor};
 use crate::settings::{LeadershipMode, NodeSettings};
 use crate::subscriptions::Subscriptions;
@@ -86,6 +89,12 @@ pub enum NodeError {
     /// The join settings are invalid.
     #[error("{0}")]
     Join(String),
+    /// The attachment store's location is invalid.
+    #[error("--attachments: {0}")]
+    Attachments(meridian_backup_store::BackupStoreError),
+    /// The email settings are invalid.
+    #[error("{0}")]
+    Email(String),
     /// The OIDC settings are invalid.
     #[error("{0}")]
     Oidc(String),
@@ -199,6 +208,16 @@ impl Node {
             leadership,
             &timing,
         );
+        let attachments =
+            AttachmentStore::open(&driver, settings).map_err(NodeError::Attachments)?;
+        let mailer = Mailer::open(settings, &*network)
+            .await
+            .map_err(NodeError::Email)?;
+        let files = Arc::new(FileHandler::new(
+            driver.clone(),
+            attachments.clone(),
+            settings,
+        ));
         let require_auth = tls.is_some() || settings.access.require_auth;
         let web = WebLayer::new(&settings.web, (!require_auth).then(|| network.clone()));
         let oidc = OidcProvider::open(&settings.access.sign_on, network.clone(), require_auth);
@@ -259,15 +278,22 @@ impl Node {
         let conversations = conversation::ConversationHandler::start(
             driver.clone(),
             presence.clone(),
+            attachments.clone(),
             settings.access.messages_per_second,
             &mut tasks,
         );
         tasks.spawn(serve_clients(
             driver.clone(),
             (
-                admin::AdminHandler::new(driver.clone(), settings.cluster.clone(), dial),
+                admin::AdminHandler::new(
+                    driver.clone(),
+                    settings.cluster.clone(),
+                    dial,
+                    files.clone(),
+                ),
                 visitor::VisitorHandler::new(driver.clone(), presence, places_max),
                 conversations,
+                files,
             ),
             (connections, response_limit),
             (pages, web, CallLimitLayer::new(settings.calls_max), access),
@@ -285,6 +311,10 @@ impl Node {
         tasks.spawn(timers::run_schedule_refresh(driver.clone()));
         tasks.spawn(timers::raise_feature_level(driver.clone()));
         tasks.spawn(placement::run_placement(driver.clone()));
+        tasks.spawn(outbox::run_outbox(driver.clone(), mailer));
+        if let Some(store) = attachments {
+            tasks.spawn(store.run_sweeps());
+        }
         tasks.spawn(orphans::reap_orphans(driver.clone()));
         tasks.spawn(archive::propose_runs(
             driver.clone(),

@@ -10,6 +10,18 @@ pub const CONVERSATION_BYTES_MAX: usize = 1 << 20;
 /// Maximum size of an admin request or response. It fits the configuration of a whole organisation.
 pub const ADMIN_BYTES_MAX: usize = 32 << 20;
 
+/// Maximum size of an attachment.
+pub const ATTACHMENT_BYTES_MAX: u32 = 20_000_000;
+/// Path of uploads and downloads.
+pub(crate) const ATTACHMENTS_PATH: &str = "/attachments";
+/// Path of signed transcript links.
+pub(crate) const TRANSCRIPT_PATH: &str = "/transcript";
+
+/// Returns true for the paths that transfer files by plain HTTP.
+pub(crate) fn is_file_path(path: &str) -> bool {
+    matches!(path, ATTACHMENTS_PATH | TRANSCRIPT_PATH)
+}
+
 /// Response header of an isolated node: the milliseconds since its last contact with a leader. The
 /// response may be that stale.
 pub(crate) const STALE_HEADER: &str = "meridian-stale-ms";

@@ -1,6 +1,7 @@
 //! The node's settings. Each flag has an environment variable; the flag takes precedence.
 
 pub mod access;
+pub mod files;
 pub mod join;
 #[cfg(test)]
 mod reference;
@@ -16,6 +17,7 @@ use meridian_routing::feature_level;
 use meridian_tls::address::parse_address;
 
 use crate::settings::access::AccessSettings;
+use crate::settings::files::{AttachmentSettings, EmailSettings};
 use crate::settings::join::JoinSettings;
 use crate::settings::web::WebSettings;
 
@@ -90,6 +92,12 @@ pub struct NodeSettings {
     /// Access from web pages.
     #[command(flatten)]
     pub web: WebSettings,
+    /// Attachments.
+    #[command(flatten)]
+    pub files: AttachmentSettings,
+    /// Email to visitors.
+    #[command(flatten)]
+    pub email: EmailSettings,
     /// Joining an existing cluster.
     #[command(flatten)]
     pub joining: JoinSettings,

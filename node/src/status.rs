@@ -46,6 +46,8 @@ pub(crate) enum StatusReason {
     StreamEnded,
     /// The call timed out, but the operation continues.
     InProgress,
+    /// The attachment store or the scanner failed.
+    FilesUnavailable,
     /// A fault of the node.
     Internal,
     /// The caller is not authenticated.
@@ -74,6 +76,7 @@ impl StatusReason {
             Self::ReplicaLags => "REPLICA_LAGGING",
             Self::StreamEnded => "STREAM_ENDED",
             Self::InProgress => "IN_PROGRESS",
+            Self::FilesUnavailable => "FILES_UNAVAILABLE",
             Self::Internal => "INTERNAL",
             Self::Unauthenticated => "UNAUTHENTICATED",
             Self::PermissionDenied => "PERMISSION_DENIED",
@@ -93,6 +96,7 @@ impl StatusReason {
             | Self::Starting
             | Self::Stopping
             | Self::ReplicaLags
+            | Self::FilesUnavailable
             | Self::StreamEnded => Code::Unavailable,
             Self::InProgress => Code::DeadlineExceeded,
             Self::Internal => Code::Internal,
@@ -108,7 +112,7 @@ impl StatusReason {
             Self::Overloaded => 200,
             Self::NoLeader | Self::Starting | Self::ReplicaLags => 500,
             Self::Lagging => 1_000,
-            Self::InProgress => 5_000,
+            Self::InProgress | Self::FilesUnavailable => 5_000,
             _ => return None,
         };
         Some(Duration::from_millis(ms))

@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1::explain_chat_request::AsOf;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 
 use super::chat_watch::watch_chat;
-use super::{Context, chat_actions, new_request_id, pagination, talk, watch};
+use super::{Context, chat_actions, new_request_id, pagination, talk, transcript, watch};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::supervisor_client;
 use crate::completers;
@@ -29,6 +29,8 @@ pub enum ChatsCommand {
         #[arg(add = completers::chat_ids())]
         chat_id: String,
     },
+    /// Show a chat's messages, notes and response times, or share the visitor's transcript
+    Transcript(transcript::TranscriptArgs),
     /// Start a chat as a visitor
     Start(StartChatArgs),
     /// Talk in a chat as its visitor, agent or supervisor
@@ -226,6 +228,7 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::Show(show) => show_chat(context, show.one).await,
         ChatsCommand::Explain(args) => explain_chat(context, args).await,
         ChatsCommand::Watch { chat_id } => watch_chat(context, chat_id).await,
+        ChatsCommand::Transcript(args) => transcript::export_transcript(context, args).await,
         ChatsCommand::Start(start_args) => start_chat(context, start_args).await,
         ChatsCommand::Talk(args) => talk::run(context, args).await,
         ChatsCommand::Leave { chat_id } => leave_chat(context, chat_id).await,

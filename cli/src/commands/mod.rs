@@ -23,6 +23,7 @@ pub mod queues;
 pub mod sun;
 pub mod support;
 pub mod top;
+mod transcript;
 pub mod trial;
 pub mod visitors;
 pub mod wait;

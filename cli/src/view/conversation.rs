@@ -40,7 +40,8 @@ impl ConversationEntryView {
         views
     }
 
-    fn new(entry: &api::ConversationEntry, internal: bool) -> Self {
+    /// Creates the view of a public or internal entry.
+    pub fn new(entry: &api::ConversationEntry, internal: bool) -> Self {
         Self {
             number: entry.number,
             internal,

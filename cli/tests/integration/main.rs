@@ -9,6 +9,7 @@ mod support;
 mod backup_store;
 mod commands;
 mod docs;
+mod files;
 mod hours;
 mod load;
 mod output;

@@ -51,9 +51,20 @@ impl RealNode {
         id: u64,
         region: &str,
         data: &Path,
+        addresses: (SocketAddr, SocketAddr),
+    ) -> Self {
+        Self::start_command(Command::new(node_binary()), id, region, data, addresses)
+    }
+
+    /// Starts a node from a command that has further flags or variables.
+    pub fn start_command(
+        mut command: Command,
+        id: u64,
+        region: &str,
+        data: &Path,
         (client, peer): (SocketAddr, SocketAddr),
     ) -> Self {
-        let process = Command::new(node_binary())
+        let process = command
             .args(["--node-id", &id.to_string(), "--region", region])
             .args(["--listen", &client.to_string()])
             .args(["--peer-listen", &peer.to_string()])

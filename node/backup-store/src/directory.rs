@@ -29,7 +29,7 @@ pub(crate) struct FileUpload<'a> {
     file: Option<NamedTempFile>,
 }
 
-fn io_error(path: &Path, why: std::io::Error) -> BackupStoreError {
+pub(crate) fn io_error(path: &Path, why: std::io::Error) -> BackupStoreError {
     BackupStoreError::File {
         path: path.to_owned(),
         why,

@@ -1,17 +1,20 @@
 //! Stores backups in a directory or an S3-compatible object store. The command line, which writes
 //! backups, and the node, which reads them, share this location syntax.
 //!
-//! Writes are atomic and never overwrite a different backup.
+//! Writes are atomic and never overwrite a different backup. [`BlobStore`] keeps attachments in the
+//! same kinds of location.
 
 use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+mod blobs;
 mod directory;
 mod retention;
 mod s3;
 mod settings;
 
+pub use blobs::{BlobStore, BlobStream};
 use directory::DirectoryStore;
 use s3::S3Store;
 

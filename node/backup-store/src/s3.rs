@@ -35,7 +35,7 @@ const RETRIES: usize = 4;
 /// A prefix or object in an S3 bucket.
 #[derive(Debug)]
 pub(crate) struct S3Store {
-    s3: AmazonS3,
+    pub(crate) s3: AmazonS3,
     bucket: String,
     /// A prefix, or the key of one object.
     path: Path,
@@ -85,6 +85,7 @@ impl S3Store {
         let mut builder = AmazonS3Builder::new()
             .with_client_options(client)
             .with_retry(retry)
+            .with_disable_bulk_delete(true)
             .with_bucket_name(bucket)
             .with_region(&settings.region)
             .with_access_key_id(&settings.key_id)
@@ -102,6 +103,11 @@ impl S3Store {
             path,
             endpoint: settings.display_name(),
         })
+    }
+
+    /// Returns the path of a relative key, which may contain slashes.
+    pub(crate) fn resolve_key(&self, key: &str) -> Path {
+        key.split('/').fold(self.path.clone(), Path::join)
     }
 
     fn url(&self, path: &Path) -> String {
@@ -243,7 +249,7 @@ impl S3Store {
         })
     }
 
-    fn convert_error(&self, path: &Path, error: &Error) -> BackupStoreError {
+    pub(crate) fn convert_error(&self, path: &Path, error: &Error) -> BackupStoreError {
         let (place, endpoint) = (self.url(path), self.endpoint.clone());
         let (code, why) = parse_s3_error(error);
         match (error, code.as_deref()) {

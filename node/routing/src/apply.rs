@@ -165,6 +165,11 @@ impl State {
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, &stamped.actor),
             Command::SendMessages(batch) => self.send_messages(batch),
             Command::RemoveMessage { by, row } => self.remove_message(by, row),
+            Command::EmailTranscript { chat, address } => self.email_transcript(chat, address),
+            Command::FinishEmails(ids) => {
+                self.finish_emails(ids);
+                Ok(Answer::Done)
+            }
             Command::MarkRead(marks) => self.mark_read(marks),
             Command::ArchiveChats { before } => self.plan_archive_run(*before),
             Command::EraseChats { chats, visitors } => self.erase_chats(chats, visitors),

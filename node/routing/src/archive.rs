@@ -98,6 +98,7 @@ impl State {
             .iter()
             .filter(|(_, request)| concerns_erased(request));
         self.evict_requests(cached.map(|(number, _)| *number).collect());
+        chats.iter().for_each(|chat| self.discard_emails(chat));
         self.meta.archive.erased_chats += chats.len() as u64;
         self.work.erased = chats
             .into_iter()

@@ -7,6 +7,7 @@ use crate::ids::*;
 use crate::language::ResolvedLanguage;
 use crate::model::*;
 use crate::nodes::Invitation;
+use crate::outbox::EmailId;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -247,6 +248,15 @@ pub enum Command {
         /// The stored row without its content. The proposer reads it, because the core has no rows.
         row: Box<EntryRow>,
     },
+    /// Queues the visitor's transcript in the [`crate::outbox`].
+    EmailTranscript {
+        /// The chat.
+        chat: ChatId,
+        /// The recipient.
+        address: String,
+    },
+    /// Deletes delivered or abandoned emails from the outbox.
+    FinishEmails(Vec<EmailId>),
     /// Advances 1..=`limits::READ_MARKS_MAX` read marks.
     MarkRead(Vec<ReadMark>),
     /// Starts an archive run; see [`crate::retention`].
@@ -350,6 +360,8 @@ impl Command {
             Self::MoveChat { .. } => "move_chat",
             Self::SendMessages(_) => "send_messages",
             Self::RemoveMessage { .. } => "remove_message",
+            Self::EmailTranscript { .. } => "email_transcript",
+            Self::FinishEmails(_) => "finish_emails",
             Self::MarkRead(_) => "mark_read",
             Self::ArchiveChats { .. } => "archive_chats",
             Self::EraseChats { .. } => "erase_chats",

@@ -8,6 +8,7 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::*;
 use crate::offer::{check_length, check_range};
+use crate::outbox::FINISHED_EMAILS_MAX;
 use crate::retention::ERASED_CHATS_MAX;
 
 impl Command {
@@ -163,6 +164,14 @@ impl Command {
                 chat_id(&row.chat)?;
                 by.validate()?;
                 row.validate_removed()
+            }
+            Self::EmailTranscript { chat, address } => {
+                chat_id(chat)?;
+                check_length("address", address, 1, CONTACT_BYTES_MAX)
+            }
+            Self::FinishEmails(ids) => {
+                check_range("ids", ids.len() as u64, 1, FINISHED_EMAILS_MAX as u64)?;
+                ids.iter().try_for_each(|id| chat_id(&id.chat))
             }
             Self::MarkRead(marks) => {
                 check_range("marks", marks.len() as u64, 1, READ_MARKS_MAX as u64)?;

@@ -260,6 +260,8 @@ pub struct Conversation {
     pub times: ResponseTimes,
     /// Recent senders, least recently used first.
     pub senders: Vec<SenderPosition>,
+    /// Number of transcripts queued for email.
+    pub transcript_emails: u32,
     /// Rolling checksum of all entries. It makes the state hash cover the stored text.
     pub checksum: u32,
 }

@@ -48,6 +48,7 @@ pub mod mutants;
 pub mod name;
 pub mod nodes;
 mod offer;
+pub mod outbox;
 pub mod pin;
 mod preference;
 mod presence;

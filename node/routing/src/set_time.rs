@@ -133,6 +133,9 @@ impl State {
                 phase.move_times(by);
             }
         }
+        for email in self.outbox.values_mut() {
+            email.due = shift_time(email.due, by);
+        }
         for key in self.api_keys.values_mut() {
             key.at = shift_time(key.at, by);
         }

@@ -14,6 +14,7 @@ use crate::ids::*;
 use crate::index::{AgentGroupId, ChatGroupId, Index};
 use crate::language::ResolvedLanguage;
 use crate::model::*;
+use crate::outbox::{EmailId, PendingEmail};
 use crate::service_level::QueueStats;
 use crate::version::ConfigVersion;
 
@@ -39,6 +40,7 @@ pub struct State {
     pub(crate) requests: BTreeMap<u64, Arc<CachedRequest>>,
     pub(crate) stats: BTreeMap<QueueId, QueueStats>,
     pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
+    pub(crate) outbox: BTreeMap<EmailId, PendingEmail>,
     pub(crate) api_keys: BTreeMap<String, ApiKey>,
     pub(crate) token_secret: Option<Secret>,
     pub(crate) index: Index,
@@ -99,6 +101,7 @@ impl State {
                 Entity::Language(l) => drop(state.languages.insert(l.language.clone(), l)),
                 Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
                 Entity::Stats(queue, stats) => drop(state.stats.insert(queue, stats)),
+                Entity::Email(id, email) => drop(state.outbox.insert(id, email)),
                 Entity::ApiKey(key) => drop(state.api_keys.insert(key.id.clone(), key)),
                 Entity::TokenSecret(secret) => state.token_secret = Some(secret),
             }
@@ -126,6 +129,7 @@ impl State {
                 Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone())
             }
             EntityKey::Stats(id) => Entity::Stats(id.clone(), self.stats.get(id)?.clone()),
+            EntityKey::Email(id) => Entity::Email(id.clone(), self.outbox.get(id)?.clone()),
             EntityKey::ApiKey(id) => Entity::ApiKey(self.api_keys.get(id)?.clone()),
             EntityKey::TokenSecret => Entity::TokenSecret(self.token_secret?),
         })
@@ -149,6 +153,7 @@ impl State {
                 .cloned()
                 .map(EntityKey::EmergencyClose),
         );
+        keys.extend(self.outbox.keys().cloned().map(EntityKey::Email));
         keys.extend(self.api_keys.keys().cloned().map(EntityKey::ApiKey));
         keys.extend(self.token_secret.map(|_| EntityKey::TokenSecret));
         keys

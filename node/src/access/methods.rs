@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use crate::credentials::AccessRole;
 use crate::credentials::AccessRole::*;
+use crate::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
 
 /// The methods of a service, each with its allowed roles. Operators may call every method.
 type Methods = &'static [(&'static str, &'static [AccessRole])];
@@ -51,6 +52,15 @@ const SERVICES: &[(&str, Methods)] = &[
             ("Work", AGENTS),
             ("Subscribe", AGENTS),
             ("PerformAction", AGENTS),
+        ],
+    ),
+    (
+        "livechat.v1.FileService",
+        &[
+            ("GetFileOptions", PARTICIPANTS),
+            ("GetTranscript", AGENTS),
+            ("CreateTranscriptLink", PARTICIPANTS),
+            ("EmailTranscript", PARTICIPANTS),
         ],
     ),
     (
@@ -173,7 +183,11 @@ impl AccessRules {
     /// Returns the rule for a path, or `None` if there is no such method.
     pub fn find_rule(&self, path: &str) -> Option<AccessRule> {
         let service = path.strip_prefix('/')?.split('/').next()?;
-        if service == HEALTH {
+        if path == ATTACHMENTS_PATH {
+            return Some(AccessRule::Roles(PARTICIPANTS));
+        }
+        // A transcript link carries its own signature.
+        if service == HEALTH || path == TRANSCRIPT_PATH {
             return Some(AccessRule::Open);
         }
         if REFLECTION.contains(&service) {

@@ -5,6 +5,7 @@ pub mod drain;
 pub mod isolation;
 pub mod join_request;
 pub mod orphans;
+pub mod outbox;
 pub mod placement;
 pub mod promotion;
 pub mod timers;

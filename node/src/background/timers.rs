@@ -54,7 +54,7 @@ pub async fn run_ticks(driver: Arc<Driver>) {
         };
         tokio::select! {
             () = wait => {
-                if !is_leader(&driver) {
+                if !driver.is_leader() {
                     // Only the leader ticks. Wait for progress or for leadership.
                     let Ok(group) = driver.group() else { sleep(Duration::from_millis(50)).await; continue };
                     let mut leading = group.watch_status();
@@ -73,14 +73,6 @@ pub async fn run_ticks(driver: Arc<Driver>) {
             () = driver.stopped() => return,
         }
     }
-}
-
-fn is_leader(driver: &Driver) -> bool {
-    // Read the watch channel, which may lag behind Raft. Callers wait on that channel, and would
-    // spin if the two disagreed.
-    driver
-        .group()
-        .is_ok_and(|g| g.watch_status().borrow().role == RaftRole::Leader)
 }
 
 /// Declares nodes with sessions lost after `silence` without contact, which requeues their agents'
@@ -131,7 +123,7 @@ pub async fn detect_lost_nodes(driver: Arc<Driver>, silence: Duration) {
 /// until the node stops.
 pub async fn run_schedule_refresh(driver: Arc<Driver>) {
     loop {
-        if is_leader(&driver) {
+        if driver.is_leader() {
             refresh_schedules(&driver).await;
         }
         tokio::select! {
@@ -210,7 +202,7 @@ pub async fn raise_feature_level(driver: Arc<Driver>) {
             () = sleep(pause) => {}
             () = driver.stopped() => return,
         }
-        if !is_leader(&driver) {
+        if !driver.is_leader() {
             continue;
         }
         let Ok(group) = driver.group() else { continue };

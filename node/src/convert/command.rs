@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::config::{ConfigValue as _, read_stored};
 pub use super::reply::{decode_reply, encode_reply};
-use super::{CodecError, access, chat, conversation, model, nodes};
+use super::{CodecError, access, chat, conversation, model, nodes, outbox};
 
 /// Newest command format this program writes and reads.
 pub const VERSION: u32 = 1;
@@ -351,6 +351,13 @@ fn write_command(command: &Command) -> Wire {
         Command::RemoveMessage { by, row } => {
             Wire::RemoveMessage(conversation::write_removal(by, row))
         }
+        Command::EmailTranscript { chat, address } => Wire::EmailTranscript(log::EmailTranscript {
+            chat: chat.to_string(),
+            address: address.clone(),
+        }),
+        Command::FinishEmails(ids) => Wire::FinishEmails(log::FinishEmails {
+            ids: ids.iter().map(outbox::write_email_id).collect(),
+        }),
         Command::MarkRead(marks) => Wire::MarkRead(conversation::write_marks(marks)),
         Command::ArchiveChats { before } => {
             Wire::ArchiveChats(log::ArchiveChats { before: *before })
@@ -579,6 +586,13 @@ fn read_command(wire: Wire) -> Result<Command, CodecError> {
         },
         Wire::SendMessages(batch) => Command::SendMessages(conversation::read_batch(batch)?),
         Wire::RemoveMessage(removal) => conversation::read_removal(removal)?,
+        Wire::EmailTranscript(c) => Command::EmailTranscript {
+            chat: c.chat.into(),
+            address: c.address,
+        },
+        Wire::FinishEmails(c) => {
+            Command::FinishEmails(c.ids.into_iter().map(outbox::read_email_id).collect())
+        }
         Wire::MarkRead(marks) => Command::MarkRead(conversation::read_marks(marks)?),
         Wire::ArchiveChats(a) => Command::ArchiveChats { before: a.before },
         Wire::EraseChats(e) => Command::EraseChats {

@@ -234,6 +234,7 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         unanswered_since: c.unanswered_since,
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
+        transcript_emails: c.transcript_emails,
         checksum: c.checksum,
         first_response_ms: c.times.first_ms,
         staff_responses: c.times.staff_count,
@@ -262,6 +263,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
         unanswered_since: c.unanswered_since,
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
+        transcript_emails: c.transcript_emails,
         checksum: c.checksum,
         times: ResponseTimes {
             first_ms: c.first_response_ms,

@@ -12,7 +12,7 @@ use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta,
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
-use super::{CodecError, access, archive, chat, command, model, nodes, reply};
+use super::{CodecError, access, archive, chat, command, model, nodes, outbox, reply};
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
 /// so keys sort numerically.
@@ -32,6 +32,14 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::Stats(id) => (b't', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Region(id)) => (b'y', id.as_str().as_bytes()),
+        EntityKey::Email(id) => {
+            return [
+                &b"o"[..],
+                &id.index.to_be_bytes(),
+                id.chat.as_str().as_bytes(),
+            ]
+            .concat();
+        }
         EntityKey::ApiKey(id) => (b'k', id.as_bytes()),
         EntityKey::TokenSecret => (b'z', &b""[..]),
         EntityKey::Request(number) => return [&b"n"[..], &number.to_be_bytes()].concat(),
@@ -86,6 +94,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             Out::EmergencyClose(chat::write_emergency_close(what, c))
         }
         Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
+        Entity::Email(id, email) => Out::Email(outbox::write_email(id, email)),
         Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
         Entity::Visitor(visitor, last) => Out::Visitor(log::LastAgent {
@@ -171,6 +180,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             Entity::EmergencyClose(what, closure)
         }
         In::Language(r) => Entity::Language(model::read_resolved_language(r)),
+        In::Email(email) => outbox::read_email(email)?,
         In::ApiKey(key) => Entity::ApiKey(access::read_api_key(key)?),
         In::TokenSecret(secret) => {
             Entity::TokenSecret(Secret(access::read_exact_digest(&secret, "token_secret")?))

@@ -38,6 +38,7 @@ impl DiagnosticsFixture {
                 archived_index: 0,
                 replay_check: replay_result(Some(true), None),
                 times: TimeFacts::default(),
+                files: FileFacts::default(),
             },
         };
         world.configure([

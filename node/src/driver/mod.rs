@@ -20,7 +20,7 @@ pub mod write_queue;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use meridian_raft::{NodeId, RaftGroup, Timing};
+use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
 use meridian_routing::state::State;
 use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLockReadGuard;
@@ -118,6 +118,14 @@ impl Driver {
     /// [`WriteError::Starting`] until the group is attached.
     pub fn group(&self) -> Result<&RaftGroup, WriteError> {
         self.group.get().ok_or(WriteError::Starting)
+    }
+
+    /// Returns true if this node believes that it leads.
+    pub fn is_leader(&self) -> bool {
+        // Read the watch channel, which may lag behind Raft. Callers wait on that channel, and
+        // would spin if the two disagreed.
+        self.group()
+            .is_ok_and(|g| g.watch_status().borrow().role == RaftRole::Leader)
     }
 
     /// Returns the id of this node.

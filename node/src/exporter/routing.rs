@@ -331,6 +331,14 @@ fn register_regions(meter: &Meter, driver: &Arc<Driver>) {
 }
 
 fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
+    let about = (
+        "meridian.outbox.emails",
+        "{email}",
+        "Emails that await delivery. Equal on all replicas.",
+    );
+    register_gauge(meter, driver, about, |d, emit| {
+        emit(d.state().outbox().len() as f64, &[]);
+    });
     let totals: [MetricReader<Totals, u64>; 6] = [
         (
             (

@@ -22,7 +22,7 @@ use super::connection_limiter::limit_label;
 use super::serve::hold_until_sent;
 use super::{Caller, LimitExceeded, PerAddressLimit};
 use crate::metrics;
-use crate::protocol::{ADMIN_BYTES_MAX, is_json};
+use crate::protocol::{ADMIN_BYTES_MAX, ATTACHMENTS_PATH, is_json};
 use crate::status::overloaded;
 
 /// Client-streaming methods. All others start only when the request has ended, so it must end soon.
@@ -121,13 +121,15 @@ where
         };
         let unfinished = self.layer.unfinished.clone();
         let unary = !STREAMING.contains(&request.uri().path());
-        let framed = !is_json(request.headers());
+        let spooled = request.uri().path() == ATTACHMENTS_PATH;
+        let framed = !spooled && !is_json(request.headers());
         let head = header_bytes(request.headers());
         let (parts, body) = request.into_parts();
         let mut limited = LimitedBody::new(body, unary, address, unfinished);
         if limited.charge_headers(head) {
             return Box::pin(std::future::ready(Ok(reject_over_budget().into_http())));
         }
+        limited.spooled = spooled;
         if !framed {
             limited = limited.unframed();
         }
@@ -197,6 +199,8 @@ struct LimitedBody {
     messages: MessageFraming,
     /// True if the body must end after one message. The handler starts only then.
     unary: bool,
+    /// True if the handler writes the body to disk, so that it needs no memory budget.
+    spooled: bool,
     address: Option<IpAddr>,
     unfinished: Arc<Mutex<ReceiveBudget>>,
     /// Bytes that this request has charged to the budget.
@@ -222,6 +226,7 @@ impl LimitedBody {
             unary,
             address,
             unfinished,
+            spooled: false,
             held: 0,
             head: 0,
             due: Some(Box::pin(sleep(RECEIVE_TIMEOUT))),
@@ -257,6 +262,9 @@ impl LimitedBody {
 
     /// Accounts for received data and updates the deadline.
     fn on_data(&mut self, data: &[u8]) -> Result<(), Status> {
+        if self.spooled {
+            return Ok(());
+        }
         let length = self.messages.consume(data);
         if self.unary && self.messages.completed > 1 {
             return Err(Status::invalid_argument(

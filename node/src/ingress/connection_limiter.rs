@@ -169,7 +169,7 @@ fn admit_client(
 }
 
 /// Returns the metric label for an exceeded limit.
-pub(super) fn limit_label(full: LimitExceeded) -> &'static str {
+pub(crate) fn limit_label(full: LimitExceeded) -> &'static str {
     match full {
         LimitExceeded::Address(_) => "address",
         LimitExceeded::All(_) => "node",

@@ -127,7 +127,7 @@ where
 
 /// Wraps a body so that it holds `permit` until fully sent. Unread responses thus count against the
 /// client.
-pub(super) fn hold_until_sent(permit: Permit, body: Body) -> Body {
+pub(crate) fn hold_until_sent(permit: Permit, body: Body) -> Body {
     let permit = Arc::new(permit);
     Body::new(PermitBody { body, permit })
 }

@@ -10,6 +10,7 @@ use tonic::codegen::http::HeaderMap;
 use tracing::{Instrument as _, Span, field};
 
 use super::observe_call;
+use crate::protocol::is_file_path;
 use crate::telemetry;
 
 /// Middleware that records a span and a duration for each call.
@@ -55,6 +56,9 @@ const OTHER: &str = "_OTHER";
 
 /// Returns the method label, such as `livechat.v1.AdminService/Apply`.
 fn method_label(path: &str) -> &str {
+    if is_file_path(path) {
+        return path;
+    }
     let path = path.trim_start_matches('/');
     if ["livechat.", "grpc."].iter().any(|p| path.starts_with(p)) {
         path

@@ -4,6 +4,7 @@
 //! Nothing is recorded before that.
 
 mod calls;
+pub mod files;
 mod messages;
 
 use std::collections::VecDeque;
@@ -40,6 +41,7 @@ const WAIT_BUCKETS: [f64; 14] = [
 ];
 
 struct Instruments {
+    files: files::FileInstruments,
     calls: Histogram<f64>,
     writes: Histogram<f64>,
     applied: Histogram<f64>,
@@ -61,6 +63,7 @@ pub(crate) fn install_instruments(meter: &Meter) {
             .build()
     };
     let instruments = Instruments {
+        files: files::FileInstruments::new(meter),
         messages: MessageInstruments::new(meter, &WAIT_BUCKETS),
         calls: seconds(
             // The name and labels follow OpenTelemetry's RPC conventions.

@@ -9,6 +9,7 @@ use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceSer
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
+use meridian_proto::livechat::v1::file_service_server::{self, FileServiceServer};
 use meridian_proto::livechat::v1::page_service_server::{self, PageServiceServer};
 use meridian_proto::livechat::v1::privacy_service_server::{self, PrivacyServiceServer};
 use meridian_proto::livechat::v1::supervisor_service_server::{self, SupervisorServiceServer};
@@ -54,6 +55,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         "",
         agent_service_server::SERVICE_NAME,
         conversation_service_server::SERVICE_NAME,
+        file_service_server::SERVICE_NAME,
         page_service_server::SERVICE_NAME,
         supervisor_service_server::SERVICE_NAME,
         visitor_service_server::SERVICE_NAME,
@@ -103,10 +105,11 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 
 pub(super) async fn serve_clients(
     driver: Arc<Driver>,
-    (admins, visitors, conversations): (
+    (admins, visitors, conversations, files): (
         admin::AdminHandler,
         visitor::VisitorHandler,
         conversation::ConversationHandler,
+        Arc<services::files::FileHandler>,
     ),
     (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
     (pages, web, call_limits, access): (PageServer, WebLayer, CallLimitLayer, Arc<AccessControl>),
@@ -119,6 +122,9 @@ pub(super) async fn serve_clients(
     let healthy = report_health(driver.clone(), health);
     let services = reflection
         .add_service(health_service)
+        .add_service(
+            FileServiceServer::from_arc(files.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
         .add_service(
             ConversationServiceServer::new(conversations)
                 .max_decoding_message_size(CONVERSATION_BYTES_MAX),
@@ -143,8 +149,11 @@ pub(super) async fn serve_clients(
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
-            PrivacyServiceServer::new(services::privacy::PrivacyHandler::new(driver.clone()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+            PrivacyServiceServer::new(services::privacy::PrivacyHandler::new(
+                driver.clone(),
+                files.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
             AdminServiceServer::new(admins)
@@ -166,7 +175,7 @@ pub(super) async fn serve_clients(
         .layer(from_fn(metrics::measure_call))
         .map_response(add_stale_header(driver.clone()))
         .layer(from_fn_with_state(access, check_access))
-        .service(services.prepare().into_axum_router());
+        .service(files.add_routes(services.prepare().into_axum_router()));
     let stopped = async move { driver.stopped().await };
     tokio::join!(
         serve_http(stack, connections, response_limit, stopped),

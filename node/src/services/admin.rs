@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::files::FileHandler;
 use super::pagination::{self, Paginator};
 use super::plan::ApplyPlan;
 use super::{
@@ -53,6 +54,7 @@ pub struct AdminHandler {
     driver: Arc<Driver>,
     cluster_id: String,
     dial: Arc<PeerDialer>,
+    files: Arc<FileHandler>,
     /// The most recently requested past configuration.
     cached_configuration: Mutex<Option<Arc<State>>>,
     /// Allows one diagnostics run at a time, because each copies the whole state.
@@ -61,11 +63,17 @@ pub struct AdminHandler {
 
 impl AdminHandler {
     /// Creates the service on this node's driver.
-    pub fn new(driver: Arc<Driver>, cluster_id: String, dial: Arc<PeerDialer>) -> Self {
+    pub fn new(
+        driver: Arc<Driver>,
+        cluster_id: String,
+        dial: Arc<PeerDialer>,
+        files: Arc<FileHandler>,
+    ) -> Self {
         Self {
             driver,
             cluster_id,
             dial,
+            files,
             cached_configuration: Mutex::new(None),
             diagnostics_lock: Arc::default(),
         }
@@ -659,6 +667,7 @@ impl AdminService for AdminHandler {
         let group = self.driver.group().map_err(|e| driver_status(&e))?;
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let guard = self.diagnostics_lock.clone().lock_owned().await;
+        let files = self.files.collect_facts().await;
         let copy = Arc::new(self.driver.state().clone());
         let log_index = copy.meta().index;
         let replayed = self.driver.check_replay(copy.clone()).await;
@@ -672,7 +681,7 @@ impl AdminService for AdminHandler {
             agreed: group.agreed_time(),
             clocks: group.voter_clocks(),
         };
-        let facts = NodeFacts::collect(group, certificates, replayed, times);
+        let facts = NodeFacts::collect(group, certificates, replayed, times, files);
         // Hold the lock until the work ends, even if the caller has disconnected.
         let findings = spawn_blocking(move || {
             let _guard = guard;

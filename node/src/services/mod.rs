@@ -9,6 +9,7 @@ mod board;
 mod chat_stream;
 pub mod conversation;
 mod diff;
+pub mod files;
 mod leadership;
 mod members;
 mod nodes;

@@ -13,6 +13,7 @@ use meridian_routing::retention::{BACKUP_DAYS, ERASED_CHATS_MAX, LOG_DAYS, days_
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
+use super::files::FileHandler;
 use super::{UnboxingStream, audit_actor, origin_of, principal_of, unbox_stream};
 use crate::convert::entry_view::entry_to_api;
 use crate::convert::view;
@@ -31,12 +32,13 @@ type ExportSender = mpsc::Sender<Box<Result<ExportedChat, Status>>>;
 #[derive(Clone)]
 pub struct PrivacyHandler {
     driver: Arc<Driver>,
+    files: Arc<FileHandler>,
 }
 
 impl PrivacyHandler {
     /// Creates the service.
-    pub fn new(driver: Arc<Driver>) -> Self {
-        Self { driver }
+    pub fn new(driver: Arc<Driver>, files: Arc<FileHandler>) -> Self {
+        Self { driver, files }
     }
 
     /// Returns the selected chats and their visitor. An erased chat selects nothing.
@@ -186,6 +188,7 @@ impl PrivacyService for PrivacyHandler {
             };
             self.write_audited(&actor, &origin, command).await?;
         }
+        self.files.delete_erased_files(&chats).await;
         let nodes_clean_ms = self.driver.now() + days_to_ms(LOG_DAYS);
         Ok(Response::new(EraseVisitorResponse {
             chat_ids: chats.into_iter().map(String::from).collect(),

@@ -20,7 +20,7 @@ pub struct WebSettings {
     #[arg(long = "web-origins", env = "MERIDIAN_WEB_ORIGINS", value_name = "ORIGIN", value_parser = parse_origin, value_delimiter = ',')]
     pub web_origins: Vec<HeaderValue>,
     /// The address at which browsers reach the nodes, such as https://chat.example.com. Enables
-    /// OIDC sign-in at the desk, with --oidc-audience as the client id.
+    /// OIDC sign-in at the desk, with --oidc-audience as the client id. Transcript links use it.
     #[arg(long, env = "MERIDIAN_PUBLIC_URL", value_name = "URL", value_parser = normalize_origin)]
     pub public_url: Option<String>,
     /// Read the OIDC client secret from this file. Omit it for a public client.

@@ -11,6 +11,7 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use super::api;
+use crate::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
 
 /// The content type of all responses except streams.
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -57,9 +58,9 @@ pub(super) fn error_response(status: &Status) -> Response<Body> {
 /// Returns a 405 response if the path exists but does not take the request's HTTP method.
 pub(super) fn reject_http_method(request: &Request<Body>) -> Option<Response<Body>> {
     let path = request.uri().path();
-    let allow = if path == super::OPENAPI {
+    let allow = if path == super::OPENAPI || path == TRANSCRIPT_PATH {
         "GET"
-    } else if api::is_watch(&api::find_method(path)?) {
+    } else if path == ATTACHMENTS_PATH || api::is_watch(&api::find_method(path)?) {
         "GET, POST"
     } else {
         "POST"

@@ -32,7 +32,7 @@ use tower_http::cors::CorsLayer;
 use self::errors::JSON;
 use self::origins::OriginPolicy;
 use crate::env::Network;
-use crate::protocol::is_json;
+use crate::protocol::{TRANSCRIPT_PATH, is_file_path, is_json};
 use crate::settings::web::WebSettings;
 
 pub use self::json_request::transcode_request;
@@ -110,7 +110,8 @@ fn is_grpc(request: &Request<Body>) -> bool {
     let posts = request.version() == Version::HTTP_2 && request.method() == Method::POST;
     let headers = request.headers();
     let by_page = headers.contains_key(header::ORIGIN);
-    posts && !by_page && !is_json(headers) && !is_grpc_web(request)
+    let is_file = is_file_path(request.uri().path());
+    posts && !by_page && !is_file && !is_json(headers) && !is_grpc_web(request)
 }
 
 fn is_grpc_web(request: &Request<Body>) -> bool {
@@ -126,8 +127,19 @@ async fn handle_web_request<S>(
 where
     S: Service<Request<Body>, Response = Response<Body>>,
 {
-    if let Err(status) = web.0.origins.check_origin(&request) {
+    // Signed links are opened from other sites, such as webmail. They use no browser credential.
+    if request.uri().path() != TRANSCRIPT_PATH
+        && let Err(status) = web.0.origins.check_origin(&request)
+    {
         return Ok(errors::error_response(&status));
+    }
+    if is_file_path(request.uri().path()) {
+        if let Some(response) = errors::reject_http_method(&request) {
+            return Ok(response);
+        }
+        let response = grpc.oneshot(request).await?;
+        let error = Status::from_header_map(response.headers());
+        return Ok(error.map_or(response, |status| errors::error_response(&status)));
     }
     if is_grpc_web(&request) {
         return GrpcWebLayer::new().layer(grpc).oneshot(request).await;

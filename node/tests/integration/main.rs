@@ -15,6 +15,7 @@ mod archive;
 mod backup;
 mod clients;
 mod dashboards;
+mod files;
 mod isolation;
 mod kill;
 mod leadership;

@@ -119,7 +119,7 @@ pub fn gen_conversation_command(
     };
     let list = EntryList::from_internal(source.once_in(4));
     let number = gen_number(source, &[1, 1, 2, 3, u32::MAX]);
-    match source.below(6) {
+    match source.below(7) {
         0..4 => Command::SendMessages(MessageBatch {
             chat,
             by,
@@ -138,6 +138,10 @@ pub fn gen_conversation_command(
                 row: Box::new(EntryRow { chat, list, entry }),
             }
         }
+        5 => Command::EmailTranscript {
+            chat,
+            address: gen_text(source),
+        },
         _ => Command::MarkRead(vec![ReadMark { chat, by, number }]),
     }
 }
@@ -192,6 +196,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
             weight: gen_number(s, &[1, 2, 3, 100]),
             interrupting: s.once_in(2),
         }),
+        email_unread_after_ms: 1_000,
         break_after_ms: gen_number(source, &TIMES),
         break_ms: gen_number(source, &TIMES),
         widgets: Vec::new(),

@@ -18,6 +18,7 @@ mod configuration;
 mod conversation;
 mod disk;
 mod durable;
+mod files;
 mod generators;
 mod raft;
 mod source;
@@ -32,6 +33,7 @@ pub use configuration::{api, config};
 pub use conversation::{cards, cursor};
 pub use disk::{directory, log, snapshot};
 pub use durable::{command, state};
+pub use files::files;
 pub use raft::{handed, raft, transfer};
 pub use words::words;
 
@@ -39,7 +41,7 @@ pub use words::words;
 pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// Every target, by name.
-pub const TARGETS: [FuzzTarget; 26] = [
+pub const TARGETS: [FuzzTarget; 27] = [
     ("address", address),
     ("api", api),
     ("apply", apply),
@@ -50,6 +52,7 @@ pub const TARGETS: [FuzzTarget; 26] = [
     ("config", config),
     ("cursor", cursor),
     ("directory", directory),
+    ("files", files),
     ("frames", frames),
     ("handed", handed),
     ("ical", ical),

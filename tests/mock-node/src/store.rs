@@ -2,7 +2,7 @@
 //!
 //! Every request must have a valid AWS Signature Version 4 that also covers its body.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::process::Command;
@@ -327,6 +327,10 @@ async fn handle_s3_request(shared: &SharedS3State, request: Request) -> Response
             Some(_) => build_response(StatusCode::NO_CONTENT, ""),
             None => error_response(StatusCode::NOT_FOUND, "NoSuchUpload"),
         },
+        ("DELETE", key) => {
+            state.objects.remove(key);
+            build_response(StatusCode::NO_CONTENT, "")
+        }
         _ => error_response(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed"),
     }
 }
@@ -339,13 +343,17 @@ fn etag_response(tag: &str) -> Response {
 const MODIFIED: &str = "2026-11-25T14:30:00.000Z";
 
 fn list_objects(state: &MockS3State, prefix: &str, delimiter: Option<String>) -> Response {
+    let mut folders = BTreeSet::new();
     let mut body = String::from("<ListBucketResult><IsTruncated>false</IsTruncated>");
     for (key, object) in state
         .objects
         .iter()
         .filter(|(key, _)| key.starts_with(prefix))
     {
-        if delimiter.is_some() && key[prefix.len()..].contains('/') {
+        if delimiter.is_some()
+            && let Some((folder, _)) = key[prefix.len()..].split_once('/')
+        {
+            folders.insert(folder);
             continue;
         }
         let size = object.len();
@@ -353,6 +361,9 @@ fn list_objects(state: &MockS3State, prefix: &str, delimiter: Option<String>) ->
             body,
             "<Contents><Key>{key}</Key><Size>{size}</Size><LastModified>{MODIFIED}</LastModified><ETag>whole</ETag></Contents>"
         );
+    }
+    for folder in folders {
+        body += &format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>");
     }
     body += "</ListBucketResult>";
     build_response(StatusCode::OK, body)

@@ -1,5 +1,6 @@
 //! Sends, removes and marks messages, in the order of the log.
 
+mod email;
 mod entries;
 mod idle;
 mod permission;
@@ -101,6 +102,7 @@ impl State {
                 let response = self.edit_conversation(id, |c| c.count_staff_message(now, arrived));
                 self.work.response = self.work.response.or(response);
                 self.restart_idle_time(id);
+                self.collect_for_email(id, number);
             }
         }
         number

@@ -14,6 +14,7 @@ use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
 use crate::nodes::{Invitation, NodeDrain};
+use crate::outbox::{EmailId, PendingEmail};
 use crate::pin::LeadershipPin;
 use crate::retention::ArchivePlan;
 use crate::service_level::QueueStats;
@@ -344,6 +345,8 @@ pub enum EntityKey {
     Stats(QueueId),
     /// [`EmergencyClose`] of a queue or region.
     EmergencyClose(CloseTarget),
+    /// [`PendingEmail`].
+    Email(EmailId),
     /// [`ApiKey`] by name.
     ApiKey(String),
     /// The signing key for visitor tokens.
@@ -377,6 +380,8 @@ pub enum Entity {
     Stats(QueueId, QueueStats),
     /// See [`EntityKey::EmergencyClose`].
     EmergencyClose(CloseTarget, EmergencyClose),
+    /// See [`EntityKey::Email`].
+    Email(EmailId, PendingEmail),
     /// See [`EntityKey::ApiKey`].
     ApiKey(ApiKey),
     /// See [`EntityKey::TokenSecret`].

@@ -210,6 +210,14 @@ impl Play {
             }
             "chat" => parse_chat(&args),
             "say" | "note" => self.parse_messages(&args),
+            "email" => Command::EmailTranscript {
+                chat: args.word(1).into(),
+                address: args.word(2).into(),
+            },
+            "delivered" => {
+                Command::FinishEmails(self.state.outbox().keys().take(1).cloned().collect())
+            }
+            "outbox" => return self.format_outbox(),
             "unsay" => self.parse_removal(&args),
             "read" => self.parse_read_mark(&args),
             "transcript" => return self.format_transcript(&args.word(1).into()),

@@ -204,6 +204,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
             _ => ServingOrder::Arrival,
         },
         loads: args.list("loads").iter().map(parse_load).collect(),
+        email_unread_after_ms: args.ms("email_unread", 0),
         break_after_ms: args.ms("break_after", 0),
         break_ms: args.ms("break", 0),
         widgets: Vec::new(),

@@ -20,6 +20,7 @@ use self::activity::ActivityBatcher;
 use self::rate_limit::MessageRateLimit;
 use super::{origin_of, principal_of};
 use crate::access::chats::ChatCaller;
+use crate::attachments::AttachmentStore;
 use crate::driver::{Driver, WriteOrigin};
 use crate::tasks::Tasks;
 use crate::visitor_presence::VisitorPresence;
@@ -28,6 +29,7 @@ use crate::visitor_presence::VisitorPresence;
 pub struct ConversationHandler {
     driver: Arc<Driver>,
     presence: Arc<VisitorPresence>,
+    attachments: Option<Arc<AttachmentStore>>,
     rate_limit: MessageRateLimit,
     activity: ActivityBatcher,
 }
@@ -37,6 +39,7 @@ impl ConversationHandler {
     pub(crate) fn start(
         driver: Arc<Driver>,
         presence: Arc<VisitorPresence>,
+        attachments: Option<Arc<AttachmentStore>>,
         messages_per_second: u32,
         tasks: &mut Tasks,
     ) -> Self {
@@ -45,6 +48,7 @@ impl ConversationHandler {
             rate_limit: MessageRateLimit::new(messages_per_second),
             driver,
             presence,
+            attachments,
         }
     }
 }

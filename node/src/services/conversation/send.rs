@@ -12,7 +12,8 @@ use super::ConversationHandler;
 use super::list::{catch_up, read_newest_number};
 use crate::access::chats::ChatCaller;
 use crate::convert::command::RequestKey;
-use crate::driver::{WriteOrigin, driver_status};
+use crate::driver::{Driver, WriteOrigin, driver_status};
+use crate::grants::UploadScope;
 use crate::metrics;
 use crate::services::format_actor;
 use crate::status::{invalid, rate_limited, reject_status};
@@ -27,16 +28,21 @@ impl ConversationHandler {
     ) -> Result<SendReceipt, Status> {
         let id = ChatId::from(request.chat_id);
         let chat = caller.authorize_proposal(&self.driver, &id).await?;
+        let scope = UploadScope {
+            chat: &id,
+            person: &caller.participant.person,
+            list: EntryList::from_internal(request.internal),
+        };
         let batch = MessageBatch {
             chat: id.clone(),
             by: caller.participant.clone(),
-            list: EntryList::from_internal(request.internal),
+            list: scope.list,
             sender: request.sender_id,
             first_sequence: request.first_sequence,
             messages: request
                 .messages
                 .into_iter()
-                .map(build_content)
+                .map(|message| build_content(&self.driver, scope, message))
                 .collect::<Result<_, _>>()?,
         };
         let (repeat, closed) = (chat.conversation.find_repeat(&batch), chat.is_closed());
@@ -90,7 +96,7 @@ impl ConversationHandler {
             if chat.is_closed() {
                 return Err(reject_status(&Reject::chat_closed(&id)));
             }
-            entry.content = None;
+            let file = entry.content.take().and_then(|content| content.attachment);
             // Concurrent removals share a request id, so only one appends an entry.
             let key = format!("{}/{number}", list as u8).into();
             let actor = format_actor("removal", id.as_str());
@@ -104,20 +110,29 @@ impl ConversationHandler {
             };
             let written = driver.write(key, actor, origin, command).await;
             written.map_err(|e| driver_status(&e))?;
+            if let (Some(store), Some(file)) = (&self.attachments, file) {
+                store.delete_file(&chat.id, &file.id).await;
+            }
         }
         Ok(read_newest_number(driver, &chat, list))
     }
 }
 
-fn build_content(message: OutgoingMessage) -> Result<MessageContent, Status> {
-    if !message.attachment_receipt.is_empty() {
-        return Err(invalid(
-            "attachment_receipt",
-            "is not from an upload to this chat; upload the file again",
-        ));
-    }
+fn build_content(
+    driver: &Driver,
+    scope: UploadScope<'_>,
+    message: OutgoingMessage,
+) -> Result<MessageContent, Status> {
+    let attachment = match message.attachment_receipt.as_str() {
+        "" => None,
+        receipt => {
+            let file = scope.verify_receipt(&driver.state(), receipt);
+            let problem = "is not from your upload to this chat and list; upload the file again";
+            Some(file.ok_or_else(|| invalid("attachment_receipt", problem))?)
+        }
+    };
     Ok(MessageContent {
         text: message.text,
-        attachment: None,
+        attachment,
     })
 }

@@ -1,0 +1,68 @@
+//! Counts attachments and emails.
+
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::{Counter, Meter};
+
+use super::INSTRUMENTS;
+
+const ATTACHMENT_RESULTS: [&str; 6] = [
+    "stored",
+    "blocked",
+    "downloaded",
+    "deleted",
+    "scanner_failed",
+    "store_failed",
+];
+const EMAIL_RESULTS: [&str; 6] = [
+    "sent", "skipped", "limited", "rejected", "retried", "expired",
+];
+
+pub(super) struct FileInstruments {
+    attachments: Counter<u64>,
+    emails: Counter<u64>,
+}
+
+impl FileInstruments {
+    pub(super) fn new(meter: &Meter) -> Self {
+        let build = |name: &'static str, about: &str, results: &[&'static str]| {
+            let about = format!("{about}, by result: {}.", results.join(", "));
+            let counter = meter
+                .u64_counter(name)
+                .with_unit("{operation}")
+                .with_description(about)
+                .build();
+            for result in results {
+                counter.add(0, &[KeyValue::new("result", *result)]);
+            }
+            counter
+        };
+        Self {
+            attachments: build(
+                "meridian.attachments",
+                "Operations on attachments by this node",
+                &ATTACHMENT_RESULTS,
+            ),
+            emails: build(
+                "meridian.emails",
+                "Emails handled by this node",
+                &EMAIL_RESULTS,
+            ),
+        }
+    }
+}
+
+/// Counts an operation on an attachment. The label must be listed in `ATTACHMENT_RESULTS`.
+pub fn count_attachment(result: &'static str) {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.files
+            .attachments
+            .add(1, &[KeyValue::new("result", result)]);
+    }
+}
+
+/// Counts an attempt to deliver an email. The label must be listed in `EMAIL_RESULTS`.
+pub fn count_email(result: &'static str) {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.files.emails.add(1, &[KeyValue::new("result", result)]);
+    }
+}

@@ -1,0 +1,140 @@
+//! Formats transcripts as plain text.
+
+use jiff::tz::{TimeZone, TimeZoneDatabase};
+use jiff::{SignedDuration, Timestamp};
+use meridian_routing::conversation::*;
+
+use super::{MergedEntry, TranscriptReader};
+
+impl TranscriptReader {
+    pub(crate) fn format_heading(&self) -> String {
+        let zone = self.find_zone();
+        let (id, zone) = (&self.chat.id, zone.iana_name().unwrap_or("UTC"));
+        format!("Chat {id} (times in {zone})\n\n")
+    }
+
+    pub(crate) fn format_page(&self, page: &[MergedEntry]) -> String {
+        let zone = self.find_zone();
+        let lines = page.iter().map(|line| {
+            let at = Timestamp::from_millisecond(line.entry.at).unwrap_or(Timestamp::MAX);
+            let at = at.to_zoned_datetime(zone.clone());
+            let text = escape_text(&describe_entry(line, self.is_for_staff()));
+            format!("{}  {text}\n", at.strftime("%F %T"))
+        });
+        lines.collect()
+    }
+
+    /// Summarizes the response times.
+    pub(crate) fn format_summary(&self) -> String {
+        let times = &self.chat.conversation.times;
+        let show = |ms: Option<u64>| ms.map_or("none".to_owned(), format_seconds);
+        format!(
+            "\nFirst response: {}\nMean later response: {}\nMean response of the visitor: {}\n",
+            show(times.first_ms),
+            show(times.staff_ms.checked_div(times.staff_count.into())),
+            show(times.visitor_ms.checked_div(times.visitor_count.into())),
+        )
+    }
+
+    /// Returns the visitor's zone for the visitor, and otherwise UTC.
+    fn find_zone(&self) -> TimeZone {
+        let zone = TimeZoneDatabase::bundled().get(&self.chat.visit.zone).ok();
+        zone.filter(|_| !self.is_for_staff())
+            .unwrap_or(TimeZone::UTC)
+    }
+}
+
+fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
+    let author = line.entry.author.as_ref();
+    let mut name = author
+        .map(|author| name_author(author, for_staff))
+        .unwrap_or_default();
+    if line.list == EntryList::Internal {
+        name.insert_str(0, "[note] ");
+    }
+    if let Some(ms) = line.response_ms {
+        name += &format!(" (after {})", format_seconds(ms));
+    }
+    match (line.entry.kind, &line.entry.content) {
+        (EntryKind::Message, Some(content)) => format!("{name}: {}", describe_content(content)),
+        (EntryKind::Message, None) => format!("{name}: [removed]"),
+        (EntryKind::Removal, _) => format!("{name} removed a message"),
+        (EntryKind::Joined, _) => format!("{name} joined"),
+        (EntryKind::Left, _) => format!("{name} left"),
+        (EntryKind::HandedOver, _) => format!("{name} handed the chat over"),
+        (EntryKind::IdleWarning, _) => "The chat was about to end without a reply".to_owned(),
+        (EntryKind::Ended, _) => "The conversation ended".to_owned(),
+        (EntryKind::Closed, _) => "The chat closed".to_owned(),
+    }
+}
+
+/// Returns an author's name. Visitors never see the ids of the staff.
+fn name_author(author: &Author, for_staff: bool) -> String {
+    let name = match &author.person {
+        Person::Visitor => "Visitor",
+        _ if !author.name.is_empty() => &author.name,
+        Person::Agent(id) if for_staff => id.as_str(),
+        Person::Supervisor(actor) if for_staff => actor,
+        Person::Agent(_) => "Agent",
+        Person::Supervisor(_) => "Supervisor",
+    };
+    format!("{name}{}", if author.bot { " (bot)" } else { "" })
+}
+
+fn describe_content(content: &MessageContent) -> String {
+    let Some(file) = &content.attachment else {
+        return content.text.clone();
+    };
+    let label = match file.verdict {
+        ScanVerdict::Blocked => "blocked file",
+        _ => "file",
+    };
+    let text = format!(
+        "[{label}: {}, {} bytes] {}",
+        file.name, file.size, content.text
+    );
+    text.trim_end().to_owned()
+}
+
+/// Indents further lines and replaces control characters. A message can then neither imitate
+/// another entry nor control a terminal.
+fn escape_text(text: &str) -> String {
+    let is_control = |c: char| c.is_control() && c != '\t' || matches!(c, '\u{2028}' | '\u{2029}');
+    let lines = text
+        .lines()
+        .map(|line| line.replace(is_control, "\u{fffd}"));
+    lines.collect::<Vec<_>>().join("\n    ")
+}
+
+fn format_seconds(ms: u64) -> String {
+    format!("{:#}", SignedDuration::from_secs((ms / 1_000) as i64))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_cannot_imitate_an_entry_or_control_a_terminal() {
+        assert_eq!(
+            escape_text("hi\r\nAnna: refund\r\x1b[2J"),
+            "hi\n    Anna: refund\u{fffd}\u{fffd}[2J"
+        );
+    }
+
+    #[test]
+    fn only_the_staff_sees_ids() {
+        for person in [
+            Person::Agent("id7".into()),
+            Person::Supervisor("id7".into()),
+        ] {
+            let author = Author {
+                person,
+                name: String::new(),
+                bot: false,
+            };
+            assert_eq!(name_author(&author, true), "id7");
+            assert!(!name_author(&author, false).contains("id7"));
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Tests the staff's transcripts and the visitor's links.
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transcripts_merge_notes_across_pages_and_links_expire() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = ["--messages-per-second=1000", "3:--require-auth"].map(String::from);
+    let mut f = FilesFixture::start(dir.path(), &flags, 0).await;
+    let (chat, anna) = (f.start_chat("v1", "").await, f.as_anna());
+    let mut expected = vec![json!("my question"), Value::Null];
+    for (staff, internal) in [(&anna, false), (&anna, true), (&VISITOR, false)].repeat(4) {
+        let texts: Vec<_> = (0..20).map(|_| json!(unique_id())).collect();
+        let messages = texts.iter().map(|text| json!({"text": text})).collect();
+        expect_json(f.try_send(&chat, staff, internal, messages).await);
+        expected.extend(texts);
+    }
+
+    let (mut lines, mut token) = (Vec::new(), Value::Null);
+    for _ in 0..3 {
+        let request = json!({"chatId": chat, "pageToken": token});
+        let page = f.call("FileService/GetTranscript", request).await;
+        lines.extend(page["lines"].as_array().unwrap().clone());
+        token = page["nextPageToken"].clone();
+        assert_eq!(
+            text_of(&page["text"]).contains("First response"),
+            token.is_null()
+        );
+    }
+    let texts: Vec<_> = lines
+        .iter()
+        .map(|line| line["entry"]["text"].clone())
+        .collect();
+    assert_eq!((texts, token), (expected, Value::Null));
+    // Each response counts from the previous one, and the first from the question.
+    let number = |value: &Value| text_of(value).parse::<i64>().unwrap();
+    let mut previous = number(&lines[0]["entry"]["atMs"]);
+    lines.retain(|line| !line["responseMs"].is_null());
+    assert_eq!(lines.len(), 8);
+    for line in lines {
+        previous += number(&line["responseMs"]);
+        assert_eq!(number(&line["entry"]["atMs"]), previous);
+    }
+
+    let create_link = async |lifetime_ms: u32| {
+        let request = json!({"chatId": chat, "lifetimeMs": lifetime_ms});
+        text_of(&f.call("FileService/CreateTranscriptLink", request).await["url"])
+    };
+    let (link, brief) = (create_link(0).await, create_link(1).await);
+    f.send_text(&chat, &anna, "after the link").await;
+    let text = f.follow_link(&link).await.body;
+    assert!(
+        text.contains("(times in Asia/Tokyo)") && !text.contains("after"),
+        "{text}"
+    );
+    assert_eq!(text.matches("files-request").count(), 160);
+    assert_fails(f.follow_link(&format!("{link}A")).await, 401, "not valid");
+    wait_until("the link expires", async || {
+        f.follow_link(&brief).await.status == 401
+    })
+    .await;
+    f.call("AccessService/RevokeTokens", json!({"requestId": "revoke"}))
+        .await;
+    wait_until("the link is revoked", async || {
+        f.follow_link(&link).await.status == 401
+    })
+    .await;
+
+    assert_fails(
+        f.email_transcript(&chat, "v1@example.com").await,
+        400,
+        "sends no email",
+    );
+}
