@@ -37,7 +37,8 @@ test: setup ## check formatting, protos and lints, and run all tests
 
 test-pages: build ## check the web pages and test them in Chromium; PAGES=wall.test.js
 	@bash tests/pages/check.sh
-	cd tests/pages && node --test --test-concurrency=2 --test-reporter=spec $(or $(PAGES),*.test.js)
+	cd tests/pages && timeout --foreground --kill-after=10 30m \
+	node --test --test-concurrency=2 --test-reporter=spec $(or $(PAGES),*.test.js)
 
 test-observe: setup ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
 	@bash deploy/prometheus.sh

@@ -64,7 +64,7 @@ export class Conversation {
     this.#onLag = onLag;
   }
 
-  /** @param {Api.StaffUpdate} update */
+  /** Applies an update of either stream. @param {Api.StaffUpdate} update */
   apply({ messages, notes, activity = {} }) {
     batch(() => {
       this.messages.merge(messages?.entries);
@@ -76,13 +76,14 @@ export class Conversation {
         const shown = added.some(
           (entry) => entry.senderId === senderId && entry.sequence === sequence,
         );
+        // A stored message may lie in a gap, so that the stream never shows it.
         if (shown || (state === "stored" && (messages?.skipped || notes?.skipped)))
           this.discard(unsent);
       }
     });
   }
 
-  /** @param {Api.OutgoingMessage} message */
+  /** Queues a message or a note. One call is in flight. @param {Api.OutgoingMessage} message */
   send(message, internal = false) {
     /** @type {Unsent} */
     const unsent = { message, internal, state: "sending" };
@@ -102,6 +103,7 @@ export class Conversation {
     this.unsent.value = this.unsent.value.filter((other) => other !== unsent);
   }
 
+  /** Prepends the page before the first entry. */
   async loadOlder(internal = false) {
     const list = internal ? this.notes : this.messages;
     const request = { ...this.#caller(), beforeNumber: list.first };
@@ -122,7 +124,7 @@ export class Conversation {
     return (await response.json()).receipt;
   }
 
-  /** @param {{ number?: number, name?: string, internal?: boolean }} file */
+  /** Returns a file's address. @param {{ number?: number, name?: string, internal?: boolean }} file */
   locateAttachment(file) {
     const { chatId, staff } = this.#caller();
     const { agentId, ...rest } = staff ?? {};
@@ -133,6 +135,7 @@ export class Conversation {
     return `${API}/attachments?${new URLSearchParams(query)}`;
   }
 
+  /** Marks all public entries as read. */
   markRead() {
     const number = this.messages.last;
     if (number <= this.#readNumber) return;
@@ -143,6 +146,7 @@ export class Conversation {
     );
   }
 
+  /** Reports typing, at most every 4 s. */
   setTyping(internal = false) {
     if (performance.now() - this.#typedAt < 4000) return;
     this.#typedAt = performance.now();

@@ -28,6 +28,9 @@ export function launchBrowser(cluster) {
     args: [
       ...["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
       ...["--disable-component-update", "--disable-sync", "--no-proxy-server"],
+      "--disable-audio-output",
+      // With frames in other processes, a click right after a layout change can hit the wrong frame.
+      "--disable-site-isolation-trials",
       "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
       `--ignore-certificate-errors-spki-list=${keys}`,
     ],

@@ -55,7 +55,7 @@ export class Cluster {
     ];
     const child = spawn(join(BINARIES, "meridian-node"), [...settings, ...flags], {
       cwd: this.directory,
-      env: { ...process.env, RUST_LOG: "info" },
+      env: { ...process.env, RUST_LOG: "info", MERIDIAN_CALLS_PER_SECOND: "1000" },
     });
     process.once("exit", () => child.kill("SIGKILL"));
     const node = { id, child, log: "", exited: once(child, "exit") };

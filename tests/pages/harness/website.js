@@ -31,5 +31,10 @@ export async function startWebsite(cluster) {
     return origin + path;
   }
 
-  return { origin, publish, stop: () => server.close().closeAllConnections() };
+  function stop() {
+    server.close();
+    server.closeAllConnections();
+  }
+
+  return { origin, publish, stop };
 }

@@ -1,0 +1,185 @@
+// The large figures, the queues, the rota, and the table that replaces the charts.
+import { tags } from "../shared/elements.js";
+import {
+  describeRegion,
+  formatClock,
+  formatCount,
+  formatId,
+  formatOpening,
+  formatPercent,
+  formatWait,
+  t,
+  toShownTime,
+} from "./format.js";
+
+/** @import { ComponentChildren } from "preact" */
+/** @typedef {"" | "soon" | "now"} Urgency */
+
+const { bdi, dd, div, dl, dt, section, small, span, table, tbody, td, th, thead, tr } = tags;
+const ROTA_ROWS_MAX = 8;
+
+/** @param {Api.Board} board @param {string} [arrivalMs] */
+function measureWait({ nowMs }, arrivalMs = nowMs) {
+  return Math.max(0, Number(nowMs) - Number(arrivalMs));
+}
+
+/** @param {Api.Board} board @param {Api.BoardQueue} [queue] @returns {Urgency} */
+function rateWait(board, { state, answerTargetMs = Infinity } = {}) {
+  const share = measureWait(board, state?.oldestArrivalMs) / answerTargetMs;
+  return share > 1 ? "now" : share > 0.75 ? "soon" : "";
+}
+
+/** @param {Api.Board | Api.QueueState} figures @returns {Urgency} */
+function rateServiceLevel({ serviceLevel = 100, serviceLevelTarget = 0 }) {
+  return serviceLevel < serviceLevelTarget ? "soon" : "";
+}
+
+/** Repeats a colour as a shape. @param {Urgency} urgency */
+function drawMark(urgency) {
+  return (
+    urgency && span({ role: "img", "aria-label": t(urgency) }, urgency === "now" ? "▲ " : "◆ ")
+  );
+}
+
+/** @param {ComponentChildren} value @param {string} label @param {Urgency} [urgency] */
+function drawFigure(value, label, urgency = "") {
+  return div({ class: urgency }, dt({}, drawMark(urgency), label), dd({}, bdi({}, value)));
+}
+
+/** @param {Api.Board} board */
+export function drawFigures(board) {
+  const { oldestQueueId, serviceLevelTarget } = board;
+  const oldest = board.queues?.find(({ state }) => state?.queueId === oldestQueueId);
+  const promise =
+    serviceLevelTarget && t("promised", { percent: formatPercent(serviceLevelTarget) });
+  const join = (/** @type {unknown[]} */ ...parts) => parts.filter(Boolean).join(" · ");
+  return dl(
+    { class: "figures" },
+    drawFigure(formatCount(board.waiting), t("waiting")),
+    drawFigure(
+      formatWait(measureWait(board, board.oldestArrivalMs)),
+      join(t("longest"), formatId(oldestQueueId)),
+      rateWait(board, oldest),
+    ),
+    drawFigure(
+      formatPercent(board.serviceLevel),
+      join(t("inTime"), promise),
+      rateServiceLevel(board),
+    ),
+    drawFigure(
+      [formatCount(board.agentsBusy), small({}, ` / ${formatCount(board.agentsAtWork)}`)],
+      t("busy"),
+    ),
+  );
+}
+
+/** @param {string} name @param {Parameters<typeof t>[0][]} columns @param {ComponentChildren} rows */
+function drawTable(name, columns, rows) {
+  const headings = columns.map((column) => th({ scope: "col" }, t(column)));
+  return section(
+    { class: name, tabIndex: 0, "aria-label": t(columns[0]) },
+    table({}, thead({}, tr({}, headings)), tbody({}, rows)),
+  );
+}
+
+/** @param {Api.Board} board */
+export function drawQueues(board) {
+  const { queues = [] } = board;
+  const most = Math.max(10, ...queues.map(({ state }) => state?.waiting ?? 0));
+  const rows = queues.map((queue) => {
+    const { state = {} } = queue;
+    const urgency = rateWait(board, queue) || rateServiceLevel(state);
+    const bar = span({ class: "bar", style: { "--share": (state.waiting ?? 0) / most } });
+    const opening = state.nextOpeningMs ? formatOpening(board, state.nextOpeningMs) : t("closed");
+    return tr(
+      { class: urgency },
+      th({ scope: "row" }, drawMark(urgency), bdi({}, formatId(state.queueId))),
+      state.open || state.waiting
+        ? [
+            td({}, bar, formatCount(state.waiting)),
+            td({}, formatWait(measureWait(board, state.oldestArrivalMs))),
+            td({}, formatPercent(state.serviceLevel)),
+            td({}, formatCount(state.agentsReady)),
+          ]
+        : td({ colSpan: 4, class: "soft" }, opening),
+    );
+  });
+  return drawTable(
+    queues.length > 5 ? "queues dense" : "queues",
+    ["queue", "waiting", "longest", "inTime", "free"],
+    rows,
+  );
+}
+
+/**
+ * Returns the position of a time in the viewer's day, from 0 to 1.
+ * @param {Api.Board} board
+ * @param {string | undefined} ms
+ */
+function locateInDay(board, ms) {
+  const [start, end] = [0, 24].map((hour) =>
+    new Date(toShownTime(board.nowMs)).setHours(hour, 0, 0, 0),
+  );
+  return Math.min(1, Math.max(0, (toShownTime(ms) - start) / (end - start)));
+}
+
+/** @param {Api.Board} board @param {Api.BoardRegion} region */
+function listShiftsToday(board, { rota = [] }) {
+  return rota
+    .map((shift) => ({
+      ...shift,
+      from: locateInDay(board, shift.fromMs),
+      to: locateInDay(board, shift.toMs),
+    }))
+    .filter(({ from, to }) => from < to);
+}
+
+/** @param {Api.Board} board */
+export function drawRota(board) {
+  const now = locateInDay(board, board.nowMs);
+  const rows = [...(board.regions ?? [])]
+    .sort((a, b) => (b.agentsAtWork ?? 0) - (a.agentsAtWork ?? 0))
+    .slice(0, ROTA_ROWS_MAX)
+    .sort((a, b) => (b.place?.longitude ?? 0) - (a.place?.longitude ?? 0))
+    .map((region) => {
+      const shifts = listShiftsToday(board, region).map(({ from, to }) =>
+        span({
+          class: from <= now && now < to ? "current" : "",
+          style: { "--from": from, "--to": to },
+        }),
+      );
+      return [span({}, formatId(region.regionId)), div({ class: "shifts" }, shifts)];
+    });
+  const hours = [0, 6, 12, 18, 24].map((hour) => span({}, formatCount(hour, 2)));
+  return div(
+    { class: "rota", role: "img", "aria-label": t("rota"), style: { "--time": now } },
+    div({ class: "hours soft" }, hours),
+    rows,
+  );
+}
+
+/** Shows the content of map and rota as text. @param {Api.Board} board */
+export function drawRegionTable(board) {
+  const rows = board.regions?.map((region) => {
+    const { tone, text } = describeRegion(board, region);
+    const shifts = listShiftsToday(board, region).map(({ fromMs, toMs, from, to }) =>
+      to - from === 1 ? t("allDay") : `${formatClock(fromMs)}–${formatClock(toMs)}`,
+    );
+    const flows = board.flows
+      ?.filter((flow) => flow.regionId === region.regionId)
+      .map((flow) => `${formatId(flow.zone?.split("/").pop())} ${formatCount(flow.chats)}`);
+    const cells = [
+      formatClock(board.nowMs, region.zone),
+      text,
+      formatCount(region.waiting),
+      [...new Set(shifts)].join(", "),
+      flows?.join(", "),
+    ];
+    return tr(
+      { class: tone },
+      th({ scope: "row" }, formatId(region.regionId)),
+      cells.map((cell) => td({}, cell)),
+    );
+  });
+  return drawTable("regions", ["region", "localTime", "agents", "waiting", "rota", "flows"], rows);
+}

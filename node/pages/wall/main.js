@@ -1,0 +1,126 @@
+// The wallboard: sign-in, the stream of figures, and the layout.
+import { signal } from "@preact/signals";
+import { h, render } from "preact";
+import { ApiError, watch } from "../shared/api.js";
+import { tags } from "../shared/elements.js";
+import { reloadOnNewVersion, resumeSession, signIn } from "../shared/session.js";
+import { drawFigures, drawQueues, drawRegionTable, drawRota } from "./figures.js";
+import { formatClock, formatId, t } from "./format.js";
+import { drawMap } from "./map.js";
+
+const { a, b, bdi, button, code, form, h1, header, input, label, main, p } = tags;
+/** Figures arrive once a second, and count as stale after this time. */
+const STALE_MS = 5000;
+
+const latest = signal(/** @type {Api.Board | undefined} */ (undefined));
+const stream = signal(/** @type {ReturnType<typeof watch> | undefined} */ (undefined));
+const signInError = signal("");
+const asTable = signal(false);
+
+function followBoard() {
+  stream.value = watch(
+    "PageService/WatchBoard",
+    () => ({}),
+    (board) => (latest.value = board),
+    {
+      silenceMs: STALE_MS,
+      onEnd(error) {
+        if (!/unauthenticated|permission/.test(error?.code ?? ""))
+          return setTimeout(followBoard, STALE_MS);
+        stream.value = latest.value = undefined;
+        signInError.value = t("rejected");
+      },
+    },
+  );
+}
+
+/** @param {import("preact").TargetedSubmitEvent<HTMLFormElement>} event */
+function submitKey(event) {
+  event.preventDefault();
+  signIn(event.currentTarget.key.value).then(followBoard, (error) => {
+    signInError.value = t(ApiError.from(error).transient ? "unreachable" : "rejected");
+  });
+}
+
+function drawSignIn() {
+  return form(
+    { onSubmit: submitKey },
+    label({}, t("key"), input({ name: "key", type: "password", required: true })),
+    p(
+      { class: "soft" },
+      t("keyHelp"),
+      code({ dir: "ltr" }, "meridian keys create wall --role board"),
+    ),
+    p({ role: "alert", class: "now" }, signInError.value),
+    button({ class: "primary" }, t("signIn")),
+    document.documentElement.dataset.oidc === "true" && a({ href: "/wall/sign-in" }, t("company")),
+  );
+}
+
+/** @param {Api.Board} board */
+function drawCluster({ nodes = [] }) {
+  const reachable = nodes.filter((node) => !node.unreachable).length;
+  const leader = nodes.find((node) => node.leader);
+  return p(
+    { class: reachable < nodes.length ? "now" : "soft" },
+    reachable < nodes.length && "▲ ",
+    t("nodes", { reachable, all: nodes.length }),
+    leader && ` · ${t("leader", { region: formatId(leader.regionId) })}`,
+  );
+}
+
+function Wallboard() {
+  const board = latest.value;
+  if (!board || !stream.value) {
+    return main(
+      { class: "entrance" },
+      h1({}, t("title")),
+      stream.value ? p({}, t("connecting")) : drawSignIn(),
+    );
+  }
+  const { staleMs = 0 } = board;
+  const stale = stream.value.state.value !== "live" || staleMs > STALE_MS;
+  const time = formatClock(String(Number(board.nowMs) - staleMs));
+  return [
+    header(
+      {},
+      h1({}, "Meridian"),
+      bdi({ class: "soft" }, board.workspaceName),
+      p({ role: "status", class: "soon" }, stale && `◆ ${t("stale", { time })}`),
+      !stale && drawCluster(board),
+      button(
+        {
+          "aria-keyshortcuts": "Alt+T",
+          "aria-pressed": asTable.value,
+          onClick: () => (asTable.value = !asTable.value),
+        },
+        t("table"),
+      ),
+      b({}, formatClock(board.nowMs)),
+    ),
+    main(
+      { class: stale ? "board stale" : "board" },
+      drawFigures(board),
+      asTable.value ? drawRegionTable(board) : drawMap(board),
+      drawQueues(board),
+      drawRota(board),
+    ),
+  ];
+}
+
+/** Browsers release the lock when the page is hidden, and may deny it to save power. */
+function keepScreenAwake() {
+  navigator.wakeLock?.request().catch(() => {});
+}
+
+document.title = `${t("title")} · Meridian`;
+const session = await resumeSession();
+if (session.signedIn) followBoard();
+if (session.error) signInError.value = t("rejected");
+render(h(Wallboard, {}), document.body);
+document.addEventListener("visibilitychange", keepScreenAwake);
+addEventListener("keydown", (event) => {
+  if (event.altKey && event.code === "KeyT") asTable.value = !asTable.value;
+});
+keepScreenAwake();
+reloadOnNewVersion();

@@ -1,0 +1,117 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
+import { Shop } from "./harness/shop.js";
+import { eventually } from "./harness/wait.js";
+
+const faulty = { expectedErrors: NETWORK_ERRORS };
+const flags = () => ["--messages-per-second=1000"];
+const listNumbers = (length) => Array.from({ length }, (_, index) => `${index}`);
+
+describe("the widget on a bad network", () => {
+  const shop = new Shop({ flags });
+
+  it("notices a freeze of 30 s and catches up", async (test) => {
+    const { visitor, agent } = await shop.startChat(test, faulty);
+    shop.cluster.network.freeze();
+    const freeze = sleep(30_000);
+    await agent.say("Are you there?");
+    await visitor.say("In a tunnel");
+    await visitor.waitForText("waiting for the network");
+    await visitor.waitForText("Reconnecting");
+    await inspect(visitor.frame, "widget-reconnecting");
+    await freeze;
+    shop.cluster.network.restore();
+    await visitor.waitForThread(["Hello", "Are you there?", "In a tunnel"]);
+    await visitor.frame.getByText("Reconnecting").waitFor({ state: "detached" });
+  });
+
+  it("stores a message once if its answer is lost", async (test) => {
+    const [agent] = await shop.openQueue();
+    const visitor = await shop.visit(test, faulty);
+    await visitor.frame.evaluate(() => {
+      const [original, seen] = [fetch, new Set()];
+      window.fetch = async (url, options) => {
+        const response = await original(url, options);
+        if (seen.has(url) || !/StartChat|SendMessages/.test(url)) return response;
+        seen.add(url);
+        throw new TypeError("the answer is lost");
+      };
+    });
+    for (const text of listNumbers(3)) await visitor.say(text);
+    await visitor.waitForThread(listNumbers(3));
+    await agent.accept();
+    assert.deepEqual(await agent.listTexts(), listNumbers(3));
+  });
+
+  it("replaces a stream that is alive and delivers nothing", async (test) => {
+    await shop.openQueue();
+    const visitor = await shop.visit(test, faulty);
+    await visitor.frame.evaluate(() => {
+      const original = fetch;
+      window.fetch = (url, options) => {
+        if (!url.endsWith("WatchConversation")) return original(url, options);
+        window.fetch = original;
+        const pull = async (stream) => {
+          await new Promise((resolve) => setTimeout(resolve, 200));
+          options.signal.throwIfAborted();
+          stream.enqueue(new TextEncoder().encode("event: alive\ndata: {}\n\n"));
+        };
+        return new Response(new ReadableStream({ pull }));
+      };
+    });
+    for (const text of listNumbers(2)) await visitor.say(text);
+    await visitor.waitForThread(listNumbers(2));
+  });
+
+  it("shows the newest messages after a long break, and the others on demand", async (test) => {
+    const { visitor, agent } = await shop.startChat(test, faulty);
+    shop.cluster.network.refuse();
+    const texts = listNumbers(220);
+    for (let start = 0; start < texts.length; start += 20) {
+      await agent.say("", { messages: texts.slice(start, start + 20).map((text) => ({ text })) });
+    }
+    shop.cluster.network.restore();
+    for (let shown = 50; shown < texts.length; shown += 50) {
+      await visitor.waitForThread(texts.slice(-shown));
+      await visitor.click("Earlier messages");
+    }
+    await visitor.waitForThread(["Hello", ...texts]);
+  });
+
+  it("offers to resend a message that arrived after the chat closed", async (test) => {
+    const { visitor, agent } = await shop.startChat(test, {
+      expectedErrors: /net::ERR_|status of 400/,
+    });
+    shop.cluster.network.refuse();
+    await visitor.say("One more thing");
+    await agent.act({ endChat: { chatId: agent.chatId } });
+    shop.cluster.network.restore();
+    await visitor.waitForText("The chat has ended");
+    await visitor.click("Not sent. Try again");
+    await visitor.waitForThread(["One more thing"]);
+  });
+});
+
+for (const role of ["follower", "leader"]) {
+  describe(`the widget on a ${role}`, () => {
+    const shop = new Shop({ size: 3, flags });
+
+    it("loses and repeats nothing if that node is killed while the visitor writes", async (test) => {
+      const { cluster } = shop;
+      const leader = await cluster.findLeader();
+      const victim = cluster.nodes.find((node) => (node === leader) === (role === "leader"));
+      cluster.prefer(victim);
+      const { visitor, agent } = await shop.startChat(test, faulty);
+      for (const text of listNumbers(8)) {
+        await visitor.say(text);
+        if (text === "3") await cluster.kill(victim);
+      }
+      const texts = ["Hello", ...listNumbers(8)];
+      await eventually(async () => assert.deepEqual(await agent.listTexts(), texts));
+      await agent.say("All here");
+      await visitor.waitForThread([...texts, "All here"]);
+    });
+  });
+}

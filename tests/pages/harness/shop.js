@@ -1,0 +1,126 @@
+import assert from "node:assert/strict";
+import { after, before } from "node:test";
+import { ScriptedAgent } from "./agent.js";
+import { launchBrowser, openPage } from "./browser.js";
+import { Cluster } from "./cluster.js";
+import { eventually } from "./wait.js";
+import { startWebsite } from "./website.js";
+
+/** A visitor's open widget. */
+export class Visitor {
+  static async openWidget(page, activate = (button) => button.click()) {
+    const launcher = page.locator("meridian-chat button");
+    await activate(launcher);
+    const frame = await (await page.waitForSelector("meridian-chat iframe")).contentFrame();
+    await frame.waitForSelector("footer textarea:focus");
+    return Object.assign(new Visitor(), {
+      page,
+      frame,
+      launcher,
+      field: frame.locator("footer textarea"),
+    });
+  }
+
+  async say(text) {
+    await this.field.fill(text);
+    await this.field.press("Enter");
+  }
+
+  click(name) {
+    return this.frame.getByRole("button", { name, exact: true }).click();
+  }
+
+  waitForText(text) {
+    return this.frame.getByText(text).first().waitFor();
+  }
+
+  /** Waits until the thread has exactly these messages, and none is unsent. */
+  waitForThread(texts) {
+    return eventually(async () => {
+      assert.deepEqual(await this.frame.locator("[role=log] p").allTextContents(), texts);
+      assert.equal(await this.frame.locator(".message").count(), texts.length);
+    });
+  }
+}
+
+/** A cluster, a website and a browser for the enclosing suite. */
+export class Shop {
+  #queues = 0;
+
+  constructor(clusterOptions) {
+    before(async () => {
+      this.cluster = await Cluster.start(clusterOptions);
+      this.website = await startWebsite(this.cluster);
+      this.browser = await launchBrowser(this.cluster);
+    });
+    after(async () => {
+      this.website?.stop();
+      await Promise.all([this.browser?.close(), this.cluster?.stop()]);
+    });
+  }
+
+  /** Gives the widget a new queue, so that tests share no chats. Returns its signed-on agents. */
+  async openQueue({ names = ["Bruno"], queue, widget, schedules = [] } = {}) {
+    this.queueId = `queue-${++this.#queues}`;
+    const queues = [this.queueId];
+    const languages = ["en", "de", "ar", "he", "ja"].map((language) => ({
+      language,
+      level: "native",
+    }));
+    const agents = names.map((name, index) => ({
+      id: `${this.queueId}-${index}`,
+      name,
+      region: "eu",
+      languages,
+      queues,
+      capacity: 1,
+    }));
+    await this.cluster.apply({
+      workspace: {
+        name: "Acme Support",
+        widgets: [{ id: "shop", origins: [this.website.origin], queues, ...widget }],
+      },
+      regions: [{ id: "eu", zone: "Europe/Berlin", schedule: "office" }],
+      schedules: [
+        { id: "office", zone: "UTC", week: [{ days: ["mon"], from: "09:00", to: "17:00" }] },
+        ...schedules,
+      ],
+      queues: [{ id: this.queueId, offer_timeout: "5m", ...queue }],
+      agents,
+    });
+    const signedOn = [];
+    for (const { id } of agents) signedOn.push(await ScriptedAgent.signOn(this.cluster, id));
+    return signedOn;
+  }
+
+  /** Opens a page of the website. `site` goes to `publish`, and the rest to `openPage`. */
+  async browse(test, { site, ...options } = {}) {
+    const page = await openPage(test, this.browser, {
+      viewport: { width: 640, height: 680 },
+      ...options,
+    });
+    await page.goto(this.website.publish(site));
+    return page;
+  }
+
+  async visit(test, options) {
+    return Visitor.openWidget(await this.browse(test, options));
+  }
+
+  /** Returns both sides of an active chat whose first message is "Hello". */
+  async startChat(test, { queue, ...options } = {}) {
+    const [agent] = await this.openQueue({ queue });
+    const visitor = await this.visit(test, options);
+    await visitor.say("Hello");
+    await agent.accept();
+    await visitor.waitForText("Bruno joined");
+    return { visitor, agent };
+  }
+
+  async listChats() {
+    return (
+      (await this.cluster.call("SupervisorService/ListChats", { queueId: this.queueId })).chats ??
+      []
+    );
+  }
+}

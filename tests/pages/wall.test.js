@@ -1,0 +1,178 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { after, before, describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
+import {
+  NETWORK_ERRORS,
+  inspect,
+  launchBrowser,
+  openPage,
+  recordDownloads,
+} from "./harness/browser.js";
+import { Cluster } from "./harness/cluster.js";
+import { eventually } from "./harness/wait.js";
+
+const ZONES = {
+  eu: "Europe/Dublin",
+  us: "America/New_York",
+  ap: "Asia/Singapore",
+  brazil: "America/Sao_Paulo",
+  sydney: "Australia/Sydney",
+};
+const STAFFED = ["eu", "eu", "eu", "us", "us", "ap", "brazil"];
+const VISITORS = [
+  "America/Los_Angeles",
+  "Africa/Nairobi",
+  "Asia/Kolkata",
+  "America/Lima",
+  "Europe/Helsinki",
+  "Asia/Tokyo",
+];
+const week = [
+  { days: ["mon", "tue", "wed", "thu", "fri", "sat", "sun"], from: "08:00", to: "17:00" },
+];
+const CONFIGURATION = {
+  workspace: { name: "Acme Support" },
+  schedules: Object.entries(ZONES).map(([id, zone]) => ({ id, zone, week })),
+  regions: Object.entries(ZONES).map(([id, zone]) => ({ id, zone, schedule: id })),
+  queues: [
+    { id: "support", auto_accept: true, service_level: 90 },
+    { id: "accounts", answer_target: "10m" },
+    { id: "billing", answer_target: "1s" },
+    { id: "sales" },
+  ],
+  agents: STAFFED.map((region, index) => ({
+    id: `agent-${index}`,
+    name: "Agent",
+    region,
+    languages: [{ language: "en", level: "native" }],
+    queues: ["support"],
+    capacity: 1,
+  })),
+};
+
+describe("the wallboard", () => {
+  let cluster, browser, key;
+
+  before(async () => {
+    cluster = await Cluster.start({ size: 3 });
+    browser = await launchBrowser(cluster);
+    await cluster.apply(CONFIGURATION);
+    await cluster.call("AdminService/SetEmergencyClose", { requestId: "1", queueId: "sales" });
+    key = await cluster.createKey("wall", "board");
+    for (const { id } of CONFIGURATION.agents) await ScriptedAgent.signOn(cluster, id);
+  });
+  after(() => Promise.all([browser?.close(), cluster?.stop()]));
+
+  const openScreen = (test, options) =>
+    openPage(test, browser, {
+      viewport: { width: 1600, height: 900 },
+      expectedErrors: NETWORK_ERRORS,
+      ...options,
+    });
+  const startChat = (fields) =>
+    cluster.call("VisitorService/StartChat", { requestId: randomUUID(), ...fields });
+
+  async function showBoard(page, query = "") {
+    await page.goto(`${cluster.origin}/wall${query}#key=${key}`);
+    await page.waitForSelector(".board");
+    return page;
+  }
+
+  it("asks for its key once", async (test) => {
+    const page = await openScreen(test, { expectedErrors: /status of 401/ });
+    await page.goto(`${cluster.origin}/wall`);
+    await page.getByLabel("Key").fill("wrong");
+    await page.keyboard.press("Enter");
+    await page.getByText("Access was denied").waitFor();
+    await inspect(page, "wall-sign-in");
+    await page.getByLabel("Key").fill(key);
+    await page.keyboard.press("Enter");
+    await page.waitForSelector(".board");
+    await page.reload();
+    await page.waitForSelector(".board");
+  });
+
+  it("shows figures, the worst queue first, and who answered whom", async (test) => {
+    const page = await openScreen(test);
+    const checkBudget = recordDownloads(page);
+    await showBoard(page);
+    assert.equal(page.url(), `${cluster.origin}/wall`);
+    for (let count = 0; count < 9; count++)
+      await startChat({ queueId: count < 7 ? "billing" : "accounts", regionId: "us" });
+    for (const zone of VISITORS) await startChat({ queueId: "support", zone });
+    await eventually(async () => {
+      assert.match((await page.locator("dd").allTextContents()).join(), /^9,\d+:\d\d,100%,6 \/ 7$/);
+      assert.equal(await page.locator("tbody th").first().textContent(), "▲ Billing");
+      assert.equal(await page.locator(".arc").count(), VISITORS.length);
+    });
+    await inspect(page, "wall");
+    await page.keyboard.press("Alt+t");
+    await page.getByRole("row", { name: /^US .* 2 agents at work 9/ }).waitFor();
+    await inspect(page, "wall-table");
+    await checkBudget(test, { kilobytes: 80, requests: 25 });
+  });
+
+  it("puts the sun where the demo's clock says", async (test) => {
+    const page = await openScreen(test);
+    for (const [hour, inDublin, isLit] of [
+      [0, "01:00", (x) => x > 800],
+      [12, "13:00", (x) => x < 700],
+    ]) {
+      await showBoard(
+        page,
+        `?began=${Date.now()}&from=${Date.UTC(2026, 5, 21, hour, 0, 30)}&speed=0.001`,
+      );
+      await page.getByText(`EU ${inDublin}`).waitFor();
+      // South of the tropics, Australia is lit at midnight UTC, and the other continents at noon.
+      const daylight = await page.locator(".land path").last().getAttribute("d");
+      const south = [...daylight.matchAll(/M(\S+) (.+?)h/g)].filter(([, , y]) => y > 400);
+      assert.ok(south.length > 10 && south.every(([, x]) => isLit(x)), `at ${hour}:00 UTC`);
+    }
+  });
+
+  it("speaks Arabic, and German on a phone", async (test) => {
+    const arabic = await showBoard(await openScreen(test, { locale: "ar-EG" }));
+    await arabic.getByRole("button", { name: "جدول" }).waitFor();
+    await inspect(arabic, "wall-ar");
+    const phone = await showBoard(
+      await openScreen(test, { locale: "de", viewport: { width: 320, height: 1200 } }),
+    );
+    assert.equal(await phone.evaluate(() => document.documentElement.scrollWidth), 320);
+    await inspect(phone, "wall-de-phone");
+  });
+
+  it("reloads if a node lacks its files, and if the nodes have a new version", async (test) => {
+    const page = await openScreen(test, { expectedErrors: /status of 404|net::ERR_/ });
+    let missing = 1;
+    await page.route("**/wall/map.js", (route) =>
+      missing-- > 0 ? route.fulfill({ status: 404 }) : route.continue(),
+    );
+    await page.clock.install();
+    await showBoard(page);
+    assert.ok(missing < 0);
+
+    await page.route("**/WatchBoard", (route) =>
+      route.fulfill({ headers: { "meridian-pages": "newer" } }),
+    );
+    cluster.network.cut();
+    let reloaded = false;
+    page.on("load", () => (reloaded = true));
+    await eventually(async () => {
+      await page.clock.fastForward(60_000);
+      if (!reloaded) await page.waitForEvent("load", { timeout: 2000 });
+    });
+  });
+
+  it("marks stale figures and a dead region", async (test) => {
+    const page = await showBoard(await openScreen(test));
+    cluster.network.freeze();
+    await page.getByText("No connection. These figures are from").waitFor();
+    await inspect(page, "wall-stale");
+    await cluster.kill(cluster.nodes[0]);
+    cluster.network.restore();
+    await page.getByText("nodes up: 2 of 3").waitFor();
+    await page.locator(".region", { hasText: /^EU.*nodes down/ }).waitFor();
+    await inspect(page, "wall-region-down");
+  });
+});

@@ -1,0 +1,194 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { describe, it } from "node:test";
+import { inspect } from "./harness/browser.js";
+import { Shop, Visitor } from "./harness/shop.js";
+import { eventually } from "./harness/wait.js";
+
+const HOUR_MS = 3_600_000;
+
+describe("the widget", () => {
+  const shop = new Shop();
+  const addChat = () =>
+    shop.cluster.call("VisitorService/StartChat", {
+      requestId: randomUUID(),
+      queueId: shop.queueId,
+    });
+
+  it("carries a chat from the first word to the rating", async (test) => {
+    const [bruno, mei] = await shop.openQueue({ names: ["Bruno", "Mei"] });
+    await mei.act({ setPresence: { presence: "PRESENCE_BREAK" } });
+    const visitor = await shop.visit(test);
+    const { frame } = visitor;
+    await visitor.waitForText("Someone is free");
+    await inspect(frame, "widget-before");
+
+    const texts = [
+      "My invoice shows two charges for May",
+      "Hi Ana, I see both. One was refunded this morning.",
+      "Thank you! Can you send the receipt?",
+    ];
+    await visitor.say(texts[0]);
+    await visitor.waitForText("You are next");
+    const { chatId, zone, pageUrl } = await bruno.accept();
+    assert.deepEqual([zone, pageUrl], ["Europe/Berlin", visitor.page.url()]);
+    await eventually(async () => {
+      await bruno.converse("SetTyping");
+      await frame.getByText("Bruno is writing").waitFor({ timeout: 4000 });
+    });
+    await bruno.say("An internal note", { internal: true });
+    await bruno.say(texts[1]);
+    await visitor.say(texts[2]);
+    await visitor.waitForThread(texts);
+    await bruno.converse("MarkRead", { number: 4 });
+    await visitor.waitForText("seen");
+    await inspect(frame, "widget-active");
+
+    await frame.getByText(texts[2]).hover();
+    await frame.getByRole("button", { name: "Remove" }).last().click();
+    await visitor.waitForThread([texts[0], texts[1], "Message removed"]);
+    await mei.act({ setPresence: { presence: "PRESENCE_AVAILABLE" } });
+    await bruno.act({ transferChat: { chatId, agentId: mei.staff.agentId } });
+    await visitor.waitForText("Bruno is handing you over");
+    await mei.accept();
+    await mei.say("<b>Here</b>: https://acme.example/receipt.");
+    await visitor.waitForText("<b>Here</b>");
+    assert.equal(
+      await frame.getByRole("link").getAttribute("href"),
+      "https://acme.example/receipt",
+    );
+    await inspect(frame, "widget-handed-over");
+
+    await visitor.click("Menu");
+    await inspect(frame, "widget-menu");
+    await visitor.click("End the chat");
+    await frame.getByLabel("4 of 5").check();
+    await frame.getByLabel("Comment").fill("Quick and kind");
+    await inspect(frame, "widget-ended");
+    await visitor.click("Submit");
+    await frame.getByRole("heading", { name: "Thank you!" }).waitFor();
+    assert.match(await shop.cluster.run("chats", "explain", chatId), /4 of 5/);
+
+    await bruno.act({ setPresence: { presence: "PRESENCE_BREAK" } });
+    await visitor.say("One more question");
+    await visitor.waitForThread(["One more question"]);
+    assert.equal((await mei.accept()).previousChatId, chatId);
+  });
+
+  it("works by keyboard alone", async (test) => {
+    const [agent] = await shop.openQueue();
+    const page = await shop.browse(test);
+    async function press(...keys) {
+      for (const key of keys) await page.keyboard.press(key);
+    }
+    const visitor = await Visitor.openWidget(page, () => press("Tab", "Enter"));
+    await press("a", "Shift+Enter", "b", "Enter");
+    await visitor.waitForThread(["a\nb"]);
+    await agent.act({ endChat: { chatId: (await agent.accept()).chatId } });
+    await visitor.waitForText("How did we do?");
+    await press(...Array(4).fill("Shift+Tab"), "Space", "Enter");
+    await visitor.waitForText("Thank you!");
+    await press("Escape");
+    await page.waitForSelector("meridian-chat button:focus");
+  });
+
+  it("warns an idle visitor, and explains a move to another channel", async (test) => {
+    const { visitor, agent } = await shop.startChat(test, { queue: { idle_warning: "1s" } });
+    await agent.say("Which order is it?");
+    await visitor.waitForText("Still there?");
+    await agent.act({
+      escalate: { chatId: agent.chatId, channel: "phone", reference: "1", dueInMs: HOUR_MS },
+    });
+    await visitor.waitForText("We will follow up outside this chat");
+    await inspect(visitor.frame, "widget-tracked");
+  });
+
+  it("shows the place in line, and keeps the text if the line is full", async (test) => {
+    await shop.openQueue({ queue: { waiting_max: 3 } });
+    for (let count = 0; count < 3; count++) await addChat();
+    const visitor = await shop.visit(test);
+    await visitor.say("My invoice shows two charges for May");
+    await visitor.waitForText("3your place in line");
+    await inspect(visitor.frame, "widget-waiting");
+
+    const late = await shop.visit(test, { expectedErrors: /status of 429/ });
+    await late.waitForText("The line is full");
+    await late.say("Anybody there?");
+    await late.waitForText("Please try again in 5 min");
+    assert.equal(await late.field.inputValue(), "Anybody there?");
+    await inspect(late.frame, "widget-full");
+
+    await visitor.click("Leave a message");
+    await visitor.frame.getByLabel("Email address").fill("ana@example.com");
+    await visitor.click("Submit");
+    await visitor.waitForText("We will answer here or at ana@example.com");
+  });
+
+  it("shows the opening in the visitor's time and books a call", async (test) => {
+    const opens = new Date(Date.now() + 48 * HOUR_MS).setUTCHours(0, 0, 0, 0);
+    const date = new Date(opens).toISOString().slice(0, 10);
+    const schedule = {
+      id: "later",
+      zone: "UTC",
+      exceptions: [{ date, hours: [{ from: "00:00", to: "08:00" }] }],
+    };
+    await shop.openQueue({ queue: { schedule: "later" }, schedules: [schedule] });
+    const visitor = await shop.visit(test, { timezoneId: "Asia/Tokyo" });
+    await visitor.waitForText(/We are back .* 0?9:00/);
+    await inspect(visitor.frame, "widget-closed");
+    await visitor.click("Ask for a call");
+    await visitor.frame.getByLabel("Phone number").fill("+81 3 0000 0000");
+    await visitor.frame.getByLabel("Message").fill("Please call about my order");
+    await visitor.frame.getByLabel("When?").selectOption({ index: 2 });
+    await inspect(visitor.frame, "widget-call-back");
+    await visitor.click("Submit");
+    await visitor.waitForText(/We will call you .* 10:00/);
+    await visitor.waitForThread(["Please call about my order"]);
+    await inspect(visitor.frame, "widget-call-booked");
+    const [{ callBackMs, contact }] = await shop.listChats();
+    assert.deepEqual([Number(callBackMs), contact], [opens + HOUR_MS, "+81 3 0000 0000"]);
+
+    const japanese = await shop.visit(test, { locale: "ja-JP", timezoneId: "Asia/Tokyo" });
+    await japanese.waitForText("9:00 に再開します");
+    await inspect(japanese.frame, "widget-ja");
+  });
+
+  for (const [locale, direction, question, answer] of [
+    ["ar-EG", "rtl", "في فاتورتي عمليتا خصم لشهر مايو", "أهلًا بك. أعدنا إحداهما صباح اليوم."],
+    // Hebrew has no translation, so only its messages run from right to left.
+    ["he-IL", "ltr", "איפה ההזמנה שלי?", "היא תגיע מחר."],
+  ]) {
+    it(`gives each message its own direction in ${locale}`, async (test) => {
+      const [agent] = await shop.openQueue();
+      const visitor = await shop.visit(test, { locale });
+      await visitor.say(question);
+      await agent.accept();
+      await agent.say(answer);
+      await visitor.say("Order AC-4471 (May)");
+      await visitor.waitForThread([question, answer, "Order AC-4471 (May)"]);
+      const directions = await visitor.frame
+        .locator("body, .message p")
+        .evaluateAll((all) => all.map((element) => getComputedStyle(element).direction));
+      assert.deepEqual(directions, [direction, "rtl", "rtl", "ltr"]);
+      await inspect(visitor.frame, `widget-${locale}`);
+    });
+  }
+
+  it("fills a small phone, in German with text of double size", async (test) => {
+    await shop.openQueue();
+    const viewport = { width: 320, height: 640 };
+    const visitor = await shop.visit(test, { locale: "de-DE", viewport });
+    await visitor.waitForText("Wie können wir helfen?");
+    assert.deepEqual(await visitor.page.locator("iframe").boundingBox(), {
+      x: 0,
+      y: 0,
+      ...viewport,
+    });
+    const overflows = await visitor.frame.locator("html, main").evaluateAll((all) => {
+      document.documentElement.style.fontSize = "200%";
+      return all.map((element) => element.scrollWidth - element.clientWidth);
+    });
+    assert.deepEqual(overflows, [0, 0]);
+    await inspect(visitor.frame, "widget-de-large");
+  });
+});
