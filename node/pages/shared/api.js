@@ -83,7 +83,9 @@ export async function retry(action, onRetry) {
     try {
       return await action();
     } catch (error) {
-      if (!(error instanceof ApiError && error.transient)) throw error;
+      if (!(error instanceof ApiError)) throw error;
+      // An agent is also fenced while the desk resumes its session.
+      if (!error.transient && error.reason !== "SESSION_FENCED") throw error;
       onRetry?.(error);
       await backOff(attempt, error);
     }

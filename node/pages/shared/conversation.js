@@ -98,6 +98,11 @@ export class Conversation {
     this.#queue = this.#queue.then(() => this.#deliver(unsent));
   }
 
+  /** Waits until every message is stored or has failed. */
+  flush() {
+    return this.#queue;
+  }
+
   /** @param {Unsent} unsent */
   discard(unsent) {
     this.unsent.value = this.unsent.value.filter((other) => other !== unsent);

@@ -1,0 +1,195 @@
+// Every action of the desk. Buttons, keys and the palette share these lists.
+import { computed } from "@preact/signals";
+import { tags } from "../shared/elements.js";
+import { signOut } from "../shared/session.js";
+import { hasAgent, selected, selectedId, sortedChats } from "./chats.js";
+import { focusComposer, listComposerCommands } from "./composer.js";
+import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
+import * as dialogs from "./dialogs.js";
+import { attempt, fileOptions, isSupervisor, me, settings } from "./state.js";
+import { supervise } from "./supervision.js";
+import { t } from "./text.js";
+import * as work from "./work.js";
+
+/** @import { DeskChat } from "./chats.js" */
+/** @import { Command } from "./controls.js" */
+
+const { dd, dl, dt, input, kbd, label } = tags;
+
+/** A new offer ignores its keys for this long, because they were meant for something else. */
+const OFFER_GUARD_MS = 400;
+
+const firstOffer = computed(() => work.offers.value.at(0));
+let offerShownAt = 0;
+firstOffer.subscribe(() => (offerShownAt = performance.now()));
+
+/** @param {work.DeskOffer | undefined} offer @returns {Command[]} */
+export function listOfferCommands(offer) {
+  if (!offer) return [];
+  const [accept, decline] = offer === firstOffer.value ? "AD" : "";
+  return [
+    { label: t("takeIt"), key: accept, run: () => work.acceptOffer(offer) },
+    { label: t("notNow"), key: decline, run: () => dialogs.openDecline(offer) },
+  ];
+}
+
+/** @param {DeskChat} chat @returns {Command[]} */
+export function listChatCommands(chat) {
+  const { chatId } = chat.state.value;
+  if (chat.group === "supervised") return listSupervisorCommands(chat);
+  if (chat.group === "gone") return [{ label: t("close"), key: "E", run: () => chat.remove() }];
+  if (chat.group === "wrapUp") {
+    const run = () => work.leaveChat(chat, { finishWrapUp: { chatId } });
+    return [{ label: t("finishWrapUp"), key: "E", run }];
+  }
+  if (!chat.isOwned) {
+    const run = () => work.leaveChat(chat, { endChat: { chatId } });
+    return [{ label: t("leave"), key: "E", run }];
+  }
+  return [
+    { label: t("handOver"), key: "H", run: () => dialogs.openHandOver(chat) },
+    { label: t("askColleague"), key: "C", run: () => dialogs.openAskColleague(chat) },
+    { label: t("end"), key: "E", run: () => dialogs.openEnd(chat) },
+  ];
+}
+
+/** @param {DeskChat} chat @returns {Command[]} */
+function listSupervisorCommands(chat) {
+  const modes = /** @type {const} */ (["MONITOR", "WHISPER", "BARGE"]).map((mode) => ({
+    label: t(`WATCH_MODE_${mode}`),
+    pressed: chat.watchMode === `WATCH_MODE_${mode}`,
+    run: () => supervise(chat.id, `WATCH_MODE_${mode}`),
+  }));
+  return [
+    ...(hasAgent(chat.state.value) ? modes : []),
+    { label: t("move"), key: "H", run: () => dialogs.openMove(chat) },
+    { label: t("leave"), key: "E", run: () => supervise(chat.id) },
+  ];
+}
+
+/** @param {DeskChat} chat @returns {Command[]} */
+export function listTranscriptCommands(chat) {
+  if (chat.gone.value) return [];
+  const save = { label: t("saveTranscript"), run: () => dialogs.saveTranscript(chat) };
+  const email = { label: t("emailTranscript"), run: () => dialogs.openEmailTranscript(chat) };
+  return fileOptions.value.email ? [save, email] : [save];
+}
+
+export const COMMANDS = {
+  startWork: { label: t("startWork"), run: work.startWork },
+  takeChats: { label: t("takeChats"), key: "B", run: () => work.setPresence("PRESENCE_AVAILABLE") },
+  takeBreak: { label: t("takeBreak"), key: "B", run: () => work.setPresence("PRESENCE_BREAK") },
+  drain: { label: t("drain"), run: () => work.setPresence("PRESENCE_DRAINING") },
+  overtime: { label: t("overtime"), run: () => work.setPresence("PRESENCE_AVAILABLE", true) },
+  stopWork: { label: t("stopWork"), run: () => confirmStop(t("stopWork"), work.stopWork) },
+  signOut: { label: t("signOut"), run: () => confirmStop(t("signOut"), stopAndSignOut) },
+  team: { label: t("team"), key: "T", run: () => (selectedId.value = "") },
+  help: { label: t("keysAndSettings"), key: "?", run: openHelp },
+};
+
+/** @returns {Command[]} */
+export function listPresenceCommands() {
+  if (work.phase.value !== "working") return me.value.agentId ? [COMMANDS.startWork] : [];
+  const { takeChats, takeBreak, drain, stopWork } = COMMANDS;
+  const { presence } = work.agent.value;
+  if (presence === "PRESENCE_AVAILABLE") return [takeBreak, drain, stopWork];
+  if (presence === "PRESENCE_DRAINING") return [takeChats, { ...takeBreak, key: "" }, stopWork];
+  return [takeChats, stopWork];
+}
+
+/** Asks first if chats would return to their queues. @param {string} action */
+function confirmStop(action, /** @type {() => unknown} */ submit) {
+  if (work.phase.value !== "working" || !work.agentFeed.chats.length) return submit();
+  openForm(action, { fields: tags.p({}, t("stopWarning")), action, submit });
+}
+
+async function stopAndSignOut() {
+  if (work.phase.value === "working") await work.stopWork();
+  await signOut();
+  location.reload();
+}
+
+/** Lists all commands except those of an offer. @returns {Command[]} */
+function listCommands() {
+  const chat = selected.value;
+  const lists = [listChatCommands, listComposerCommands, listTranscriptCommands];
+  return [
+    ...(chat ? lists.flatMap((list) => list(chat)) : []),
+    ...listPresenceCommands(),
+    ...(isSupervisor.value ? [COMMANDS.team] : []),
+    ...sortedChats.value.map(({ id, name, state }) => ({
+      label: name,
+      detail: state.value.topic,
+      run: () => (selectedId.value = id),
+    })),
+    COMMANDS.help,
+    COMMANDS.signOut,
+  ];
+}
+
+export function openPalette() {
+  // The list is fixed, so that a new offer cannot slip under the Enter key.
+  const commands = [...listOfferCommands(firstOffer.value), ...listCommands()];
+  openPicker(t("doAnything"), { list: () => commands });
+}
+
+function openHelp() {
+  const keys = {
+    "Ctrl K": t("doAnything"),
+    "Alt ↑ ↓": t("nextChat"),
+    Esc: t("leaveField"),
+    R: t("reply"),
+    A: t("takeIt"),
+    D: t("notNow"),
+    "/": t("savedReplies"),
+    "#": t("note"),
+    H: t("handOver"),
+    C: t("askColleague"),
+    E: t("end"),
+    B: t("takeBreak"),
+    ...(isSupervisor.value && { T: t("team") }),
+    "?": t("keysAndSettings"),
+  };
+  const rows = Object.entries(keys).map(([key, text]) => [dt({}, kbd({}, key)), dd({}, text)]);
+  const switches = /** @type {const} */ (["letterKeys", "sounds"]).map((name) => {
+    const setting = settings[name];
+    const onChange = () => (setting.value = !setting.value);
+    const box = input({ type: "checkbox", checked: setting, onChange });
+    return label({ class: "choice" }, box, t(name));
+  });
+  openDialog(t("keysAndSettings"), dl({}, rows), switches);
+}
+
+/** @param {number} step */
+function selectNextChat(step) {
+  const ids = sortedChats.value.map((chat) => chat.id);
+  const index = ids.indexOf(selectedId.value);
+  selectedId.value = ids.at(index < 0 ? 0 : (index + step) % ids.length) ?? "";
+}
+
+/** @param {KeyboardEvent} event @returns {(() => unknown) | undefined} */
+function findKeyAction(event) {
+  // Keyboards for other scripts use the letter's position.
+  const key = /^[ -~]/.test(event.key) ? event.key.toUpperCase() : event.code.replace("Key", "");
+  if (event.ctrlKey || event.metaKey) return key === "K" ? openPalette : undefined;
+  if (event.altKey) {
+    const step = { ARROWDOWN: 1, ARROWUP: -1 }[key];
+    return step ? () => selectNextChat(step) : undefined;
+  }
+  const isTyping = document.activeElement?.matches("input, textarea, select");
+  if (isTyping || event.repeat || !settings.letterKeys.value) return;
+  // The agent may begin a greeting before the accepted chat has opened.
+  if (work.offers.value.some(work.isAnswered)) return;
+  if (key === "R") return focusComposer;
+  const offer = performance.now() - offerShownAt < OFFER_GUARD_MS ? undefined : firstOffer.value;
+  return [...listOfferCommands(offer), ...listCommands()].find((entry) => entry.key === key)?.run;
+}
+
+/** @param {KeyboardEvent} event */
+export function handleKey(event) {
+  if (currentDialog.value || event.defaultPrevented || event.isComposing) return;
+  const action = findKeyAction(event);
+  if (!action) return;
+  event.preventDefault();
+  attempt(action);
+}

@@ -1,0 +1,93 @@
+// The desk of agents and supervisors: starts the page and chooses the screen.
+import { effect, signal } from "@preact/signals";
+import { h, render } from "preact";
+import { useLayoutEffect } from "preact/hooks";
+import { ApiError, retry } from "../shared/api.js";
+import { tags } from "../shared/elements.js";
+import { reloadOnNewVersion, resumeSession } from "../shared/session.js";
+import { formatDuration } from "../shared/words.js";
+import { ChatView } from "./chat-view.js";
+import { chats, selected } from "./chats.js";
+import { startClock } from "./clock.js";
+import { handleKey } from "./commands.js";
+import { closeDialog, currentDialog } from "./controls.js";
+import { Header } from "./header.js";
+import { EmptyDesk, SignInScreen, StartScreen, renderScreen } from "./screens.js";
+import { Sidebar } from "./sidebar.js";
+import { checkSignIn, isSupervisor, me, problem, refreshDesk, signedOut } from "./state.js";
+import { pollTeam } from "./supervision.js";
+import { Team } from "./team.js";
+import { joinParts, t } from "./text.js";
+import { closeSession, findSession, offers, phase, reconnectAfterSleep } from "./work.js";
+
+const REFRESH_MS = 30_000;
+
+const isLoaded = signal(false);
+
+function Desk() {
+  useLayoutEffect(() => {
+    addEventListener("keydown", handleKey);
+    return () => {
+      removeEventListener("keydown", handleKey);
+      closeDialog();
+    };
+  }, []);
+  const chat = selected.value;
+  return tags.div(
+    { class: "desk" },
+    h(Header, {}),
+    h(Sidebar, {}),
+    chat ? h(ChatView, { key: chat.id, chat }) : h(isSupervisor.value ? Team : EmptyDesk, {}),
+    currentDialog.value,
+  );
+}
+
+function Page() {
+  if (signedOut.value) return h(SignInScreen, { onSignIn: loadDesk });
+  if (!isLoaded.value) return renderScreen(t("connecting"));
+  const showsDesk = phase.value === "working" || (phase.value === "idle" && isSupervisor.value);
+  return h(showsDesk ? Desk : StartScreen, {});
+}
+
+async function loadDesk() {
+  try {
+    await retry(refreshDesk);
+  } catch (error) {
+    // Nothing of the previous person may remain for the next.
+    if (isLoaded.value) return location.reload();
+    signedOut.value = { error: /denied/.test(ApiError.from(error).code) ? "no_role" : "expired" };
+    return;
+  }
+  problem.value = "";
+  signedOut.value = undefined;
+  if (me.value.agentId) await findSession();
+  if (isSupervisor.value) pollTeam();
+  isLoaded.value = true;
+}
+
+function refresh() {
+  if (isLoaded.value && !signedOut.value) refreshDesk().catch(checkSignIn);
+}
+
+render(h(Page, {}), document.body);
+setInterval(refresh, REFRESH_MS);
+startClock((sleptMs) => {
+  if (phase.value === "working") problem.value = t("slept", { time: formatDuration(sleptMs) });
+  reconnectAfterSleep(sleptMs);
+  refresh();
+});
+// A reload would mute the sounds until the next click, so a working agent keeps the old version.
+reloadOnNewVersion(() => phase.value !== "working" && !chats.value.length && !currentDialog.value);
+addEventListener("beforeunload", (event) => {
+  if (chats.value.some((chat) => chat.hasUnsentWords)) event.preventDefault();
+});
+signedOut.subscribe((cause) => cause && closeSession("idle"));
+effect(() => {
+  const count = chats.value.reduce((sum, chat) => sum + chat.unread, 0);
+  const news = offers.value.length ? t("newChat") : count && t("unread", { count });
+  document.title = joinParts(news, "Meridian");
+});
+
+const { signedIn, error } = await resumeSession();
+if (signedIn && !error) loadDesk();
+else signedOut.value = { error };

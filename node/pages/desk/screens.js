@@ -1,0 +1,84 @@
+// The screens without a chat: sign-in, the start of work, and the empty desk.
+import { ApiError } from "../shared/api.js";
+import { icon, tags } from "../shared/elements.js";
+import { signIn } from "../shared/session.js";
+import { chats } from "./chats.js";
+import { COMMANDS } from "./commands.js";
+import { renderButton, renderField } from "./controls.js";
+import { SUN } from "./header.js";
+import { me, problem, signedOut } from "./state.js";
+import { t, translateName } from "./text.js";
+import { agent, offers, phase, startWork } from "./work.js";
+
+/** @import { ComponentChildren } from "preact" */
+
+const { button, div, form, h1, main, p } = tags;
+
+/** @param {string} title @param {string} [text] @param {ComponentChildren[]} children */
+export function renderScreen(title, text, ...children) {
+  return main(
+    { class: "screen" },
+    div({ class: "stack" }, icon(SUN), h1({}, title), p({ class: "soft" }, text), children),
+  );
+}
+
+/** @param {string} text */
+const renderError = (text) => text && p({ role: "alert", class: "now" }, text);
+
+/** @param {{ onSignIn: () => void }} props */
+export function SignInScreen({ onSignIn }) {
+  const hasOidc = document.documentElement.dataset.oidc === "true";
+  const oidc = {
+    label: t("signInOidc"),
+    run: () => location.assign(`${location.pathname}/sign-in`),
+  };
+
+  /** @param {Event & { currentTarget: HTMLFormElement }} event */
+  function onSubmit(event) {
+    event.preventDefault();
+    signIn(String(new FormData(event.currentTarget).get("key"))).then(onSignIn, (error) => {
+      signedOut.value = { error: ApiError.from(error).transient ? "network" : "key" };
+    });
+  }
+
+  const error = signedOut.value?.error;
+  return renderScreen(
+    t("signIn"),
+    t("signInHint"),
+    renderError(error === "network" ? t("unreachable") : translateName(`signIn_${error}`)),
+    hasOidc && renderButton(oidc, "primary"),
+    form(
+      { class: "stack", onSubmit },
+      renderField(t("accessKey"), {
+        name: "key",
+        type: "password",
+        autocomplete: "current-password",
+        required: true,
+      }),
+      button({ class: hasOidc ? "" : "primary" }, t("signIn")),
+    ),
+  );
+}
+
+/** Explains why this tab has no session, and offers to open one. */
+export function StartScreen() {
+  const { agentId, agentName = "", name = "" } = me.value;
+  const footer = [renderButton(COMMANDS.signOut, "quiet"), renderError(problem.value)];
+  if (!agentId) return renderScreen(t("noAgent"), t("noAgentHint", { name }), footer);
+  if (phase.value === "otherTab" || phase.value === "fenced") {
+    const workHere = renderButton({ label: t("workHere"), run: startWork }, "primary");
+    return renderScreen(t(phase.value), t("workHereHint"), workHere, footer);
+  }
+  const start = renderButton(COMMANDS.startWork, "primary");
+  return renderScreen(t("welcome", { name: agentName }), t("startHint"), start, footer);
+}
+
+export function EmptyDesk() {
+  const { presence } = agent.value;
+  if (!presence) return renderScreen(t("connecting"));
+  if (presence === "PRESENCE_BREAK" || presence === "PRESENCE_DRAINING") {
+    return renderScreen(t(presence), t("noOffers"), renderButton(COMMANDS.takeChats, "primary"));
+  }
+  const hint = offers.value.length || chats.value.length ? t("chooseChat") : t("emptyHint");
+  return renderScreen(t("noChatOpen"), hint, renderButton(COMMANDS.help, "quiet"));
+}

@@ -1,0 +1,127 @@
+// The offers and the list of chats.
+import { h } from "preact";
+import { tags } from "../shared/elements.js";
+import { formatDuration, formatTime } from "../shared/words.js";
+import { LocalTime } from "./chat-view.js";
+import { GROUPS, isMe, selected, selectedId, sortedChats } from "./chats.js";
+import { now } from "./clock.js";
+import { COMMANDS, listOfferCommands } from "./commands.js";
+import { renderButton } from "./controls.js";
+import { announcement, findQueue, isSupervisor } from "./state.js";
+import { formatLanguage, formatNumber, formatTimer, joinParts, t, translateName } from "./text.js";
+import { offers } from "./work.js";
+
+/** @import { DeskChat } from "./chats.js" */
+/** @import { DeskOffer } from "./work.js" */
+
+const { article, bdi, button, circle, div, h2, nav, p, section, span, strong, svg } = tags;
+
+/** A visitor's wait for an answer turns amber, and then coral. */
+const ANSWER_SOON_MS = 120_000;
+const ANSWER_NOW_MS = 300_000;
+
+/** @param {DeskOffer} offer */
+const nameOffer = ({ chat }) => (chat.purpose ? translateName(chat.purpose) : t("newChat"));
+
+/** @param {DeskOffer} offer */
+function renderRing({ chat, untilMs }) {
+  const totalMs = findQueue(chat.queueId)?.offerTimeoutMs ?? Infinity;
+  const leftMs = Math.min(totalMs, Math.max(0, Number(untilMs) - now.value));
+  const shape = { cx: 20, cy: 20, r: 18, pathLength: 1 };
+  return div(
+    { class: "ring", role: "timer", "aria-label": t("timeLeft", { time: formatTimer(leftMs) }) },
+    svg(
+      { viewBox: "0 0 40 40", "aria-hidden": true },
+      circle(shape),
+      circle({ ...shape, "stroke-dashoffset": 1 - leftMs / totalMs }),
+    ),
+    leftMs < 100_000
+      ? formatNumber(Math.floor(leftMs / 1000))
+      : `${formatNumber(Math.ceil(leftMs / 60_000))}′`,
+  );
+}
+
+/** @param {{ offer: DeskOffer }} props */
+function OfferCard({ offer }) {
+  const { topic, message, note, queueId, languages = [], zone, arrivedMs, answeredMs } = offer.chat;
+  const [accept, decline] = listOfferCommands(offer);
+  const wait = t("waits", { time: formatTimer(now.value - Number(arrivedMs)) });
+  return article(
+    { class: "offer", "aria-label": nameOffer(offer) },
+    div(
+      { class: "row" },
+      renderRing(offer),
+      strong({}, nameOffer(offer)),
+      !answeredMs && !offer.chat.assistOf && span({ class: "soft far" }, wait),
+    ),
+    p({ class: "excerpt topic", dir: "auto" }, topic ?? message),
+    note && p({ class: "excerpt" }, `${t("note")}: `, bdi({}, note)),
+    div(
+      { class: "soft" },
+      p({}, joinParts(offer.chat.vip && "VIP", queueId, formatLanguage(languages[0]))),
+      zone && h(LocalTime, { zone }),
+    ),
+    div({ class: "row" }, renderButton(accept, "primary"), renderButton(decline)),
+  );
+}
+
+/**
+ * Shows the rest of the wrap-up, the visitor's wait, or the last message's time.
+ * @param {{ chat: DeskChat }} props
+ */
+function ChatTime({ chat }) {
+  const { wrapUpUntilMs } = chat.context.value;
+  if (chat.group === "wrapUp" && wrapUpUntilMs) {
+    const time = formatTimer(Number(wrapUpUntilMs) - now.value);
+    return span({ class: "soft" }, t("timeLeft", { time }));
+  }
+  const waitMs = chat.waitingSince && !chat.gone.value ? now.value - chat.waitingSince : 0;
+  if (waitMs < 60_000) {
+    const lastMs = chat.messages.at(-1)?.atMs ?? chat.state.value.arrivedMs;
+    return span({ class: "soft" }, formatTime(lastMs));
+  }
+  const urgency = waitMs >= ANSWER_NOW_MS ? "now" : waitMs >= ANSWER_SOON_MS ? "soon" : "soft";
+  return span({ class: urgency }, formatDuration(waitMs - (waitMs % 60_000)));
+}
+
+/** @param {{ chat: DeskChat }} props */
+function ChatItem({ chat }) {
+  const last = chat.messages.at(-1);
+  const text = last?.text ?? last?.attachment?.name ?? chat.state.value.topic ?? "";
+  const count = chat.unread;
+  const badge = span(
+    { class: "badge", role: "img", "aria-label": t("unread", { count }) },
+    formatNumber(count),
+  );
+  return button(
+    {
+      class: "item chat-item",
+      "aria-current": selected.value === chat,
+      onClick: () => (selectedId.value = chat.id),
+    },
+    strong({ class: "clipped" }, bdi({}, chat.name)),
+    h(ChatTime, { chat }),
+    bdi({ class: "soft clipped" }, isMe(last?.author) ? t("youWrote", { text }) : text),
+    count > 0 && badge,
+  );
+}
+
+export function Sidebar() {
+  const groups = GROUPS.map((group) => {
+    const members = sortedChats.value.filter((chat) => chat.group === group);
+    const items = members.map((chat) => h(ChatItem, { key: chat.id, chat }));
+    return items.length > 0 && section({}, h2({}, t(`group_${group}`)), items);
+  });
+  // The cards count down, so a separate text announces them.
+  const spoken = offers.value.map((offer) =>
+    p({ key: offer.chat.chatId }, joinParts(nameOffer(offer), offer.chat.topic)),
+  );
+  return nav(
+    { class: "sidebar", "aria-label": t("chats") },
+    div({ class: "visually-hidden", "aria-live": "assertive" }, spoken),
+    offers.value.map((offer) => h(OfferCard, { key: offer.chat.chatId, offer })),
+    isSupervisor.value && renderButton({ ...COMMANDS.team, pressed: !selected.value }, "team-link"),
+    groups,
+    p({ class: "announcement soft", role: "status" }, announcement),
+  );
+}

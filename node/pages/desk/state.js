@@ -1,0 +1,103 @@
+// The signed-in person, their workspace and settings, and the notices for them.
+import { computed, signal } from "@preact/signals";
+import { ApiError, call, retry } from "../shared/api.js";
+import { setClock } from "./clock.js";
+import { t } from "./text.js";
+
+/** A command that is this old would surprise its sender, so retries end. */
+const COMMAND_PATIENCE_MS = 60_000;
+
+export const me = signal(/** @type {Api.WhoAmIResponse} */ ({}));
+export const directory = signal(/** @type {Api.GetDeskResponse} */ ({}));
+export const fileOptions = signal(/** @type {Api.GetFileOptionsResponse} */ ({}));
+export const isSupervisor = computed(() => /supervisor|operator/.test(me.value.role ?? ""));
+
+/** Set while nobody is signed in. `error` is the cause, if there is one. */
+export const signedOut = signal(/** @type {{ error: string } | undefined} */ (undefined));
+
+/** A problem that stays on screen until it is dismissed. */
+export const problem = signal("");
+
+/** The text of the polite status line. */
+export const announcement = signal("");
+let announcementTimer = 0;
+
+/** @param {string} text */
+export function announce(text) {
+  announcement.value = text;
+  clearTimeout(announcementTimer);
+  announcementTimer = setTimeout(() => (announcement.value = ""), 30_000);
+}
+
+/** Returns a switch that is on by default and kept in this browser. @param {string} name */
+function createSetting(name) {
+  const setting = signal(localStorage.getItem(name) !== "false");
+  setting.subscribe((on) => localStorage.setItem(name, String(on)));
+  return setting;
+}
+
+export const settings = {
+  letterKeys: createSetting("desk.letterKeys"),
+  sounds: createSetting("desk.sounds"),
+};
+
+/** Reads the caller, the cluster's time and the directory. */
+export async function refreshDesk() {
+  const caller = await call("PageService/WhoAmI", {});
+  // Without authentication the caller has no name, but a supervisor needs one.
+  if (!caller.name) Object.assign(caller, { name: "local", actor: "supervisor:local" });
+  // Another tab has signed in as someone else.
+  if (me.value.role && caller.actor !== me.value.actor) {
+    throw new ApiError({ code: "unauthenticated" });
+  }
+  setClock(caller.nowMs);
+  [directory.value, fileOptions.value] = await Promise.all([
+    call("PageService/GetDesk", { agentId: caller.agentId }),
+    call("FileService/GetFileOptions", {}),
+  ]);
+  me.value = caller;
+}
+
+/** @param {string | undefined} queueId */
+export function findQueue(queueId) {
+  return directory.value.queues?.find((queue) => queue.queueId === queueId);
+}
+
+export function findAgentName(agentId = "") {
+  if (agentId === me.value.agentId) return me.value.agentName ?? agentId;
+  return directory.value.colleagues?.find((other) => other.agentId === agentId)?.name ?? agentId;
+}
+
+/**
+ * Sends a command, and repeats it with the same request id during an outage.
+ * @template T
+ * @param {(requestId: string) => Promise<T>} send
+ */
+export function sendCommand(send) {
+  const requestId = crypto.randomUUID();
+  const deadline = Date.now() + COMMAND_PATIENCE_MS;
+  return retry(
+    () => send(requestId),
+    (error) => {
+      if (error.reason === "LIMIT_EXCEEDED" || Date.now() > deadline) throw error;
+    },
+  );
+}
+
+/** Shows the sign-in screen if a call failed for lack of a session. @param {unknown} error */
+export function checkSignIn(error) {
+  if (!(error instanceof ApiError)) throw error;
+  if (error.code === "unauthenticated") signedOut.value = { error: "expired" };
+  return error;
+}
+
+/** Runs an action and puts its failure into `report`. @param {() => unknown} action */
+export async function attempt(action, report = problem) {
+  try {
+    report.value = "";
+    await action();
+  } catch (error) {
+    const { code, message } = checkSignIn(error);
+    report.value = code === "unavailable" ? t("unreachable") : t("failed", { message });
+  }
+}

@@ -1,0 +1,157 @@
+// The supervisor's overview of queues, chats and agents.
+import { h } from "preact";
+import { tags } from "../shared/elements.js";
+import { formatDuration, formatUnit } from "../shared/words.js";
+import { nameVisitor } from "./chats.js";
+import { now } from "./clock.js";
+import { openForm, renderButton, renderChoices, renderField } from "./controls.js";
+import { renderPresence } from "./header.js";
+import { directory, findAgentName } from "./state.js";
+import { filters, openChat, pollTeam, setEmergencyClose, team } from "./supervision.js";
+import { formatLanguage, formatNumber, formatTimer, joinParts, t, translateName } from "./text.js";
+
+/** @import { Signal } from "@preact/signals" */
+/** @import { ComponentChildren } from "preact" */
+/** @import { Words } from "./text.js" */
+/** @typedef {{ key?: string, cells: ComponentChildren[] }} Row */
+
+const { bdi, div, h1, h2, label, main, option, p, section, select, span } = tags;
+const { table, tbody, td, th, thead, tr } = tags;
+
+const HOUR_MS = 3_600_000;
+
+/** Agents who need attention come first. */
+const PRESENCES = ["NOT_RESPONDING", "LOST", "AVAILABLE", "DRAINING", "BREAK", "OFFLINE"].map(
+  (name) => `PRESENCE_${name}`,
+);
+
+/** @param {{ sinceMs?: string }} props */
+function Age({ sinceMs }) {
+  if (!sinceMs) return "–";
+  const ageMs = now.value - Number(sinceMs);
+  return ageMs < HOUR_MS ? formatTimer(ageMs) : formatDuration(ageMs);
+}
+
+/**
+ * @param {string} title
+ * @param {{ columns: (keyof Words)[], rows: Row[], tools?: ComponentChildren, more?: boolean }} list
+ */
+function renderTable(title, { columns, rows, tools, more }) {
+  const heads = columns.map((column) => th({ scope: "col" }, t(column)));
+  const body = rows.map(({ key, cells: [name, ...cells] }) =>
+    tr({ key }, th({ scope: "row" }, name), ...cells.map((cell) => td({}, cell))),
+  );
+  return section(
+    { "aria-label": title, tabIndex: 0 },
+    div({ class: "row" }, h2({}, title), div({ class: "row far" }, tools)),
+    rows.length
+      ? table({}, thead({}, tr({}, heads)), tbody({}, body))
+      : p({ class: "soft" }, t("nothingFound")),
+    more && p({ class: "soft" }, t("moreRows")),
+  );
+}
+
+/** @param {string} title @param {Signal<string>} filter @param {string[]} values */
+function renderFilter(title, filter, values, translate = (/** @type {string} */ value) => value) {
+  const options = values.map((value) => option({ value }, translate(value)));
+  /** @param {{ currentTarget: HTMLSelectElement }} event */
+  function onChange({ currentTarget }) {
+    filter.value = currentTarget.value;
+    pollTeam();
+  }
+  const list = select({ value: filter.value, onChange }, option({ value: "" }, t("all")), options);
+  return label({ class: "row soft" }, title, list);
+}
+
+/** @param {string | undefined} queueId */
+function openCloseQueue(queueId) {
+  const periods = [HOUR_MS / 4, HOUR_MS].map((ms) => [ms, formatDuration(ms)]);
+  openForm(joinParts(t("closeQueue"), queueId), {
+    fields: [
+      p({ class: "soft" }, t("closeQueueHint")),
+      renderField(t("reason"), { name: "reason", maxLength: 80 }),
+      renderChoices("period", { ...Object.fromEntries(periods), "": t("untilReopened") }),
+    ],
+    action: t("closeQueue"),
+    submit: ({ reason, period }) =>
+      setEmergencyClose({ queueId, reason, untilMs: `${period ? now.value + Number(period) : 0}` }),
+  });
+}
+
+/** @param {Api.QueueState} queue @returns {Row} */
+function buildQueueRow(queue) {
+  const { queueId, serviceLevel, serviceLevelTarget = 0, closedUntilMs, closedReason } = queue;
+  const level = serviceLevel === undefined ? "–" : formatUnit(serviceLevel, "percent");
+  const command = closedUntilMs
+    ? { label: t("reopen"), run: () => setEmergencyClose({ queueId, open: true }) }
+    : { label: t("closeQueue"), run: () => openCloseQueue(queueId) };
+  const cells = [
+    queueId,
+    queue.open && !closedUntilMs ? t("open") : joinParts(t("closed"), closedReason),
+    formatNumber(queue.waiting),
+    h(Age, { sinceMs: queue.oldestArrivalMs }),
+    (serviceLevel ?? 100) < serviceLevelTarget ? span({ class: "now" }, `▲ ${level}`) : level,
+    `${formatNumber(queue.agentsReady)} / ${formatNumber(queue.agentsAtWork)}`,
+    renderButton(command, "link"),
+  ];
+  return { key: queueId, cells };
+}
+
+/** @param {Api.Chat} chat @returns {Row} */
+function buildChatRow({ chatId, topic, queueId, languages = [], phase, agentId, arrivedMs }) {
+  const agent = team.value?.agents.find((other) => other.agentId === agentId);
+  const state = joinParts(translateName(phase ?? ""), agent?.name ?? findAgentName(agentId));
+  const cells = [
+    renderButton({ label: topic ?? nameVisitor(chatId), run: () => openChat(chatId) }, "link"),
+    span({ class: phase === "CHAT_PHASE_WAITING" ? "soon" : "" }, state),
+    queueId,
+    formatLanguage(languages[0]),
+    h(Age, { sinceMs: arrivedMs }),
+  ];
+  return { key: chatId, cells };
+}
+
+/** @param {Api.AgentState} agent @returns {Row} */
+function buildAgentRow({ agentId, name, presence, load, capacity, regionId, onShift, breakDue }) {
+  const cells = [
+    bdi({}, name),
+    renderPresence(presence ?? "PRESENCE_OFFLINE"),
+    `${formatNumber(load)} / ${formatNumber(capacity)}`,
+    regionId,
+    breakDue ? span({ class: "soon" }, t("breakDue")) : t(onShift ? "onShift" : "excluded_shift"),
+  ];
+  return { key: agentId, cells };
+}
+
+export function Team() {
+  const title = h1({ class: "visually-hidden" }, t("team"));
+  if (!team.value) return main({ class: "team" }, title, t("connecting"));
+  const { queues, chats, agents, hasMoreChats, hasMoreAgents } = team.value;
+  const queueIds = queues.map(({ queueId = "" }) => queueId);
+  const sortedAgents = PRESENCES.flatMap((one) =>
+    agents.filter(({ presence }) => presence === one),
+  );
+  return main(
+    { class: "team" },
+    title,
+    renderTable(t("queues"), {
+      columns: ["queue", "state", "CHAT_PHASE_WAITING", "longest", "inTime", "free", "action"],
+      rows: queues.map(buildQueueRow),
+    }),
+    renderTable(t("chats"), {
+      columns: ["topic", "state", "queue", "speaks", "age"],
+      rows: chats.map(buildChatRow),
+      tools: renderFilter(t("queue"), filters.queueId, queueIds),
+      more: hasMoreChats,
+    }),
+    renderTable(t("agents"), {
+      columns: ["name", "presence", "chats", "region", "shift"],
+      rows: sortedAgents.map(buildAgentRow),
+      tools: [
+        renderFilter(t("presence"), filters.presence, PRESENCES, translateName),
+        renderFilter(t("region"), filters.regionId, directory.value.regionIds ?? []),
+      ],
+      more: hasMoreAgents,
+    }),
+  );
+}

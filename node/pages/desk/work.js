@@ -1,0 +1,265 @@
+// The agent's session: presence, offers, and the way back after a broken stream.
+import { batch, signal } from "@preact/signals";
+import { ApiError, call, watch } from "../shared/api.js";
+import { notify, requestNotifications } from "./alerts.js";
+import { ChatFeed, findChat, getConversationId, hasAgent, selectedId } from "./chats.js";
+import { announce, attempt, isSupervisor, me, problem, sendCommand } from "./state.js";
+import { t } from "./text.js";
+
+/** @import { DeskChat } from "./chats.js" */
+/** @typedef {Api.Offer & { chat: Api.Chat, notification?: Notification }} DeskOffer */
+
+/** The time for which the cluster keeps the chats of a disconnected desk. */
+export const GRACE_MS = 60_000;
+const TAB_LOCK = "desk.work";
+const STORED_EPOCH = "desk.epoch";
+
+export const phase = signal(/** @type {"idle" | "working" | "otherTab" | "fenced"} */ ("idle"));
+export const agent = signal(/** @type {Api.AgentState} */ ({}));
+export const offers = signal(/** @type {DeskOffer[]} */ ([]));
+
+/** The computer's time at which the stream broke; 0 = connected. */
+export const brokenAt = signal(0);
+
+export const agentFeed = new ChatFeed(() => ({ agentId: me.value.agentId }), getSession);
+
+/** @type {ReturnType<typeof watch> | undefined} */
+let stream;
+/** @type {(() => void) | undefined} */
+let releaseTabLock;
+/** The presence to set if a session opens on a break. @type {Api.SetPresence | undefined} */
+let wantedPresence;
+let epoch = "0";
+let recoveredAt = 0;
+/** Offers that the agent has answered. @type {WeakSet<DeskOffer>} */
+const answered = new WeakSet();
+
+/** @param {DeskOffer} offer */
+export const isAnswered = (offer) => answered.has(offer);
+
+/** Returns the session for a write. Throws once the session is over, which ends all retries. */
+function getSession() {
+  if (phase.peek() !== "working") throw new ApiError({ code: "aborted", message: t("notWorking") });
+  return { agentId: me.peek().agentId, epoch };
+}
+
+/** Resumes work after a reload, or finds that another tab is working. */
+export async function findSession() {
+  const [navigation] = /** @type {PerformanceNavigationTiming[]} */ (
+    performance.getEntriesByType("navigation")
+  );
+  const stored = sessionStorage.getItem(`${STORED_EPOCH}.${me.value.agentId}`);
+  // A duplicated tab also inherits the stored epoch.
+  if (stored && navigation.type === "reload") return openSession(stored);
+  const { held } = await navigator.locks.query();
+  if (held?.some(({ name }) => name === TAB_LOCK)) phase.value = "otherTab";
+}
+
+/** Opens a new session. It takes over the chats of any other tab or desk. */
+export function startWork() {
+  requestNotifications();
+  wantedPresence = { presence: "PRESENCE_AVAILABLE" };
+  openSession("0");
+}
+
+export async function stopWork() {
+  const held = agentFeed.chats;
+  await perform({ signOff: {} });
+  closeSession("idle");
+  for (const chat of held) chat.remove();
+}
+
+/** Replaces the streams, which may have died in the computer's sleep. @param {number} sleptMs */
+export function reconnectAfterSleep(sleptMs) {
+  if (phase.value !== "working") return;
+  brokenAt.value ||= Date.now() - sleptMs;
+  stream?.reconnect();
+}
+
+/** @param {string} resumeEpoch */
+function openSession(resumeEpoch) {
+  epoch = resumeEpoch;
+  phase.value = "working";
+  if (releaseTabLock) return subscribe();
+  /** @returns {Promise<void>} */
+  const holdLock = () => {
+    subscribe();
+    return new Promise((resolve) => (releaseTabLock = resolve));
+  };
+  navigator.locks
+    .request(TAB_LOCK, { steal: true }, holdLock)
+    .catch(() => closeSession("otherTab"))
+    .finally(() => (releaseTabLock = undefined));
+}
+
+/** @param {typeof phase.value} nextPhase */
+export function closeSession(nextPhase) {
+  stream?.close();
+  agentFeed.close();
+  sessionStorage.removeItem(`${STORED_EPOCH}.${me.value.agentId}`);
+  for (const chat of agentFeed.chats) chat.release();
+  if (nextPhase === "idle") releaseTabLock?.();
+  phase.value = nextPhase;
+  agent.value = {};
+  brokenAt.value = 0;
+  offers.value.forEach(removeOffer);
+}
+
+function subscribe() {
+  stream?.close();
+  stream = watch(
+    "AgentService/Subscribe",
+    () => ({ agentId: me.value.agentId, resumeEpoch: epoch, graceMs: GRACE_MS }),
+    (message) => batch(() => handleMessage(message)),
+    { onEnd: handleEnd },
+  );
+  stream.state.subscribe((state) => {
+    if (state !== "broken") return;
+    brokenAt.value ||= Date.now();
+    offers.value.forEach(removeOffer);
+  });
+}
+
+/** @param {ApiError} [error] */
+function handleEnd(error) {
+  if (error?.reason === "SESSION_FENCED") return closeSession("fenced");
+  closeSession("idle");
+  if (error) attempt(() => Promise.reject(error));
+}
+
+/** @param {Api.ServerMessage} message */
+function handleMessage({ welcome, state, offer, offerWithdrawn, chat, fenced }) {
+  if (welcome) handleWelcome(welcome);
+  if (state) handleState(state);
+  if (chat) handleChat(chat);
+  if (offer?.chat) {
+    const notification = notify(t("newChat"), offer.chat.queueId);
+    offers.value = [...offers.value, { ...offer, chat: offer.chat, notification }];
+  }
+  if (offerWithdrawn) {
+    const withdrawn = findOffer(offerWithdrawn.chatId);
+    if (withdrawn && !isAnswered(withdrawn)) announce(t("offerGone"));
+    removeOffer(withdrawn);
+  }
+  if (fenced) {
+    // After an outage, a late request of this tab may fence it. A resume tells the difference.
+    if (Date.now() - recoveredAt < GRACE_MS) subscribe();
+    else closeSession("fenced");
+  }
+}
+
+/** @param {Api.Welcome} welcome */
+function handleWelcome({ epoch: newEpoch = "0", state = {}, chats = [] }) {
+  epoch = newEpoch;
+  sessionStorage.setItem(`${STORED_EPOCH}.${me.value.agentId}`, epoch);
+  const wasAwayLong = brokenAt.value > 0 && Date.now() - brokenAt.value > GRACE_MS;
+  recoveredAt = brokenAt.value && Date.now();
+  brokenAt.value = 0;
+
+  offers.value.forEach(removeOffer);
+  const held = new Set(chats.map(getConversationId));
+  for (const chat of agentFeed.chats) if (!held.has(chat.id)) chat.release();
+  chats.forEach(handleChat);
+  agentFeed.open();
+
+  const wanted = state.presence === "PRESENCE_BREAK" && wantedPresence;
+  if (wanted && !wasAwayLong) {
+    attempt(() => perform({ setPresence: wanted }));
+  } else {
+    handleState(state);
+    if (wanted) problem.value = t("awayTooLong");
+  }
+}
+
+/** @param {Api.AgentState} state */
+function handleState(state) {
+  const { presence = "PRESENCE_OFFLINE", overtime } = state;
+  if (presence === "PRESENCE_NOT_RESPONDING" && agent.value.presence !== presence) {
+    notify(t("notResponding"));
+  }
+  agent.value = state;
+  wantedPresence = /AVAILABLE|DRAINING/.test(presence) ? { presence, overtime } : undefined;
+}
+
+/** @param {Api.Chat} state */
+function handleChat(state) {
+  const id = getConversationId(state);
+  const known = findChat(id);
+  const offer = offers.value.find(({ chat }) => getConversationId(chat) === id);
+  removeOffer(offer);
+  if (hasAgent(state) && state.agentId === me.value.agentId) {
+    // The queue has accepted the chat for the agent.
+    const isUnasked = !known && !offer && selectedId.value !== id;
+    if (isUnasked && agent.value.presence) notify(t("newChat"), state.queueId);
+    agentFeed.put(state);
+    const isEmpty = !findChat(selectedId.value) && !offers.value.some(isAnswered);
+    if (isEmpty && !isSupervisor.value) selectedId.value = id;
+  } else if (known && known.state.value.chatId === state.chatId) {
+    known.release();
+  }
+}
+
+/** @param {string | undefined} chatId */
+const findOffer = (chatId) => offers.value.find(({ chat }) => chat.chatId === chatId);
+
+/** @param {DeskOffer | undefined} offer */
+function removeOffer(offer) {
+  offer?.notification?.close();
+  offers.value = offers.value.filter((other) => other !== offer);
+}
+
+/** @param {Api.AgentMessage} action */
+export function perform(action) {
+  return sendCommand((requestId) =>
+    call("AgentService/PerformAction", { ...getSession(), message: { requestId, ...action } }),
+  );
+}
+
+/**
+ * Performs an action that may take a chat off the desk.
+ * @param {DeskChat} chat
+ * @param {Api.AgentMessage} action
+ */
+export async function leaveChat(chat, action) {
+  if (chat.leaving) return;
+  chat.leaving = true;
+  try {
+    // A goodbye must arrive before the chat ends.
+    await chat.conversation.flush();
+    await perform(action);
+  } catch (error) {
+    chat.leaving = false;
+    throw error;
+  }
+}
+
+/** @param {Api.Presence} presence */
+export function setPresence(presence, overtime = false) {
+  return perform({ setPresence: { presence, overtime } });
+}
+
+/** Sends an answer once, even after a double click. @param {DeskOffer} offer */
+async function answerOffer(offer, /** @type {Api.AgentMessage} */ answer) {
+  if (isAnswered(offer)) return;
+  answered.add(offer);
+  try {
+    await perform(answer);
+  } catch (error) {
+    answered.delete(offer);
+    throw error;
+  }
+}
+
+/** @param {DeskOffer} offer */
+export async function acceptOffer(offer) {
+  const { chat, assignment } = offer;
+  // Selects first, so that the next keystrokes cannot reach another visitor.
+  selectedId.value = getConversationId(chat);
+  await answerOffer(offer, { acceptOffer: { chatId: chat.chatId, assignment } });
+}
+
+/** @param {DeskOffer} offer @param {string} [reason] */
+export function declineOffer(offer, reason) {
+  const { chat, assignment } = offer;
+  return answerOffer(offer, { declineOffer: { chatId: chat.chatId, assignment, reason } });
+}

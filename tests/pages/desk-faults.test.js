@@ -1,0 +1,102 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
+import { Desk, Office } from "./harness/office.js";
+
+/** Writes are fenced between the loss of a session and its resumption. */
+const expectedErrors = [NETWORK_ERRORS, /status of 409/];
+
+/** Stops the computer's clock at a time. Timers keep running. */
+function setComputerTime(page, ms) {
+  return page.evaluate((ms) => void (Date.now = () => ms), ms);
+}
+
+describe("the desk under faults", () => {
+  const office = new Office({ size: 3 });
+
+  async function startChat(test, queueId) {
+    const [agent] = await office.hire(queueId, ["Bruno"]);
+    const desk = await office.startWork(test, agent, { expectedErrors });
+    const visitor = await office.addChat("Hello");
+    await desk.accept("Hello");
+    return { agent, desk, visitor };
+  }
+
+  it("keeps a chat through a reload, a second tab and a second desk", async (test) => {
+    const { agent, desk, visitor } = await startChat(test, "tabs");
+    await desk.page.reload();
+    await desk.waitForPresence("AVAILABLE");
+    await desk.field.fill("A draft");
+
+    const tab = new Desk(await desk.page.context().newPage());
+    await tab.page.goto(desk.page.url());
+    await tab.waitForText("open in another tab");
+    await inspect(tab.page, "desk-second-tab");
+    assert.ok(await desk.field.isEditable(), "a second tab alone takes nothing");
+    await tab.startWork();
+    await desk.waitForText("open in another tab");
+    await tab.say("From the tab");
+    await tab.waitForThread(["Hello", "From the tab"]);
+
+    const laptop = await office.startWork(test, agent, { expectedErrors });
+    await tab.waitForText("moved to another desk");
+    await inspect(tab.page, "desk-fenced");
+    await laptop.waitForThread(["Hello", "From the tab"]);
+    await desk.startWork();
+    await laptop.waitForText("moved to another desk");
+    await desk.click("Send");
+    await visitor.waitForThread(["Hello", "From the tab", "A draft"]);
+  });
+
+  it("counts down the grace period, and notices sleep and a wrong clock", async (test) => {
+    const { desk } = await startChat(test, "grace");
+    const { network } = office.cluster;
+    test.after(() => network.restore());
+    const start = Date.now();
+    await setComputerTime(desk.page, start);
+    network.refuse();
+    await desk.waitForText("Your chats are kept");
+    await desk.say("Are you there?");
+    await desk.waitForText("waiting for the network");
+    await inspect(desk.page, "desk-reconnecting");
+    await setComputerTime(desk.page, start + 45_000);
+    await desk.waitForText("will soon go to colleagues");
+    await desk.waitForText("0:15 left");
+    await inspect(desk.page, "desk-grace-ending");
+    await setComputerTime(desk.page, start + 60_000);
+    await desk.waitForText("have probably gone");
+
+    network.restore();
+    await desk.waitForPresence("AVAILABLE");
+    await setComputerTime(desk.page, start + 60_000 + 3_600_000);
+    await desk.waitForText("This computer slept for 1 hr");
+    await desk.waitForText("clock is off by");
+    await desk.waitForPresence("AVAILABLE");
+    await office.addChat("On time?");
+    await desk.page.getByRole("timer", { name: /^[1-5]:\d\d left/ }).waitFor();
+    await inspect(desk.page, "desk-slept");
+  });
+
+  it("loses no message if the network freezes or the leader dies", async (test) => {
+    const { cluster } = office;
+    const leader = await cluster.findLeader();
+    cluster.prefer(leader);
+    const { desk, visitor } = await startChat(test, "failover");
+    cluster.network.freeze();
+    await visitor.say("one");
+    await desk.say("two");
+    await desk.waitForText("waiting for the network");
+    cluster.network.restore();
+    await desk.waitForThread(["Hello", "one", "two"]);
+
+    await desk.say("three");
+    await cluster.kill(leader);
+    await desk.say("four");
+    await desk.say("five");
+    const texts = ["Hello", "one", "two", "three", "four", "five"];
+    await visitor.waitForThread(texts);
+    await visitor.say("six");
+    await desk.waitForThread([...texts, "six"]);
+    await desk.waitForPresence("AVAILABLE");
+  });
+});

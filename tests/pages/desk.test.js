@@ -1,0 +1,341 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import { inspect, recordDownloads } from "./harness/browser.js";
+import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
+
+/** Returns the settings for one shift, given in hours from now. */
+function planShift(id, ...hours) {
+  const [from, to] = hours.map((hour) => new Date(Date.now() + hour * 3_600_000).toISOString());
+  return { agent: { schedule: id }, schedules: [{ id, spans: [{ from, to }] }] };
+}
+
+async function download(page, start) {
+  const [file] = await Promise.all([page.waitForEvent("download"), start()]);
+  return readFileSync(await file.path(), "utf8");
+}
+
+describe("the desk", () => {
+  const office = new Office({
+    flags: (origin) => [
+      "--attachments=attachments",
+      // No server listens there, so email stays in the outbox.
+      "--smtp=smtp://127.0.0.1:1",
+      "--email-from=chat@acme.example",
+      `--public-url=${origin}`,
+    ],
+  });
+
+  it("talks with a visitor in the widget, within its size budget", async (test) => {
+    const [bruno] = await office.hire("support", ["Bruno Costa"], { queue: { wrap_up: "10m" } });
+    let checkBudget;
+    const prepare = (page) => (checkBudget = recordDownloads(page));
+    const desk = await office.signIn(test, bruno, { prepare, expectedErrors: /400.*\.exe/ });
+    const { page } = desk;
+    await desk.waitForText("Hello, Bruno Costa");
+    await inspect(page, "desk-start");
+    await desk.startWork();
+    await inspect(page, "desk-empty");
+    await checkBudget(test, { kilobytes: 110, requests: 35 });
+
+    const visitor = await office.visit(test);
+    const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];
+    await visitor.say(question);
+    await desk.accept(question);
+    await visitor.waitForText("seen");
+    await eventually(async () => {
+      await visitor.field.press("x");
+      await page.getByText("is writing").waitFor({ timeout: 1000 });
+    });
+    await desk.click("Note");
+    await desk.say(note);
+    await desk.click("Note");
+    await desk.say(answer);
+    await visitor.waitForThread([question, answer]);
+    await desk.waitForText("· read");
+    await visitor.say("My password is tulip");
+    await desk.click("Remove", page.locator(".message", { hasText: "tulip" }));
+    await desk.submit();
+    await desk.waitForThread([question, note, answer, "Message removed"]);
+    await visitor.waitForThread([question, answer, "Message removed"]);
+
+    async function attach(name) {
+      const opened = page.waitForEvent("filechooser");
+      await desk.click("Attach a file");
+      await (await opened).setFiles({ name, mimeType: "text/plain", buffer: Buffer.from("Paid") });
+      await desk.waitForText(name);
+    }
+    await attach("receipt.exe");
+    await desk.say("Your receipt");
+    await desk.waitForText("That did not work");
+    assert.equal(await desk.field.inputValue(), "Your receipt");
+    await inspect(page, "desk-file-rejected");
+    await attach("receipt.txt");
+    await desk.click("Send");
+    await visitor.waitForText("receipt.txt");
+    const link = page.getByRole("link", { name: "receipt.txt" });
+    assert.equal(await download(page, () => link.click()), "Paid");
+
+    await desk.click("End");
+    await desk.submit();
+    await visitor.waitForText("How did we do?");
+    await desk.waitForText(/\d:\d\d left/);
+    await desk.field.fill("Sent the receipt");
+    await inspect(page, "desk-wrap-up");
+    const transcript = await download(page, () => desk.click("Save transcript with notes"));
+    assert.match(transcript, /A regular customer.*It is\./s);
+
+    await desk.click("Email transcript");
+    await desk.dialog.getByLabel("Email address").fill("ana@shop.example");
+    await desk.submit();
+    await desk.waitForText("The transcript is on its way");
+
+    // The unfinished note must not turn into a message when the visitor returns.
+    await visitor.say("One more thing");
+    await desk.waitForText("Yours");
+    await desk.click("Add note");
+    await desk.waitForText("Sent the receipt", page.locator("[role=log] .internal"));
+  });
+
+  it("orders the chats, and shows the visitor and the reasons", async (test) => {
+    const settings = { queue: { sticky: "1h" }, ...planShift("day", -5.5, 2.5) };
+    const [bruno] = await office.hire("billing", ["Bruno Costa"], settings);
+    const desk = await office.startWork(test, bruno);
+    const { page } = desk;
+    const known = {
+      visitorId: "Ana Lima",
+      languages: ["pt-BR", "en"],
+      zone: "America/Sao_Paulo",
+      pageUrl: "https://acme.example/bills",
+    };
+    const earlier = await office.addChat("How do I change my card?", known);
+    await desk.accept("change my card");
+    await desk.field.fill("Under Account");
+    await earlier.call("VisitorService/LeaveChat", { requestId: randomUUID() });
+    await desk.waitForText("This chat has closed");
+    assert.equal(await desk.field.inputValue(), "Under Account");
+    await inspect(page, "desk-chat-over");
+    await desk.click("Close");
+
+    await office.addChat("Can I pay yearly?");
+    await desk.accept("pay yearly");
+    await desk.say("Yes, and it saves you 10%.");
+    const joerg = await office.addChat("Guten Tag", { visitorId: "Jörg Heim", languages: ["de"] });
+    await desk.accept("Guten Tag");
+    const ana = await office.addChat("Hi! My invoice shows two charges for May.", known);
+    await desk.accept("two charges");
+    await joerg.say("Wo finde ich die Rechnung?");
+    await desk.say("Hello Ana, I see both. One was refunded this morning.");
+    await desk.click("Note");
+    await desk.say("Refund 4471. The old card was charged as well.");
+    await desk.click("Note");
+    await desk.waitForText("Refund 4471", page.getByRole("log"));
+    await ana.call("ConversationService/MarkRead", { number: 3 });
+    await ana.say("That was quick, obrigada!");
+    await ana.say("Can you send me the receipt?");
+    await desk.waitForText("send me the receipt", page.getByRole("log"));
+    await eventually(async () => {
+      const names = await page.locator(".chat-item strong").allTextContents();
+      assert.match(names.join(), /^Jörg Heim,Ana Lima,Visitor \w+$/);
+      assert.equal(await page.title(), "1 unread · Meridian");
+    });
+    await office.addChat("We need our VAT number on the invoices", { zone: "Europe/Dublin" });
+    await desk.offer.waitFor();
+    await desk.waitForText("You spoke with this visitor last");
+    await desk.waitForText(/\d:\d\d, Sao Paulo/);
+    await page.getByRole("progressbar", { name: "Shift" }).waitFor();
+    await inspect(page, "desk-busy");
+
+    await desk.click(/change my card/);
+    await desk.waitForText("How do I change my card?", desk.dialog);
+    await inspect(page, "desk-earlier-chat");
+    await desk.press("Escape");
+    await desk.field.fill("A draft for Ana");
+    await desk.press("Alt+ArrowUp");
+    await desk.waitForThread(["Guten Tag", "Wo finde ich die Rechnung?"]);
+    assert.equal(await desk.field.inputValue(), "");
+    await desk.press("Alt+ArrowDown");
+    assert.equal(await desk.field.inputValue(), "A draft for Ana");
+
+    await page.setViewportSize({ width: 320, height: 720 });
+    await page.evaluate(() => (document.documentElement.style.fontSize = "200%"));
+    await inspect(page, "desk-narrow");
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 320);
+  });
+
+  it("works by keyboard alone", async (test) => {
+    const queue = { wrap_up: "10m", refusal: "1h", decline_reasons: ["Too busy", "Wrong topic"] };
+    const [agent] = await office.hire("keys", ["Kim"], { queue });
+    const desk = await office.signIn(test, agent);
+    const { page } = desk;
+    const type = (text) => page.keyboard.type(text);
+    // The page's stopwatch moves only on demand, so the age of an offer is exact.
+    const setStopwatch = (ms) => page.evaluate((ms) => void (performance.now = () => ms), ms);
+    await desk.waitForText("Hello, Kim");
+    await desk.press("Tab", "Enter");
+    await desk.waitForPresence("AVAILABLE");
+
+    await setStopwatch(0);
+    const declined = await office.addChat("Any jobs?");
+    await desk.offer.waitFor();
+    await setStopwatch(399);
+    await desk.press("a");
+    await setStopwatch(400);
+    await desk.press("d", "ArrowDown");
+    await inspect(page, "desk-decline");
+    await desk.press("Enter");
+    await desk.offer.waitFor({ state: "detached" });
+    const { events } = await declined.call("SupervisorService/ExplainChat");
+    assert.equal(events.find(({ kind }) => kind === "declined").detail, "Wrong topic");
+
+    const visitor = await office.addChat("Help");
+    await desk.offer.waitFor();
+    await setStopwatch(800);
+    await desk.press("a");
+    await desk.waitForThread(["Help"]);
+    await type("/wa\n\n#bad\n#he #1\n");
+    await desk.waitForThread(["Help", "One moment, please.", "bad", "he #1"]);
+    await visitor.waitForThread(["Help", "One moment, please.", "he #1"]);
+
+    await desk.press("Escape", "b");
+    await desk.waitForPresence("BREAK");
+    await desk.press("e", "Enter");
+    await desk.waitForText("To write up");
+    await desk.dialog.waitFor({ state: "detached" });
+    await desk.press("?");
+    await inspect(page, "desk-keys");
+    await desk.press("Space", "Escape", "?");
+    assert.equal(await desk.dialog.count(), 0, "single keys are off");
+    await desk.press("Control+k");
+    await inspect(page, "desk-palette");
+    await type("done\n");
+    await desk.waitForText("You get no new chats");
+    await inspect(page, "desk-break");
+    await desk.press("Control+k");
+    await type("stop\n");
+    await desk.waitForText("Hello, Kim");
+  });
+
+  it("asks a colleague, and hands a chat over and back", async (test) => {
+    const agents = await office.hire("returns", ["Ines", "Mei"]);
+    const ines = await office.startWork(test, agents[0]);
+    const visitor = await office.addChat("It broke");
+    await ines.accept("It broke");
+    const mei = await office.startWork(test, agents[1]);
+
+    await ines.click("Ask a colleague");
+    await ines.pick("Mei");
+    await ines.dialog.getByRole("textbox").fill("Under warranty?");
+    await inspect(ines.page, "desk-ask");
+    await ines.submit();
+    await mei.waitForText("Under warranty?", mei.offer);
+    await mei.accept("It broke");
+    await mei.say("Two years");
+    await ines.waitForThread(["It broke", "Two years"]);
+    await inspect(mei.page, "desk-adviser");
+    await mei.click("Leave");
+    await mei.waitForText("No chat is open");
+
+    await ines.press("Escape", "c");
+    await ines.pick("Mei");
+    await ines.dialog.getByLabel("Join the conversation").check();
+    await ines.submit();
+    await mei.accept("It broke");
+    await mei.say("Mei here");
+    await mei.click("Leave");
+    await mei.waitForText("No chat is open");
+
+    await ines.press("Escape", "h");
+    await ines.pick("Mei");
+    await ines.submit();
+    await ines.say("Mei will help");
+    await visitor.waitForThread(["It broke", "Mei here", "Mei will help"]);
+    await mei.accept("It broke");
+    await ines.waitForText("This chat has closed or moved on");
+    assert.equal(await ines.field.isEditable(), false);
+
+    await mei.say("Replaced");
+    await mei.click("Hand over");
+    await mei.pick("Ines");
+    await mei.dialog.getByLabel("I leave now").check();
+    await mei.submit();
+    await ines.accept("It broke");
+    await ines.say("Bye");
+    await ines.waitForThread([
+      "It broke",
+      "Two years",
+      "Mei here",
+      "Mei will help",
+      "Replaced",
+      "Bye",
+    ]);
+    await visitor.waitForThread(["It broke", "Mei here", "Mei will help", "Replaced", "Bye"]);
+  });
+
+  it("rings for an offer, and explains that it ran out", async (test) => {
+    const queue = { offer_timeout: "5s", ignored_max: 1, refusal: "1h" };
+    const [agent] = await office.hire("missed", ["Otto"], { queue });
+    const desk = await office.signIn(test, agent);
+    // A headless browser always has the focus, and shows no notifications.
+    await desk.page.evaluate(() => {
+      document.hasFocus = () => false;
+      window.notified = [];
+      window.Notification = class {
+        static permission = "default";
+        static requestPermission = () => (this.permission = "granted");
+        constructor(title) {
+          window.notified.push(title);
+        }
+        close() {}
+      };
+    });
+    await desk.startWork();
+    await office.addChat("Anybody?");
+    await desk.waitForText("You missed offers");
+    await desk.waitForText("The offer is no longer open");
+    assert.equal(await desk.offer.count(), 0);
+    assert.match(await desk.page.evaluate(() => notified.join()), /^New chat,You missed/);
+    await inspect(desk.page, "desk-not-responding");
+    await desk.click("Take chats again");
+    await desk.waitForPresence("AVAILABLE");
+  });
+
+  it("offers overtime off shift, and reminds of a break", async (test) => {
+    const settings = { workspace: { break_after: "1s" }, ...planShift("late", 5, 9) };
+    const [agent] = await office.hire("night", ["Noor"], settings);
+    const desk = await office.startWork(test, agent);
+    await office.addChat("Still there?");
+    await desk.waitForText("You are off shift");
+    await inspect(desk.page, "desk-off-shift");
+    await desk.click("Work overtime");
+    await desk.accept("Still there?");
+    await desk.waitForText("Time for a break");
+    await desk.click("Take a break");
+    await desk.waitForPresence("BREAK");
+  });
+
+  for (const [locale, direction, takeIt, question] of [
+    ["ar-EG", "rtl", "قبول", "أين طلبي AC-4471؟"],
+    ["de-DE", "ltr", "Annehmen", "Wo bleibt meine Bestellung?"],
+    ["ja-JP", "ltr", "対応する", "注文した商品が届きません"],
+  ]) {
+    it(`speaks ${locale}`, async (test) => {
+      const [agent] = await office.hire(locale.toLowerCase(), ["Sam"], planShift("mid", -2, 6));
+      const desk = await office.startWork(test, agent, { locale });
+      await office.addChat(question, { zone: "Africa/Cairo" });
+      await desk.accept(question);
+      await desk.say("It ships today!");
+      await office.addChat("איפה ההזמנה שלי?", { zone: "Asia/Jerusalem" });
+      await desk.waitForText(takeIt, desk.offer);
+      await desk.waitForThread([question, "It ships today!"]);
+      assert.equal(
+        await desk.page.locator(`.bubble p:dir(${direction})`).first().textContent(),
+        question,
+      );
+      assert.equal(await desk.page.locator("html").getAttribute("dir"), direction);
+      await inspect(desk.page, `desk-${locale}`);
+    });
+  }
+});

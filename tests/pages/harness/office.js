@@ -1,0 +1,151 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { openPage } from "./browser.js";
+import { Shop } from "./shop.js";
+import { eventually } from "./wait.js";
+
+/** A background call may cross the end of its chat. The desk ignores that, but Chromium logs it. */
+const LATE_CALLS = /status of 40[0349].*\/(MarkRead|SetTyping|GetChatContext)$/;
+
+/** An agent's or a supervisor's page. */
+export class Desk {
+  constructor(page) {
+    this.page = page;
+    this.field = page.locator("#composer");
+    this.offer = page.getByRole("article");
+    this.dialog = page.getByRole("dialog");
+  }
+
+  click(name, scope = this.page) {
+    return scope.getByRole("button", { name, exact: true }).click();
+  }
+
+  async press(...keys) {
+    for (const key of keys) await this.page.keyboard.press(key);
+  }
+
+  pick(name) {
+    return this.dialog.getByRole("option", { name }).click();
+  }
+
+  /** Submits the open form and waits for its success. */
+  async submit() {
+    await this.dialog.locator(".primary").click();
+    await this.dialog.waitFor({ state: "detached" });
+  }
+
+  waitForText(text, scope = this.page) {
+    return scope.getByText(text).first().waitFor();
+  }
+
+  waitForPresence(presence) {
+    return this.page.locator(`header .PRESENCE_${presence}`).waitFor();
+  }
+
+  /** Presses "Start work" or "Work here", in any language. */
+  async startWork() {
+    await this.page.locator("body > main .primary").click();
+    await this.waitForPresence("AVAILABLE");
+  }
+
+  async accept(topic) {
+    await this.offer.filter({ hasText: topic }).locator(".primary").click();
+    await this.waitForText(topic, this.page.getByRole("log"));
+  }
+
+  async say(text) {
+    await this.field.fill(text);
+    await this.field.press("Enter");
+  }
+
+  /** Waits until the thread has exactly these messages and notes, and none is unsent. */
+  waitForThread(texts) {
+    return eventually(async () => {
+      assert.deepEqual(await this.page.locator("[role=log] .bubble").allTextContents(), texts);
+      assert.equal(await this.page.locator("#thread .message").count(), texts.length);
+    });
+  }
+}
+
+/** A shop whose staff works in browsers. */
+export class Office extends Shop {
+  /** Gives the widget a new queue and new agents, so that tests share no chats. */
+  async hire(queueId, names, { queue, agent, workspace, schedules = [] } = {}) {
+    this.queueId = queueId;
+    const queues = [queueId];
+    const languages = ["en", "de", "pt-BR"].map((language) => ({ language, level: "native" }));
+    const common = { region: "eu", languages, queues, capacity: 5, ...agent };
+    const agents = names.map((name, index) => ({ id: `${queueId}-${index}`, name, ...common }));
+    const week = [{ days: ["mon"], from: "09:00", to: "17:00" }];
+    await this.cluster.apply({
+      workspace: {
+        name: "Acme Support",
+        widgets: [{ id: "shop", origins: [this.website.origin], queues }],
+        saved_replies: [
+          { name: "hello", text: "Hello! How can I help?" },
+          { name: "wait", text: "One moment, please." },
+        ],
+        break_after: "0s",
+        ...workspace,
+      },
+      regions: [{ id: "eu", zone: "Europe/Berlin", schedule: "office" }],
+      schedules: [{ id: "office", zone: "UTC", week }, ...schedules],
+      queues: [{ id: queueId, offer_timeout: "5m", ...queue }],
+      agents,
+    });
+    return agents.map(({ id }) => id);
+  }
+
+  createKey(name, role = "agent") {
+    return this.cluster.createKey(`key-${randomUUID()}`, role, `--for=${name}`);
+  }
+
+  /** Opens an empty page in a browser profile of its own. */
+  async createDesk(test, { expectedErrors, ...options } = {}) {
+    const patterns = [LATE_CALLS, expectedErrors ?? []].flat(2);
+    const page = await openPage(test, this.browser, {
+      viewport: { width: 1280, height: 720 },
+      expectedErrors: new RegExp(patterns.map(({ source }) => source).join("|")),
+      ...options,
+    });
+    return new Desk(page);
+  }
+
+  /** Signs a person in. `prepare` gets the page before it loads. */
+  async signIn(test, name, { role, prepare, ...options } = {}) {
+    const desk = await this.createDesk(test, options);
+    await prepare?.(desk.page);
+    await desk.page.goto(`${this.cluster.origin}/desk#key=${await this.createKey(name, role)}`);
+    return desk;
+  }
+
+  async startWork(test, agentId, options) {
+    const desk = await this.signIn(test, agentId, options);
+    await desk.startWork();
+    return desk;
+  }
+
+  /** Starts the chat of a visitor who uses the API. */
+  async addChat(topic, fields) {
+    const request = { requestId: randomUUID(), queueId: this.queueId, languages: ["en"], topic };
+    const { chat } = await this.cluster.call("VisitorService/StartChat", { ...request, ...fields });
+    const { chatId } = chat;
+    const call = (method, body) => this.cluster.call(method, { chatId, ...body });
+    return {
+      chatId,
+      call,
+      say: (text) =>
+        call("ConversationService/SendMessages", {
+          senderId: randomUUID(),
+          firstSequence: 1,
+          messages: [{ text }],
+        }),
+      waitForThread: (texts) =>
+        eventually(async () => {
+          const { entries } = await call("ConversationService/ListMessages");
+          const stored = entries.flatMap((entry) => entry.text ?? []);
+          assert.deepEqual(stored, texts);
+        }),
+    };
+  }
+}

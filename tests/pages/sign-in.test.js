@@ -1,0 +1,82 @@
+import assert from "node:assert/strict";
+import { after, before, describe, it } from "node:test";
+import { inspect } from "./harness/browser.js";
+import { IdentityProvider } from "./harness/identity-provider.js";
+import { Office } from "./harness/office.js";
+
+describe("signing in at the desk", () => {
+  const provider = new IdentityProvider({
+    "company-0@acme.example": ["agent"],
+    "newcomer@acme.example": ["agent"],
+    "cook@acme.example": ["kitchen"],
+  });
+  before(() => provider.start());
+  after(() => provider.stop());
+  const office = new Office({
+    flags: (origin) => [...provider.register(origin), "--oidc-domain=acme.example"],
+  });
+
+  it("uses the company's OpenID Connect provider", async (test) => {
+    await office.hire("company", ["Bruno"]);
+    // The periodic refresh may cross a sign-out.
+    const desk = await office.createDesk(test, { expectedErrors: /status of 401/ });
+    const { page } = desk;
+    async function signInAs(name) {
+      await page.context().clearCookies({ domain: "127.0.0.1" });
+      await desk.click("Use your company account");
+      await page.getByRole("link", { name }).click();
+    }
+    await page.goto(office.cluster.origin);
+    await signInAs("cancel");
+    await desk.waitForText("cancelled or denied");
+    await signInAs("cook");
+    await desk.waitForText("Your account has no role");
+    await inspect(page, "desk-sign-in");
+    await signInAs("newcomer");
+    await desk.waitForText("add an agent with the id newcomer");
+    await inspect(page, "desk-no-agent");
+    await desk.click("Sign out");
+
+    await signInAs("company-0");
+    await desk.waitForText("Hello, Bruno");
+    await desk.startWork();
+    const visitor = await office.addChat("Hello");
+    await desk.accept("Hello");
+    await desk.say("Welcome");
+    await visitor.waitForThread(["Hello", "Welcome"]);
+    assert.equal(await page.evaluate(() => document.cookie), "");
+  });
+
+  it("takes a key, and keeps the draft when the sign-in expires", async (test) => {
+    const [agent] = await office.hire("keys", ["Kim"]);
+    const desk = await office.createDesk(test, { expectedErrors: /status of 401/ });
+    async function enterKey(key) {
+      await desk.page.getByLabel("Access key").fill(key);
+      await desk.press("Enter");
+    }
+    const key = await office.createKey(agent);
+    await desk.page.goto(`${office.cluster.origin}/desk`);
+    await enterKey(`${key}x`);
+    await desk.waitForText("This key does not open the desk");
+    await enterKey(key);
+    await desk.click("Start work");
+    const visitor = await office.addChat("Hello");
+    await desk.accept("Hello");
+    await desk.field.fill("A draft");
+
+    await desk.page.context().clearCookies();
+    await desk.press("Escape", "b");
+    await desk.waitForText("Your sign-in has expired");
+    await enterKey(key);
+    await desk.click("Start work");
+    await desk.click("Send");
+    await desk.waitForThread(["Hello", "A draft"]);
+
+    await desk.click("Kim");
+    await desk.pick("Sign out");
+    await desk.click("Sign out", desk.dialog);
+    await desk.page.getByLabel("Access key").waitFor();
+    const { chat } = await visitor.call("SupervisorService/GetChat");
+    assert.equal(chat.phase, "CHAT_PHASE_WAITING");
+  });
+});
