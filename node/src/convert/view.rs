@@ -598,6 +598,7 @@ mod tests {
         "RateChatResponse.chat",
         "StartChatResponse.chat",
         "StartChatResponse.ignored",
+        "StartChatResponse.resumed",
         "StartChatResponse.token",
         "VisitorChat.agent_is_bot",
         "VisitorChat.agent_name",
