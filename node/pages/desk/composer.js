@@ -39,10 +39,12 @@ function attachFile(chat, file) {
   setDraft(chat, chat.draft.value);
 }
 
+/** A local element could be garbage-collected while its dialog is open. */
+const chooser = Object.assign(document.createElement("input"), { type: "file" });
+
 /** @param {DeskChat} chat */
 function chooseFile(chat) {
-  const chooser = document.createElement("input");
-  chooser.type = "file";
+  chooser.value = "";
   chooser.accept = fileOptions.value.attachmentExtensions?.join() ?? "";
   chooser.onchange = () => attachFile(chat, chooser.files?.[0]);
   chooser.click();
