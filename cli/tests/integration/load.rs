@@ -92,15 +92,7 @@ async fn runs_a_scenario_and_writes_all_report_formats() {
         cluster.temp_path("report.json"),
     );
     let output = cluster
-        .run_load(&[
-            "--scenario",
-            &scenario,
-            "--messages",
-            "--html",
-            &page,
-            "--json",
-            &json,
-        ])
+        .run_load(&["--scenario", &scenario, "--html", &page, "--json", &json])
         .await;
     let (stdout, stderr) = (out(&output), err(&output));
     assert_eq!(output.status.code(), Some(0), "{stdout}{stderr}");
@@ -123,7 +115,6 @@ async fn runs_a_scenario_and_writes_all_report_formats() {
     assert_eq!(times("start"), count("admitted"));
     assert_eq!(times("answer"), count("answered"));
     assert_eq!(times("sign_on"), 60);
-    assert!(times("send") > count("answered"), "{report}");
     assert!(
         times("accept") >= count("answered") && times("notice") > 0,
         "{report}"
@@ -273,4 +264,25 @@ async fn validates_arguments_before_connecting() {
     let printed = load(&["--scenario", "outage", "--seed", "9", "--print"]).await;
     assert_eq!(printed.status.code(), Some(0), "{}", err(&printed));
     assert!(out(&printed).contains("seed = 9") && out(&printed).contains("[[bursts]]"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sends_messages_on_request() {
+    let cluster = LoadTestCluster::start().await;
+    let patient = format!("{SHORT}[visitors]\npatience = {{ median = '30m', deviation = 0.0 }}\n");
+    let scenario = cluster.write_scenario("patient.toml", &patient);
+    let json = cluster.temp_path("report.json");
+    let args = [
+        "--scenario",
+        &scenario,
+        "--chats=8",
+        "--messages",
+        "--json",
+        &json,
+    ];
+    let output = cluster.run_load(&args).await;
+    assert_eq!(output.status.code(), Some(0), "{}", err(&output));
+    let report = read_report(&json);
+    let sent = report["operations"]["send"]["all"]["count"].as_u64();
+    assert!(sent > report["counts"]["arrived"].as_u64(), "{report}");
 }
