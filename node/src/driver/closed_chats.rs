@@ -102,18 +102,21 @@ impl Driver {
             .await
     }
 
-    /// Reads records of one chat, packed or not. Stops at the first key that is not stored.
+    /// Reads one chat's records by ascending keys. Stops at the first key that is not stored.
     pub(super) async fn read_chat_records(
         &self,
         id: &ChatId,
-        keys: impl Iterator<Item = Vec<u8>> + Send + 'static,
+        keys: impl DoubleEndedIterator<Item = Vec<u8>> + Clone + Send + 'static,
     ) -> Result<Vec<Vec<u8>>, WriteError> {
+        let (Some(first), Some(last)) = (keys.clone().next(), keys.clone().next_back()) else {
+            return Ok(Vec::new());
+        };
         let id = id.clone();
         let read = self.with_history_view(move |view| {
             if view.read_row(&tombstone_key(&id))?.is_some() {
                 return Ok(Vec::new());
             }
-            let mut packed = view.read_packed(id.as_str().as_bytes())?;
+            let mut packed = view.read_packed(id.as_str().as_bytes(), &first[..]..=&last[..])?;
             keys.map_while(|key| {
                 view.read_row(&key)
                     .transpose()

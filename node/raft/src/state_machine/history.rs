@@ -4,6 +4,7 @@
 //! A row overrides a file, and a newer file overrides an older one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use meridian_proto::log::v1 as pb;
 use meridian_storage::archive::{self, ArchiveDir, ArchiveWriter, RecordBundle};
@@ -182,19 +183,42 @@ impl HistoryView<'_> {
         Ok(blocks)
     }
 
-    /// Reads the packed records of the bundle `id`.
+    /// Reads the packed records of the bundle `id` whose keys are in `range`.
+    ///
+    /// A client can make a bundle very large, so a binary search finds the blocks to read.
     ///
     /// # Errors
     /// [`StorageError`].
-    pub fn read_packed(&self, id: &[u8]) -> Result<HistoryRecords, StorageError> {
-        let mut records = HistoryRecords::new();
-        for (file, offset) in self.locate_bundle(id)? {
-            let bundles = archive::read_block_at(&self.archive.file_path(&file.digest), offset)?;
+    pub fn read_packed(
+        &self,
+        id: &[u8],
+        range: RangeInclusive<&[u8]>,
+    ) -> Result<HistoryRecords, StorageError> {
+        let read_part = |(file, offset): &(pb::ArchiveFile, u64)| {
+            let bundles = archive::read_block_at(&self.archive.file_path(&file.digest), *offset)?;
             let own = bundles.into_iter().filter(|bundle| bundle.key.id == id);
-            records.extend(
-                own.flat_map(|bundle| bundle.records)
-                    .map(|r| (r.key, r.value)),
-            );
+            Ok::<Vec<_>, StorageError>(own.flat_map(|bundle| bundle.records).collect())
+        };
+        let reaches = |part: &[pb::KeyValue], key: &[u8]| part.iter().any(|r| &r.key[..] >= key);
+        let mut records = HistoryRecords::new();
+        for blocks in self.locate_bundle(id)?.chunk_by(|a, b| a.0 == b.0) {
+            let (mut low, mut high) = (0, blocks.len() - 1);
+            while low < high {
+                let middle = usize::midpoint(low, high);
+                match reaches(&read_part(&blocks[middle])?, range.start()) {
+                    true => high = middle,
+                    false => low = middle + 1,
+                }
+            }
+            for block in &blocks[low..] {
+                let part = read_part(block)?;
+                let is_last = reaches(&part, range.end());
+                let wanted = part.into_iter().filter(|r| range.contains(&&r.key[..]));
+                records.extend(wanted.map(|r| (r.key, r.value)));
+                if is_last {
+                    break;
+                }
+            }
         }
         Ok(records)
     }

@@ -1,5 +1,6 @@
 //! Tests packing: crashes at every step, later writes, damage, and the transfer to other nodes.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ use super::store::{append_and_apply, open_store, try_open};
 use super::{Counter, add_command, large_command};
 use crate::snapshot_pacer::SNAPSHOT_LOG_BYTES;
 use crate::state_machine::{HistoryRecords, StateMachineStore, StateReader};
+
+const ALL_KEYS: RangeInclusive<&[u8]> = RangeInclusive::new(&[], &[0xff]);
 
 /// Packs `rows` into one file, as the bundles `[0]` and `[1]` for even and odd indexes.
 async fn pack_records(
@@ -54,7 +57,9 @@ fn unpacked_rows(reader: &StateReader) -> HistoryRecords {
 fn all_records(reader: &StateReader) -> HistoryRecords {
     let view = reader.view_history().unwrap();
     let ids = view.list_owned(b"owner").unwrap();
-    let packed = ids.iter().flat_map(|id| view.read_packed(id).unwrap());
+    let packed = ids
+        .iter()
+        .flat_map(|id| view.read_packed(id, ALL_KEYS).unwrap());
     packed.chain(unpacked_rows(reader)).collect()
 }
 
@@ -138,6 +143,41 @@ async fn changed_row_survives_packing_and_overrides_the_older_file() {
 }
 
 #[tokio::test]
+async fn range_of_a_large_bundle_reads_few_blocks() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_db, store) = open_store(dir.path());
+    let reader = store.reader();
+    let key = |number: u64| (number * 2).to_be_bytes().to_vec();
+    // Eight blocks of two records.
+    let rows: HistoryRecords = (0..16).map(|n| (key(n), vec![7; 1 << 19])).collect();
+    let file = pack_records(&reader, &rows).await.unwrap();
+    let view = reader.view_history().unwrap();
+    let read_keys = |first, last| {
+        let records = view.read_packed(&[0], &key(first)[..]..=&key(last)[..]);
+        records
+            .ok()
+            .map(|records| Vec::from_iter(records.into_keys()))
+    };
+    for (first, last) in [(0, 0), (1, 2), (7, 8), (15, 20), (16, 20)] {
+        let expected = (first..=last.min(15)).map(key).collect();
+        assert_eq!(read_keys(first, last), Some(expected));
+    }
+
+    // A damaged block fails every read that touches it.
+    let path = reader.archive().file_path(&file.digest);
+    let (mut bytes, blocks) = (
+        std::fs::read(&path).unwrap(),
+        view.locate_bundle(&[0]).unwrap(),
+    );
+    for block in [0, 7] {
+        bytes[blocks[block].1 as usize + 100] ^= 1;
+    }
+    std::fs::write(&path, bytes).unwrap();
+    assert_eq!(read_keys(7, 10), Some((7..=10).map(key).collect()));
+    assert_eq!((read_keys(0, 0), read_keys(15, 15)), (None, None));
+}
+
+#[tokio::test]
 async fn damaged_or_missing_file_fails_reads_and_the_start() {
     let dir = tempfile::tempdir().unwrap();
     let (db, mut store) = open_store(dir.path());
@@ -153,7 +193,11 @@ async fn damaged_or_missing_file_fails_reads_and_the_start() {
     std::fs::write(&path, damaged).unwrap();
     let is_reported = |error| matches!(error, Some(StorageError::CorruptArchive { .. }));
     assert!(is_reported(
-        reader.view_history().unwrap().read_packed(&[0]).err()
+        reader
+            .view_history()
+            .unwrap()
+            .read_packed(&[0], ALL_KEYS)
+            .err()
     ));
     drop((db, store, reader));
     assert!(is_reported(try_open(dir.path()).err()));

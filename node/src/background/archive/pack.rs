@@ -64,7 +64,7 @@ pub(super) fn pack_rows(
             let is_obsolete = tombstone.is_some_and(|tombstone| is_due(plan, &tombstone))
                 || plan.is_expired(&chat.queue, day_of(chat.closed))
                 // A crash or a snapshot came between packing the chat and deleting its rows.
-                || view.read_packed(chat.id.as_str().as_bytes())?.get(&key) == Some(&value);
+                || view.read_packed(chat.id.as_str().as_bytes(), &key[..]..=&key[..])?.get(&key) == Some(&value);
             if is_obsolete {
                 editor.delete_rows(&read_bundle(&view, &chat, value)?.records)?;
             } else if chat.closed < plan.pack_before {
