@@ -103,6 +103,10 @@ impl Principal {
                     "you are '{name}', and cannot work as another agent"
                 )))
             }
+            // As an agent of another queue, it could read offers and transfer chats to its own.
+            Scope::Any if !self.queues.is_empty() => Err(permission_denied(
+                "a key with --queue cannot work as any agent; create it with --for",
+            )),
             _ => Ok(()),
         }
     }

@@ -22,6 +22,7 @@ use tonic::{Request, Response, Status};
 use super::pagination::Paginator;
 use super::{chat_stream, format_actor, is_linearizable, origin_of, principal_of, request_key};
 use crate::access::Principal;
+use crate::card_numbers::mask_command;
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
 use crate::driver::{Driver, WriteOrigin, driver_status};
@@ -121,36 +122,49 @@ impl SupervisorHandler {
             return Err(invalid("supervisor_id", &problem));
         }
         let actor = format_actor("supervisor", supervisor);
-        self.check_supervision((principal, supervisor), (&actor, &id), &chat)
-            .await?;
-        let written = self.driver.write(id, actor, origin, command).await;
-        written.map_err(|e| driver_status(&e))?;
-        chat_stream::load_chat(&self.driver, &chat, view::chat_to_api).await
+        if !self.is_foreign_chat(principal, supervisor, &chat).await? {
+            let written = self.driver.write(id, actor, origin, command).await;
+            written.map_err(|e| driver_status(&e))?;
+        } else if !self.is_completed(&actor, &id, command) {
+            return Err(permission_denied("you do not supervise this chat's queue"));
+        }
+        let chat = chat_stream::load_chat(&self.driver, &chat, view::chat_to_api).await?;
+        Ok(redact_chat_as(
+            principal,
+            supervisor,
+            &self.driver.state(),
+            chat,
+        ))
     }
 
-    /// Rejects a command for a chat outside the supervisor's queues.
-    async fn check_supervision(
+    /// Returns true if a chat is outside the supervisor's queues. The core rejects an unknown chat.
+    async fn is_foreign_chat(
         &self,
-        (principal, name): (&Principal, &str),
-        (actor, request): (&str, &RequestKey),
+        principal: &Principal,
+        name: &str,
         chat: &ChatId,
-    ) -> Result<(), Status> {
-        let is_allowed = || {
+    ) -> Result<bool, Status> {
+        let supervises = || {
             let state = self.driver.state();
             let queue = &state.chats().get(chat)?.queue;
-            // The first attempt may have moved the chat to another queue.
-            let is_retry = state.cached_request(actor, &request.id).is_some();
-            Some(is_retry || principal.supervises_queue(&state, name, queue.as_str()))
+            Some(principal.supervises_queue(&state, name, queue.as_str()))
         };
-        if is_allowed() != Some(true) {
+        if supervises() != Some(true) {
             self.ensure_consistency(Consistency::Linearizable.into())
                 .await?;
         }
-        match is_allowed() {
-            Some(false) => Err(permission_denied("you do not supervise this chat's queue")),
-            // The core rejects an unknown chat.
-            Some(true) | None => Ok(()),
-        }
+        Ok(supervises() == Some(false))
+    }
+
+    /// Returns true if this request has succeeded, perhaps by moving its chat to a foreign queue.
+    ///
+    /// Such a retry must not be proposed. It would run if its cached answer expired meanwhile.
+    fn is_completed(&self, actor: &str, request: &RequestKey, mut command: Command) -> bool {
+        let digest = mask_command(&mut command, || self.driver.state()).unwrap_or(request.digest);
+        let state = self.driver.state();
+        state
+            .cached_request(actor, &request.id)
+            .is_some_and(|cached| cached.digest == digest)
     }
 
     /// Returns an open or closed chat.
@@ -207,9 +221,13 @@ impl SupervisorHandler {
 }
 
 /// Removes the copies of messages and notes unless the principal supervises the chat's queue.
-fn redact_chat(principal: &Principal, state: &State, mut chat: Chat) -> Chat {
-    let name = principal.audit_name(String::new());
-    if !principal.supervises_queue(state, &name, &chat.queue_id) {
+fn redact_chat(principal: &Principal, state: &State, chat: Chat) -> Chat {
+    redact_chat_as(principal, &principal.audit_name(String::new()), state, chat)
+}
+
+/// Redacts a chat for a principal that acts under `name`.
+fn redact_chat_as(principal: &Principal, name: &str, state: &State, mut chat: Chat) -> Chat {
+    if !principal.supervises_queue(state, name, &chat.queue_id) {
         (chat.topic, chat.message, chat.note) = Default::default();
     }
     chat

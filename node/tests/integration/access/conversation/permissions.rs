@@ -83,6 +83,11 @@ async fn visitors_websites_and_supervisors_stay_in_their_scope() {
         DENIED
     );
 
+    let as_anna = fixture.json_caller("lead", json!({"agentId": "anna"}));
+    for method in ["AgentService/PerformAction", "AgentService/Subscribe"] {
+        assert_eq!(as_anna.call_rejected(method, json!({})).await, DENIED);
+    }
+
     close_chat(&customer).await;
     for (token, reads) in [("sam", true), ("sue", false), ("auditor", false)] {
         let (caller, chat) = (foreign(token), &customer.fields);
@@ -105,6 +110,29 @@ async fn visitors_websites_and_supervisors_stay_in_their_scope() {
             assert!(view.contains("CHAT_PHASE_CLOSED"), "{view}");
             assert_eq!(view.contains("first words"), reads, "{token}: {method}");
         }
+    }
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn used_request_id_gives_a_supervisor_no_foreign_chat() {
+    const MOVE: &str = "SupervisorService/MoveChat";
+    let fixture = AuthFixture::with_bank(&[]).await;
+    fixture.put_key("sue", AccessRole::Supervisor, "sue").await;
+    let customer = fixture.open_chat(json!({"queueId": "bank"})).await;
+    // A card number changes the digest of the request.
+    for note in ["urgent", "4111111111111111"] {
+        let id = fixture.open_chat(json!({})).await.chat_id();
+        let request =
+            json!({"requestId": id, "chatId": id, "to": {"queueId": "bank"}, "note": note});
+        let sue = fixture.json_caller("sue", request);
+        for _attempt in 0..2 {
+            let chat = &sue.call_ok(MOVE, json!({})).await["chat"];
+            assert_eq!(chat["queueId"], "bank");
+            assert!(chat["topic"].is_null() && chat["note"].is_null(), "{chat}");
+        }
+        let foreign = json!({"chatId": customer.chat_id(), "to": {"queueId": "q"}});
+        assert_eq!(sue.call_rejected(MOVE, foreign).await, DENIED);
     }
     fixture.node.stop().await;
 }
