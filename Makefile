@@ -8,7 +8,7 @@ SHELL := /bin/bash
 # deploy/faster speeds up the RocksDB build. Network tests need ip and iptables from sbin.
 export PATH := $(CURDIR)/deploy/faster:$(PATH):/usr/sbin:/sbin
 
-.PHONY: help setup build demo test test-pages test-observe test-openapi test-deploy deb image chart chart-update schema release bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
+.PHONY: help setup build try demo test test-pages test-observe test-openapi test-deploy deb image chart chart-update schema release bench bench-quick bench-build measured chaos sim sim-mutants million fuzz pure fmt lint deny
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
@@ -20,6 +20,9 @@ setup: ## install the build dependencies
 # whole workspace, and an example to enable the features of dev-dependencies.
 build: setup ## build meridian and meridian-node for development
 	cargo build --locked --workspace --bin meridian --bin meridian-node --example world
+
+try: build ## run an example team and website, and answer a visitor in your browser
+	$(CARGO_TARGET_DIR)/debug/meridian try
 
 demo: build ## simulate a day on three nodes, fail a region, and check every chat
 	$(CARGO_TARGET_DIR)/debug/meridian demo $(DEMO)

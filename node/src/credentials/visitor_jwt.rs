@@ -78,7 +78,11 @@ pub fn verify_visitor(
         keys.find_map(
             |key| match decode(token, &key, &expected).map_err(|e| e.into_kind()) {
                 Ok(token) => Some(serde_json::from_value::<VisitorClaims>(token.claims).ok()),
-                Err(ErrorKind::InvalidAudience | ErrorKind::MissingRequiredClaim(_)) => Some(None),
+                Err(
+                    ErrorKind::InvalidAudience
+                    | ErrorKind::MissingRequiredClaim(_)
+                    | ErrorKind::InvalidClaimFormat(_),
+                ) => Some(None),
                 Err(_) => None,
             },
         );

@@ -1,6 +1,6 @@
 //! Serves the files of the web pages, with their cache and security headers.
 //!
-//! docs/internals/pages.md describes the placeholders of the HTML files.
+//! docs/internals/serving.md describes the placeholders of the HTML files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};

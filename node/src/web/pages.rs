@@ -31,6 +31,8 @@ use crate::status::{invalid, not_found, permission_denied};
 const VISITOR_HEADER: &str = "meridian-visitor";
 /// Response header with the version of this node's pages.
 const VERSION_HEADER: &str = "meridian-pages";
+/// The method that would reveal a visitor's cookie to scripts.
+const ISSUE_TOKEN: &str = "/livechat.v1.VisitorService/IssueToken";
 /// Lifetime of a visitor's cookie. A deferred chat can stay open for weeks.
 const CHAT_COOKIE_MS: Millis = 30 * 86_400_000;
 
@@ -158,6 +160,9 @@ impl PageServer {
                 let verified = Arc::new(WidgetVisit::new(&self.driver, widget, jwt, token)?);
                 request.extensions_mut().insert(verified.clone());
                 visit = Some(verified);
+            }
+            WebPage::Embed(_) if path == ISSUE_TOKEN => {
+                return Err(permission_denied("a widget's token stays in its cookie"));
             }
             _ => page.attach_token(request.headers_mut()),
         }

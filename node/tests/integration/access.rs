@@ -1,6 +1,7 @@
 //! Tests authorization by API keys and tokens on a real node. The CLI tests cover certificates.
 
 mod conversation;
+mod pages;
 mod visitors;
 
 use std::collections::BTreeMap;
@@ -270,7 +271,7 @@ async fn each_method_allows_only_its_roles() {
         }
     }
     // Each role has both allowed and denied methods.
-    for role in ["visitor", "agent", "auditor", "supervisor"] {
+    for role in ["visitor", "board", "agent", "auditor", "supervisor"] {
         assert!(
             counts[&(role, true)] > 0 && counts[&(role, false)] > 0,
             "{counts:?}"

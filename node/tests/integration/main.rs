@@ -3,6 +3,7 @@
 //! They share one test program, which compiles faster than many. Tests that need the machine or
 //! the process to themselves have their own programs.
 
+mod browser;
 #[allow(dead_code)] // Shared with hostile.rs.
 #[path = "../cluster/mod.rs"]
 mod cluster;
@@ -22,6 +23,7 @@ mod leadership;
 mod lifecycle;
 mod logging;
 mod oidc;
+mod pages;
 mod replay;
 mod scenarios;
 mod sessions;

@@ -1,5 +1,7 @@
 //! Tests OIDC authentication on a real node.
 
+mod sign_in;
+
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use axum::Router;
@@ -43,15 +45,21 @@ impl ProviderSigningKey {
 }
 
 /// Starts an OIDC provider that publishes `keys`, and returns its URL.
-async fn start_provider(keys: watch::Receiver<JwkSet>) -> String {
+async fn start_provider(keys: watch::Receiver<JwkSet>, routes: Router) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("an address");
     let url = format!("http://{}", listener.local_addr().expect("its address"));
-    let about = json!({"issuer": url, "jwks_uri": format!("{url}/keys")}).to_string();
+    let about = json!({
+        "issuer": url,
+        "jwks_uri": format!("{url}/keys"),
+        "authorization_endpoint": format!("{url}/authorize"),
+        "token_endpoint": format!("{url}/token"),
+    })
+    .to_string();
     let published = move || async move {
         let keys = keys.borrow().clone();
         serde_json::to_string(&keys).expect("JSON")
     };
-    let app = Router::new()
+    let app = routes
         .route(
             "/.well-known/openid-configuration",
             get(move || async move { about }),
@@ -90,7 +98,7 @@ async fn oidc_token_is_the_only_credential_needed() {
         ProviderSigningKey::new("second"),
     );
     let (publish, published) = watch::channel(first.jwks());
-    let url = start_provider(published).await;
+    let url = start_provider(published, Router::new()).await;
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_local_cluster::free_ports(2).expect("ports");
     let more = [

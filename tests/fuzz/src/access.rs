@@ -47,11 +47,11 @@ const EXPIRES_AT: Millis = 86_400_000;
 
 thread_local! {
     /// A state with one valid token of each kind, and the credential of each token.
-    static MADE: (State, [(String, Credential); 3]) = token_fixture();
+    static MADE: (State, [(String, Credential); 4]) = token_fixture();
     static COMPANY: FuzzIssuer = FuzzIssuer::new();
 }
 
-fn token_fixture() -> (State, [(String, Credential); 3]) {
+fn token_fixture() -> (State, [(String, Credential); 4]) {
     let secret: Digest = Sha256::digest("s3cret").into();
     let key = ApiKey {
         id: "web.site".to_owned(),
@@ -94,7 +94,12 @@ fn token_fixture() -> (State, [(String, Credential); 3]) {
         state.apply(&stamped).result.expect("the command succeeds");
     }
     let chat = tokens::issue_chat_token(&ChatId::from("c1"), &state).expect("a secret");
+    let session = tokens::StaffSession {
+        name: "anna".into(),
+        role: "agent".into(),
+    };
     let all = [
+        tokens::sign_value(tokens::SESSION_PREFIX, &session, &state, EXPIRES_AT).expect("a secret"),
         chat,
         "mkey.web.site.s3cret".to_owned(),
         "mjoin.4.s3cret".to_owned(),

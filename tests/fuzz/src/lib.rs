@@ -20,6 +20,7 @@ mod disk;
 mod durable;
 mod files;
 mod generators;
+mod pages;
 mod raft;
 mod source;
 mod words;
@@ -34,6 +35,7 @@ pub use conversation::{cards, cursor};
 pub use disk::{directory, log, snapshot};
 pub use durable::{command, state};
 pub use files::files;
+pub use pages::pages;
 pub use raft::{handed, raft, transfer};
 pub use words::words;
 
@@ -41,7 +43,7 @@ pub use words::words;
 pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// Every target, by name.
-pub const TARGETS: [FuzzTarget; 27] = [
+pub const TARGETS: [FuzzTarget; 28] = [
     ("address", address),
     ("api", api),
     ("apply", apply),
@@ -59,6 +61,7 @@ pub const TARGETS: [FuzzTarget; 27] = [
     ("json", json),
     ("log", log),
     ("opening_hours", opening_hours),
+    ("pages", pages),
     ("plan", plan),
     ("raft", raft),
     ("shown", shown),
