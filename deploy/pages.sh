@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Installs Chromium and the pinned packages of tests/pages. Safe to run again.
+# Installs Chromium, HAProxy and the pinned packages of tests/pages. Safe to run again.
 set -euo pipefail
 cd "$(dirname "$0")/../tests/pages"
 
 need=()
 command -v chromium >/dev/null || need+=(chromium chromium-sandbox)
+command -v haproxy >/dev/null || [ -x /usr/sbin/haproxy ] || need+=(haproxy)
 # The tests show Arabic, Hebrew and Japanese. Other systems than Debian use their own fonts.
 if command -v dpkg >/dev/null; then
   for fonts in fonts-noto-core fonts-noto-cjk; do
