@@ -19,7 +19,9 @@ async function startProxy(test, cluster) {
   const folder = join(cluster.directory, "certs");
   const identity = ["node-1.pem", "node-1.key"].map((name) => cluster.readCertificateFile(name));
   writeFileSync(join(folder, "chat.pem"), identity.join(""));
-  let text = readFileSync(EXAMPLE, "utf8").replaceAll("/etc/haproxy", folder).replace(":443", `127.0.0.1:${PORT}`);
+  let text = readFileSync(EXAMPLE, "utf8")
+    .replaceAll("/etc/haproxy", folder)
+    .replace(":443", `127.0.0.1:${PORT}`);
   for (const { id, port } of cluster.nodes) {
     text = text.replace(`10.0.0.${id}:7001 port 9101`, `127.0.0.1:${port} port ${PORT + id}`);
   }
@@ -40,14 +42,19 @@ async function startProxy(test, cluster) {
 
 describe("the example proxy", () => {
   let nodes = 0;
-  const flags = () => [`--metrics-listen=127.0.0.1:${PORT + ++nodes}`, "--trusted-proxies=127.0.0.1"];
+  const flags = () => [
+    `--metrics-listen=127.0.0.1:${PORT + ++nodes}`,
+    "--trusted-proxies=127.0.0.1",
+  ];
   const shop = new Shop({ size: 3, flags });
 
   it("moves a chat to another node", async (test) => {
     const proxy = await startProxy(test, shop.cluster);
     const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 502`);
     const { visitor, agent } = await shop.startChat(test, { expectedErrors });
-    const id = await visitor.frame.evaluate(async () => (await fetch("/favicon.ico")).headers.get("node"));
+    const id = await visitor.frame.evaluate(async () =>
+      (await fetch("/favicon.ico")).headers.get("node"),
+    );
     await shop.cluster.kill(shop.cluster.nodes.find((node) => node.id === Number(id)));
     await visitor.say("Still there?");
     await visitor.waitForThread(["Hello", "Still there?"]);

@@ -18,7 +18,8 @@ describe("meridian try", () => {
   before(async () => {
     program = spawn(join(BINARIES, "meridian"), ["try"], { env: { ...process.env, TMPDIR } });
     exited = once(program, "exit");
-    for (const output of [program.stdout, program.stderr]) output.on("data", (data) => (printed += data));
+    for (const output of [program.stdout, program.stderr])
+      output.on("data", (data) => (printed += data));
     browser = await launchBrowser();
     await eventually(() => assert.match(printed, /Ctrl-C/));
   });
