@@ -240,6 +240,8 @@ pub struct Conversation {
     pub public_count: u32,
     /// The newest internal number.
     pub internal_count: u32,
+    /// Total text of both lists, in bytes. Removed messages still count.
+    pub text_bytes: u32,
     /// The last public number that the visitor has read.
     pub visitor_read: u32,
     /// The last public number that the chat's agent has read.

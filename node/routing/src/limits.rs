@@ -163,6 +163,8 @@ pub const MESSAGE_BYTES_MAX: usize = 16 * 1024;
 pub const BATCH_MESSAGES_MAX: usize = 20;
 /// Length at which a list of a conversation accepts no more messages.
 pub const ENTRIES_MAX: u32 = 10_000;
+/// Total text at which a conversation accepts no more messages. Packing holds a chat in memory.
+pub const CONVERSATION_BYTES_MAX: u32 = 8 << 20;
 /// Senders per person whose retries a chat recognises.
 pub const SENDERS_MAX: usize = 8;
 /// Maximum read marks in one command.

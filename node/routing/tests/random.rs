@@ -463,3 +463,17 @@ fn an_offer_may_be_made_and_accepted_by_one_command() {
     );
     assert_invariant(seen.check_next(&play.state), guess);
 }
+
+#[test]
+fn a_conversation_is_bounded_in_entries_and_bytes() {
+    for (bytes, accepted, error) in [
+        (1, 10_000, "messages: limit"),
+        (16_384, 512, "messages.text: limit"),
+    ] {
+        let mut play = configured_runner();
+        play.line("chat c0 a langs=en");
+        let line = format!("say visitor c0 {}", "x".repeat(bytes));
+        let rejected = (0..=accepted).position(|_| play.line(&line)[0].contains(error));
+        assert_eq!(rejected, Some(accepted));
+    }
+}

@@ -226,6 +226,7 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
     log::Conversation {
         public_count: c.public_count,
         internal_count: c.internal_count,
+        text_bytes: c.text_bytes,
         visitor_read: c.visitor_read,
         agent_read: c.agent_read,
         last_staff_number: c.last_staff_number,
@@ -255,6 +256,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
     Conversation {
         public_count: c.public_count,
         internal_count: c.internal_count,
+        text_bytes: c.text_bytes,
         visitor_read: c.visitor_read,
         agent_read: c.agent_read,
         last_staff_number: c.last_staff_number,

@@ -52,6 +52,7 @@ impl State {
                 }
             }
             entry.number = c.newest_number(list);
+            c.text_bytes += entry.content.as_ref().map_or(0, |m| m.text.len() as u32);
             c.checksum = extend_checksum(c.checksum, &entry);
         });
         let (chat, number) = (id.clone(), entry.number);

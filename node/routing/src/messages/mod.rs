@@ -9,7 +9,7 @@ mod validate;
 use crate::conversation::*;
 use crate::effect::{Answer, MessageError, Reject};
 use crate::ids::*;
-use crate::limits::{ENTRIES_MAX, SENDERS_MAX};
+use crate::limits::{CONVERSATION_BYTES_MAX, ENTRIES_MAX, SENDERS_MAX};
 use crate::model::Phase;
 use crate::mutants::{self, Mutant};
 use crate::state::State;
@@ -37,13 +37,7 @@ impl State {
             );
             return Err(Reject::Message(MessageError::OutOfOrder, problem));
         }
-        if before.newest_number >= ENTRIES_MAX {
-            return Err(Reject::Full {
-                field: "messages".into(),
-                limit: ENTRIES_MAX.into(),
-                retry_ms: 0,
-            });
-        }
+        chat.conversation.check_size(batch.list)?;
         let list = match mutants::is(Mutant::NotesPublic) {
             true => EntryList::Public,
             false => batch.list,
@@ -73,9 +67,10 @@ impl State {
     }
 
     /// Appends text that the visitor gave in another command. Returns its number, or 0 if it is
-    /// empty.
+    /// empty or the conversation is full.
     pub(crate) fn append_visitor_text(&mut self, id: &ChatId, text: &str) -> u32 {
-        if text.is_empty() || self.chats[id].conversation.public_count >= ENTRIES_MAX {
+        let size = self.chats[id].conversation.check_size(EntryList::Public);
+        if text.is_empty() || size.is_err() {
             return 0;
         }
         let entry = ConversationEntry {
@@ -201,6 +196,22 @@ impl State {
 }
 
 impl Conversation {
+    /// Rejects further messages once a limit is reached.
+    fn check_size(&self, list: EntryList) -> Result<(), Reject> {
+        let (field, limit) = if self.newest_number(list) >= ENTRIES_MAX {
+            ("messages", ENTRIES_MAX)
+        } else if self.text_bytes >= CONVERSATION_BYTES_MAX {
+            ("messages.text", CONVERSATION_BYTES_MAX)
+        } else {
+            return Ok(());
+        };
+        Err(Reject::Full {
+            field: field.into(),
+            limit: limit.into(),
+            retry_ms: 0,
+        })
+    }
+
     /// Stores a sender's position, and forgets the person's oldest sender above the limit.
     fn remember_sender(&mut self, new: SenderPosition) {
         self.senders
