@@ -111,7 +111,7 @@ impl ArchiveDir {
         TempFile::new(path).with_syncer(self.db.files().clone())
     }
 
-    /// Verifies, names and indexes a synced file. Returns its digest.
+    /// Verifies, names and durably indexes a synced file. Returns its digest.
     ///
     /// # Errors
     /// [`StorageError`]. A later [`ArchiveDir::delete_file`] removes any partial index.
@@ -132,6 +132,9 @@ impl ArchiveDir {
             }
             self.db.write(batch)?;
         }
+        // After a power loss, a start may install a snapshot that names this file. Nothing would
+        // index it again.
+        self.db.sync_blocking()?;
         Ok(digest)
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use meridian_proto::log::v1 as pb;
-use meridian_storage::archive::RecordBundle;
+use meridian_storage::archive::{ArchiveDir, ArchiveWriter, RecordBundle};
 use meridian_storage::{Db, MemoryStorage, StorageError};
 
 use super::cluster::RaftTestCluster;
@@ -121,6 +121,27 @@ async fn power_loss_at_any_step_keeps_the_history() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn index_of_an_adopted_file_survives_power_loss() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = MemoryStorage::simulated(Duration::ZERO);
+    let [data, image] = ["data", "image"].map(|name| dir.path().join(name));
+    let archive = ArchiveDir::open(Db::open(&disk, &data).unwrap()).unwrap();
+    let mut writer = ArchiveWriter::create(archive.temp_file()).unwrap();
+    let mut bundle = RecordBundle::default();
+    bundle.records.push(pb::KeyValue::default());
+    writer.add_bundle(bundle).unwrap();
+    let file = archive.finish_file(writer, pb::ArchiveFile::default());
+    let digest = file.unwrap().unwrap().digest;
+
+    let after = disk
+        .crash()
+        .move_database(&data.join("db"), &image.join("db"));
+    disk.write_crash_image(&data, &image, |_| 0).unwrap();
+    let archive = ArchiveDir::open(Db::open(&after, &image).unwrap()).unwrap();
+    assert!(archive.has_file(&digest).unwrap());
 }
 
 #[tokio::test]
