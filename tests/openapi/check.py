@@ -25,6 +25,18 @@ from reasons import REASONS, classify_rejection
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TIMEOUT_S = 60
+# Values that exist on the node, by field.
+KNOWN = {
+    **dict.fromkeys(["queue", "queueId", "queues", "queueIds"], "support"),
+    **dict.fromkeys(["region", "regionId", "regions", "neighbours", "preferRegions"], "eu"),
+    **dict.fromkeys(["language", "languages", "accept"], "en"),
+    "agentId": "bruno",
+    "clusterId": "meridian",
+    "nodeId": "1",
+    "origins": "https://shop.example",
+    "schedule": "eu-day",
+    "zone": "Asia/Tokyo",
+}
 
 
 def find_free_addresses():
@@ -53,13 +65,23 @@ def run_node():
             node.wait()
 
 
-def use_known_ids(value, known):
+def use_known_ids(value, known, field=None):
     """Replaces random ids with those of real objects, so that NOT_FOUND hides no other rejection."""
     if isinstance(value, list):
-        return [use_known_ids(item, known) for item in value]
+        # Longer lists would mostly be rejected for duplicates.
+        return [use_known_ids(item, known, field) for item in value[:1]]
     if isinstance(value, dict):
-        return {k: known[k] if v and k in known else use_known_ids(v, known) for k, v in value.items()}
-    return value
+        return {name: use_known_ids(item, known, name) for name, item in value.items()}
+    return known.get(field, value) if value else value
+
+
+def list_variants(body, known):
+    yield body
+    yield use_known_ids(body, known)
+    # Apply reports only its first error, so it also gets each object alone.
+    for kind, objects in body.get("put", {}).items():
+        for part in [[one] for one in objects] if isinstance(objects, list) else [objects]:
+            yield {"requestId": uuid.uuid4().hex, "dryRun": True, "put": {kind: use_known_ids(part, known)}}
 
 
 def generate_bodies(operation, options):
@@ -82,7 +104,7 @@ def generate_bodies(operation, options):
 
 
 def send_request(url, operation, body):
-    """Returns the outcome of one request, and the problem if it has no allowed outcome."""
+    """Returns the outcome of one request, and its error message if any."""
     with requests.post(url, json=body, stream=True, timeout=TIMEOUT_S) as response:
         if response.headers["content-type"].startswith("text/event-stream"):
             return "accepted", None
@@ -92,9 +114,8 @@ def send_request(url, operation, body):
             return "failed", f"the response breaks its schema: {failure!r}"
         if response.ok:
             return "accepted", None
-        if response.status_code < 500 and (reason := classify_rejection(body, response.json())):
-            return reason, None
-        return "failed", f"{response.status_code} {response.json()['message']!a}"
+        reason = response.status_code < 500 and classify_rejection(body, response.json())
+        return reason or "failed", f"{response.status_code} {response.json()['message']!a}"
 
 
 def check_operation(operation, options):
@@ -106,19 +127,18 @@ def check_operation(operation, options):
             outcomes["failed"] += 1
             print("  PUT is not rejected with 405")
         for body in generate_bodies(operation, options):
-            known = {"requestId": uuid.uuid4().hex, "queueId": "support", "agentId": "bruno"}
-            known |= {"regionId": "eu", "nodeId": "1"}
+            known = KNOWN | {"requestId": uuid.uuid4().hex}
             if '"chatId"' in json.dumps(body):
                 chat = {"requestId": uuid.uuid4().hex, "queueId": "support", "languages": ["en"]}
                 start = f"{node}/livechat.v1.VisitorService/StartChat"
                 known["chatId"] = requests.post(start, json=chat, timeout=TIMEOUT_S).json()["chat"]["chatId"]
-            for variant in (body, use_known_ids(body, known)):
+            for variant in list_variants(body, known):
                 outcome, problem = send_request(url, operation, variant)
                 outcomes[outcome] += 1
-                if problem:
-                    problems.setdefault(re.sub(r"\d+| '.*'", "", problem), (problem, variant))
-    for problem, body in problems.values():
-        print(f"  {problem:.300}\n    request: {json.dumps(body):.300}")
+                if outcome == "failed" or problem and options.verbose:
+                    problems.setdefault(re.sub(r"\d+| '.*'", "", problem[5:]), (outcome, problem, variant))
+    for outcome, problem, body in problems.values():
+        print(f"  {outcome}: {problem:.300}\n    request: {json.dumps(body):.300}")
     return outcomes
 
 
@@ -127,6 +147,7 @@ def main():
     parser.add_argument("--examples", type=int, default=100, help="generated requests per call")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--only", default="", help="regular expression that selects calls")
+    parser.add_argument("--verbose", action="store_true", help="also print allowed rejections")
     options = parser.parse_args()
     documented = (ROOT / "docs/web.md").read_text()
     if len(REASONS) > 10 or any(f"| {reason} |" not in documented for reason in REASONS):

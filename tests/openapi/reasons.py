@@ -7,7 +7,7 @@ import re
 
 # Each pattern is searched in "CODE: MESSAGE".
 REASONS = {
-    "unknown object": [r"^not_found: "],
+    "unknown object": [r"^not_found: ", r"number: .*(does not exist|has no entry)", r"and this cluster is"],
     "request id": [r"request_id: (can be guessed|.*(already|different))"],
     "current state": [
         r"^(failed_precondition|aborted|already_exists): ",
@@ -18,9 +18,12 @@ REASONS = {
         r"is still used by",
     ],
     "caller": [r"^(unauthenticated|permission_denied): ", r"supervisor_id: has 0 bytes"],
-    "issued value": [r"page_token: "],
-    "current time": [r"_ms: .*is in the past"],
-    "external syntax": [r": filter: "],
+    "issued value": [r"page_token: ", r"attachment_receipt: "],
+    "current time": [r"_ms: .*(is in the past|is before the chat arrived|ahead of|behind)"],
+    "external syntax": [
+        r": filter: ",
+        r"is not (an IANA time zone|a known language|a language tag|a date|an address|an origin)",
+    ],
     "related values": [
         r"is named twice",
         r"does not come after|ends before it begins|overlaps",

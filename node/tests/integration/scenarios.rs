@@ -344,19 +344,22 @@ async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
 
 #[tokio::test]
 async fn idle_chat_ends_only_if_the_visitor_owes_the_answer() {
-    let mut chat = ChatScenario::start().await;
+    // Time must really pass: a jump looks like an outage, which restarts the visitor's time.
+    let queue = Queue {
+        idle_warning_ms: Some(500),
+        idle_close_ms: Some(5_000),
+        ..Default::default()
+    };
+    let chat = ChatScenario::start_with(queue, &[]).await;
     let mut agent = chat.open_agent_page(chat.connect_directly(1)).await;
     let mut visitor = chat.open_visitor_page(chat.connect_directly(2)).await;
     agent.say("which order?").await;
-    chat.skip_seconds(5 * 60).await;
     visitor.screen.read_kind(IdleWarning).await;
     visitor.say("number 7").await;
-    chat.skip_seconds(20 * 60).await;
+    let ended = timeout(Duration::from_secs(6), visitor.screen.read_kind(Ended));
+    assert!(ended.await.is_err(), "the agent owes the answer");
     agent.say("anything else?").await;
-    for kind in [IdleWarning, Closed] {
-        chat.skip_seconds(5 * 60).await;
-        visitor.screen.read_kind(kind).await;
-    }
+    visitor.screen.read_kind(Closed).await;
     let expected = [
         Joined,
         Message,
