@@ -19,6 +19,8 @@ use crate::time::format_millis;
 
 /// Timeout for one connection attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval and timeout of the pings of sessions and conversations.
+const PING_INTERVAL: Duration = Duration::from_secs(4);
 /// Initial and maximum backoff between rounds of retries, for example during an election.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 /// Maximum response size. It fits a page of 1000 agents or a large configuration.
@@ -127,7 +129,7 @@ impl ClusterClient {
 
     /// Returns the endpoints for a conversation, whose calls retry without a deadline.
     pub fn node_rotation(&self) -> NodeRotation {
-        let nodes = self.nodes.clone();
+        let nodes = self.with_frequent_pings().nodes;
         let connect = move |turn: usize| nodes[turn % nodes.len()].connect_lazily();
         let rotation = NodeRotation::from_fn(connect).with_seed(rand::random());
         match &self.token {
@@ -169,6 +171,23 @@ impl ClusterClient {
             nodes,
             ..self.clone()
         }
+    }
+
+    /// Returns a client that notices a silent node within an agent's default grace period.
+    pub fn with_frequent_pings(&self) -> ClusterClient {
+        let mut client = self.clone();
+        for node in &mut client.nodes {
+            let endpoint = node.endpoint.clone().keep_alive_timeout(PING_INTERVAL);
+            node.endpoint = endpoint.http2_keep_alive_interval(PING_INTERVAL);
+        }
+        client
+    }
+
+    /// Returns a client that tries the endpoint `url` last.
+    pub fn with_last(&self, url: &str) -> ClusterClient {
+        let mut client = self.clone();
+        client.nodes.sort_by_key(|node| node.url == url);
+        client
     }
 
     /// Returns a client whose timeout is at most `timeout`.

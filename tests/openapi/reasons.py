@@ -22,10 +22,12 @@ REASONS = {
     "current time": [r"_ms: .*(is in the past|is before the chat arrived|ahead of|behind)"],
     "external syntax": [
         r": filter: ",
-        r"is not (an IANA time zone|a known language|a language tag|a date|an address|an origin)",
+        r"is not (an IANA time zone|a known language|a language tag|a date|a local time)",
+        r"is not (an address|an origin|a P-256 public key)",
     ],
     "related values": [
         r"is named twice",
+        r"ramp_up\[\d+\].capacity: |lies outside the shifts|no later than it begins",
         r"does not come after|ends before it begins|overlaps",
         r"the last step has none after it|is the region itself|forms a cycle",
     ],

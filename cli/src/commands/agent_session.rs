@@ -13,7 +13,7 @@ use tonic::{Response, Streaming};
 
 use super::watch::{self, StreamItem};
 use super::{Context, new_request_id};
-use crate::client::NodeResponse;
+use crate::client::{ClusterClient, NodeResponse};
 use crate::error::CliError;
 
 /// Timeout for the reply to a sign-off.
@@ -46,7 +46,7 @@ impl<'a> AgentSessionStream<'a> {
             resume_epoch: 0,
             grace_ms,
         };
-        let streams = open_session(context, &hello).await?;
+        let streams = open_session(&context.cluster, &hello).await?;
         Ok(Self {
             context,
             hello,
@@ -82,7 +82,8 @@ impl<'a> AgentSessionStream<'a> {
                     let (context, hello, endpoint) =
                         (self.context, self.hello.clone(), endpoint.clone());
                     self.reopening = Some(Box::pin(async move {
-                        let open = async || open_session(context, &hello).await;
+                        let cluster = context.cluster.with_last(&endpoint);
+                        let open = async || open_session(&cluster, &hello).await;
                         watch::reopen(context, (&endpoint, &why), open).await
                     }));
                 }
@@ -133,19 +134,21 @@ pub(super) fn wrap_action(action: Action) -> api::AgentMessage {
     }
 }
 
-async fn open_session(context: &Context, hello: &api::Hello) -> Result<SessionStreams, CliError> {
-    let open = context
-        .cluster
-        .open_stream(hello.clone(), async |channel, request| {
-            let (send, receive) = mpsc::channel(64);
-            // Keep the request's metadata, which carries the token.
-            let request = request.map(|hello| {
-                // The channel is new, so it has room.
-                let _ = send.try_send(wrap_action(Action::Hello(hello)));
-                ReceiverStream::new(receive)
-            });
-            let stream = AgentServiceClient::new(channel).work(request).await?;
-            Ok(Response::new((send, stream.into_inner())))
+async fn open_session(
+    cluster: &ClusterClient,
+    hello: &api::Hello,
+) -> Result<SessionStreams, CliError> {
+    let cluster = cluster.with_frequent_pings();
+    let open = cluster.open_stream(hello.clone(), async |channel, request| {
+        let (send, receive) = mpsc::channel(64);
+        // Keep the request's metadata, which carries the token.
+        let request = request.map(|hello| {
+            // The channel is new, so it has room.
+            let _ = send.try_send(wrap_action(Action::Hello(hello)));
+            ReceiverStream::new(receive)
         });
+        let stream = AgentServiceClient::new(channel).work(request).await?;
+        Ok(Response::new((send, stream.into_inner())))
+    });
     open.await
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_wan_proxy::Geography;
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
@@ -130,8 +131,17 @@ impl TalkProcess {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conversation_between_regions_survives_the_leader() {
-    let mut cluster = TalkCluster::start(&["eu", "us", "ap"]).await;
+async fn a_conversation_between_regions_survives_a_killed_leader() {
+    talk_while_the_leader_gets(Signal::KILL).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_conversation_between_regions_survives_a_frozen_leader() {
+    talk_while_the_leader_gets(Signal::STOP).await;
+}
+
+async fn talk_while_the_leader_gets(signal: Signal) {
+    let cluster = TalkCluster::start(&["eu", "us", "ap"]).await;
     let leader = cluster.nodes.leader().await.unwrap() as usize - 1;
     let mut agent = cluster.spawn_piped("chats talk --agent bruno", leader);
     let mut visitor = cluster.spawn_piped("chats talk --queue support --follow", (leader + 1) % 3);
@@ -144,7 +154,8 @@ async fn a_conversation_between_regions_survives_the_leader() {
     visitor.type_keys(&numbered("question")).await;
     agent.type_keys(&numbered("answer")).await;
     agent.wait_for_text("answer 3").await;
-    cluster.nodes.kill(leader).await.unwrap();
+    let pid = Pid::from_raw(cluster.nodes.pid(leader).unwrap().cast_signed());
+    kill_process(pid.unwrap(), signal).unwrap();
     agent.wait_for_text("question 15").await;
     agent.type_keys("/end\n").await;
 

@@ -40,8 +40,18 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
     let unset = |name| fields.leave_unset(&[name]);
     let among = |name, values: &[&str]| fields.restrict_value(name, json!({"enum": values}));
     Some(match fields.0.name() {
-        "ApiKey" => among("role", &AccessRole::ALL.map(AccessRole::as_str)),
+        "ApiKey" => {
+            let mut rule = among("role", &AccessRole::ALL.map(AccessRole::as_str));
+            rule["anyOf"] = json!([
+                among("role", &["visitor", "supervisor"]),
+                unset("queue_ids")
+            ]);
+            rule
+        }
         "ApplyRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
+        "EraseVisitorRequest" | "ExportVisitorRequest" => {
+            json!({"oneOf": [set("visitor_id"), set("chat_id")]})
+        }
         "InviteNodeRequest" => {
             json!({"anyOf": [set("undo"), {"allOf": [set("secret_sha256"), set("until_ms")]}]})
         }
