@@ -21,7 +21,7 @@ REASONS = {
     "issued value": [r"page_token: ", r"attachment_receipt: "],
     "current time": [r"_ms: .*(is in the past|is before the chat arrived|ahead of|behind)"],
     "external syntax": [
-        r": filter: ",
+        r": filter: |: address: is not valid",
         r"is not (an IANA time zone|a known language|a language tag|a date|a local time)",
         r"is not (an address|an origin|a P-256 public key)",
     ],

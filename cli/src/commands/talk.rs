@@ -26,7 +26,7 @@ use crate::error::CliError;
 /// Arguments of `meridian chats talk`.
 #[derive(Debug, Args)]
 pub struct TalkArgs {
-    /// Chat id
+    /// Chat id; not needed with --queue or --agent
     #[arg(required_unless_present_any = ["queue", "agent"], add = completers::chat_ids())]
     chat_id: Option<String>,
     /// Start a new chat in this queue, as its visitor

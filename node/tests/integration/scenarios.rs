@@ -15,6 +15,7 @@ use meridian_proto::livechat::v1::EntryKind::{
     Closed, Ended, HandedOver, IdleWarning, Joined, Message,
 };
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_wan_proxy::Cut;
@@ -165,6 +166,28 @@ async fn order_is_the_same_everywhere_although_clocks_differ() {
             .unwrap();
         assert_eq!(listed, visitor.screen.entries);
     }
+    let mut request = GetTranscriptRequest {
+        chat_id: chat.chat_id.clone(),
+        ..Default::default()
+    };
+    let mut files = FileServiceClient::new(chat.nodes[0].channel.clone());
+    let mut transcript = Vec::new();
+    expect_soon(async {
+        loop {
+            let page = files
+                .get_transcript(request.clone())
+                .await
+                .unwrap()
+                .into_inner();
+            transcript.extend(page.lines.into_iter().filter_map(|line| line.entry));
+            if page.next_page_token.is_empty() {
+                break;
+            }
+            request.page_token = page.next_page_token;
+        }
+    })
+    .await;
+    assert_eq!(list_texts(&transcript), order);
 }
 
 #[tokio::test]

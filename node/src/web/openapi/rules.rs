@@ -2,7 +2,7 @@
 //!
 //! The handlers enforce them. `make test-openapi` finds those that are missing here.
 
-use meridian_schema::list_settings;
+use meridian_schema::{ValueFormat, list_settings};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor, OneofDescriptor};
 use serde_json::{Map, Value, json};
 
@@ -42,6 +42,8 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
     Some(match fields.0.name() {
         "ApiKey" => {
             let mut rule = among("role", &AccessRole::ALL.map(AccessRole::as_str));
+            rule["properties"]["queueIds"] =
+                json!({"items": {"pattern": ValueFormat::Queue.pattern()}});
             rule["anyOf"] = json!([
                 among("role", &["visitor", "supervisor"]),
                 unset("queue_ids")
@@ -49,6 +51,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             rule
         }
         "ApplyRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
+        "EmailTranscriptRequest" => fields.restrict_value("address", json!({"format": "email"})),
         "EraseVisitorRequest" | "ExportVisitorRequest" => {
             json!({"oneOf": [set("visitor_id"), set("chat_id")]})
         }
