@@ -22,6 +22,7 @@ ldd "$bin/meridian" "$bin/meridian-node" | grep -o '/[^ :]*\.so[^ ]*' | sort -u 
   install -D "$library" "$root$library"
 done
 install -D -m 644 -t "$root/usr/share/meridian/examples" "$here"/../examples/*.yaml
+install -D -m 644 -t "$root/usr/share/doc/meridian" "$here"/../deb/copyright "$here"/../../node/pages/vendor/*-license.txt
 # Root certificates for backup stores and OIDC providers.
 install -D -m 644 /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/ca-certificates.crt"
 echo 'meridian:x:10001:10001::/data:/usr/bin/meridian' >"$root/etc/passwd"

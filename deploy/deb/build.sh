@@ -30,7 +30,7 @@ install -D -m 644 deploy/deb/sysusers.conf "$root/usr/lib/sysusers.d/meridian.co
 mkdir -p "$root/etc/meridian" "$root/usr/share/meridian"
 cp -r deploy/examples deploy/observe "$root/usr/share/meridian/"
 doc=usr/share/doc/meridian
-put 644 "$doc" docs/*.{md,svg} README.md ARCHITECTURE.md SECURITY.md
+put 644 "$doc" docs/*.{md,png,svg} README.md ARCHITECTURE.md SECURITY.md
 put 644 "$doc/runbooks" docs/runbooks/*.md
 put 644 "$doc/clients/python" docs/clients/python/*.{py,txt}
 put 644 "$doc/clients/typescript" docs/clients/typescript/*.{ts,json,yaml}
@@ -45,6 +45,7 @@ sed -i -E 's#\[([^]]+)\]\((CONTRIBUTING\.md|(internals|proto|node|cli|tests)(/[^
     exit 1
   }
 done)
+put 644 "$doc" node/pages/vendor/*-license.txt
 install -m 644 deploy/deb/copyright "$root/$doc/copyright"
 gzip -9n <CHANGELOG.md >"$root/$doc/changelog.gz"
 completion() { # SHELL FILE
