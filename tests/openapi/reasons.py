@@ -16,6 +16,7 @@ REASONS = {
         r"peer_address: is (already used|on another machine)",
         r"weight: \d+ exceeds the capacity",
         r"is still used by",
+        r"at_index: is before the chat arrived",
     ],
     "caller": [r"^(unauthenticated|permission_denied): ", r"supervisor_id: has 0 bytes"],
     "issued value": [r"page_token: ", r"attachment_receipt: "],
