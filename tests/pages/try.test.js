@@ -46,6 +46,7 @@ describe("meridian try", () => {
     await desk.locator("textarea").fill("Welcome");
     await desk.keyboard.press("Enter");
     await visitor.waitForThread(["Hello", "Welcome"]);
+    await desk.getByRole("button", { name: "Attach a file" }).waitFor();
     await wallboard.getByText("100%").first().waitFor();
   });
 

@@ -81,7 +81,8 @@ pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> 
     let binary = binary.map_err(|why| CliError::Usage(format!("{}: {why}", NodeBinary::FLAG)))?;
     let dir = tempfile::Builder::new().prefix("meridian-try-").tempdir()?;
     let placements = [NodePlacement::new("node", "dublin")];
-    let arguments = ["--cluster", "try", "--round-trip-ms", "10"].map(str::to_owned);
+    let files = format!("--attachments={}", dir.path().join("attachments").display());
+    let arguments = ["--cluster", "try", "--round-trip-ms", "10", &files].map(str::to_owned);
     let cluster =
         LocalCluster::prepare(binary, dir.path(), &placements, Distance::None, &arguments);
     let mut cluster = cluster.await.map_err(node_failure)?;
