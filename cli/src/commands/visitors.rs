@@ -152,7 +152,11 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
     for store in &stores {
         update_erased_list(context, store, &erased.chats).await?;
     }
-    if stores.is_empty() && !erased.chats.is_empty() {
+    if !stores.is_empty() {
+        context
+            .output
+            .print_note("The list of erased chats beside the backups is up to date.");
+    } else if !erased.chats.is_empty() {
         context.output.print_note(
             "Until the next `meridian backup create`, a restore would bring them back. To prevent \
              that, repeat with --backups LOCATION.",

@@ -77,7 +77,10 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
             .await
             .starts_with("Erased 1 chat.")
     );
-    assert!(run_line(&node, &erase_one).await.starts_with("No chat"));
+    let again = format!("{erase_one} --endpoint {}", node.url());
+    let again = meridian(&again.split(' ').collect::<Vec<_>>()).await;
+    assert!(out(&again).starts_with("No chat"));
+    assert!(err(&again).contains("is up to date"), "{}", err(&again));
 
     let (from, data) = (backup["file"].as_str().unwrap(), dir.path().join("new"));
     let seed = "--node-id 2 --region eu-west --peer-address 127.0.0.1:7101";
