@@ -139,43 +139,78 @@ impl BenchClient for MessageClient {
     }
 }
 
-/// The result of one message rate. `chats` has the processor time of both loads.
+/// The result of one message rate.
 struct MixedLoad {
     chats: OperationStats,
     messages: OperationStats,
 }
 
-impl MixedLoad {
-    /// Returns the processor time that each message adds to the chats of `base`, in µs.
-    fn message_cost(&self, base: &Self) -> f64 {
-        let added = (self.chats.busy_us() - base.chats.busy_us()) * self.chats.took.len() as f64;
-        added / self.messages.took.len().max(1) as f64
-    }
+/// Starts a cluster that lets each person send at the benchmark's rates.
+async fn start_cluster(bench: &BenchContext) -> anyhow::Result<BenchCluster> {
+    BenchCluster::start_local(bench, 3, &["--messages-per-second=1000".to_owned()]).await
 }
 
-/// Runs chats and `rate` messages per second on a new cluster.
-async fn run_mixed_load(bench: &BenchContext, rate: u32) -> anyhow::Result<MixedLoad> {
-    let cluster =
-        BenchCluster::start_local(bench, 3, &["--messages-per-second=1000".to_owned()]).await?;
-    let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
+async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<MessageClient>> {
     let channels = cluster.channels(2 * CONVERSATIONS, None).await?;
     let talkers = channels
         .chunks(2)
         .enumerate()
         .map(|(n, pair)| MessageClient::open_conversation(n, pair[0].clone(), pair[1].clone()));
-    let talkers = futures::future::try_join_all(talkers).await?;
+    futures::future::try_join_all(talkers).await
+}
+
+/// Sends only messages, as fast as a new cluster delivers them.
+async fn saturate_with_messages(bench: &BenchContext) -> anyhow::Result<OperationStats> {
+    let cluster = start_cluster(bench).await?;
+    let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
+    let talkers = open_conversations(&cluster).await?;
+    let stats =
+        closed_loop_with_cpu(&cluster.pids(), talkers, bench.warm_up(), bench.window()).await?;
+    agents.shutdown().await;
+    cluster.stop().await;
+    Ok(stats)
+}
+
+/// Compares the processor time of a message and a routed write, each alone on a saturated cluster.
+///
+/// Subtracting mixed loads cannot show it: messages enlarge the batches, which makes chats cheaper.
+async fn compare_costs(bench: &BenchContext) -> anyhow::Result<(Table, GoalResult)> {
+    let columns = [
+        "messages/s",
+        "CPU us/message",
+        "routed writes/s",
+        "CPU us/write",
+    ];
+    let mut table = Table::new("Each load alone, saturated", &columns);
+    let mut ratios = Vec::new();
+    for _ in 0..bench.either(1, 3) {
+        let messages = saturate_with_messages(bench).await?;
+        let chats = chats::saturate_cluster(bench).await?;
+        let (writes, write_us) = (
+            chats.per_second() * WRITES_PER_CHAT,
+            chats.busy_us() / WRITES_PER_CHAT,
+        );
+        table.row([messages.per_second(), messages.busy_us(), writes, write_us].map(figure));
+        ratios.push(messages.busy_us() / write_us);
+    }
+    let label = "CPU time per message relative to a routed write";
+    Ok((table, GoalResult::ratio_at_most(label, &ratios, 0.5)))
+}
+
+/// Runs chats and `rate` messages per second on a new cluster.
+async fn run_mixed_load(bench: &BenchContext, rate: u32) -> anyhow::Result<MixedLoad> {
+    let cluster = start_cluster(bench).await?;
+    let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
+    let talkers = open_conversations(&cluster).await?;
     let visitors = pace_clients(chats::connect_visitors(&cluster).await?, CHAT_RATE);
-    let (pids, warm_up, window) = (cluster.pids(), bench.warm_up() / 2, bench.window() / 2);
+    let (warm_up, window) = (bench.warm_up() / 2, bench.window() / 2);
     let messages = async {
         match rate {
             0 => Ok(OperationStats::new(window)),
             _ => closed_loop(pace_clients(talkers, rate), warm_up, window).await,
         }
     };
-    let both = futures::future::try_join(
-        closed_loop_with_cpu(&pids, visitors, warm_up, window),
-        messages,
-    );
+    let both = futures::future::try_join(closed_loop(visitors, warm_up, window), messages);
     let (chats, messages) = tokio::select! {
         both = both => both?,
         Some(exited) = agents.join_next() => bail!("an agent exited early: {exited:?}"),
@@ -196,8 +231,7 @@ pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
             rounds.push(run_mixed_load(bench, rate).await?);
         }
     }
-    let saturated_us = chats::saturate_cluster(bench).await?.busy_us() / WRITES_PER_CHAT;
-    let write_us = |base: &MixedLoad| base.chats.busy_us() / WRITES_PER_CHAT;
+    let (costs, cost_goal) = compare_costs(bench).await?;
     let mut table = Table::new(
         "",
         &[
@@ -205,13 +239,12 @@ pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
             "delivered",
             "p50 ms",
             "p99 ms",
-            "CPU us/message",
             "chats/s",
             "routing p50 ms",
             "p99 ms",
         ],
     );
-    let mut reaches = Vec::new();
+    let mut reaches = vec![cost_goal];
     for (rounds, rate) in loads.iter().zip(MESSAGE_RATES) {
         let each = |value: &dyn Fn(&MixedLoad, &MixedLoad) -> f64| -> Vec<f64> {
             rounds
@@ -225,7 +258,6 @@ pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
             each(&|load, _| load.messages.per_second()),
             each(&|load, _| load.messages.percentile_ms(50.0)),
             each(&|load, _| load.messages.percentile_ms(99.0)),
-            each(&MixedLoad::message_cost),
             each(&|load, _| load.chats.per_second()),
             each(&|load, _| load.chats.percentile_ms(50.0)),
             each(&|load, _| load.chats.percentile_ms(99.0)),
@@ -240,36 +272,22 @@ pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
         if !steady.reached() {
             reaches.push(steady);
         } else if rate > 0 {
-            let cost = each(&|load, base| load.message_cost(base) / write_us(base));
             let delay =
                 each(&|load, base| load.chats.percentile_ms(50.0) / base.chats.percentile_ms(50.0));
-            for (name, ratios, goal) in [
-                ("CPU time per message relative to a routed write", cost, 0.5),
-                ("routing p50 relative to no messages", delay, 1.5),
-            ] {
-                reaches.push(GoalResult::ratio_at_most(
-                    &format!("{rate} messages/s offered: {name}"),
-                    &ratios,
-                    goal,
-                ));
-            }
+            let label = format!("{rate} messages/s offered: routing p50 relative to no messages");
+            reaches.push(GoalResult::ratio_at_most(&label, &delay, 1.5));
         }
     }
-    let mut writes = Table::new("Routed writes without messages", &["load", "CPU us/write"]);
-    let steady_us: Vec<_> = loads[0].iter().map(write_us).collect();
-    writes.row([format!("{CHAT_RATE} chats/s"), figure(median(&steady_us))]);
-    writes.row(["saturated".to_owned(), figure(saturated_us)]);
     Ok(Section {
         title: "Messages beside routing".to_owned(),
         how: format!(
             "Three local nodes start, offer, accept and end {CHAT_RATE} chats per second. \
              {CONVERSATIONS} visitors send one message per call, which a stream on another node \
              delivers. Each client has its own connection and one call in flight. Routing time is \
-             the latency of StartChat, which also makes the offer. A message's CPU time is the \
-             time that it adds on all nodes. The goals compare it with a write at {CHAT_RATE} \
-             chats per second. Batching makes writes cheaper on a saturated cluster."
+             the latency of StartChat, which also makes the offer. CPU time is the sum over all \
+             nodes."
         ),
-        tables: vec![table, writes],
+        tables: vec![table, costs],
         reaches,
         ..Default::default()
     })
