@@ -33,10 +33,15 @@ async fn leader_id(node: &Process) -> Option<u64> {
     Some(status.leader_id).filter(|id| *id != 0)
 }
 
-async fn pinned_to(node: &Process) -> Option<String> {
-    let mut admin = AdminServiceClient::new(node.channel.clone());
-    let response = admin.get_leadership(GetLeadershipRequest {}).await.ok()?;
-    Some(response.into_inner().leadership?.pin?.region_id)
+/// Waits until a node shows the pin. It reads its own replica, which may lag behind the write.
+async fn wait_for_pin(node: &Process, region: Option<String>) {
+    wait_until("the node shows the pin", async || {
+        let mut admin = AdminServiceClient::new(node.channel.clone());
+        let response = admin.get_leadership(GetLeadershipRequest {}).await.ok();
+        let shown = response.and_then(|response| response.into_inner().leadership);
+        shown.is_some_and(|shown| shown.pin.map(|pin| pin.region_id) == region)
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -82,9 +87,9 @@ async fn pin_moves_leadership_and_survives_restarts() {
         leader_id(&nodes[other]).await == Some(nodes[there].id)
     })
     .await;
-    assert_eq!(pinned_to(&nodes[other]).await, Some(region));
+    wait_for_pin(&nodes[other], Some(region)).await;
     pin(&nodes, "go", None).await.expect("unpinned");
-    assert_eq!(pinned_to(&nodes[other]).await, None);
+    wait_for_pin(&nodes[other], None).await;
     nodes.iter_mut().for_each(Process::assert_alive);
 }
 
