@@ -223,7 +223,10 @@ async fn scripts_send_notes_and_removals_and_stop_at_a_rejection() {
     assert_eq!(lines[3], "#4 visitor: (removed)");
     supervisor.expect_exit(0).await;
     agent.expect_exit(0).await;
-    talk("", "too late\n").await.expect_exit(4).await;
+    let mut late = talk("", "").await;
+    late.wait_for_text("#9 the chat closed").await;
+    late.type_keys("too late\n").await;
+    late.expect_exit(4).await;
     let (lines, _) = watcher.expect_exit(0).await;
     assert!(
         lines.contains(&"n1 Bruno (note): a regular".to_owned()),

@@ -22,6 +22,8 @@ use crate::view::{ConversationEntryView, describe_activity};
 const LINES_BUFFERED: usize = 256;
 /// Shortest interval between typing signals.
 const TYPING_INTERVAL: Duration = Duration::from_secs(4);
+/// Time for which a script's input is still read after the chat is over. Its pipe may never close.
+const LATE_INPUT_WAIT: Duration = Duration::from_secs(1);
 
 /// Talks until the input ends, the chat closes, or the agent no longer has it.
 pub(super) async fn run_conversation(
@@ -43,8 +45,7 @@ pub(super) async fn run_conversation(
         tokio::select! {
             biased;
             ended = talk.read_input(input, lines, follow) => ended,
-            closed = talk.show_updates() => closed,
-            () = talk.wait_chat_lost() => Ok(()),
+            over = talk.follow_until_over() => over,
             () = talk.send_read_marks() => Ok(()),
             () = talk.send_typing() => Ok(()),
         }
@@ -111,6 +112,20 @@ impl RunningTalk<'_> {
                 }
                 Err(error) => return Err(error),
             }
+        }
+        Ok(())
+    }
+
+    /// Shows updates until the chat closes or the agent no longer has it.
+    async fn follow_until_over(&self) -> Result<(), CliError> {
+        tokio::select! {
+            biased;
+            closed = self.show_updates() => closed?,
+            () = self.wait_chat_lost() => {}
+        }
+        // A line that is still in the pipe must be rejected, not dropped.
+        if !self.terminal.is_interactive() {
+            sleep(LATE_INPUT_WAIT).await;
         }
         Ok(())
     }
