@@ -23,7 +23,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use crate::convert::{archive, command, conversation, entity, history};
 use crate::driver::Driver;
-use crate::replay::{ReplayPoint, state_at};
+use crate::replay::{ReplayPoint, state_at, to_stamp_time};
 use crate::replica::{self, encode_records};
 
 pub use meridian_raft::backup::ensure_empty;
@@ -71,52 +71,52 @@ pub fn last_applied_index(header: &log::SnapshotHeader) -> u64 {
     header.last_applied.map_or(0, |id| id.index)
 }
 
-impl Driver {
-    /// Writes a backup of the current state or of a retained earlier one. One backup runs at a
-    /// time.
-    ///
-    /// # Errors
-    /// The requested point is not retained, or storage fails.
-    pub async fn create_backup(&self, moment: Option<ReplayPoint>) -> Result<Backup, ReplayError> {
-        let group = self.group();
-        let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
-        let lock = self.lock_backup().await;
-        let newest = *group.watch_applied().borrow();
-        if newest == 0 {
-            return Err(ReplayError::NoState);
-        }
-        let Some(moment) = moment else {
-            let now = self.state().meta().now;
-            let file = group.write_backup(None, now).await?;
-            return Ok(Backup { file, _lock: lock });
-        };
-        let moment = self.to_stamp_time(moment);
-        let then = group.with_replay_log(move |past| {
-            let then = state_at(past, moment, newest)?;
-            let index = then.meta().index;
-            // Before the first command there is nothing to be backed up.
-            let position = match index {
-                0 => None,
-                index => past.log_id_at(index)?,
-            };
-            let Some(last_applied) = position else {
-                return Err(ReplayError::NotRetained(past.oldest_index()?));
-            };
-            let state: Vec<StateRecord> = encode_records(&then).collect();
-            let now = then.meta().now;
-            let former = ReplayedState {
-                last_applied,
-                hash: replica::hash_records(&state),
-                state,
-                history_filter: filter_history_at(then),
-                history: Vec::new(),
-            };
-            Ok((former, now))
-        });
-        let (former, now) = then.await?;
-        let file = group.write_backup(Some(former), now).await?;
-        Ok(Backup { file, _lock: lock })
+/// Writes a backup of the current state or of a retained earlier one. The backup holds `lock`.
+///
+/// # Errors
+/// The requested point is not retained, or storage fails.
+pub async fn create_backup(
+    driver: &Driver,
+    moment: Option<ReplayPoint>,
+    lock: OwnedMutexGuard<()>,
+) -> Result<Backup, ReplayError> {
+    let group = driver.group();
+    let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
+    let newest = *group.watch_applied().borrow();
+    if newest == 0 {
+        return Err(ReplayError::NoState);
     }
+    let Some(moment) = moment else {
+        let now = driver.state().meta().now;
+        let file = group.write_backup(None, now).await?;
+        return Ok(Backup { file, _lock: lock });
+    };
+    let moment = to_stamp_time(driver, moment);
+    let then = group.with_replay_log(move |past| {
+        let then = state_at(past, moment, newest)?;
+        let index = then.meta().index;
+        // Before the first command there is nothing to be backed up.
+        let position = match index {
+            0 => None,
+            index => past.log_id_at(index)?,
+        };
+        let Some(last_applied) = position else {
+            return Err(ReplayError::NotRetained(past.oldest_index()?));
+        };
+        let state: Vec<StateRecord> = encode_records(&then).collect();
+        let now = then.meta().now;
+        let former = ReplayedState {
+            last_applied,
+            hash: replica::hash_records(&state),
+            state,
+            history_filter: filter_history_at(then),
+            history: Vec::new(),
+        };
+        Ok((former, now))
+    });
+    let (former, now) = then.await?;
+    let file = group.write_backup(Some(former), now).await?;
+    Ok(Backup { file, _lock: lock })
 }
 
 /// Returns a filter for the history at the state `then`. It needs each chat's keys in order.

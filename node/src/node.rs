@@ -367,8 +367,8 @@ impl Node {
                 () = self.tasks.wait_panic() => "a background task panicked; see the log".to_owned(),
             };
             // Agents and visitors go to other nodes at once.
-            self.driver.set_not_ready();
-            self.driver.stop();
+            self.driver.lifecycle().set_not_ready();
+            self.driver.lifecycle().stop();
             why
         };
         failed.boxed()
@@ -385,7 +385,7 @@ impl Node {
     }
 
     async fn shutdown(self) {
-        self.driver.set_not_ready();
+        self.driver.lifecycle().set_not_ready();
         if self.group.status().role == RaftRole::Leader {
             let drains = self.driver.state().meta().drains.clone();
             let stays = |id: NodeId| !drains.contains_key(&id);
@@ -393,7 +393,7 @@ impl Node {
                 tracing::warn!(error = %e, "leadership transfer failed");
             }
         }
-        self.driver.stop();
+        self.driver.lifecycle().stop();
         let mut sessions = self.driver.sessions().watch_count();
         let ended = async {
             // Its sender lives as long as the driver.
@@ -425,7 +425,7 @@ impl Node {
     pub fn abandon(self) {
         self.tasks.abort();
         self.metrics_task.abort();
-        self.driver.stop();
+        self.driver.lifecycle().stop();
         tokio::spawn(async move { self.group.shutdown().await });
     }
 }
@@ -449,7 +449,7 @@ async fn announce_start(driver: Arc<Driver>) {
         );
         tokio::select! {
             written = written => match written {
-                Ok(_) => return driver.set_ready(),
+                Ok(_) => return driver.lifecycle().set_ready(),
                 // Raft has failed, and the node will stop.
                 Err(WriteError::Stopping) => return,
                 Err(e) => {
@@ -461,7 +461,7 @@ async fn announce_start(driver: Arc<Driver>) {
                     }
                 }
             },
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
         // Avoid a busy loop if the write fails immediately.
         tokio::time::sleep(ANNOUNCE_RETRY).await;

@@ -1,22 +1,18 @@
-//! Reads the history of chats and configurations, and replays the log to reconstruct earlier
-//! states.
+//! Replays the log to reconstruct earlier states.
 
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meridian_proto::log::v1 as log;
 use meridian_raft::ReplayError;
 use meridian_raft::replay::ReplayLog;
-use meridian_routing::audit::AuditEntry;
 use meridian_routing::command::StampedCommand;
 use meridian_routing::ids::*;
 use meridian_routing::invariants::TransitionChecker;
 use meridian_routing::state::State;
-use meridian_routing::version::ConfigVersion;
 
-use crate::convert::{command, entity, history};
-use crate::driver::{Driver, WriteError};
+use crate::convert::{command, entity};
+use crate::driver::Driver;
 use crate::replica::{encode_records, hash_records};
 
 #[cfg(test)]
@@ -48,183 +44,85 @@ pub enum ReplayPoint {
     Index(u64),
 }
 
-impl Driver {
-    /// Reads a configuration version with up to `changes_max` changes, and its total number of
-    /// changes. Returns `None` if there is no such version.
-    ///
-    /// # Errors
-    /// [`WriteError::Internal`] if reading or decoding fails.
-    pub async fn read_version(
-        &self,
-        number: u64,
-        changes_max: u32,
-    ) -> Result<Option<(ConfigVersion, u32)>, WriteError> {
-        self.wait_history().await?;
-        let read = self.group()?.with_history(move |get| {
-            let get = |key: Vec<u8>| get(&key).map_err(WriteError::internal);
-            let Some(head) = get(history::version_key(number))? else {
-                return Ok(None);
-            };
-            let (mut version, changes) =
-                history::decode_version(&head).map_err(WriteError::internal)?;
-            for place in 0..changes.min(changes_max) {
-                let change = get(history::change_key(number, place))?;
-                let change = change.map(|bytes| history::decode_change(&bytes));
-                let lacks =
-                    || WriteError::Internal(format!("version {number} lacks change {place}"));
-                let change = change.ok_or_else(lacks)?;
-                version.changes.push(change.map_err(WriteError::internal)?);
-            }
-            Ok(Some((version, changes)))
-        });
-        read.await.map_err(WriteError::internal)?
+/// Converts a point from corrected time, which users give, to the leaders' monotonic stamps.
+pub(crate) fn to_stamp_time(driver: &Driver, moment: ReplayPoint) -> ReplayPoint {
+    match moment {
+        ReplayPoint::At(at) => ReplayPoint::At(driver.state().meta().stamp_of(at)),
+        index => index,
     }
+}
 
-    /// Reads the restores and recoveries that led to this cluster, oldest first.
-    ///
-    /// # Errors
-    /// [`WriteError::Internal`] if reading or decoding fails.
-    pub async fn read_cluster_origins(&self) -> Result<Vec<log::ClusterOrigin>, WriteError> {
-        let read = self.group()?.with_history(|get| {
-            let mut origins = Vec::new();
-            for number in 1.. {
-                let found =
-                    get(&history::cluster_origin_key(number)).map_err(WriteError::internal)?;
-                let Some(bytes) = found else { break };
-                let origin = history::decode_cluster_origin(&bytes);
-                origins.push(origin.map_err(WriteError::internal)?);
-            }
-            Ok(origins)
-        });
-        read.await.map_err(WriteError::internal)?
-    }
-
-    /// Reads up to `max` audit records, starting at number `from`.
-    ///
-    /// # Errors
-    /// [`WriteError::Internal`] if reading or decoding fails, or a record is missing.
-    pub async fn read_audit_records(
-        &self,
-        from: u64,
-        max: u64,
-    ) -> Result<Vec<AuditEntry>, WriteError> {
-        let end = self.state().meta().audit.records;
-        self.wait_history().await?;
-        let numbers = from.max(1)..=end.min(from.saturating_add(max).saturating_sub(1));
-        let read = self.group()?.with_history(move |get| {
-            let one = |number| {
-                let found = get(&history::record_key(number)).map_err(WriteError::internal)?;
-                let lacks = || WriteError::Internal(format!("the history lacks record {number}"));
-                history::decode_record(&found.ok_or_else(lacks)?).map_err(WriteError::internal)
-            };
-            numbers.map(one).collect()
-        });
-        read.await.map_err(WriteError::internal)?
-    }
-
-    /// Waits until the history has caught up with the state, which is briefly ahead.
-    pub(crate) async fn wait_history(&self) -> Result<(), WriteError> {
-        let index = self.state().meta().index;
-        self.wait_applied(index).await
-    }
-
-    /// Reconstructs the configuration at a version. Returns `None` if there is no such version.
-    ///
-    /// # Errors
-    /// [`WriteError::Internal`] if reading or decoding fails.
-    pub async fn configuration_at(&self, number: u64) -> Result<Option<State>, WriteError> {
-        let mut then = self.state().clone_configuration();
-        if number > then.meta().version {
-            return Ok(None);
-        }
-        while then.meta().version > number {
-            let newest = then.meta().version;
-            let Some((version, _)) = self.read_version(newest, u32::MAX).await? else {
-                let lacks = format!("the history lacks version {newest}");
-                return Err(WriteError::Internal(lacks));
-            };
-            then.undo(version);
-        }
-        Ok(Some(then))
-    }
-
-    /// Converts a point from corrected time, which users give, to the leaders' monotonic stamps.
-    pub(crate) fn to_stamp_time(&self, moment: ReplayPoint) -> ReplayPoint {
-        match moment {
-            ReplayPoint::At(at) => ReplayPoint::At(self.state().meta().stamp_of(at)),
-            index => index,
-        }
-    }
-
-    /// Calls `inspect` with the state at an earlier point. A future point means now.
-    ///
-    /// If the last decision for `chat` can be replayed, the chat lists all its candidates.
-    /// `inspect` then also gets that decision's log index. Replays run one at a time on a blocking
-    /// thread.
-    ///
-    /// # Errors
-    /// This node does not retain the point.
-    pub async fn inspect_state_at<T: Send + 'static>(
-        &self,
-        moment: ReplayPoint,
-        chat: ChatId,
-        inspect: impl FnOnce(&State, Option<u64>) -> T + Send + 'static,
-    ) -> Result<T, ReplayError> {
-        let group = self.group();
-        let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
-        let newest = *group.watch_applied().borrow();
-        let moment = self.to_stamp_time(moment);
-        group
-            .with_replay_log(move |past| {
-                let mut then = state_at(past, moment, newest)?;
-                let decided = then.chats().get(&chat).and_then(|chat| {
-                    let mut events = chat.events.iter();
-                    events.rfind(|e| !e.candidates.is_empty()).map(|e| e.index)
-                });
-                // Replay the decision to collect all candidates. If it is too old, keep the stored
-                // sample.
-                let decision_index = decided.filter(|index| {
-                    let replayed = replay_range(past, index - 1, *index, |next, state| {
-                        if next.index == *index {
-                            state.trace_chat(&chat);
-                        }
-                        true
-                    });
-                    match replayed
-                        .as_ref()
-                        .ok()
-                        .and_then(|(s, _)| s.chats().get(&chat))
-                    {
-                        Some(replayed_chat) => {
-                            then.copy_candidates(replayed_chat, *index);
-                            true
-                        }
-                        None => false,
+/// Calls `inspect` with the state at an earlier point. A future point means now.
+///
+/// If the last decision for `chat` can be replayed, the chat lists all its candidates.
+/// `inspect` then also gets that decision's log index. Replays run one at a time on a blocking
+/// thread.
+///
+/// # Errors
+/// This node does not retain the point.
+pub async fn inspect_state_at<T: Send + 'static>(
+    driver: &Driver,
+    moment: ReplayPoint,
+    chat: ChatId,
+    inspect: impl FnOnce(&State, Option<u64>) -> T + Send + 'static,
+) -> Result<T, ReplayError> {
+    let group = driver.group();
+    let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
+    let newest = *group.watch_applied().borrow();
+    let moment = to_stamp_time(driver, moment);
+    group
+        .with_replay_log(move |past| {
+            let mut then = state_at(past, moment, newest)?;
+            let decided = then.chats().get(&chat).and_then(|chat| {
+                let mut events = chat.events.iter();
+                events.rfind(|e| !e.candidates.is_empty()).map(|e| e.index)
+            });
+            // Replay the decision to collect all candidates. If it is too old, keep the stored
+            // sample.
+            let decision_index = decided.filter(|index| {
+                let replayed = replay_range(past, index - 1, *index, |next, state| {
+                    if next.index == *index {
+                        state.trace_chat(&chat);
                     }
+                    true
                 });
-                Ok(inspect(&then, decision_index))
-            })
-            .await
-    }
+                match replayed
+                    .as_ref()
+                    .ok()
+                    .and_then(|(s, _)| s.chats().get(&chat))
+                {
+                    Some(replayed_chat) => {
+                        then.copy_candidates(replayed_chat, *index);
+                        true
+                    }
+                    None => false,
+                }
+            });
+            Ok(inspect(&then, decision_index))
+        })
+        .await
+}
 
-    /// Replays the commands since the latest retained state and compares the result with `live`.
-    ///
-    /// Runs on a blocking thread, for a few seconds at most after loading that state. Returns
-    /// `None` if nothing is retained.
-    ///
-    /// # Errors
-    /// The retained data cannot be read.
-    pub async fn check_replay(&self, live: Arc<State>) -> Result<Option<ReplayCheck>, ReplayError> {
-        let Ok(group) = self.group() else {
-            return Ok(None);
-        };
-        let check = group
-            .with_replay_log(move |past| replay_and_compare(past, &live, REPLAY_CHECK_TIMEOUT));
-        match check.await {
-            Ok(check) => Ok(Some(check)),
-            Err(ReplayError::NotRetained(_) | ReplayError::NoState) => Ok(None),
-            Err(error) => Err(error),
-        }
+/// Replays the commands since the latest retained state and compares the result with `live`.
+///
+/// Runs on a blocking thread, for a few seconds at most after loading that state. Returns
+/// `None` if nothing is retained.
+///
+/// # Errors
+/// The retained data cannot be read.
+pub async fn check_replay(
+    driver: &Driver,
+    live: Arc<State>,
+) -> Result<Option<ReplayCheck>, ReplayError> {
+    let Ok(group) = driver.group() else {
+        return Ok(None);
+    };
+    let check =
+        group.with_replay_log(move |past| replay_and_compare(past, &live, REPLAY_CHECK_TIMEOUT));
+    match check.await {
+        Ok(check) => Ok(Some(check)),
+        Err(ReplayError::NotRetained(_) | ReplayError::NoState) => Ok(None),
+        Err(error) => Err(error),
     }
 }
 
@@ -269,7 +167,7 @@ fn replay_and_compare(
     })
 }
 
-/// Returns the state at a point from [`Driver::to_stamp_time`]. A future point means `newest`.
+/// Returns the state at a point from [`to_stamp_time`]. A future point means `newest`.
 pub(crate) fn state_at(
     store: &ReplayLog,
     moment: ReplayPoint,

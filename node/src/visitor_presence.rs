@@ -142,7 +142,7 @@ async fn sync_presence(
             tokio::select! {
                 () = tokio::time::sleep(RETRY) => {}
                 // The leader declares this node lost, or it does so itself after a restart.
-                () = driver.stopped() => return,
+                () = driver.lifecycle().stopped() => return,
             }
         }
     }

@@ -86,7 +86,7 @@ impl SingleNodeFixture {
             .initialize_cluster(request)
             .await
             .expect("a cluster");
-        let mut ready = self.node.driver().readiness();
+        let mut ready = self.node.driver().lifecycle().readiness();
         let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
         joined.expect("in time").expect("a driver");
     }
@@ -297,7 +297,7 @@ async fn health_follows_readiness_service_by_service() {
     fixture.initialize().await;
     assert_eq!(next().await, ServingStatus::Serving);
     // Simulate a Raft shutdown or an isolated node.
-    fixture.node.driver().set_not_ready();
+    fixture.node.driver().lifecycle().set_not_ready();
     assert_eq!(next().await, ServingStatus::NotServing);
     fixture.node.stop().await;
 }

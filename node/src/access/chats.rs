@@ -198,7 +198,7 @@ impl ChatCaller {
         // Boxed to keep the future of the common case small.
         let found = Box::pin(async {
             driver.wait_linearizable().await?;
-            driver.find_chat(id).await
+            driver.history().find_chat(id).await
         });
         match found.await.map_err(|e| driver_status(&e))? {
             Some(chat) if chat.assist.is_none() => check(&driver.state(), &chat).map(|()| chat),

@@ -296,7 +296,7 @@ impl AccessControl {
             return credential
                 .and_then(Principal::from_credential)
                 .ok_or_else(|| {
-                    if !*self.driver.readiness().borrow() {
+                    if !self.driver.lifecycle().is_ready() {
                         // This replica may not have the newest keys yet.
                         return driver_status(&WriteError::Starting);
                     }

@@ -22,7 +22,7 @@ pub(crate) fn find_widget(driver: &Driver, id: &str) -> Result<Widget, Status> {
         .iter()
         .find(|widget| widget.id == id)
         .cloned();
-    found.ok_or_else(|| match *driver.readiness().borrow() {
+    found.ok_or_else(|| match driver.lifecycle().is_ready() {
         true => not_found("data-widget", "widget", id),
         false => driver_status(&WriteError::Starting),
     })

@@ -88,7 +88,7 @@ impl AttachmentStore {
 
     async fn delete_unused_files(&self, id: &ChatId) -> anyhow::Result<()> {
         let recently = self.driver.now() - RECENTLY_CLOSED_MS;
-        let used = match self.driver.find_chat(id).await? {
+        let used = match self.driver.history().find_chat(id).await? {
             None => BTreeSet::new(),
             // The receipts of an open chat can still be sent.
             Some(chat) if !chat.is_closed() || chat.closed < recently => return Ok(()),
@@ -139,7 +139,7 @@ impl AttachmentStore {
     }
 
     fn knows_cluster(&self) -> bool {
-        let ready = *self.driver.readiness().borrow();
+        let ready = self.driver.lifecycle().is_ready();
         ready && self.driver.state().meta().audit.records > 0
     }
 
@@ -147,7 +147,7 @@ impl AttachmentStore {
     async fn write_marker(&self) -> anyhow::Result<String> {
         // A cluster that is formed again from the same members has the same UUID. Its first audit
         // record has another time.
-        let records = self.driver.read_audit_records(1, 1).await?;
+        let records = self.driver.history().read_audit_records(1, 1).await?;
         let began = records.first().context("the audit log is empty")?.at;
         let status = self.driver.group()?.status();
         let folder = format!("{CLUSTERS_FOLDER}/{}-{began}", status.cluster_uuid());

@@ -58,7 +58,7 @@ pub async fn monitor_isolation(
         let due = due.map(|after| last_contact + after);
         tokio::select! {
             () = sleep_until(due.map_or(next, |due| next.min(due))) => {}
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
         let probed_at = Instant::now();
         // Give a busy leader time, but keep the last probe close to the deadline.
@@ -71,7 +71,7 @@ pub async fn monitor_isolation(
             silence = Duration::ZERO;
             if std::mem::take(&mut agents_evicted) {
                 tracing::info!("a leader with a majority is reachable again; accepting agents");
-                driver.set_ready();
+                driver.lifecycle().set_ready();
             }
             continue;
         }
@@ -82,14 +82,16 @@ pub async fn monitor_isolation(
         // If no probe ever succeeded, the state may be as old as its last command.
         let since = freshness.as_of(applied.borrow().index);
         let last = || Instant::now().checked_sub(driver.last_command_age());
-        driver.set_isolated_since(since.or_else(last).or(Some(last_contact)));
-        if silence >= leave_after && !agents_evicted && *driver.readiness().borrow() {
+        driver
+            .lifecycle()
+            .set_isolated_since(since.or_else(last).or(Some(last_contact)));
+        if silence >= leave_after && !agents_evicted && driver.lifecycle().is_ready() {
             agents_evicted = true;
             tracing::warn!(
                 silence_ms = silence.as_millis() as u64,
                 "no leader with a majority is reachable; sending agents to other nodes"
             );
-            driver.set_not_ready();
+            driver.lifecycle().set_not_ready();
         }
     }
 }

@@ -86,7 +86,7 @@ impl JoinClient {
     pub async fn run(self, driver: Arc<Driver>) {
         tokio::select! {
             () = self.join_cluster(&driver) => {}
-            () = driver.stopped() => {}
+            () = driver.lifecycle().stopped() => {}
         }
     }
 
@@ -119,7 +119,13 @@ impl JoinClient {
             drop(timeout(CHECK_INTERVAL, belongs).await);
         }
         // Once ready, this replica has its invitation, if there is one.
-        drop(driver.readiness().wait_for(|ready| *ready).await);
+        drop(
+            driver
+                .lifecycle()
+                .readiness()
+                .wait_for(|ready| *ready)
+                .await,
+        );
         let (id, mut last_reason) = (driver.node_id(), String::new());
         loop {
             let invited = driver.state().meta().invited.contains_key(&id);

@@ -23,7 +23,7 @@ pub async fn reap_orphans(driver: Arc<Driver>) {
     loop {
         tokio::select! {
             () = sleep(ORPHAN_CHECK_INTERVAL) => {}
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
         let orphans: BTreeSet<(AgentId, Epoch)> = {
             let state = driver.state();

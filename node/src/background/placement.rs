@@ -44,7 +44,7 @@ pub async fn run_placement(driver: Arc<Driver>) {
                 hysteresis = Hysteresis::default();
             }
             () = sleep(CHECK_INTERVAL), if term.is_some() => check_placement(&driver, group, &mut hysteresis, cooldown).await,
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
     }
 }
@@ -58,7 +58,7 @@ async fn check_placement(
 ) {
     let status = group.status();
     // Skip a node that is starting or stopping. Shutdown transfers leadership itself.
-    if status.role != RaftRole::Leader || status.joint || !*driver.readiness().borrow() {
+    if status.role != RaftRole::Leader || status.joint || !driver.lifecycle().is_ready() {
         return;
     }
     let leadership = driver.leadership();

@@ -24,7 +24,7 @@ pub async fn run_promotions(driver: Arc<Driver>) {
     loop {
         tokio::select! {
             () = sleep(CHECK_INTERVAL) => {}
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
         let Ok(group) = driver.group() else { continue };
         let status = group.status();

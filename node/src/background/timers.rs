@@ -62,7 +62,7 @@ pub async fn run_ticks(driver: Arc<Driver>) {
                         changed = progress.changed() => if changed.is_err() { return },
                         // An error means that Raft has stopped. Continuing would busy-loop.
                         led = leading.wait_for(|s| s.role == RaftRole::Leader) => if led.is_err() { return },
-                        () = driver.stopped() => return,
+                        () = driver.lifecycle().stopped() => return,
                     }
                 } else if let Err(e) = driver.propose_as_leader(Command::Tick).await {
                     tracing::debug!(error = %e, "a tick was not proposed");
@@ -70,7 +70,7 @@ pub async fn run_ticks(driver: Arc<Driver>) {
                 }
             }
             changed = progress.changed() => if changed.is_err() { return },
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
     }
 }
@@ -83,7 +83,7 @@ pub async fn detect_lost_nodes(driver: Arc<Driver>, silence: Duration) {
     loop {
         tokio::select! {
             () = sleep(silence / 4) => {}
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
         let Ok(group) = driver.group() else { continue };
         let status = group.status();
@@ -128,7 +128,7 @@ pub async fn run_schedule_refresh(driver: Arc<Driver>) {
         }
         tokio::select! {
             () = sleep(SCHEDULE_REFRESH_INTERVAL) => {}
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
     }
 }
@@ -200,7 +200,7 @@ pub async fn raise_feature_level(driver: Arc<Driver>) {
         };
         tokio::select! {
             () = sleep(pause) => {}
-            () = driver.stopped() => return,
+            () = driver.lifecycle().stopped() => return,
         }
         if !driver.is_leader() {
             continue;

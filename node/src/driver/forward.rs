@@ -97,7 +97,7 @@ impl Driver {
     /// Returns the deadline for a request that starts now. An isolated node fails fast, so clients
     /// can try another.
     pub(super) fn request_deadline(&self) -> Instant {
-        let isolated = self.isolated_since().is_some();
+        let isolated = self.lifecycle.isolated_since().is_some();
         Instant::now()
             + if isolated {
                 ISOLATED_TIMEOUT
@@ -107,7 +107,7 @@ impl Driver {
     }
 
     pub(super) fn no_leader_error(&self, reason: String) -> WriteError {
-        WriteError::NoLeader(match self.isolated_since() {
+        WriteError::NoLeader(match self.lifecycle.isolated_since() {
             Some(_) => "no leader with a majority answers this node: use a node in another region"
                 .to_owned(),
             None => reason,
@@ -127,7 +127,7 @@ impl Driver {
         tokio::select! {
             biased;
             done = self.retry_until(until, attempt) => done,
-            () = self.wait_isolated() => Err(self.no_leader_error("this node has no leader".to_owned())),
+            () = self.lifecycle.wait_isolated() => Err(self.no_leader_error("this node has no leader".to_owned())),
         }
     }
 

@@ -5,11 +5,12 @@
 //! before it.
 
 pub mod adaptive_limit;
-mod closed_chats;
-mod entries;
 mod error;
 mod forward;
+mod history;
 mod leader;
+mod lifecycle;
+mod local_replica;
 mod read;
 mod readiness;
 mod time;
@@ -22,12 +23,11 @@ use std::time::Duration;
 
 use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
 use meridian_routing::state::State;
-use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLockReadGuard;
-use tokio::sync::{OwnedMutexGuard, watch};
-use tokio::time::Instant;
+use tokio::sync::watch;
 
 use crate::cluster_time::ClusterTime;
+use crate::driver::local_replica::LocalReplica;
 use crate::driver::write_queue::FairWriteQueue;
 use crate::env::Environment;
 use crate::leadership::LeadershipTracker;
@@ -37,7 +37,9 @@ use crate::subscriptions::Subscriptions;
 
 pub use self::error::WriteError;
 pub(crate) use self::error::driver_status;
+pub use self::history::HistoryReader;
 pub use self::leader::ForwardHandler;
+pub use self::lifecycle::Lifecycle;
 pub use self::write::{CallSource, WriteOrigin, WriteOutcome};
 
 /// Timeout for getting a write permit, and again for the write itself, including leader changes.
@@ -45,8 +47,6 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The shorter timeout on an isolated node, which has had no leader for longer than an election
 /// takes.
 pub(crate) const ISOLATED_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time to wait for the state lock before moving other tasks off the thread.
-const STATE_LOCK_WAIT: Duration = Duration::from_millis(1);
 /// Bounds for the limit on writes in flight. The minimum allows for a busy machine; the maximum
 /// bounds memory.
 const IN_FLIGHT_BOUNDS: (usize, usize) = (64, 2_048);
@@ -54,23 +54,19 @@ const IN_FLIGHT_BOUNDS: (usize, usize) = (64, 2_048);
 /// queue is rejected.
 const WAITING_MAX: usize = 4_096;
 
-/// Drives one group on one node.
+/// Executes the writes and linearizable reads of one group on one node.
 pub struct Driver {
     node: NodeId,
     env: Environment,
-    shared: SharedState,
+    replica: Arc<LocalReplica>,
+    history: HistoryReader,
+    lifecycle: Lifecycle,
     progress: watch::Receiver<ReplicaProgress>,
     subscriptions: Arc<Subscriptions>,
-    group: OnceLock<RaftGroup>,
     writes: FairWriteQueue,
-    stop: watch::Sender<bool>,
-    ready: watch::Sender<bool>,
     time: ClusterTime,
     leadership: LeadershipTracker,
     sessions: Arc<Sessions>,
-    /// Set while this node is isolated. See [`Driver::isolated_since`].
-    isolated_since: watch::Sender<Option<Instant>>,
-    backup_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Driver {
@@ -84,32 +80,35 @@ impl Driver {
         leadership: LeadershipTracker,
         timing: &Timing,
     ) -> Arc<Self> {
+        let replica = Arc::new(LocalReplica {
+            state: shared,
+            group: OnceLock::new(),
+        });
         Arc::new(Self {
             node,
             env,
-            shared,
+            history: HistoryReader {
+                replica: replica.clone(),
+            },
+            replica,
+            lifecycle: Lifecycle::default(),
             progress,
             subscriptions,
-            group: OnceLock::new(),
             writes: FairWriteQueue::new(
                 timing.write_latency_target(),
                 IN_FLIGHT_BOUNDS,
                 WAITING_MAX,
             ),
-            stop: watch::channel(false).0,
-            ready: watch::channel(false).0,
             time: ClusterTime::default(),
             leadership,
             sessions: Arc::default(),
-            isolated_since: watch::Sender::default(),
-            backup_lock: Arc::default(),
         })
     }
 
     /// Attaches the Raft group. Call it once, right after the group starts. Peers may call earlier.
     pub fn attach_group(&self, group: RaftGroup) {
         // A second call would be a bug. The first group stays.
-        drop(self.group.set(group));
+        drop(self.replica.group.set(group));
     }
 
     /// Returns the Raft group.
@@ -117,7 +116,7 @@ impl Driver {
     /// # Errors
     /// [`WriteError::Starting`] until the group is attached.
     pub fn group(&self) -> Result<&RaftGroup, WriteError> {
-        self.group.get().ok_or(WriteError::Starting)
+        self.replica.require_group()
     }
 
     /// Returns true if this node believes that it leads.
@@ -135,9 +134,17 @@ impl Driver {
 
     /// Locks this replica's state for reading. Hold the guard briefly: it blocks applying commands.
     pub fn state(&self) -> RwLockReadGuard<'_, State> {
-        // If a slow command holds the lock, move the other tasks off this thread.
-        let soon = self.shared.try_read_for(STATE_LOCK_WAIT);
-        soon.unwrap_or_else(|| block_in_place(|| self.shared.read()))
+        self.replica.lock_state()
+    }
+
+    /// Returns the reader for closed chats, messages and other stored records.
+    pub fn history(&self) -> &HistoryReader {
+        &self.history
+    }
+
+    /// Returns the signals for readiness, isolation and shutdown.
+    pub fn lifecycle(&self) -> &Lifecycle {
+        &self.lifecycle
     }
 
     /// Returns the statistics for leader placement.
@@ -163,11 +170,5 @@ impl Driver {
     /// A new id for an object.
     pub fn new_id(&self) -> String {
         self.env.new_id()
-    }
-
-    /// Waits for the backup lock. Each backup needs as much disk space as the state and its
-    /// history.
-    pub async fn lock_backup(&self) -> OwnedMutexGuard<()> {
-        self.backup_lock.clone().lock_owned().await
     }
 }

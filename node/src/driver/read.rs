@@ -1,28 +1,12 @@
 //! Linearizable reads.
 
-use std::sync::Arc;
-
 use meridian_raft::NodeId;
-use meridian_routing::ids::ChatId;
 use meridian_routing::mutants::{self, Mutant};
-use meridian_routing::state::Chat;
-use tokio::time::timeout;
 
+use super::Driver;
 use super::error::{AttemptError, WriteError, retryable};
-use super::{Driver, WRITE_TIMEOUT};
 
 impl Driver {
-    /// Returns a chat from the state, or else from the history.
-    ///
-    /// # Errors
-    /// [`WriteError::Internal`] if reading or decoding fails.
-    pub async fn find_chat(&self, id: &ChatId) -> Result<Option<Arc<Chat>>, WriteError> {
-        if let Some(chat) = self.state().chats().get(id) {
-            return Ok(Some(chat.clone()));
-        }
-        Ok(self.read_closed_chat(id).await?.map(Arc::new))
-    }
-
     /// Waits until this replica has applied every write acknowledged before the call.
     ///
     /// # Errors
@@ -35,7 +19,7 @@ impl Driver {
         let index = self
             .retry_unless_isolated(self.request_deadline(), attempt)
             .await?;
-        self.wait_applied(index).await
+        self.replica.wait_applied(index).await
     }
 
     /// Asks the known leader once to confirm its majority. Returns the read index, which covers all
@@ -55,19 +39,7 @@ impl Driver {
             index.map_err(|status| AttemptError::from_status(&status))?
         };
         // A majority has just confirmed it.
-        self.set_isolated_since(None);
+        self.lifecycle.set_isolated_since(None);
         Ok(index)
-    }
-
-    /// Waits until this replica has applied `index` and written its history records.
-    ///
-    /// # Errors
-    /// [`WriteError::Lagging`] or [`WriteError::Stopping`].
-    pub(crate) async fn wait_applied(&self, index: u64) -> Result<(), WriteError> {
-        let group = self.group()?;
-        timeout(WRITE_TIMEOUT, group.wait_applied(index))
-            .await
-            .map_err(|_| WriteError::Lagging)?
-            .map_err(|_| WriteError::Stopping)
     }
 }

@@ -119,7 +119,7 @@ impl Driver {
                     },
                     // Fail all queued writes together. Otherwise each would wait for the earlier
                     // ones to time out.
-                    () = self.wait_isolated() => {
+                    () = self.lifecycle.wait_isolated() => {
                         return Err(self.no_leader_error("earlier writes are waiting for a leader".to_owned()));
                     }
                 }
@@ -136,11 +136,11 @@ impl Driver {
             .await?;
         // A commit proves contact with a majority. Other responses do not: the leader may be
         // isolated too.
-        self.set_isolated_since(None);
+        self.lifecycle.set_isolated_since(None);
         let index = done.index;
         let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
         // The caller must be able to read its write here, and local streams must see it.
-        self.wait_applied(index).await?;
+        self.replica.wait_applied(index).await?;
         answer
             .map(|answer| WriteOutcome { index, answer })
             .map_err(WriteError::Rejected)

@@ -132,7 +132,7 @@ async fn read_text(
     id: &EmailId,
     email: &PendingEmail,
 ) -> Result<Option<String>, WriteError> {
-    let Some(chat) = driver.find_chat(&id.chat).await? else {
+    let Some(chat) = driver.history().find_chat(&id.chat).await? else {
         return Ok(None);
     };
     let (first, replies_only) = match email.kind {

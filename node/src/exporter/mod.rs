@@ -101,7 +101,7 @@ pub fn start_exporters(
                         leaders.await
                     }
                 },
-                driver.stopped(),
+                driver.lifecycle().stopped(),
             )
         };
         work.await;
@@ -140,7 +140,7 @@ fn serve_endpoints(
             }),
         );
     async move {
-        let stopped = async move { stop.stopped().await };
+        let stopped = async move { stop.lifecycle().stopped().await };
         let response_limit = PerAddressLimit::new(METRICS_CONNECTIONS_MAX);
         serve_http(Routes::from(app), connections, response_limit, stopped).await;
     }

@@ -290,7 +290,7 @@ pub(super) fn count_leader_changes(
             }
             tokio::select! {
                 changed = status.changed() => if changed.is_err() { return },
-                () = driver.stopped() => return,
+                () = driver.lifecycle().stopped() => return,
             }
         }
     }

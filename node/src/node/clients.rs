@@ -36,7 +36,7 @@ use crate::web::{self, WebLayer};
 /// Adds [`STALE_HEADER`] to the responses of an isolated node.
 fn add_stale_header(driver: Arc<Driver>) -> impl Fn(Response) -> Response + Clone {
     move |mut response| {
-        if let Some(since) = driver.isolated_since() {
+        if let Some(since) = driver.lifecycle().isolated_since() {
             let ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
             response.headers_mut().insert(STALE_HEADER, ms.into());
         }
@@ -60,7 +60,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         supervisor_service_server::SERVICE_NAME,
         visitor_service_server::SERVICE_NAME,
     ];
-    let (mut ready, mut drained) = (driver.readiness(), driver.drain_deadline());
+    let (mut ready, mut drained) = (driver.lifecycle().readiness(), driver.drain_deadline());
     loop {
         let mut stops = false;
         let not_drained = drained.borrow_and_update().is_none();
@@ -78,7 +78,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         tokio::select! {
             changed = ready.changed() => if changed.is_err() { return },
             changed = drained.changed() => if changed.is_err() { return },
-            () = driver.stopped() => stops = true,
+            () = driver.lifecycle().stopped() => stops = true,
         }
         if stops {
             for name in early.iter().chain(&late) {
@@ -176,7 +176,7 @@ pub(super) async fn serve_clients(
         .map_response(add_stale_header(driver.clone()))
         .layer(from_fn_with_state(access, check_access))
         .service(files.add_routes(services.prepare().into_axum_router()));
-    let stopped = async move { driver.stopped().await };
+    let stopped = async move { driver.lifecycle().stopped().await };
     tokio::join!(
         serve_http(stack, connections, response_limit, stopped),
         healthy

@@ -153,6 +153,7 @@ impl AccessService for AccessHandler {
         let end = self.driver.state().meta().audit;
         let records = self
             .driver
+            .history()
             .read_audit_records(ask.from_number, size.into())
             .await;
         let records = records.map_err(|e| driver_status(&e))?.into_iter();

@@ -32,7 +32,7 @@ use crate::dial::PeerDialer;
 use crate::driver::{Driver, WriteError, WriteOrigin, driver_status};
 use crate::logging::{self, LogError};
 use crate::membership;
-use crate::replay::ReplayPoint;
+use crate::replay::{ReplayPoint, check_replay};
 use crate::status::{
     StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
 };
@@ -59,6 +59,8 @@ pub struct AdminHandler {
     cached_configuration: Mutex<Option<Arc<State>>>,
     /// Allows one diagnostics run at a time, because each copies the whole state.
     diagnostics_lock: Arc<tokio::sync::Mutex<()>>,
+    /// Allows one backup at a time, because each needs disk space for the state and its history.
+    backup_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl AdminHandler {
@@ -75,6 +77,7 @@ impl AdminHandler {
             dial,
             files,
             cached_configuration: Mutex::new(None),
+            backup_lock: Arc::default(),
             diagnostics_lock: Arc::default(),
         }
     }
@@ -86,7 +89,7 @@ impl AdminHandler {
         if let Some(known) = known.filter(|known| known.meta().version == version) {
             return Ok(known);
         }
-        let then = self.driver.configuration_at(version).await;
+        let then = self.driver.history().configuration_at(version).await;
         let then = then.map_err(|e| driver_status(&e))?.ok_or_else(|| {
             not_found(
                 "version",
@@ -392,7 +395,11 @@ impl AdminService for AdminHandler {
             .min(newest + 1);
         let mut versions = Vec::new();
         for number in (1..after).rev().take(paginator.size() + 1) {
-            let found = self.driver.read_version(number, VERSION_OBJECTS_MAX).await;
+            let found = self
+                .driver
+                .history()
+                .read_version(number, VERSION_OBJECTS_MAX)
+                .await;
             if let Some((version, changed)) = found.map_err(|e| driver_status(&e))? {
                 versions.push((number.to_string(), view::version_to_api(&version, changed)));
             }
@@ -422,6 +429,7 @@ impl AdminService for AdminHandler {
         };
         let foundings = self
             .driver
+            .history()
             .read_cluster_origins()
             .await
             .map_err(|e| driver_status(&e))?;
@@ -670,7 +678,7 @@ impl AdminService for AdminHandler {
         let files = self.files.collect_facts().await;
         let copy = Arc::new(self.driver.state().clone());
         let log_index = copy.meta().index;
-        let replayed = self.driver.check_replay(copy.clone()).await;
+        let replayed = check_replay(&self.driver, copy.clone()).await;
         let replayed = replayed.map_err(|e| e.to_string()).transpose();
         let certificates = (
             self.dial.certificate_expires_in(),
@@ -713,6 +721,7 @@ impl AdminService for AdminHandler {
             backup_request::AsOf::AtIndex(index) => ReplayPoint::Index(index),
         });
         Ok(Response::new(backup::stream_backup(
+            self.backup_lock.clone(),
             self.driver.clone(),
             moment,
         )))

@@ -121,7 +121,7 @@ impl AgentHandler {
         hello: Hello,
         messages: AgentMessageStream,
     ) -> Result<Response<ServerMessageStream>, Status> {
-        if !*self.driver.readiness().borrow() {
+        if !self.driver.lifecycle().is_ready() {
             return Err(driver_status(&WriteError::Starting));
         }
         if self.driver.drain_deadline().borrow().is_some() {
@@ -271,8 +271,8 @@ impl StreamSession {
             tokio::select! {
                 biased;
                 () = self.out.closed() => end = Some(StreamSessionEnd::Lost),
-                () = self.driver.stopped() => end = self.redirect_client("the node is stopping").await,
-                () = self.driver.wait_not_ready() => {
+                () = self.driver.lifecycle().stopped() => end = self.redirect_client("the node is stopping").await,
+                () = self.driver.lifecycle().wait_not_ready() => {
                     end = self.redirect_client("the node is isolated from the cluster").await;
                 }
                 Some(reply) = replies.recv() => end = match reply {

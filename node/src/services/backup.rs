@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::*;
 use meridian_runtime::blocking::spawn_blocking;
+use tokio::sync::Mutex;
 use tokio::sync::mpsc::{self, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::backup::Backup;
+use crate::backup::{Backup, create_backup};
 use crate::driver::Driver;
 use crate::replay::ReplayPoint;
 use crate::status::{StatusReason, replay_status, status_with_reason};
@@ -20,12 +21,13 @@ type BackupSender = Sender<Result<BackupResponse, Status>>;
 
 /// Creates a backup, which may be slow, and streams it header first at the client's pace.
 pub(super) fn stream_backup(
+    lock: Arc<Mutex<()>>,
     driver: Arc<Driver>,
     moment: Option<ReplayPoint>,
 ) -> ReceiverStream<Result<BackupResponse, Status>> {
     let (send, receive) = mpsc::channel(4);
     tokio::spawn(async move {
-        let sent = match driver.create_backup(moment).await {
+        let sent = match create_backup(&driver, moment, lock.lock_owned().await).await {
             Ok(backup) => {
                 let has_erased_chats = driver.state().meta().archive.erased_chats > 0;
                 let sent = send_all(Arc::new(backup), has_erased_chats, &send).await;

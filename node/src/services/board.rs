@@ -54,7 +54,7 @@ impl BoardFeed {
                 }
                 tokio::select! {
                     () = sleep_until(expiry) => {}
-                    () = self.driver.stopped() => break,
+                    () = self.driver.lifecycle().stopped() => break,
                 }
             }
             let ended = stream_ended("the node is stopping; watch on another node");
@@ -79,6 +79,7 @@ impl BoardFeed {
         board.flows = select_flows(counts.answered);
         board.nodes = list_nodes(driver);
         let stale_ms = driver
+            .lifecycle()
             .isolated_since()
             .map_or(0, |since| since.elapsed().as_millis());
         board.stale_ms = u32::try_from(stale_ms).unwrap_or(u32::MAX);

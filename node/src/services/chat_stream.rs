@@ -66,6 +66,7 @@ async fn find_in_state_or_history<T>(
         return Ok(now);
     }
     let past = driver
+        .history()
         .read_closed_chat(id)
         .await
         .map_err(|e| driver_status(&e))?;
@@ -120,7 +121,7 @@ where
     }
     let first = find_in_state_or_history(driver, &id, show).await?;
     let is_visitor = presence.is_some();
-    if is_visitor && !first.closed && !*driver.readiness().borrow() {
+    if is_visitor && !first.closed && !driver.lifecycle().is_ready() {
         return Err(driver_status(&WriteError::Starting));
     }
     let pages = presence.filter(|_| first.live);
@@ -137,8 +138,8 @@ where
                 () = wake.notified() => {}
                 () = tokio::time::sleep(POSITION_POLL_INTERVAL), if last.waiting => {}
                 () = send.closed() => return,
-                () = driver.stopped() => return redirect_client(&send, "the node is stopping").await,
-                () = driver.wait_not_ready(), if is_visitor => {
+                () = driver.lifecycle().stopped() => return redirect_client(&send, "the node is stopping").await,
+                () = driver.lifecycle().wait_not_ready(), if is_visitor => {
                     return redirect_client(&send, "the node is isolated from the cluster").await;
                 }
                 () = leave.wait_due(&driver, false) => return redirect_client(&send, "the node is drained").await,

@@ -99,7 +99,7 @@ pub(super) async fn bootstrap_cluster(
     if leader.is_some() {
         // The node becomes ready shortly after. Wait, so that the caller's next request is not
         // rejected.
-        let mut ready = driver.readiness();
+        let mut ready = driver.lifecycle().readiness();
         let _ = timeout_at(until, ready.wait_for(|ready| *ready)).await;
     }
     Ok(InitializeClusterResponse {

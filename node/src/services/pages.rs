@@ -227,6 +227,7 @@ impl PageService for PageHandler {
         let chat = named.unwrap_or(original);
         let earlier = self
             .driver
+            .history()
             .read_visitor_chats(&visitor_id, EARLIER_CHATS_MAX);
         let earlier = earlier.await.map_err(|e| driver_status(&e))?;
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());

@@ -64,15 +64,28 @@ impl PrivacyHandler {
             };
             ids.extend(
                 self.driver
+                    .history()
                     .list_closed_chats(&visitor)
                     .await
                     .map_err(failed)?,
             );
             return Ok((ids.into_iter().collect(), visitor));
         }
-        match self.driver.find_chat(&chat).await.map_err(failed)? {
+        match self
+            .driver
+            .history()
+            .find_chat(&chat)
+            .await
+            .map_err(failed)?
+        {
             Some(found) => Ok((vec![chat], found.visitor.clone())),
-            None if self.driver.is_erased(&chat).await.map_err(failed)? => {
+            None if self
+                .driver
+                .history()
+                .is_erased(&chat)
+                .await
+                .map_err(failed)? =>
+            {
                 Ok((Vec::new(), visitor))
             }
             None => Err(not_found("chat_id", "chat", chat.as_str())),
@@ -102,7 +115,7 @@ impl PrivacyHandler {
         };
         let reader = Person::Supervisor(String::new());
         for id in chats {
-            let Some(chat) = self.driver.find_chat(&id).await? else {
+            let Some(chat) = self.driver.history().find_chat(&id).await? else {
                 continue;
             };
             let events = chat.events.iter().map(|event| ChatEvent {
@@ -122,7 +135,11 @@ impl PrivacyHandler {
                 let newest = chat.conversation.newest_number(list);
                 for first in (1..=newest).step_by(PART_ENTRIES as usize) {
                     let numbers = first..=newest.min(first + PART_ENTRIES - 1);
-                    let entries = self.driver.read_entries(&id, list, numbers).await?;
+                    let entries = self
+                        .driver
+                        .history()
+                        .read_entries(&id, list, numbers)
+                        .await?;
                     let entries = entries
                         .into_iter()
                         .map(|entry| entry_to_api(entry, &reader))
@@ -205,6 +222,7 @@ impl PrivacyService for PrivacyHandler {
         let after = ChatId::from(request.into_inner().after_chat_id);
         let listed = self
             .driver
+            .history()
             .list_erased_chats(&after, ERASED_PAGE_CHATS)
             .await;
         let ids = listed.map_err(|error| driver_status(&error))?;

@@ -26,7 +26,7 @@ use crate::card_numbers::mask_command;
 use crate::convert::command::RequestKey;
 use crate::convert::{api, view};
 use crate::driver::{Driver, WriteOrigin, driver_status};
-use crate::replay::ReplayPoint;
+use crate::replay::{ReplayPoint, inspect_state_at};
 use crate::status::{
     invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
 };
@@ -171,6 +171,7 @@ impl SupervisorHandler {
     async fn find_chat(&self, id: &ChatId) -> Result<Arc<meridian_routing::state::Chat>, Status> {
         let found = self
             .driver
+            .history()
             .find_chat(id)
             .await
             .map_err(|e| driver_status(&e))?;
@@ -209,7 +210,7 @@ impl SupervisorHandler {
                 tokio::select! {
                     changed = next => if changed.is_err() { return },
                     () = send.closed() => return,
-                    () = driver.stopped() => {
+                    () = driver.lifecycle().stopped() => {
                         let _ = send.send(Err(stream_ended("the node is stopping; watch on another node"))).await;
                         return;
                     }
@@ -477,27 +478,30 @@ impl SupervisorService for SupervisorHandler {
             }
         };
         let chat = self.find_chat(&id).await?;
-        let explained =
-            self.driver
-                .inspect_state_at(moment, id.clone(), move |then, complete_index| {
-                    let was = then.chats().get(&id);
-                    // A chat that closed long before that time was no longer in the state.
-                    let over = chat.closed != 0 && chat.closed <= then.meta().now;
-                    let past = was.or(over.then_some(&chat)).ok_or(chat.arrived)?;
-                    let mut explained = build_explanation(then, past, REPLAY_CANDIDATES_MAX);
-                    // A replay must not bring back a removed message.
-                    if let Some(view) = &mut explained.chat {
-                        view.topic.clone_from(&chat.topic);
-                        if view.message != chat.message {
-                            view.message.clear();
-                        }
+        let explained = inspect_state_at(
+            &self.driver,
+            moment,
+            id.clone(),
+            move |then, complete_index| {
+                let was = then.chats().get(&id);
+                // A chat that closed long before that time was no longer in the state.
+                let over = chat.closed != 0 && chat.closed <= then.meta().now;
+                let past = was.or(over.then_some(&chat)).ok_or(chat.arrived)?;
+                let mut explained = build_explanation(then, past, REPLAY_CANDIDATES_MAX);
+                // A replay must not bring back a removed message.
+                if let Some(view) = &mut explained.chat {
+                    view.topic.clone_from(&chat.topic);
+                    if view.message != chat.message {
+                        view.message.clear();
                     }
-                    for event in &mut explained.events {
-                        event.complete =
-                            Some(event.log_index) == complete_index && !event.candidates.is_empty();
-                    }
-                    Ok(explained)
-                });
+                }
+                for event in &mut explained.events {
+                    event.complete =
+                        Some(event.log_index) == complete_index && !event.candidates.is_empty();
+                }
+                Ok(explained)
+            },
+        );
         let explained = explained.await.map_err(|e| replay_status(&e))?;
         explained.map(respond).map_err(|arrived: i64| {
             let field = match moment {

@@ -162,7 +162,10 @@ impl TranscriptReader {
             return Ok(Vec::new());
         }
         let numbers = after + 1..=last.min(after + PAGE_ENTRIES_MAX);
-        driver.read_entries(&self.chat.id, list, numbers).await
+        driver
+            .history()
+            .read_entries(&self.chat.id, list, numbers)
+            .await
     }
 }
 

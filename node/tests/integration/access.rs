@@ -72,7 +72,7 @@ impl AuthFixture {
         let dir = fixture._dir;
         fixture.node.stop().await;
         let node = start_node(&settings(&[&["--require-auth"], more].concat())).await;
-        let mut ready = node.driver().readiness();
+        let mut ready = node.driver().lifecycle().readiness();
         let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
         joined.expect("in time").expect("a driver");
         let secret = async {
@@ -161,7 +161,7 @@ async fn initialize_and_configure(node: &Node) {
     let members = vec![member];
     let formed = admin.initialize_cluster(InitializeClusterRequest { members });
     formed.await.expect("a cluster");
-    let mut ready = node.driver().readiness();
+    let mut ready = node.driver().lifecycle().readiness();
     let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
     joined.expect("in time").expect("a driver");
     let agent = |id: &str| Agent {

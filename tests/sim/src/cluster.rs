@@ -219,8 +219,8 @@ impl SimNode {
                         }
                         // Stop as the real program does when Raft ends.
                         RaftRole::Stopped => {
-                            driver.set_not_ready();
-                            return driver.stop();
+                            driver.lifecycle().set_not_ready();
+                            return driver.lifecycle().stop();
                         }
                         _ => {}
                     }

@@ -143,7 +143,7 @@ impl ChatFollower {
             }
         }
         // Boxed to keep every stream's future small.
-        let closed = Box::pin(driver.find_chat(&self.id))
+        let closed = Box::pin(driver.history().find_chat(&self.id))
             .await
             .map_err(|e| driver_status(&e))?;
         let chat = closed.ok_or_else(|| not_found("chat_id", "chat", self.id.as_str()))?;

@@ -84,6 +84,7 @@ pub(super) async fn catch_up(
         .await
         .map_err(|e| driver_status(&e))?;
     let current = driver
+        .history()
         .find_chat(&chat.id)
         .await
         .map_err(|e| driver_status(&e))?;
@@ -112,10 +113,13 @@ pub(super) async fn read_page(
             PageStart::Oldest => first + done..=first + reach,
             PageStart::Newest => last - reach..=last - done,
         };
-        let mut entries = match driver.read_buffered_entries(chat, list, part.clone()) {
+        let mut entries = match driver
+            .history()
+            .read_buffered_entries(chat, list, part.clone())
+        {
             Some(entries) => entries,
             // Boxed to keep every stream's future small.
-            None => Box::pin(driver.read_entries(chat, list, part.clone()))
+            None => Box::pin(driver.history().read_entries(chat, list, part.clone()))
                 .await
                 .map_err(|e| driver_status(&e))?,
         };

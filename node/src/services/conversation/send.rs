@@ -87,7 +87,10 @@ impl ConversationHandler {
         let list = EntryList::from_internal(request.internal);
         let chat = caller.authorize_read(driver, &id, list).await?;
         catch_up(driver, &chat, list, number).await?;
-        let stored = driver.read_entries(&id, list, number..=number).await;
+        let stored = driver
+            .history()
+            .read_entries(&id, list, number..=number)
+            .await;
         let Some(mut entry) = stored.map_err(|e| driver_status(&e))?.pop() else {
             let problem = format!("entry {number} does not exist; give the number of a message");
             return Err(invalid("number", &problem));

@@ -128,7 +128,7 @@ async fn check_cursor(
     let chat = caller
         .authorize_read(driver, &id, EntryList::Public)
         .await?;
-    if !chat.is_closed() && !*driver.readiness().borrow() {
+    if !chat.is_closed() && !driver.lifecycle().is_ready() {
         return Err(driver_status(&WriteError::Starting));
     }
     for (field, list, after) in [
@@ -222,8 +222,8 @@ async fn wait_redirect(driver: Arc<Driver>) -> Status {
     let mut drain = DrainTimer::new(&driver);
     let reason = tokio::select! {
         biased;
-        () = driver.stopped() => "is stopping",
-        () = driver.wait_not_ready() => "is isolated from the cluster",
+        () = driver.lifecycle().stopped() => "is stopping",
+        () = driver.lifecycle().wait_not_ready() => "is isolated from the cluster",
         () = drain.wait_due(&driver, false) => "is drained",
     };
     stream_ended(&format!(

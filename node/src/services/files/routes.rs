@@ -93,7 +93,10 @@ impl FileHandler {
         let chat = self.read_fresh_chat(&caller, &query.chat_id, list).await?;
         let permit = acquire_transfer(&self.downloads, &head)?;
         let missing = || not_found("number", "attachment", &number.to_string());
-        let entries = self.driver.read_entries(&chat.id, list, number..=number);
+        let entries = self
+            .driver
+            .history()
+            .read_entries(&chat.id, list, number..=number);
         let entry = entries.await.map_err(|e| driver_status(&e))?.pop();
         let file = entry
             .and_then(|entry| entry.content?.attachment)
@@ -126,7 +129,7 @@ impl FileHandler {
             .wait_linearizable()
             .await
             .map_err(|e| driver_status(&e))?;
-        let chat = driver.find_chat(&link.chat).await;
+        let chat = driver.history().find_chat(&link.chat).await;
         let chat = chat.map_err(|e| driver_status(&e))?.ok_or_else(expired)?;
         let reader = TranscriptReader::for_visitor(chat, 1..=link.last_number);
         let heading = stream::iter([Ok(reader.format_heading())]);

@@ -204,7 +204,7 @@ async fn a_stream_holds_the_lease_shows_activity_and_leaves_an_isolated_node() {
     .await;
     assert_eq!(activity.typing, []);
 
-    driver.set_not_ready();
+    driver.lifecycle().set_not_ready();
     let rest = futures::TryStreamExt::try_collect::<Vec<_>>(stream);
     assert_eq!(
         error_code(timeout(TIMEOUT, rest).await.expect("in time")),

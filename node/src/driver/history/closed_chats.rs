@@ -10,13 +10,13 @@ use meridian_routing::state::Chat;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::StorageError;
 
-use super::{Driver, WriteError};
+use super::{HistoryReader, WriteError};
 use crate::convert::archive::{
     TOMBSTONE_PREFIX, chat_of_key, digest_visitor, parse_chat_id, tombstone_key, visitor_prefix,
 };
 use crate::convert::history;
 
-impl Driver {
+impl HistoryReader {
     /// Reads a closed chat from this replica's history.
     ///
     /// # Errors
@@ -27,7 +27,7 @@ impl Driver {
             .await?;
         let chat = found.pop().map(|bytes| history::decode_chat(&bytes));
         let chat = chat.transpose().map_err(WriteError::internal)?;
-        let state = self.state();
+        let state = self.replica.lock_state();
         Ok(chat.filter(|chat| {
             !state
                 .meta()
@@ -132,8 +132,8 @@ impl Driver {
         &self,
         read: impl FnOnce(&HistoryView) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T, WriteError> {
-        self.wait_history().await?;
-        let reader = self.group()?.state_reader().clone();
+        self.replica.wait_history().await?;
+        let reader = self.replica.require_group()?.state_reader().clone();
         let read = spawn_blocking(move || read(&reader.view_history()?)).await;
         read.map_err(WriteError::internal)?
             .map_err(WriteError::internal)

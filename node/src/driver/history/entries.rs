@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 use meridian_routing::conversation::{ConversationEntry, EntryList};
 use meridian_routing::ids::ChatId;
 
-use super::{Driver, WriteError};
+use super::{HistoryReader, WriteError};
 use crate::convert::conversation::{decode_entry, entry_key};
 
-impl Driver {
+impl HistoryReader {
     /// Reads entries without leaving this thread. Returns `None` unless all are in the write
     /// buffer.
     pub fn read_buffered_entries(
@@ -17,7 +17,7 @@ impl Driver {
         list: EntryList,
         numbers: RangeInclusive<u32>,
     ) -> Option<Vec<ConversationEntry>> {
-        let group = self.group().ok()?;
+        let group = self.replica.require_group().ok()?;
         let rows =
             numbers.map(|number| group.read_buffered_history(&entry_key(chat, list, number)));
         rows.map(|row| decode_entry(&row?).ok()).collect()
@@ -34,7 +34,8 @@ impl Driver {
         numbers: RangeInclusive<u32>,
     ) -> Result<Vec<ConversationEntry>, WriteError> {
         let stored = self
-            .state()
+            .replica
+            .lock_state()
             .chats()
             .get(chat)
             .map(|chat| chat.conversation.newest_number(list));
@@ -44,9 +45,9 @@ impl Driver {
         let mut rows = Vec::new();
         // A chat in the state is rarely packed, and rows are cheaper to read alone.
         if stored.is_some() {
-            self.wait_history().await?;
+            self.replica.wait_history().await?;
             let keys = keys.clone();
-            let read = self.group()?.with_history(move |get| {
+            let read = self.replica.require_group()?.with_history(move |get| {
                 keys.map_while(|key| get(&key).transpose())
                     .collect::<Result<_, _>>()
             });

@@ -1,0 +1,82 @@
+//! Tracks whether this node is ready, isolated or stopping.
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use super::ISOLATED_TIMEOUT;
+
+/// The signals that start and end streams and background tasks.
+#[derive(Default)]
+pub struct Lifecycle {
+    ready: watch::Sender<bool>,
+    isolated_since: watch::Sender<Option<Instant>>,
+    stop: watch::Sender<bool>,
+}
+
+impl Lifecycle {
+    /// Watches whether this node has joined a cluster and accepts agents.
+    pub fn readiness(&self) -> watch::Receiver<bool> {
+        self.ready.subscribe()
+    }
+
+    /// Returns true if this node has joined a cluster and accepts agents.
+    pub fn is_ready(&self) -> bool {
+        *self.ready.borrow()
+    }
+
+    /// Marks this node ready to accept agents.
+    pub fn set_ready(&self) {
+        self.ready.send_replace(true);
+    }
+
+    /// Marks this node as not ready; the streams of agents and of visitors' pages end.
+    pub fn set_not_ready(&self) {
+        self.ready.send_replace(false);
+    }
+
+    /// Waits until this node is not ready. Agent streams end then.
+    pub async fn wait_not_ready(&self) {
+        let mut ready = self.ready.subscribe();
+        drop(ready.wait_for(|ready| !*ready).await);
+    }
+
+    /// Returns the time of the last contact with a leader, if this node is isolated. Its state may
+    /// be that old, and writes fail quickly.
+    pub fn isolated_since(&self) -> Option<Instant> {
+        *self.isolated_since.borrow()
+    }
+
+    /// Marks this node as isolated, or clears the mark.
+    pub fn set_isolated_since(&self, since: Option<Instant>) {
+        // Notify only on a change: this wakes every task that waits for a leader.
+        let update = |known: &mut _| std::mem::replace(known, since) != since;
+        self.isolated_since.send_if_modified(update);
+    }
+
+    /// Waits until this node has been isolated for [`ISOLATED_TIMEOUT`] without interruption.
+    pub(super) async fn wait_isolated(&self) {
+        let mut isolated = self.isolated_since.subscribe();
+        while isolated.wait_for(Option::is_some).await.is_ok() {
+            let back = isolated.wait_for(Option::is_none);
+            if timeout(ISOLATED_TIMEOUT, back).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Signals all streams and background tasks to end.
+    pub fn stop(&self) {
+        self.stop.send_replace(true);
+    }
+
+    /// Returns true once the node has begun to stop.
+    pub fn is_stopping(&self) -> bool {
+        *self.stop.borrow()
+    }
+
+    /// Waits until the node stops. Streams end then.
+    pub async fn stopped(&self) {
+        let mut stop = self.stop.subscribe();
+        drop(stop.wait_for(|stop| *stop).await);
+    }
+}
