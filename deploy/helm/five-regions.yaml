@@ -11,6 +11,14 @@ certificates: {public: chat-example-com}
 settings:
   MERIDIAN_LOG_JSON: "true"
   MERIDIAN_OTLP: https://collector.observe:4317
+  MERIDIAN_PUBLIC_URL: https://chat.example.com
+  MERIDIAN_ATTACHMENTS: s3://example-chat/attachments
+  MERIDIAN_EMAIL_FROM: help@example.com
+  MERIDIAN_SMTP: smtp://mail.example.com
+  MERIDIAN_SMTP_CREDENTIALS: /smtp/credentials
+extraEnvFrom: [{secretRef: {name: meridian-s3}}]
+extraVolumes: [{name: smtp, secret: {secretName: meridian-smtp}}]
+extraVolumeMounts: [{name: smtp, mountPath: /smtp, readOnly: true}]
 network:
   clients: [{namespaceSelector: {matchLabels: {meridian/clients: "yes"}}}]
   metrics: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]

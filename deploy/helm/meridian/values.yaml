@@ -21,6 +21,14 @@ roundTripMs: 250
 # Example: MERIDIAN_OTLP: https://collector:4317
 settings: {}
 
+# Sources of secret environment variables, such as the credentials of an S3 store.
+# Example: [{secretRef: {name: meridian-s3}}]
+extraEnvFrom: []
+
+# Extra volumes and their mounts, for secret files or a shared directory of attachments.
+extraVolumes: []
+extraVolumeMounts: []
+
 storage:
   size: 20Gi
   # If empty, Kubernetes uses the default storage class.

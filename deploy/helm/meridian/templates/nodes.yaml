@@ -87,6 +87,10 @@ spec:
             - name: {{ $name }}
               value: {{ $value | quote }}
             {{- end }}
+          {{- with $.Values.extraEnvFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: clients, containerPort: 7001}
             - {name: peers, containerPort: 7101}
@@ -118,6 +122,9 @@ spec:
             {{- if $.Values.certificates.public }}
             - {name: public, mountPath: /public, readOnly: true}
             {{- end }}
+            {{- with $.Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         # Holds only this region's certificates. Renewals arrive without a restart.
         - name: certs
@@ -139,6 +146,9 @@ spec:
           secret:
             secretName: {{ . }}
             defaultMode: 0440
+        {{- end }}
+        {{- with $.Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
