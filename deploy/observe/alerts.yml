@@ -212,3 +212,24 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} is {{ $value | humanizePercentage }} full; a full queue rejects new chats"
           runbook_url: docs/runbooks/queue-nearly-full.md
+
+  - name: meridian-files
+    rules:
+      - alert: MeridianEmailStuck
+        expr: >
+          max by (meridian_cluster) (meridian_outbox_emails) > 0
+          unless sum by (meridian_cluster) (increase(meridian_emails_total{result="sent"}[15m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} emails wait, and none is delivered"
+          runbook_url: docs/runbooks/email-stuck.md
+
+      - alert: MeridianAttachmentsFailing
+        expr: >
+          sum by (meridian_cluster, meridian_node, result)
+          (increase(meridian_attachments_total{result=~".+_failed"}[15m])) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "Attachments fail on node {{ $labels.meridian_node }}: {{ $labels.result }}"
+          runbook_url: docs/runbooks/attachments-failing.md

@@ -346,3 +346,33 @@ tests:
             exp_annotations:
               summary: Queue sales is 90% full; a full queue rejects new chats
               runbook_url: docs/runbooks/queue-nearly-full.md
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_outbox_emails{meridian_cluster="c", meridian_node="1"}', values: '4x40'}
+      - {series: 'meridian_emails_total{meridian_cluster="c", meridian_node="1", result="sent"}', values: '7x40'}
+      - {series: 'meridian_outbox_emails{meridian_cluster="busy", meridian_node="1"}', values: '4x40'}
+      - {series: 'meridian_emails_total{meridian_cluster="busy", meridian_node="1", result="sent"}', values: '0+1x40'}
+    alert_rule_test:
+      - {alertname: MeridianEmailStuck, eval_time: 29m}
+      - alertname: MeridianEmailStuck
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c}
+            exp_annotations:
+              summary: 4 emails wait, and none is delivered
+              runbook_url: docs/runbooks/email-stuck.md
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_attachments_total{meridian_cluster="c", meridian_node="1", result="store_failed"}', values: '0x15 1+1x5'}
+      - {series: 'meridian_attachments_total{meridian_cluster="c", meridian_node="1", result="blocked"}', values: '0+5x21'}
+    alert_rule_test:
+      - {alertname: MeridianAttachmentsFailing, eval_time: 16m}
+      - alertname: MeridianAttachmentsFailing
+        eval_time: 19m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", result: store_failed}
+            exp_annotations:
+              summary: "Attachments fail on node 1: store_failed"
+              runbook_url: docs/runbooks/attachments-failing.md

@@ -334,10 +334,12 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
         "meridian.outbox.emails",
         "{email}",
-        "Emails that await delivery. Equal on all replicas.",
+        "Emails that are due and not delivered yet. Equal on all replicas.",
     );
     register_gauge(meter, driver, about, |d, emit| {
-        emit(d.state().outbox().len() as f64, &[]);
+        let (now, state) = (d.now(), d.state());
+        let due = state.outbox().values().filter(|email| email.due <= now);
+        emit(due.count() as f64, &[]);
     });
     let totals: [MetricReader<Totals, u64>; 6] = [
         (
