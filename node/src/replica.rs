@@ -266,6 +266,11 @@ impl StateMachine for RoutingStateMachine {
             std::process::abort();
         }
         drop(state);
+        if let Command::PutApiKey(_) | Command::RemoveApiKey { .. } | Command::SignTokens { .. } =
+            stamped.command
+        {
+            self.subscriptions.notify_credentials();
+        }
         let history = history::encode_outcome(&outcome);
         let history = history.map(|(k, v)| (k, Some(v))).collect();
         self.pending.extend(outcome.effects);

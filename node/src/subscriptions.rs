@@ -15,6 +15,7 @@ use crate::telemetry::ChatTraces;
 use crate::typing::{TypingNotice, TypingTable};
 
 /// All subscriptions on this node.
+#[derive(Default)]
 pub struct Subscriptions {
     chats: Mutex<HashMap<ChatId, Vec<Weak<Notify>>>>,
     agents: Mutex<HashMap<AgentId, Vec<Weak<Notify>>>>,
@@ -22,21 +23,9 @@ pub struct Subscriptions {
     changes: watch::Sender<u64>,
     /// The deadline for streams to end, while this node is drained.
     drained: watch::Sender<Option<Millis>>,
+    credentials: watch::Sender<()>,
     traces: ChatTraces,
     typing: TypingTable,
-}
-
-impl Default for Subscriptions {
-    fn default() -> Self {
-        Self {
-            chats: Mutex::default(),
-            agents: Mutex::default(),
-            changes: watch::channel(0).0,
-            drained: watch::Sender::default(),
-            traces: ChatTraces::default(),
-            typing: TypingTable::default(),
-        }
-    }
 }
 
 /// Signals that a subscribed object may have changed. A signal sent before the wait is not lost.
@@ -89,6 +78,14 @@ impl Subscriptions {
     /// Watches everything.
     pub fn subscribe_all(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
+    }
+    /// Watches for changes that may revoke a key or a token.
+    pub fn subscribe_credentials(&self) -> watch::Receiver<()> {
+        self.credentials.subscribe()
+    }
+    /// Makes all streams verify their tokens again.
+    pub fn notify_credentials(&self) {
+        self.credentials.send_replace(());
     }
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
     pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
@@ -156,6 +153,7 @@ impl Subscriptions {
 
     /// Wakes all subscribers after the whole state was replaced.
     pub fn notify_all(&self) {
+        self.notify_credentials();
         for list in self.chats.lock().values() {
             list.iter()
                 .filter_map(Weak::upgrade)

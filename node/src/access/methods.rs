@@ -202,26 +202,35 @@ pub fn is_public(path: &str) -> bool {
     PUBLIC.contains(&path)
 }
 
+/// Returns true if this method responds with a stream.
+pub(super) fn is_stream(path: &str) -> bool {
+    let method = path.rsplit('/').next().unwrap_or_default();
+    method.starts_with("Watch")
+        || ["Work", "Subscribe", "Backup", "ExportVisitor"].contains(&method)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use prost::Message as _;
     use prost_types::FileDescriptorSet;
 
-    /// Returns the path of every method that a node serves to clients.
-    fn served_methods() -> Vec<String> {
+    /// Returns the path of every method that a node serves to clients, and whether it streams.
+    fn served_methods() -> HashMap<String, bool> {
         let sets = [
             meridian_proto::FILE_DESCRIPTOR_SET,
             tonic_health::pb::FILE_DESCRIPTOR_SET,
         ];
-        let mut served = Vec::new();
+        let mut served = HashMap::new();
         for set in sets {
             let set = FileDescriptorSet::decode(set).expect("descriptors");
             for file in &set.file {
                 for service in &file.service {
                     let methods = service.method.iter();
                     served.extend(methods.map(|method| {
-                        format!("/{}.{}/{}", file.package(), service.name(), method.name())
+                        let path =
+                            format!("/{}.{}/{}", file.package(), service.name(), method.name());
+                        (path, method.server_streaming())
                     }));
                 }
             }
@@ -233,11 +242,12 @@ mod tests {
     fn every_method_has_a_rule_and_every_rule_a_method() {
         let (rules, served) = (AccessRules::default(), served_methods());
         assert!(served.len() > 40, "{served:?}");
-        for path in &served {
+        for (path, streams) in &served {
+            assert_eq!(is_stream(path), *streams, "{path}");
             assert!(rules.find_rule(path).is_some(), "{path} has no access rule");
         }
         for path in rules.0.keys() {
-            assert!(served.contains(path), "there is no {path}");
+            assert!(served.contains_key(path), "there is no {path}");
         }
         assert!(PUBLIC.iter().all(|path| rules.0.contains_key(*path)));
         assert_eq!(rules.find_rule("/livechat.v1.AdminService/Nothing"), None);

@@ -8,6 +8,7 @@
 pub mod chats;
 pub mod methods;
 pub mod oidc;
+mod revocation;
 pub(crate) mod widget;
 
 use std::net::IpAddr;
@@ -28,6 +29,7 @@ use tonic::codegen::http::{HeaderValue, header};
 
 use self::methods::{AccessRule, AccessRules, is_public};
 use self::oidc::{OidcError, OidcProvider};
+use self::revocation::StreamToken;
 use self::widget::WidgetVisit;
 use crate::credentials::AccessRole;
 use crate::credentials::tokens::{self, Credential};
@@ -138,7 +140,9 @@ impl Principal {
             }
             Credential::Session(session) => {
                 return Some(Self {
-                    role: AccessRole::from_name(&session.role)?,
+                    // The signing secret is in every backup, so it must not grant control of the
+                    // cluster.
+                    role: AccessRole::from_name(&session.role)?.min(AccessRole::Supervisor),
                     scope: Scope::One(session.name.clone()),
                     name: session.name,
                     queues: Vec::new(),
@@ -294,6 +298,7 @@ impl AccessControl {
             }
             let credential = tokens::verify_token(token, &self.driver.state(), self.driver.now());
             return credential
+                .filter(|found| self.oidc.is_some() || !matches!(found, Credential::Session(_)))
                 .and_then(Principal::from_credential)
                 .ok_or_else(|| {
                     if !self.driver.lifecycle().is_ready() {
@@ -389,8 +394,13 @@ pub async fn check_access(
 ) -> Response {
     match access.authorize(&request) {
         Ok(Some(principal)) => drop(request.extensions_mut().insert(Arc::new(principal))),
-        Ok(None) => {}
+        Ok(None) => return next.run(request).await,
         Err(status) => return status.into_http(),
     }
-    next.run(request).await
+    let token = StreamToken::from_request(&access.driver, &request);
+    let response = next.run(request).await;
+    match token {
+        Some(token) => response.map(|body| token.guard_body(body)),
+        None => response,
+    }
 }

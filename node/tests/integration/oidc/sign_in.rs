@@ -179,14 +179,16 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
     assert_eq!(finish(&mut screen, &state, &code).await, "/wall");
     assert_eq!(identify(&screen, "wall").await["role"], "board");
 
+    let revoke = async |mut browser: Browser| {
+        let request = json!({"requestId": "r"});
+        browser
+            .call("desk", "AccessService/RevokeTokens", request)
+            .await
+    };
+    assert_eq!(revoke(olga.clone()).await["code"], "permission_denied");
     wait_until("revoking tokens ends the session", async || {
-        olga.clone()
-            .call(
-                "desk",
-                "AccessService/RevokeTokens",
-                json!({"requestId": "r"}),
-            )
-            .await;
+        // The first node requires no authentication.
+        revoke(Browser::new(nodes[0].listen)).await;
         identify(&olga, "desk").await["code"] == "unauthenticated"
     })
     .await;

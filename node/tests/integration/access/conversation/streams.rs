@@ -1,7 +1,8 @@
 //! Tests positions, sizes, leases and the end of streams.
 
+use meridian_node::credentials::tokens::{SESSION_PREFIX, StaffSession, sign_value};
 use meridian_routing::limits::MESSAGE_BYTES_MAX;
-use meridian_routing::model::PageState;
+use meridian_routing::model::{PageState, Presence};
 
 use super::*;
 use crate::cluster::wait_until;
@@ -205,11 +206,7 @@ async fn a_stream_holds_the_lease_shows_activity_and_leaves_an_isolated_node() {
     assert_eq!(activity.typing, []);
 
     driver.lifecycle().set_not_ready();
-    let rest = futures::TryStreamExt::try_collect::<Vec<_>>(stream);
-    assert_eq!(
-        error_code(timeout(TIMEOUT, rest).await.expect("in time")),
-        Code::Unavailable
-    );
+    assert_eq!(read_final_code(stream).await, Code::Unavailable);
     fixture.node.stop().await;
 }
 
@@ -240,5 +237,77 @@ async fn read_marks_of_many_clients_share_commands() {
             .all(|chat| chat.conversation.visitor_read == 1)
     );
     assert!(driver.state().meta().index - before < 10);
+    fixture.node.stop().await;
+}
+
+/// Reads a stream to its end and returns its error code.
+async fn read_final_code<T: std::fmt::Debug>(stream: Streaming<T>) -> Code {
+    let rest = futures::TryStreamExt::try_collect::<Vec<_>>(stream);
+    error_code(timeout(TIMEOUT, rest).await.expect("in time"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revoking_a_credential_ends_only_its_own_streams() {
+    let fixture = AuthFixture::new(&[]).await;
+    let driver = fixture.node.driver();
+    let mut anna = fixture.log_in("anna").await;
+    let visitor = fixture.open_chat(json!({})).await;
+    anna.accept_offer(&fixture).await;
+    let desk = fixture
+        .watch_as_agent("anna", &[&visitor])
+        .await
+        .expect("a stream");
+    let mut page = watch_as_visitor(&fixture, &visitor, 0).await;
+
+    let delete = Command::RemoveApiKey { id: "agent".into() };
+    driver.write_as_node(delete).await.expect("deleted");
+    assert_eq!(read_final_code(desk).await, Code::Unauthenticated);
+    assert_eq!(read_final_code(anna.events).await, Code::Unauthenticated);
+    wait_until("the session is over", async || {
+        driver
+            .state()
+            .agents()
+            .values()
+            .all(|agent| agent.presence != Presence::Available)
+    })
+    .await;
+    visitor
+        .call_ok(SEND, message_body(1, &["still here"]))
+        .await;
+    read_until(&mut page, |update| {
+        update
+            .messages?
+            .entries
+            .into_iter()
+            .find(|entry| entry.text == "still here")
+    })
+    .await;
+
+    let operator = fixture.json_caller("operator", json!({"requestId": "revoke"}));
+    operator
+        .call_ok("AccessService/RevokeTokens", json!({}))
+        .await;
+    assert_eq!(read_final_code(page).await, Code::Unauthenticated);
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_oidc_rejects_signed_sessions() {
+    let fixture = AuthFixture::new(&[]).await;
+    let session = StaffSession {
+        name: "thief".into(),
+        role: "supervisor".into(),
+    };
+    let token = sign_value(
+        SESSION_PREFIX,
+        &session,
+        &fixture.node.driver().state(),
+        TIME_MAX,
+    );
+    let path = "/livechat.v1.SupervisorService/WatchQueues";
+    let code = fixture
+        .call_status(path, Some(&token.expect("a token")))
+        .await;
+    assert_eq!(code, Code::Unauthenticated);
     fixture.node.stop().await;
 }
