@@ -48,6 +48,30 @@ describe("the desk under faults", () => {
     await visitor.waitForThread(["Hello", "From the tab", "A draft"]);
   });
 
+  it("sends a rejected message again, and signs out once its key is deleted", async (test) => {
+    const [agent] = await office.hire("keys", ["Bruno"]);
+    const key = await office.cluster.createKey("laptop", "agent", `--for=${agent}`);
+    const desk = await office.createDesk(test, { expectedErrors: /status of 40[13]/ });
+    await desk.page.goto(`${office.cluster.origin}/desk#key=${key}`);
+    await desk.startWork();
+    const visitor = await office.addChat("Hello");
+    await desk.accept("Hello");
+
+    const json = { code: "permission_denied", message: "blocked by a proxy" };
+    const reject = (route) => route.fulfill({ status: 403, json });
+    await desk.page.route(/SendMessages/, reject, { times: 1 });
+    await desk.say("one");
+    await desk.waitForText("Not sent: blocked by a proxy");
+    await desk.say("two");
+    await desk.click("Try again");
+    await visitor.waitForThread(["Hello", "two", "one"]);
+    await desk.waitForThread(["Hello", "two", "one"]);
+
+    await office.cluster.call("AccessService/DeleteApiKey", { requestId: "lost", apiKeyId: "laptop" });
+    await desk.waitForText("Your sign-in has expired");
+    assert.equal(await desk.page.getByRole("log").count(), 0);
+  });
+
   it("counts down the grace period, and notices sleep and a wrong clock", async (test) => {
     const { desk } = await startChat(test, "grace");
     const { network } = office.cluster;

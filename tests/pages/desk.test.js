@@ -21,6 +21,7 @@ describe("the desk", () => {
   const office = new Office({
     flags: (origin) => [
       "--attachments=attachments",
+      "--messages-per-second=100",
       // No server listens there, so email stays in the outbox.
       "--smtp=smtp://127.0.0.1:1",
       "--email-from=chat@acme.example",
@@ -97,6 +98,35 @@ describe("the desk", () => {
     await desk.waitForText("Yours");
     await desk.click("Add note");
     await desk.waitForText("Sent the receipt", page.locator("[role=log] .internal"));
+  });
+
+  it("loads older messages, and shows a pasted picture", async (test) => {
+    const [bruno] = await office.hire("long", ["Bruno Costa"]);
+    const visitor = await office.addChat("Hello");
+    const texts = Array.from({ length: 220 }, (_, index) => `Line ${index}`);
+    for (let sent = 0; sent < texts.length; sent += 20) {
+      await visitor.call("ConversationService/SendMessages", {
+        senderId: "long",
+        firstSequence: sent + 1,
+        messages: texts.slice(sent, sent + 20).map((text) => ({ text })),
+      });
+    }
+    const desk = await office.startWork(test, bruno);
+    await desk.offer.locator(".primary").click();
+    // One of the newest 50 entries says that the agent has joined.
+    await desk.waitForThread(texts.slice(-49));
+    await desk.click("Show older messages");
+    await desk.waitForThread(texts.slice(-99));
+
+    await desk.field.evaluate(async (field) => {
+      const picture = await new OffscreenCanvas(40, 30).getContext("2d").canvas.convertToBlob();
+      const clipboardData = new DataTransfer();
+      clipboardData.items.add(new File([picture], "screen.png"));
+      field.dispatchEvent(new ClipboardEvent("paste", { clipboardData }));
+    });
+    await desk.click("Send");
+    const picture = desk.page.locator("[role=log] img");
+    await eventually(async () => assert.equal(await picture.evaluate((i) => i.naturalWidth), 40));
   });
 
   it("orders the chats, and shows the visitor and the reasons", async (test) => {
