@@ -1,0 +1,209 @@
+//! Pings peers, and reports their round trips and capabilities.
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::iter::successors;
+use std::time::Duration;
+
+use meridian_proto::peer::v1 as pb;
+use meridian_proto::peer::v1::peer_client::PeerClient;
+use tokio::time::Instant;
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+use super::{Lane, Peers};
+use crate::types::{NodeId, RaftNode};
+
+/// The cause of a failed ping.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PingError {
+    /// The peer is reachable but rejects this node.
+    #[error("it rejects this node: {0}")]
+    Rejected(String),
+    /// The peer is unreachable.
+    #[error("{0}")]
+    Unreachable(String),
+}
+
+/// A member that did not answer the last ping.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PingFailure {
+    /// The address that was dialled.
+    pub address: String,
+    /// The cause.
+    pub error: PingError,
+}
+
+impl Peers {
+    /// Pings a member on both lanes to keep them open. Measures the round trip on the control lane.
+    ///
+    /// # Errors
+    /// [`PingError`], also on timeout.
+    pub async fn ping(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        time_limit: Duration,
+    ) -> Result<(), PingError> {
+        let ping = async |lane| {
+            let sent = Instant::now();
+            match tokio::time::timeout(time_limit, self.ping_lane(id, node, lane)).await {
+                Ok(answer) => answer.map(|_| sent.elapsed()),
+                Err(_) => Err(PingError::Unreachable(format!(
+                    "no answer within {time_limit:?}"
+                ))),
+            }
+        };
+        let measure = async {
+            // The first one may have had to connect.
+            ping(Lane::Control).await?;
+            loop {
+                let measured = ping(Lane::Control).await?;
+                let mut round_trips = self.0.round_trips.lock();
+                let round_trips = round_trips.entry(id).or_default();
+                round_trips.add_sample(measured);
+                if round_trips.has_enough_samples() {
+                    return Ok(());
+                }
+            }
+        };
+        let (bulk, control) = tokio::join!(ping(Lane::Bulk), measure);
+        control.and(bulk.map(drop))
+    }
+
+    /// Requests a member's state on the control lane, without a timeout.
+    ///
+    /// # Errors
+    /// [`PingError`].
+    pub async fn query_state(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+    ) -> Result<pb::PingReply, PingError> {
+        self.ping_lane(id, node, Lane::Control).await
+    }
+
+    /// Checks that a member responds at a new address.
+    ///
+    /// # Errors
+    /// [`PingError`], also on timeout.
+    pub async fn check_address(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        time_limit: Duration,
+    ) -> Result<(), PingError> {
+        let uri = self.0.connector.uri(id, node);
+        let channel = self.open_channel(id, &uri, Lane::Control);
+        let client = PeerClient::new(channel.map_err(PingError::Unreachable)?);
+        match tokio::time::timeout(time_limit, self.send_ping(client, id)).await {
+            Ok(answer) => answer.map(drop),
+            Err(_) => Err(PingError::Unreachable(format!(
+                "no answer within {time_limit:?}"
+            ))),
+        }
+    }
+
+    async fn ping_lane(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        lane: Lane,
+    ) -> Result<pb::PingReply, PingError> {
+        let client = self
+            .client(id, node, lane)
+            .map_err(PingError::Unreachable)?;
+        let sent = Instant::now();
+        let reply = self.send_ping(client, id).await?;
+        // On the bulk lane, the ping may have queued behind entries.
+        if lane == Lane::Control {
+            self.record_clock(id, reply.clock_ms, sent);
+        }
+        self.0.last_pings.lock().insert(id, reply.clone());
+        Ok(reply)
+    }
+
+    async fn send_ping(
+        &self,
+        mut client: PeerClient<Channel>,
+        id: NodeId,
+    ) -> Result<pb::PingReply, PingError> {
+        let route = self.route(id);
+        let call = client.ping(self.request(pb::PingRequest { route }));
+        match call.await {
+            Ok(reply) => Ok(reply.into_inner()),
+            Err(status) if status.code() == Code::PermissionDenied => {
+                Err(PingError::Rejected(status.message().to_owned()))
+            }
+            Err(status) => Err(PingError::Unreachable(root_cause(&status))),
+        }
+    }
+
+    /// Notes whether a member answered the last ping.
+    pub fn set_ping_failure(&self, id: NodeId, failure: Option<PingFailure>) {
+        let mut all = self.0.ping_failures.lock();
+        match failure {
+            Some(failure) => drop(all.insert(id, failure)),
+            None => drop(all.remove(&id)),
+        }
+    }
+
+    /// The members that did not answer the last ping.
+    pub fn ping_failures(&self) -> BTreeMap<NodeId, PingFailure> {
+        self.0.ping_failures.lock().clone()
+    }
+
+    /// Returns the 90th percentile round trip to `id`, given enough samples.
+    pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
+        self.0.round_trips.lock().get(&id)?.p90()
+    }
+
+    /// Returns the median round trip to each measured peer.
+    pub fn median_round_trips(&self) -> Vec<pb::RoundTrip> {
+        let measured = self.0.round_trips.lock();
+        let usual = measured.iter().filter_map(|(to, trips)| {
+            let us = trips.median()?.as_micros();
+            Some(pb::RoundTrip {
+                to: *to,
+                us: us.try_into().unwrap_or(u64::MAX),
+            })
+        });
+        usual.collect()
+    }
+
+    /// Returns the median round-trip times in microseconds, keyed by `(from, to)`. Combines local
+    /// measurements with those that peers last reported.
+    pub fn round_trip_matrix(&self) -> BTreeMap<(NodeId, NodeId), u64> {
+        let own = self.median_round_trips().into_iter();
+        let own = own.map(|trip| ((self.0.from, trip.to), trip.us));
+        let pings = self.0.last_pings.lock();
+        let others = pings.iter().flat_map(|(from, ping)| {
+            let trips = ping.round_trips.iter();
+            trips.map(|trip| ((*from, trip.to), trip.us))
+        });
+        others.chain(own).collect()
+    }
+
+    /// Returns the highest feature level that `id` last reported to support.
+    pub fn supported_feature_level(&self, id: NodeId) -> Option<u32> {
+        Some(self.0.last_pings.lock().get(&id)?.supported_feature_level)
+    }
+
+    /// True if `id` last reported that it supports forwarding over a stream.
+    pub fn forwards_many(&self, id: NodeId) -> bool {
+        self.0
+            .last_pings
+            .lock()
+            .get(&id)
+            .is_some_and(|s| s.forwards_many)
+    }
+}
+
+/// The cause of a failed call: the last error of its chain, or the text that the other node
+/// answered with.
+fn root_cause(status: &Status) -> String {
+    let chain = successors(status.source(), |&error| error.source());
+    chain
+        .last()
+        .map_or_else(|| status.message().to_owned(), ToString::to_string)
+}

@@ -1,0 +1,218 @@
+//! Converts the commands of the log to those of the routing core.
+
+use super::*;
+
+pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
+    let (agent, id) = (AgentId::from, ChatId::from);
+    Ok(match wire {
+        Wire::Configure(c) => Command::Configure(
+            c.changes
+                .into_iter()
+                .map(read_change)
+                .collect::<Result<_, _>>()?,
+        ),
+        Wire::StartChat(n) => Command::StartChat(NewChat {
+            chat: id(n.chat),
+            queue: QueueId::from(n.queue),
+            languages: model::read_wanted_languages(n.languages, &n.language_weights),
+            resolved: n
+                .resolved
+                .into_iter()
+                .map(model::read_resolved_language)
+                .collect(),
+            region: n.region.map(RegionId::from),
+            visitor: n.visitor,
+            skills: model::read_skills(n.skills),
+            priority: n.priority,
+            weight: n.weight,
+            topic: n.topic,
+            vip: n.vip,
+            channel: n.channel,
+            kind: n.kind,
+            owner: n.owner.map(agent),
+            lease_ms: n.lease_ms,
+            visit: conversation::read_visit(n.visit),
+        }),
+        Wire::LeaveChat(c) => Command::LeaveChat { chat: id(c.chat) },
+        Wire::RateChat(r) => Command::RateChat {
+            chat: id(r.chat),
+            stars: r.stars,
+            comment: r.comment,
+        },
+        Wire::OpenSession(o) => Command::OpenSession {
+            agent: agent(o.agent),
+            node: o.node,
+            resume: o.resume,
+            grace_ms: o.grace_ms,
+        },
+        Wire::LoseSession(a) => Command::LoseSession {
+            agent: agent(a.agent),
+            epoch: a.epoch,
+        },
+        Wire::CloseSession(a) => Command::CloseSession {
+            agent: agent(a.agent),
+            epoch: a.epoch,
+        },
+        Wire::NodeLost(n) => Command::NodeLost { node: n.node },
+        Wire::SetPresence(p) => Command::SetPresence {
+            agent: agent(p.agent),
+            epoch: p.epoch,
+            presence: model::read_presence(p.presence)?,
+            overtime: p.overtime,
+        },
+        Wire::AcceptOffer(a) => Command::AcceptOffer {
+            agent: agent(a.agent),
+            epoch: a.epoch,
+            chat: id(a.chat),
+            assignment: a.assignment,
+        },
+        Wire::DeclineOffer(a) => Command::DeclineOffer {
+            agent: agent(a.agent),
+            epoch: a.epoch,
+            chat: id(a.chat),
+            assignment: a.assignment,
+            reason: a.reason,
+        },
+        Wire::EndChat(a) => Command::EndChat {
+            agent: agent(a.agent),
+            epoch: a.epoch,
+            chat: id(a.chat),
+        },
+        Wire::FinishWrapUp(a) => Command::FinishWrapUp {
+            agent: agent(a.agent),
+            epoch: a.epoch,
+            chat: id(a.chat),
+        },
+        Wire::TransferChat(t) => Command::TransferChat {
+            agent: agent(t.agent),
+            epoch: t.epoch,
+            chat: id(t.chat),
+            note: t.note,
+            to: read_destination(t.to)?,
+            take_back: t.take_back,
+        },
+        Wire::RequestAssist(a) => {
+            let t = a.to.ok_or(CodecError::Missing("request_assist.to"))?;
+            Command::RequestAssist {
+                agent: agent(t.agent),
+                epoch: t.epoch,
+                chat: id(t.chat),
+                purpose: chat::read_purpose(a.purpose)?,
+                to: read_destination(t.to)?,
+                patience_ms: a.patience_ms,
+                note: t.note,
+            }
+        }
+        Wire::Supervise(s) => Command::Supervise {
+            chat: id(s.chat),
+            mode: chat::read_watch(s.mode)?,
+        },
+        Wire::MoveChat(m) => {
+            let t = m.to.ok_or(CodecError::Missing("move_chat.to"))?;
+            Command::MoveChat {
+                chat: id(t.chat),
+                to: read_destination(t.to)?,
+                note: t.note,
+            }
+        }
+        Wire::VisitorSeen(v) => Command::VisitorSeen {
+            chat: id(v.chat),
+            node: v.node,
+        },
+        Wire::VisitorGone(v) => Command::VisitorGone {
+            chat: id(v.chat),
+            node: v.node,
+        },
+        Wire::LeaveMessage(m) => Command::LeaveMessage {
+            chat: id(m.chat),
+            text: m.text,
+            contact: m.contact,
+            at: m.at,
+        },
+        Wire::Escalate(e) => Command::Escalate {
+            agent: agent(e.agent),
+            epoch: e.epoch,
+            chat: id(e.chat),
+            track: Tracking {
+                channel: e.channel,
+                reference: e.reference,
+                due_ms: e.due_ms,
+                note: e.note,
+            },
+        },
+        Wire::CloseTracked(c) => Command::CloseTracked {
+            chat: id(c.chat),
+            outcome: c.outcome,
+        },
+        Wire::SetEmergencyClose(s) => Command::EmergencyClose {
+            target: match s
+                .target
+                .ok_or(CodecError::Missing("set_emergency_close.target"))?
+            {
+                log::set_emergency_close::Target::Queue(id) => {
+                    CloseTarget::Queue(QueueId::from(id))
+                }
+                log::set_emergency_close::Target::Region(id) => {
+                    CloseTarget::Region(RegionId::from(id))
+                }
+            },
+            until: s.until,
+            why: s.reason,
+        },
+        Wire::SendMessages(batch) => Command::SendMessages(conversation::read_batch(batch)?),
+        Wire::RemoveMessage(removal) => conversation::read_removal(removal)?,
+        Wire::EmailTranscript(c) => Command::EmailTranscript {
+            chat: c.chat.into(),
+            address: c.address,
+        },
+        Wire::FinishEmails(c) => {
+            Command::FinishEmails(c.ids.into_iter().map(outbox::read_email_id).collect())
+        }
+        Wire::MarkRead(marks) => Command::MarkRead(conversation::read_marks(marks)?),
+        Wire::ArchiveChats(a) => Command::ArchiveChats { before: a.before },
+        Wire::EraseChats(e) => Command::EraseChats {
+            chats: e.chats.into_iter().map(ChatId::from).collect(),
+            visitors: e.visitors,
+        },
+        Wire::Tick(_) => Command::Tick,
+        Wire::SetFeatureLevel(s) => Command::SetFeatureLevel { level: s.level },
+        Wire::PinLeader(p) => Command::PinLeader {
+            region: p.region.map(RegionId::from),
+        },
+        Wire::PutApiKey(key) => Command::PutApiKey(access::read_api_key(key)?),
+        Wire::RemoveApiKey(r) => Command::RemoveApiKey { id: r.id },
+        Wire::SetTokenSecret(s) => Command::SignTokens {
+            secret: Secret(access::read_exact_digest(&s.secret, "sign_tokens.secret")?),
+            replace: s.replace,
+        },
+        Wire::RecordAudit(r) => Command::Record { what: r.action },
+        Wire::DrainNodes(d) => Command::DrainNodes {
+            nodes: d.nodes,
+            within_ms: d.within_ms,
+        },
+        Wire::InviteNode(i) => {
+            let terms = i
+                .invitation
+                .ok_or(CodecError::Missing("invite_node.invitation"))?;
+            Command::InviteNode {
+                node: i.node,
+                invitation: nodes::read_invitation(terms)?,
+            }
+        }
+        Wire::EndInvitation(e) => Command::EndInvitation {
+            node: e.node,
+            why: e.reason,
+        },
+        Wire::SetTime(s) => Command::SetTime { to: s.to },
+    })
+}
+
+fn read_destination(to: Option<log::transfer_chat::To>) -> Result<TransferTo, CodecError> {
+    use log::transfer_chat::To;
+    Ok(match to.ok_or(CodecError::Missing("transfer_chat.to"))? {
+        To::Queue(queue) => TransferTo::Queue(QueueId::from(queue)),
+        To::Other(other) => TransferTo::Agent(AgentId::from(other)),
+        To::Skills(s) => TransferTo::Skills(model::read_skills(s.skills)),
+        To::Region(region) => TransferTo::Region(chat::read_target_region(region)),
+    })
+}

@@ -1,0 +1,160 @@
+//! Checks the cluster's nodes: reachability, round trips, the leadership pin and drains.
+
+use super::*;
+
+/// Largest configurable round trip, in ms.
+const ROUND_TRIP_MS_MAX: u64 = 1_000;
+
+/// A configured round trip above twice the measured one plus this slows failover needlessly.
+const ROUND_TRIP_SLACK: Duration = Duration::from_millis(50);
+
+/// Reports agent sessions on nodes that are not members.
+pub(super) fn check_session_nodes(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let members = &facts.members;
+    let live = |p: Presence| !matches!(p, Presence::Offline | Presence::Lost);
+    let agents = state.agents().values();
+    let away = agents
+        .filter(|a| live(a.presence) && !members.is_empty() && !members.contains_key(&a.node));
+    add_findings(
+        found,
+        (Severity::Notice, "agent"),
+        away.map(|a| a.config.id.to_string()).collect(),
+        "their session is on a node that is not a member",
+        "the leader should mark it lost within seconds; if this persists, see the leader's log",
+    );
+}
+
+/// Reports voters that do not answer this node. A follower that has moved still follows its leader,
+/// so nothing else shows it.
+pub(super) fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let unreached = || facts.unreached.iter().filter(|(id, _)| facts.is_voter(id));
+    let voters = facts.members.keys().filter(|id| facts.is_voter(id)).count();
+    let (answer, majority) = (voters - unreached().count(), voters / 2 + 1);
+    let severity = match answer > majority {
+        true => Severity::Warning,
+        false => Severity::Critical,
+    };
+    if voters > 0 && answer < majority {
+        let silent = unreached().map(|(id, u)| format!("node {id} at {} ({})", u.address, u.error));
+        return add_findings(
+            found,
+            (Severity::Critical, "node"),
+            vec![facts.node_id.to_string()],
+            &format!(
+                "it reaches {answer} of {voters} voters and {majority} are needed, so it rejects \
+                 writes. It does not reach {}",
+                silent.collect::<Vec<_>>().join(", ")
+            ),
+            "start those nodes or restore connectivity; if a majority is permanently lost, see \
+             docs/recovery.md",
+        );
+    }
+    for (id, PingFailure { address, error }) in unreached() {
+        let region = facts.members.get(id).map_or("REGION", |(region, _)| region);
+        add_findings(
+            found,
+            (severity, "node"),
+            vec![id.to_string()],
+            &format!(
+                "this voter does not answer at {address} ({error}): {answer} of {voters} voters answer, and the cluster stops below {majority}"
+            ),
+            &format!(
+                "start it, or make that address reachable; if it has moved, run `meridian cluster \
+                 members add-learner {id}={region}@HOST:PORT` with the new address (it stays a \
+                 voter)"
+            ),
+        );
+    }
+}
+
+/// Reports round trips between voters that are far above or below the configured value.
+pub(super) fn check_round_trips(facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let round_trips = facts.round_trips.iter();
+    let voters = round_trips.filter(|((from, to), _)| facts.is_voter(from) && facts.is_voter(to));
+    let Some(((from, to), us)) = voters.max_by_key(|(_, us)| **us) else {
+        return;
+    };
+    let (measured, timing) = (Duration::from_micros(*us), &facts.timing);
+    let configured_ms = timing.worst_round_trip().as_millis();
+    // Add 10% for jitter.
+    let better_ms = (us * 11 / 10 / 1_000 + 1).min(ROUND_TRIP_MS_MAX);
+    let mut report = |severity, why: String| {
+        let apart = measured.as_secs_f64() * 1_000.0;
+        let what = format!(
+            "the round trip from node {from} to node {to} takes {apart:.1} ms, but \
+             {configured_ms} ms is configured: {why}"
+        );
+        let fix = format!(
+            "while all voters are up, restart the nodes one at a time with --round-trip-ms \
+             {better_ms}, or more if latency varies"
+        );
+        let id = vec![facts.node_id.to_string()];
+        self::add_findings(found, (severity, "node"), id, &what, &fix);
+    };
+    if measured > timing.round_trip_max() {
+        let timeout_ms = timing.round_trip_max().as_millis();
+        let why =
+            format!("heartbeats time out after {timeout_ms} ms, which causes needless elections");
+        report(Severity::Warning, why);
+    }
+    // An unmeasured pair may be the farthest apart.
+    let known = |a: &NodeId, b: &NodeId| {
+        facts.round_trips.contains_key(&(*a, *b)) || facts.round_trips.contains_key(&(*b, *a))
+    };
+    let voters: Vec<_> = facts
+        .members
+        .keys()
+        .filter(|id| facts.is_voter(id))
+        .collect();
+    let mut pairs = voters
+        .iter()
+        .enumerate()
+        .flat_map(|(i, a)| voters[..i].iter().map(move |b| (a, b)));
+    if timing.worst_round_trip() > measured * 2 + ROUND_TRIP_SLACK
+        && pairs.all(|(a, b)| known(a, b))
+    {
+        let bound = timing.failover_bound().as_millis();
+        let why = format!("a failover may take {bound} ms, longer than necessary");
+        report(Severity::Notice, why);
+    }
+}
+
+/// Reports leadership pinned to a region without a voter.
+pub(super) fn check_leader_pin(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let Some(pin) = &state.meta().pin else { return };
+    let mut members = facts.members.values();
+    if facts.members.is_empty()
+        || members.any(|(region, voter)| *voter && *region == *pin.region.as_str())
+    {
+        return;
+    }
+    add_findings(
+        found,
+        (Severity::Warning, "region"),
+        vec![pin.region.to_string()],
+        &format!(
+            "leadership is pinned to it by {}, but it has no voter: any node may lead",
+            pin.by
+        ),
+        "`meridian cluster leader --unpin`, or `--pin` it to a region with a voter",
+    );
+}
+
+/// Reports drained nodes, since a drain must be undone manually.
+pub(super) fn check_drains(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let drains = state.meta().drains.iter();
+    for (id, drain) in drains.filter(|(id, _)| facts.members.contains_key(*id)) {
+        // Allow an hour for maintenance.
+        let severity = match state.meta().now - drain.at > HOUR_MS {
+            true => Severity::Warning,
+            false => Severity::Notice,
+        };
+        found.push(Finding {
+            severity: severity.into(),
+            kind: "node".to_owned(),
+            id: id.to_string(),
+            problem: format!("it accepts no agents or visitors: drained by {}", drain.by),
+            fix: format!("run `meridian cluster drain {id} --undo` when maintenance is done"),
+        });
+    }
+}
