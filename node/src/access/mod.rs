@@ -140,9 +140,7 @@ impl Principal {
             }
             Credential::Session(session) => {
                 return Some(Self {
-                    // The signing secret is in every backup, so it must not grant control of the
-                    // cluster.
-                    role: AccessRole::from_name(&session.role)?.min(AccessRole::Supervisor),
+                    role: AccessRole::from_name(&session.role)?.min(tokens::SESSION_ROLE_MAX),
                     scope: Scope::One(session.name.clone()),
                     name: session.name,
                     queues: Vec::new(),
@@ -397,10 +395,10 @@ pub async fn check_access(
         Ok(None) => return next.run(request).await,
         Err(status) => return status.into_http(),
     }
-    let token = StreamToken::from_request(&access.driver, &request);
-    let response = next.run(request).await;
-    match token {
-        Some(token) => response.map(|body| token.guard_body(body)),
-        None => response,
-    }
+    let Some(token) = StreamToken::from_request(&access.driver, &request) else {
+        return next.run(request).await;
+    };
+    // Guard both directions: an agent could stop reading, and still send actions.
+    let request = request.map(|body| token.clone().guard_body(body));
+    next.run(request).await.map(|body| token.guard_body(body))
 }

@@ -19,10 +19,11 @@ use crate::driver::Driver;
 use crate::status::unauthenticated;
 
 /// The token with which a stream was opened.
+#[derive(Clone)]
 pub(super) struct StreamToken {
     driver: Arc<Driver>,
     token: String,
-    /// The token is verified for this time, so that mere expiry interrupts no conversation.
+    /// The token is verified for this time, so its expiry does not end the stream.
     opened: Millis,
 }
 
@@ -37,7 +38,7 @@ impl StreamToken {
         })
     }
 
-    /// Wraps a gRPC response body, so that it ends with UNAUTHENTICATED after a revocation.
+    /// Wraps a gRPC body, so that it ends with UNAUTHENTICATED after a revocation.
     pub(super) fn guard_body(self, body: Body) -> Body {
         Body::new(RevocableBody(Some((body, self.wait_revoked().boxed()))))
     }

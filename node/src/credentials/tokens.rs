@@ -12,6 +12,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use super::AccessRole;
+
 /// Prefix of API keys. It makes a leaked key recognizable in a log or repository.
 const API_KEY_PREFIX: &str = "mkey.";
 /// Prefix of node invitations.
@@ -20,6 +22,9 @@ pub const INVITATION_PREFIX: &str = "mjoin.";
 const CHAT_PREFIX: &str = "mchat.";
 /// Prefix of staff sessions.
 pub const SESSION_PREFIX: &str = "msession.";
+/// The highest role of a session. Every backup has the signing secret, which must not grant control
+/// of the cluster.
+pub const SESSION_ROLE_MAX: AccessRole = AccessRole::Supervisor;
 
 /// A person who signed in with OpenID Connect.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,7 +17,7 @@ use crate::access::oidc::OidcError;
 use crate::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
 use crate::access::{AccessControl, Scope, parse_bearer};
 use crate::credentials::AccessRole;
-use crate::credentials::tokens::{self, SESSION_PREFIX, StaffSession};
+use crate::credentials::tokens::{self, SESSION_PREFIX, SESSION_ROLE_MAX, StaffSession};
 use crate::driver::Driver;
 use crate::status::{permission_denied, unauthenticated};
 
@@ -149,7 +149,7 @@ impl SignIn {
         let role = match page {
             // An unattended screen must not hold the person's own role.
             WebPage::Wall => AccessRole::Board,
-            _ => principal.role,
+            _ => principal.role.min(SESSION_ROLE_MAX),
         };
         let session = StaffSession {
             name: principal.name,

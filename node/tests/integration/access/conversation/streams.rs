@@ -1,6 +1,7 @@
 //! Tests positions, sizes, leases and the end of streams.
 
 use meridian_node::credentials::tokens::{SESSION_PREFIX, StaffSession, sign_value};
+use meridian_routing::ids::AgentId;
 use meridian_routing::limits::MESSAGE_BYTES_MAX;
 use meridian_routing::model::{PageState, Presence};
 
@@ -288,6 +289,37 @@ async fn revoking_a_credential_ends_only_its_own_streams() {
         .call_ok("AccessService/RevokeTokens", json!({}))
         .await;
     assert_eq!(read_final_code(page).await, Code::Unauthenticated);
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revocation_ends_the_session_of_an_agent_who_does_not_read() {
+    let fixture = AuthFixture::new(&[]).await;
+    let driver = fixture.node.driver();
+    let endpoint = Channel::from_shared(format!("http://{}", fixture.node.listen)).expect("a URL");
+    let mut client = AgentServiceClient::new(endpoint.initial_stream_window_size(0).connect_lazy());
+    let hello = AgentMessage {
+        request_id: "hello".into(),
+        action: Some(Action::Hello(Hello {
+            agent_id: "anna".into(),
+            ..Default::default()
+        })),
+    };
+    let (actions, requests) = futures::channel::mpsc::unbounded();
+    actions.unbounded_send(hello).expect("an open channel");
+    let _unread = client
+        .work(with_token(requests, Some("of-anna")))
+        .await
+        .expect("a session");
+    let is_lost =
+        async || driver.state().agents()[&AgentId::from("anna")].presence == Presence::Lost;
+    assert!(!is_lost().await);
+
+    let delete = Command::RemoveApiKey {
+        id: "of-anna".into(),
+    };
+    driver.write_as_node(delete).await.expect("deleted");
+    wait_until("the session is lost", is_lost).await;
     fixture.node.stop().await;
 }
 
