@@ -37,9 +37,9 @@ impl RaftGroup {
     /// [`SnapshotError`].
     pub async fn take_snapshot(&self) -> Result<u64, SnapshotError> {
         let wanted = self.status().applied;
-        let (mut status, mut failure) = (self.watch_status(), self.reader.snapshot_failure());
+        let mut failure = self.reader.snapshot_failure();
         loop {
-            let before = status.borrow_and_update().snapshot;
+            let before = self.status().snapshot;
             if before >= wanted {
                 return Ok(before);
             }
@@ -48,8 +48,13 @@ impl RaftGroup {
             let triggered = self.raft.trigger().snapshot().await;
             triggered.map_err(|fatal| SnapshotError::Stopped(fatal.to_string()))?;
             let written = async {
-                let written = status.wait_for(|now| now.snapshot != before).await;
-                written.map(drop)
+                // The status is throttled, so it would report the snapshot late.
+                let wait = self.raft.wait(None);
+                let written = wait.metrics(
+                    |now| now.snapshot.is_some_and(|id| id.index != before),
+                    "snapshot",
+                );
+                written.await.map(drop)
             };
             tokio::select! {
                 Ok(()) = written => {}
