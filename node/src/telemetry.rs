@@ -100,10 +100,12 @@ impl Telemetry {
                         "off,meridian_node=info,meridian_raft=info,meridian_storage=info",
                     ))
             });
-        tracing_subscriber::registry()
-            .with(lines.with_filter(logging::init_filter()))
-            .with(spans)
-            .try_init()?;
+        let logs = tracing_subscriber::registry().with(lines.with_filter(logging::init_filter()));
+        // An empty optional layer would accept every span, which the registry then has to store.
+        match spans {
+            Some(spans) => logs.with(spans).try_init()?,
+            None => logs.try_init()?,
+        }
         Ok(TelemetryGuard { traces })
     }
 }
